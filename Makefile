@@ -159,13 +159,9 @@ test-integrations: build ## the tarball with real frameworks, plugins and server
 
 # Cargo would take the released tests for today's if they shared a folder. The example is too short a run to repay optimization.
 .PHONY: test-released
-test-released: build ## the released commit's examples, Rust tests and type tests, unchanged, against today's package and crate
-	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen
-	.ci/released
-	cd target/released; export CARGO_TARGET_DIR="$(abspath $(TARGET))/released-build" CARGO_PROFILE_OPTIMIZED_OPT_LEVEL=0; \
-		cargo check --locked --tests; \
-		cargo check --locked --target $(WASM32) --test window --test '*_worker'; \
-		SUITE=released $(NODE_TEST) tests/js/types/compile.mjs tests/packaging/{offline-form,notes,rust}.test.mjs
+test-released: build ## each release's examples, Rust tests, type tests, names and saved databases, against today's package and crate
+	@.ci/tools npm-js npm-packaging npm-integrations python chromium wasm-target wasm-bindgen
+	CARGO_TARGET_DIR="$(abspath $(TARGET))/released-build" CARGO_PROFILE_OPTIMIZED_OPT_LEVEL=0 .ci/released $(NODE_TEST)
 
 publish-check: build ## check what would go to npm and crates.io; uploads nothing
 	@.ci/tools npm-packaging wasm-target
