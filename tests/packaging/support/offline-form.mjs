@@ -29,6 +29,8 @@ export async function submitOffline(t, folder, mode) {
   await devtools.send("Network.enable");
   await devtools.send("Network.setBlockedURLs", { urls: ["*/api/feedback"] });
   await submit(page, "one");
+  // Chromium sometimes lets a blocked request through while its page unloads.
+  await page.evaluate('void (fetch = () => Promise.reject(new TypeError("Failed to fetch")))');
   await page.reload();
   await shows(page, 1);
 
