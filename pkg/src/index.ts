@@ -1,5 +1,5 @@
 /**
- * SQL Server Service Broker's queues, services, contracts, conversations and message retention in the browser, on IndexedDB.
+ * The engine of the outbox: durable queues, handlers, conversations and message retention in the browser, on IndexedDB.
  *
  * Durations are in milliseconds; instants are taken as Date or epoch milliseconds and given as Date. Every rejection is a
  * {@link BrokerError}, except an abort (`signal.reason`, untouched) and what `work` of a transaction rejects with. A Broker's promise settles after the
