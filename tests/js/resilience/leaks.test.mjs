@@ -95,6 +95,9 @@ staysFlat("100 000 messages through dialogs, handlers, delays and routes leave n
     await far.end({ cleanup: true });
     await Promise.all([activation.stop(), route.remove(), unsubscribe()]);
   }
+  // The memory's peak depends on which tasks overlap, so one round may not reach it.
+  for (const key of ["w", "x", "y", "z"]) await fiveThousand(key);
+  arrived = 0;
   const sizes = [];
   let first;
   for (let round = 0; round < 10; round += 1) {
