@@ -37,6 +37,9 @@ fake.IDBTransaction.prototype._start = function () {
   const isCommit = () => this._requests.length === 0 && this._state !== "finished";
   const tab = tabOf.get(this.db);
   if (!this._started || isCommit()) reach(this, this._started ? "commits" : "begins");
+  // fake-indexeddb keeps finished transactions in the list that it searches for each new one.
+  const database = this.db._rawDatabase;
+  if (!this._started) database.transactions = database.transactions.filter(({ _state }) => _state !== "finished");
   this._started = true;
   // A frozen tab could still add requests, so its transaction stays open and blocks others.
   if (tab?.isFrozen && this._state === "active") {
@@ -66,10 +69,17 @@ for (const { prototype } of [fake.IDBRequest, fake.IDBTransaction]) {
   };
 }
 
-/** @type {<T>(value: T) => T} Quicker than `structuredClone` for records, which are mostly small arrays. */
+/** @type {<T>(value: T) => T} Quicker than `structuredClone` for records, which are mostly small arrays, plain objects and bytes. */
 const copy = (value) => {
   if (Object(value) !== value) return value;
-  return Array.isArray(value) ? value.map(copy) : NATIVE.structuredClone.call(undefined, value);
+  if (Array.isArray(value)) return value.map(copy);
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Uint8Array.prototype) return value.slice();
+  if (prototype === ArrayBuffer.prototype) return value.slice(0);
+  if (prototype !== Object.prototype) return NATIVE.structuredClone.call(undefined, value);
+  const fields = { ...value };
+  for (const name in fields) fields[name] = copy(fields[name]);
+  return fields;
 };
 
 /** @type {(queueTask: (work: () => void) => void) => () => void} Replaces the globals that fake-indexeddb uses. Returns what restores them. */
