@@ -118,7 +118,10 @@ function answered(answer: Answer, request: Request): Attempted {
   const value = headers.get("retry-after");
   const mayBeRunning = status === 423 || (status === 409 && value !== null);
   const mayBeApplied = status < 400 || status >= 500 || redirected || mayBeRunning;
-  if (!TRY_LATER.includes(status)) return { answer, isFinal: true, changes: { mayBeApplied } };
-  const retryAfter = value === null ? undefined : { value, date: headers.get("date") ?? "", at: Date.now() };
-  return { answer, changes: { mayBeApplied, lastError: `The server answered ${status}.`, retryAfter } };
+  // Any refusal may ask for a pause, because the request is queued if the answer is late. Another tab may then send it.
+  const retryAfter =
+    value === null || status < 400 ? undefined : { value, date: headers.get("date") ?? "", at: Date.now() };
+  const isFinal = !TRY_LATER.includes(status);
+  const lastError = isFinal && !retryAfter ? null : `The server answered ${status}.`;
+  return { answer, isFinal, changes: { mayBeApplied, lastError, retryAfter } };
 }

@@ -108,7 +108,7 @@ export class Intake {
     return storing;
   }
 
-  /** Sends the request as plain `fetch` would, unless it would overtake a stored one. */
+  /** Sends the request as plain `fetch` would, unless it is known to overtake a stored one. */
   async #sendUnstored(write: Write, key: string | null, error: unknown): Promise<Response> {
     const { name, store } = this.#host;
     const {
@@ -118,7 +118,11 @@ export class Intake {
     request.signal.throwIfAborted();
     await this.#storing.get(laneOf(key));
     await store.added;
-    const records = await within(POLL, store.list()).catch(() => store.known);
+    const listing = store.list();
+    // In a page that was frozen, the first timer may fire before the read has had any time.
+    const records = await within(POLL, listing)
+      .catch(() => within(POLL, listing))
+      .catch(() => [...store.known, ...store.unlisted.values()]);
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
     report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
     const { url, signal, referrer, referrerPolicy } = request;

@@ -22,6 +22,8 @@ export class RequestStore {
   readonly leases: Leases = new Leases();
   /** The last list, with what `reconcile` has stored since. */
   known: Listed[] = [];
+  /** By id, the records that this page has added and not removed, until a list has read them. */
+  readonly unlisted: Map<string, RequestRecord> = new Map();
   /** The next list takes nothing from `known`. */
   isStale = false;
   /** Resolves when every `add` so far has ended. */
@@ -58,6 +60,7 @@ export class RequestStore {
       last = order;
     }
     this.isStale = false;
+    const added = [...this.unlisted.keys()];
     for (;;) {
       const [recent, ids] = (await this.database.transact("readonly", ({ requests, unrelayed }) =>
         Promise.all([
@@ -78,6 +81,7 @@ export class RequestStore {
         // A call behind a backlog gets "queued" at once, and its tab may have no room to store that.
         return { ...record, phase: phase === "direct" && backlogs.has(record.lane) ? "late" : phase };
       });
+      for (const id of added) this.unlisted.delete(id);
       return this.known;
     }
   });
@@ -95,7 +99,11 @@ export class RequestStore {
     const batch = (isLarge ? undefined : this.#batch) ?? this.#beginBatch(size);
     this.#batch = isLarge ? undefined : batch;
     const index = batch.inserts.push((stores) => insert(stores, given, isLarge, leaseBehind)) - 1;
-    return batch.committed.then((added) => added?.[index] as Added);
+    return batch.committed.then((all): Added => {
+      const added = all?.[index] as Added;
+      this.unlisted.set(given.id, added.record);
+      return added;
+    });
   }
 
   #beginBatch(bytes: number): Batch {
@@ -132,7 +140,7 @@ export class RequestStore {
 
   /** Removes those of the requests that the engine does not have, and returns their number. They will not be sent again. */
   async remove(records: RequestRecord[], durability: IDBTransactionDurability = "strict"): Promise<number> {
-    return (
+    const removed =
       (await this.write(durability, async ({ requests, unrelayed }): Promise<number> => {
         const counts = await Promise.all(records.map(({ id }) => resultOf(unrelayed.count(id))));
         const removable = records.filter((_, index) => counts[index]);
@@ -142,8 +150,9 @@ export class RequestStore {
         }
         requests.transaction.commit?.();
         return removable.length;
-      })) ?? 0
-    );
+      })) ?? 0;
+    if (removed > 0) for (const { id } of records) this.unlisted.delete(id);
+    return removed;
   }
 
   /** The request with its body; undefined if that is large and no longer here. */

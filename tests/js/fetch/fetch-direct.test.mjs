@@ -215,6 +215,20 @@ check("with full storage a call is a plain fetch, which is logged once, unless i
   h.equal((await f.failure(() => post("d"))).code, "QuotaExceeded");
 });
 
+check(
+  "if the storage can't even be read, a call still does not pass a stored request of its own page",
+  async (h, f) => {
+    const { offline, post, next, requests } = f.open(f.NO_ENGINE);
+    await offline.flush();
+    post("a");
+    await next();
+    h.patch(IDBDatabase.prototype, "transaction", () => () => {
+      throw new DOMException("The disk has failed.", "UnknownError");
+    });
+    h.equal([(await f.failure(() => post("b"))).code, requests.length], ["StorageUnavailable", 1]);
+  },
+);
+
 check("with full storage the option fetch still gets a URL, with the method and the body", async (h, f) => {
   f.logs();
   const fetch = async (url, { method, body }) => Response.json([typeof url, method, body]);

@@ -57,6 +57,8 @@ export class Change {
   cancels = [];
   /** @type {Call[]} */
   retries = [];
+  /** @type {Change[]} If it could not be stored: the changes that its tab could not know of when it sent it. */
+  unknown = [];
 
   /**
    * @param {{name: string, queue: string, url: string, method: string, bytes: number, madeAt: number, isStaged: boolean, after: string[],
@@ -76,7 +78,8 @@ export const noteEntry = ({ changes, clock }, change) => {
 };
 
 /** @type {(one: Change, other: Change) => boolean} */
-export const precedes = (one, other) => one.options.key === other.options.key && one.storedAt < other.madeAt;
+export const precedes = (one, other) =>
+  one.options.key === other.options.key && one.storedAt < other.madeAt && !other.unknown.includes(one);
 
 /** @type {(one: Change, other: Change) => boolean} */
 export const mayReplace = (one, other) =>

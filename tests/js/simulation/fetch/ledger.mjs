@@ -27,6 +27,8 @@ export class Write extends Change {
   requestSignal;
   /** A `flush` has given 0 since it was stored. */
   isFlushed = false;
+  /** @type {Set<Tab>} The tabs whose `unsent` has had it. */
+  listedIn = new Set();
 }
 
 /** @type {<T>(world: FetchWorld, kind: Span["kind"], tab: Tab, work: Promise<T>) => Promise<T>} */

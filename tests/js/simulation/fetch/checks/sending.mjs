@@ -1,9 +1,21 @@
 // What must hold whenever a request is sent. The server itself reports a request that it applies twice, or out of order.
 import { checkVerdicts } from "../../checks/verdicts.mjs";
 import { describe, mayHaveFailed } from "../../ledger.mjs";
-import { BRIEFLY, hadBadStorage, hasJumped, isBefore, isDirect, isOwed, noteStored, was, wasFree } from "../ledger.mjs";
+import {
+  BRIEFLY,
+  hadBadStorage,
+  hasJumped,
+  isBefore,
+  isDirect,
+  isOwed,
+  noteStored,
+  was,
+  wasBlocked,
+  wasFree,
+} from "../ledger.mjs";
 
 /** @import { Attempt } from "../../ledger.mjs" */
+/** @import { Write } from "../ledger.mjs" */
 /** @import { FetchWorld } from "../world.mjs" */
 
 /** The default of `timeout`. */
@@ -18,6 +30,21 @@ const isExclusive = (world, attempt) => {
     !hasJumped(world, since) && (wasFree(world, tab, since) || (isDirect(attempt) && world.clock.now < since + TIMEOUT))
   );
 };
+
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Without Web Locks the engine stores its lock, and goes on if there is no room. */
+const mayLackLock = ({ settings, fullUntil }, attempt) =>
+  !settings.hasLocks && !isDirect(attempt) && fullUntil >= attempt.beganAt - BRIEFLY;
+
+/** @type {(world: FetchWorld, running: Attempt, next: Attempt) => boolean} Whether another tab has taken the same request for lack of a lock. */
+const isDoubled = (world, running, next) =>
+  mayLackLock(world, running) &&
+  [...running.change.attempts, next].some(({ change, tab }) => change === running.change && tab !== running.tab);
+
+/** @type {(world: FetchWorld, write: Write, other: Write) => boolean} Whether the tab of an unstored request could not read another. */
+const isUnknown = (world, { tab, madeAt }, other) =>
+  other.tab !== tab &&
+  !other.listedIn.has(tab) &&
+  (other.storedAt >= madeAt || wasBlocked(world, world.clock.now - BRIEFLY));
 
 /** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether its `Retry-After` binds the sender now. */
 const isPausing = (world, { answer, endedAt, tab }, sender) => {
@@ -40,6 +67,7 @@ export const checkSending = (world, attempt) => {
     world.violate(rule, `${tab.name} sends ${describe(write)}${other ? `, with ${describe(other)}` : ""}`);
   if (!isUnstored) noteStored(world, write);
   else if (!hadBadStorage(world, write.madeAt) && wasFree(world, tab, write.madeAt)) violate("call: not stored");
+  if (isUnstored) write.unknown = world.changes.filter((other) => isUnknown(world, write, other));
 
   if (init.body !== write.body) violate("once: another body");
   if (result === "answered" || result === "rejected") violate(`once: sent though ${result}`);
@@ -49,7 +77,8 @@ export const checkSending = (world, attempt) => {
   if (attempts.some((earlier) => isPausing(world, earlier, tab))) violate("Retry-After: sent early");
 
   for (const other of world.changes.filter(({ options }) => options.key === write.options.key)) {
-    const running = other.attempts.find((each) => isExclusive(world, each));
+    if (write.unknown.includes(other)) continue;
+    const running = other.attempts.find((each) => isExclusive(world, each) && !isDoubled(world, each, attempt));
     if (running)
       violate(other === write && isDirect(running) ? "direct: another sender" : "order: two at a time", other);
     if (isBefore(world, other, write) && isOwed(other) && !mayHaveFailed(world, other))

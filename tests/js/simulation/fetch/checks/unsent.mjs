@@ -21,6 +21,7 @@ export const checkList = (world, { tab, rows }) => {
     if (row === undefined && isKnown && isOwed(write)) violate("unsent: too few");
     if (row === undefined) continue;
     noteStored(world, write);
+    write.listedIn.add(tab);
     write.messageId ??= row.messageId;
     if (second !== undefined) violate("unsent: listed twice");
     if (row.messageId !== write.messageId || row.key !== write.options.key || row.body.headers.authorization)
