@@ -7,7 +7,15 @@ import { resultOf } from "../util/indexed-db.js";
 import { sleep } from "../util/waiting.js";
 import { Database, type Stores } from "./database.js";
 import { Leases } from "./leases.js";
-import { isCallerWaiting, type Lease, type Listed, type Phase, type RequestRecord, sizeOf } from "./record.js";
+import {
+  isCallerWaiting,
+  isFailed,
+  type Lease,
+  type Listed,
+  type Phase,
+  type RequestRecord,
+  sizeOf,
+} from "./record.js";
 
 /** A body of so many bytes is stored outside its record, which keeps the list of records quick to read. */
 export const LARGE_BODY = 8_192;
@@ -32,7 +40,7 @@ export class RequestStore {
   #batch: Batch | undefined;
   readonly #name: string;
   readonly #onChange: () => void;
-  /** By id, the updates that could not be stored. This page still goes by them. */
+  /** By id, the updates that could not be stored. The pages that were open go by them. */
   readonly #unstored = new Map<string, Partial<RequestRecord>>();
   #channel: BroadcastChannel | undefined;
   #changed = new AbortController();
@@ -75,8 +83,10 @@ export class RequestStore {
       if (records.length === 0) this.#unstored.clear();
       const backlogs = new Set<string | undefined>();
       this.known = records.map((stored): Listed => {
-        const record = { ...stored, ...this.#unstored.get(stored.id) };
-        const phase = unrelayed.has(record.id) ? this.#phaseOf(record) : "relayed";
+        const isRelayed = !unrelayed.has(stored.id);
+        // The stored end of the lease, or what the engine has stored, is newer than any update that failed.
+        const record = { ...stored, ...(stored.lease && !isRelayed && this.#unstored.get(stored.id)) };
+        const phase = isRelayed ? "relayed" : this.#phaseOf(record);
         if (phase !== "direct") backlogs.add(record.lane);
         // A call behind a backlog gets "queued" at once, and its tab may have no room to store that.
         return { ...record, phase: phase === "direct" && backlogs.has(record.lane) ? "late" : phase };
@@ -129,10 +139,12 @@ export class RequestStore {
   update(id: string, changes: Partial<RequestRecord>): Promise<boolean> {
     return this.write("strict", async (stores): Promise<boolean> => {
       const record = await recordWith(stores, id);
-      if (record !== undefined) stores.requests.put({ ...record, ...changes });
+      // Another tab may have taken the request over, and stored why it failed.
+      if (record !== undefined && !isFailed(record)) stores.requests.put({ ...record, ...changes });
       return record !== undefined;
     }).then(Boolean, (): boolean => {
       this.#unstored.set(id, changes);
+      this.#broadcast([id, changes]);
       this.#notify();
       return true;
     });
@@ -180,7 +192,8 @@ export class RequestStore {
     if (this.#channel === undefined) return;
     // An open channel would keep Node running.
     (this.#channel as { unref?(): void }).unref?.();
-    this.#channel.onmessage = (): void => {
+    this.#channel.onmessage = ({ data }: MessageEvent<Unstored | 0>): void => {
+      if (Array.isArray(data)) this.#unstored.set(...data);
       this.database.isDeleted = false;
       this.#notify();
       this.#onChange();
@@ -195,8 +208,8 @@ export class RequestStore {
   }
 
   /** `add` calls it before its commit, in case the tab dies then. The reads of other tabs wait for that commit. */
-  #broadcast(): void {
-    if (!this.database.isDeleted) safely(() => this.#channel?.postMessage(0));
+  #broadcast(message: Unstored | 0 = 0): void {
+    if (!this.database.isDeleted) safely(() => this.#channel?.postMessage(message));
   }
 
   #notify(): void {
@@ -212,6 +225,9 @@ export interface Added {
   record: RequestRecord;
   isFirst: boolean;
 }
+
+/** An update that could not be stored. */
+type Unstored = [id: string, changes: Partial<RequestRecord>];
 
 type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
 

@@ -70,6 +70,17 @@ check("an answer after `wait` goes to replay, and the request is not sent again"
   );
 });
 
+check("a late request is sent again although there was no room to store that its caller got queued", async (h, f) => {
+  const { offline, post, next } = f.open({ wait: 0 });
+  f.fillStorage((_, value) => value?.lease?.queuedAt === 0);
+  h.ok(f.isQueued(await post("a")));
+  const first = await next();
+  first.drop();
+  const second = await next();
+  second.answer(201);
+  h.equal([second.key, await offline.flush()], [first.key, 0]);
+});
+
 check("Retry-After holds the request and its key until flush", async (h, f) => {
   const { offline, direct, post, next, requests, shows } = f.open();
   await direct("a", 429, { "Retry-After": "600" });

@@ -39,6 +39,7 @@ export class Tab {
     this.#world = world;
     this.#latency = world.chance.pick([0.1, 1, 4]);
     this.name = name;
+    this.openedAt = world.clock.now;
     const globals = this.#globals();
     this.window = extend(globalThis, globals);
     for (const alias of ["globalThis", "self", "window", "global"]) globals[alias] = this.window;
@@ -100,7 +101,6 @@ export class Tab {
   #globals() {
     const { clock, network, storage, locks, broadcasts, localItems, settings, log } = this.#world;
     const chance = this.#world.chance.fork();
-    const openedAt = clock.now;
     const timeOrigin = clock.wall();
     const print = (...values) => this.isClosed || log(`${this.name} logs: ${values.join(" ").replaceAll("\n", "")}`);
     return {
@@ -124,7 +124,7 @@ export class Tab {
       setTimeout: (work, ms) => this.after(Math.max(1, ms | 0), work),
       clearTimeout: clock.cancel,
       queueMicrotask: (work) => void Promise.resolve().then(work),
-      performance: { timeOrigin, now: () => clock.now - openedAt },
+      performance: { timeOrigin, now: () => clock.now - this.openedAt },
       Date: new Proxy(Date, {
         get: (_, name) => (name === "now" ? clock.wall : Date[name]),
         construct: (_, values) => (values.length > 0 ? new Date(...values) : new Date(clock.wall())),

@@ -1,13 +1,22 @@
 // Compares each tab's `unsent` with the ledger, at each change and every second.
 import { show } from "../../checks/observer.mjs";
 import { describe, mayHaveFailed } from "../../ledger.mjs";
-import { BRIEFLY, isOwed, noteStored, wasFree } from "../ledger.mjs";
+import { BRIEFLY, isOwed, noteStored, was, wasFree } from "../ledger.mjs";
 
+/** @import { Tab } from "../../browser/tab.mjs" */
 /** @import { App } from "../app.mjs" */
+/** @import { Write } from "../ledger.mjs" */
 /** @import { FetchWorld } from "../world.mjs" */
 
 /** After so many milliseconds, a request counts as not advancing. */
 const STANDSTILL = 20_000;
+
+/** @type {(world: FetchWorld, tab: Tab, write: Write) => boolean} Whether only a missed broadcast said that its caller got "queued" early. */
+const hasMissed = (world, tab, { madeAt }) =>
+  !world.settings.hasLocks &&
+  world.fullUntil >= madeAt &&
+  world.clock.now < madeAt + world.settings.wait + BRIEFLY &&
+  (tab.openedAt > madeAt || was(world, "frozen", madeAt, tab));
 
 /** @type {(world: FetchWorld, app: App) => void} */
 export const checkList = (world, { tab, rows }) => {
@@ -17,7 +26,8 @@ export const checkList = (world, { tab, rows }) => {
     const violate = (rule) => world.violate(rule, `${describe(write)} in ${tab.name}`);
     const [row, second] = rows.filter(({ body }) => body.url === write.url);
     const isKnown =
-      write.result === "queued" && (write.tab === tab || (write.settledAt < since && wasFree(world, tab, since)));
+      write.result === "queued" &&
+      (write.tab === tab || (write.settledAt < since && wasFree(world, tab, since) && !hasMissed(world, tab, write)));
     if (row === undefined && isKnown && isOwed(write)) violate("unsent: too few");
     if (row === undefined) continue;
     noteStored(world, write);
