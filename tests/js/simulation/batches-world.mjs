@@ -192,7 +192,8 @@ export class BatchesWorld extends BaseWorld {
 
   /** @type {(user: {broker: object}) => Promise<string | undefined>} What is wrong with the first item that has not ended as it should. */
   #unexplained = async ({ broker }) => {
-    const [pending, outcomes] = [await broker.pending(QUEUE).toArray(), await broker.outcomes(QUEUE).toArray()];
+    // In the other order, a commit between the reads would make a row seem blocked by an item that is done.
+    const [outcomes, pending] = [await broker.outcomes(QUEUE).toArray(), await broker.pending(QUEUE).toArray()];
     for (const { name, id, isBad, isApplied, mayBeCancelled } of this.#items) {
       const [row, outcome] = [pending, outcomes].map((rows) => rows.find(({ messageId }) => messageId === id));
       const isFine =

@@ -1,16 +1,19 @@
 // What the last answer means for the next attempt, in both kinds of run.
-import { describe, isAmbiguous, isConflict, isDirect4xx } from "../ledger.mjs";
+import { isDirect } from "../fetch/ledger.mjs";
+import { describe, isAmbiguous, isConflict, isDirect4xx, seemsUnsent } from "../ledger.mjs";
 
 /** @import { Attempt } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */
 
 /** @type {(world: World, attempt: Attempt) => void} */
-export const checkVerdicts = (world, { change, key }) => {
+export const checkVerdicts = (world, { change, key, tab }) => {
   const { attempts, retries } = change;
   const last = attempts.at(-1);
   if (last === undefined) return;
   const violate = (rule) => world.violate(rule, `${describe(change)} is sent again`);
-  if (last.key !== key && (!isDirect4xx(last) || attempts.some((one) => isAmbiguous(one) || isConflict(one))))
+  // The late answer to a direct attempt may be judged after another tab has tried the request offline.
+  const judged = attempts.findLast((one) => one.key === last.key && !seemsUnsent(one)) ?? last;
+  if (last.key !== key && (!isDirect4xx(judged) || attempts.some((one) => isAmbiguous(one) || isConflict(one))))
     violate("once: new key");
 
   // After any of these, the result of an attempt may be unknown, or the user may have asked for another.
@@ -21,6 +24,8 @@ export const checkVerdicts = (world, { change, key }) => {
     world.spans?.length > 0 ||
     world.apps.some(({ tab }) => tab.isClosed);
   if (isDisturbed) return;
-  if (isConflict(last) && !attempts.some(isAmbiguous)) violate("verdict: conflict retried");
+  // Only its own tab has the late answer to a direct attempt. Any other repeats the request.
+  const isAnswerKnown = !isDirect(last) || last.tab === tab;
+  if (isConflict(last) && isAnswerKnown && !attempts.some(isAmbiguous)) violate("verdict: conflict retried");
   if (world.clock.now < last.endedAt + 1_000 * last.answer?.retryAfter - 1) violate("verdict: Retry-After ignored");
 };

@@ -44,7 +44,8 @@ const isDoubled = (world, running, next) =>
 const isUnknown = (world, { tab, madeAt }, other) =>
   other.tab !== tab &&
   !other.listedIn.has(tab) &&
-  (other.storedAt >= madeAt || wasBlocked(world, world.clock.now - BRIEFLY));
+  (other.storedAt >= madeAt ||
+    wasBlocked(world, was(world, "frozen", madeAt, tab) ? madeAt : world.clock.now - BRIEFLY));
 
 /** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether its `Retry-After` binds the sender now. */
 const isPausing = (world, { answer, endedAt, tab }, sender) => {
