@@ -13,6 +13,16 @@ const PACKAGE = resolve(process.env.PACKAGE || join(ROOT, "pkg"));
 const BUNDLE = join(PACKAGE, "dist/classic.js");
 export const WASM = new WebAssembly.Module(readFileSync(join(PACKAGE, "wasm/pocket_broker_bg.wasm")));
 
+// Node 20 keeps a listener with the option `signal` in a global registry, and with it the memory of its whole run.
+const { addEventListener } = EventTarget.prototype;
+EventTarget.prototype.addEventListener = function (type, listener, options) {
+  if (!options?.signal) return addEventListener.call(this, type, listener, options);
+  const { signal, ...others } = options;
+  if (signal.aborted) return;
+  addEventListener.call(this, type, listener, others);
+  addEventListener.call(signal, "abort", () => this.removeEventListener(type, listener, others), { once: true });
+};
+
 /** The bundle as a function of its globals. Unlike a context for each tab, this is compiled and optimized once. */
 let evaluate;
 
