@@ -2,7 +2,7 @@
 import { describe, keepsItsPlace, mayBeStopped, precedes, seemsUnsent } from "./ledger.mjs";
 import { QUIRKY_MISHAPS } from "./quirks.mjs";
 
-/** @import { Attempt, Change } from "./ledger.mjs" */
+/** @import { Attempt } from "./ledger.mjs" */
 /** @import { World } from "./world.mjs" */
 /** @typedef {{status: number, redirect?: string, isPage?: boolean, isCut?: boolean, retryAfter?: number, lateBy?: number}} Answer */
 /** @typedef {Answer | "network error" | "silence"} Reply */
@@ -69,24 +69,27 @@ export class Server {
   };
 
   /** @type {(attempt: Attempt, refusal?: Answer) => Answer} */
-  #serve = ({ change, key }, refusal) => {
+  #serve = (attempt, refusal) => {
+    const { change, key } = attempt;
     if (this.#saved.has(key)) return this.#saved.get(key);
     this.#saved.set(key, refusal ?? { status: change.method === "DELETE" ? 204 : 201 });
     if (refusal === undefined) {
       change.applied += 1;
       this.#world.log(`the server applies ${change.name}`);
       if (change.applied > 1) this.#world.violate("once: applied twice", describe(change));
-      this.#checkOrder(change);
+      this.#checkOrder(attempt);
     }
     return this.#saved.get(key);
   };
 
-  /** @type {(change: Change) => void} Only a request that was cancelled while it ran may arrive after its key's next one. */
-  #checkOrder = (change) => {
+  /** @type {(attempt: Attempt) => void} Only a request that was cancelled while it ran may arrive after its key's next one. */
+  #checkOrder = (attempt) => {
+    const { change } = attempt;
     const world = this.#world;
     const next = world.changes.find((other) => precedes(change, other) && other.applied > 0);
     if (next === undefined || !keepsItsPlace(world, change)) return;
-    if (mayBeStopped(change)) world.log(`${change.name} comes after ${next.name}`);
+    if (mayBeStopped(change) || world.mayBeCancelledInFlight?.(attempt))
+      world.log(`${change.name} comes after ${next.name}`);
     else world.violate("order: applied late", `${describe(change)} is applied after ${describe(next)}`);
   };
 }

@@ -59,6 +59,10 @@ export const hasJumped = ({ jumps }, since) => jumps.some((at) => at >= since);
 /** @type {(attempt: Attempt) => boolean} Only that attempt has the caller's `Authorization`. */
 export const isDirect = ({ init }) => new Headers(init.headers).get("authorization") === "caller";
 
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Without Web Locks the engine stores its lock, and goes on if there is no room. */
+export const mayLackLock = ({ settings, fullUntil }, attempt) =>
+  !settings.hasLocks && !isDirect(attempt) && fullUntil >= attempt.beganAt - BRIEFLY;
+
 /** @type {(attempt: Attempt) => boolean} Whether its answer is one for the caller. */
 export const isFinal = (attempt) =>
   isDirect(attempt) && attempt.answer !== undefined && ![408, 429, 502, 503, 504].includes(attempt.answer.status);

@@ -1,15 +1,18 @@
 // One run of `pocket-broker/fetch`: its settings, its parts, and its story.
 import { BaseWorld } from "../base-world.mjs";
 import { Chance } from "../chance.mjs";
+import { mayBeCancelled } from "../ledger.mjs";
 import { withQuirks } from "../quirks.mjs";
 import { MISHAPS } from "../server.mjs";
 import { App } from "./app.mjs";
 import { checkEnd, settle } from "./checks/end.mjs";
 import { checkSending } from "./checks/sending.mjs";
 import { FAULTS } from "./faults.mjs";
+import { BRIEFLY, hasJumped, isDirect, mayLackLock } from "./ledger.mjs";
 import { networkOf, serverOf } from "./network.mjs";
 import { ACTIONS, flush, press, save } from "./user.mjs";
 
+/** @import { Attempt } from "../ledger.mjs" */
 /** @import { Span } from "./ledger.mjs" */
 
 /** Actions and faults begin within so many milliseconds. */
@@ -56,6 +59,15 @@ export class FetchWorld extends BaseWorld {
     this.settings = withQuirks(settingsOf(this.chance), seed, this.chance);
     this.network.on("send", (attempt) => checkSending(this, attempt));
   }
+
+  /** @type {(attempt: Attempt) => boolean} `cancel` spares an attempt only while it has a lock or a lease, which a clock jump can end. */
+  mayBeCancelledInFlight = (attempt) => {
+    const { change, beganAt } = attempt;
+    const hasLostLease = isDirect(attempt)
+      ? hasJumped(this, change.madeAt)
+      : !this.settings.hasLocks && hasJumped(this, beganAt - BRIEFLY);
+    return mayBeCancelled(change) && (hasLostLease || mayLackLock(this, attempt));
+  };
 
   async story() {
     const { clock, settings, log } = this;

@@ -1,6 +1,6 @@
 // What must hold whenever a request is sent. The server itself reports a request that it applies twice, or out of order.
 import { checkVerdicts } from "../../checks/verdicts.mjs";
-import { describe, mayHaveFailed } from "../../ledger.mjs";
+import { describe, mayBeCancelled, mayHaveFailed } from "../../ledger.mjs";
 import {
   BRIEFLY,
   hadBadStorage,
@@ -8,6 +8,7 @@ import {
   isBefore,
   isDirect,
   isOwed,
+  mayLackLock,
   noteStored,
   was,
   wasBlocked,
@@ -31,14 +32,11 @@ const isExclusive = (world, attempt) => {
   );
 };
 
-/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Without Web Locks the engine stores its lock, and goes on if there is no room. */
-const mayLackLock = ({ settings, fullUntil }, attempt) =>
-  !settings.hasLocks && !isDirect(attempt) && fullUntil >= attempt.beganAt - BRIEFLY;
-
-/** @type {(world: FetchWorld, running: Attempt, next: Attempt) => boolean} Whether another tab has taken the same request for lack of a lock. */
+/** @type {(world: FetchWorld, running: Attempt, next: Attempt) => boolean} Whether another tab has taken or cancelled the same request for lack of a lock. */
 const isDoubled = (world, running, next) =>
   mayLackLock(world, running) &&
-  [...running.change.attempts, next].some(({ change, tab }) => change === running.change && tab !== running.tab);
+  (mayBeCancelled(running.change) ||
+    [...running.change.attempts, next].some(({ change, tab }) => change === running.change && tab !== running.tab));
 
 /** @type {(world: FetchWorld, write: Write, other: Write) => boolean} Whether the tab of an unstored request could not read another. */
 const isUnknown = (world, { tab, madeAt }, other) =>
