@@ -7,7 +7,15 @@ import { resultOf } from "../util/indexed-db.js";
 import { sleep } from "../util/waiting.js";
 import { Database, type Stores } from "./database.js";
 import { Leases } from "./leases.js";
-import { isCallerWaiting, type Lease, type Listed, type Phase, type RequestRecord, sizeOf } from "./record.js";
+import {
+  isCallerWaiting,
+  isFailed,
+  type Lease,
+  type Listed,
+  type Phase,
+  type RequestRecord,
+  sizeOf,
+} from "./record.js";
 
 /** A body of so many bytes is stored outside its record, which keeps the list of records quick to read. */
 export const LARGE_BODY = 8_192;
@@ -22,6 +30,8 @@ export class RequestStore {
   readonly leases: Leases = new Leases();
   /** The last list, with what `reconcile` has stored since. */
   known: Listed[] = [];
+  /** By id, the records that this page has added and not removed, until a list has read them. */
+  readonly unlisted: Map<string, RequestRecord> = new Map();
   /** The next list takes nothing from `known`. */
   isStale = false;
   /** Resolves when every `add` so far has ended. */
@@ -30,7 +40,7 @@ export class RequestStore {
   #batch: Batch | undefined;
   readonly #name: string;
   readonly #onChange: () => void;
-  /** By id, the updates that could not be stored. This page still goes by them. */
+  /** By id, the updates that could not be stored. The pages that were open go by them. */
   readonly #unstored = new Map<string, Partial<RequestRecord>>();
   #channel: BroadcastChannel | undefined;
   #changed = new AbortController();
@@ -58,6 +68,7 @@ export class RequestStore {
       last = order;
     }
     this.isStale = false;
+    const added = [...this.unlisted.keys()];
     for (;;) {
       const [recent, ids] = (await this.database.transact("readonly", ({ requests, unrelayed }) =>
         Promise.all([
@@ -72,12 +83,15 @@ export class RequestStore {
       if (records.length === 0) this.#unstored.clear();
       const backlogs = new Set<string | undefined>();
       this.known = records.map((stored): Listed => {
-        const record = { ...stored, ...this.#unstored.get(stored.id) };
-        const phase = unrelayed.has(record.id) ? this.#phaseOf(record) : "relayed";
+        const isRelayed = !unrelayed.has(stored.id);
+        // The stored end of the lease, or what the engine has stored, is newer than any update that failed.
+        const record = { ...stored, ...(stored.lease && !isRelayed && this.#unstored.get(stored.id)) };
+        const phase = isRelayed ? "relayed" : this.#phaseOf(record);
         if (phase !== "direct") backlogs.add(record.lane);
         // A call behind a backlog gets "queued" at once, and its tab may have no room to store that.
         return { ...record, phase: phase === "direct" && backlogs.has(record.lane) ? "late" : phase };
       });
+      for (const id of added) this.unlisted.delete(id);
       return this.known;
     }
   });
@@ -95,7 +109,11 @@ export class RequestStore {
     const batch = (isLarge ? undefined : this.#batch) ?? this.#beginBatch(size);
     this.#batch = isLarge ? undefined : batch;
     const index = batch.inserts.push((stores) => insert(stores, given, isLarge, leaseBehind)) - 1;
-    return batch.committed.then((added) => added?.[index] as Added);
+    return batch.committed.then((all): Added => {
+      const added = all?.[index] as Added;
+      this.unlisted.set(given.id, added.record);
+      return added;
+    });
   }
 
   #beginBatch(bytes: number): Batch {
@@ -121,10 +139,12 @@ export class RequestStore {
   update(id: string, changes: Partial<RequestRecord>): Promise<boolean> {
     return this.write("strict", async (stores): Promise<boolean> => {
       const record = await recordWith(stores, id);
-      if (record !== undefined) stores.requests.put({ ...record, ...changes });
+      // Another tab may have taken the request over, and stored why it failed.
+      if (record !== undefined && !isFailed(record)) stores.requests.put({ ...record, ...changes });
       return record !== undefined;
     }).then(Boolean, (): boolean => {
       this.#unstored.set(id, changes);
+      this.#broadcast([id, changes]);
       this.#notify();
       return true;
     });
@@ -132,7 +152,7 @@ export class RequestStore {
 
   /** Removes those of the requests that the engine does not have, and returns their number. They will not be sent again. */
   async remove(records: RequestRecord[], durability: IDBTransactionDurability = "strict"): Promise<number> {
-    return (
+    const removed =
       (await this.write(durability, async ({ requests, unrelayed }): Promise<number> => {
         const counts = await Promise.all(records.map(({ id }) => resultOf(unrelayed.count(id))));
         const removable = records.filter((_, index) => counts[index]);
@@ -142,8 +162,9 @@ export class RequestStore {
         }
         requests.transaction.commit?.();
         return removable.length;
-      })) ?? 0
-    );
+      })) ?? 0;
+    if (removed > 0) for (const { id } of records) this.unlisted.delete(id);
+    return removed;
   }
 
   /** The request with its body; undefined if that is large and no longer here. */
@@ -171,7 +192,8 @@ export class RequestStore {
     if (this.#channel === undefined) return;
     // An open channel would keep Node running.
     (this.#channel as { unref?(): void }).unref?.();
-    this.#channel.onmessage = (): void => {
+    this.#channel.onmessage = ({ data }: MessageEvent<Unstored | 0>): void => {
+      if (Array.isArray(data)) this.#unstored.set(...data);
       this.database.isDeleted = false;
       this.#notify();
       this.#onChange();
@@ -186,8 +208,8 @@ export class RequestStore {
   }
 
   /** `add` calls it before its commit, in case the tab dies then. The reads of other tabs wait for that commit. */
-  #broadcast(): void {
-    if (!this.database.isDeleted) safely(() => this.#channel?.postMessage(0));
+  #broadcast(message: Unstored | 0 = 0): void {
+    if (!this.database.isDeleted) safely(() => this.#channel?.postMessage(message));
   }
 
   #notify(): void {
@@ -203,6 +225,9 @@ export interface Added {
   record: RequestRecord;
   isFirst: boolean;
 }
+
+/** An update that could not be stored. */
+type Unstored = [id: string, changes: Partial<RequestRecord>];
 
 type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
 

@@ -13,6 +13,16 @@ const PACKAGE = resolve(process.env.PACKAGE || join(ROOT, "pkg"));
 const BUNDLE = join(PACKAGE, "dist/classic.js");
 export const WASM = new WebAssembly.Module(readFileSync(join(PACKAGE, "wasm/pocket_broker_bg.wasm")));
 
+// Node 20 keeps a listener with the option `signal` in a global registry, and with it the memory of its whole run.
+const { addEventListener } = EventTarget.prototype;
+EventTarget.prototype.addEventListener = function (type, listener, options) {
+  if (!options?.signal) return addEventListener.call(this, type, listener, options);
+  const { signal, ...others } = options;
+  if (signal.aborted) return;
+  addEventListener.call(this, type, listener, others);
+  addEventListener.call(signal, "abort", () => this.removeEventListener(type, listener, others), { once: true });
+};
+
 /** The bundle as a function of its globals. Unlike a context for each tab, this is compiled and optimized once. */
 let evaluate;
 
@@ -39,6 +49,7 @@ export class Tab {
     this.#world = world;
     this.#latency = world.chance.pick([0.1, 1, 4]);
     this.name = name;
+    this.openedAt = world.clock.now;
     const globals = this.#globals();
     this.window = extend(globalThis, globals);
     for (const alias of ["globalThis", "self", "window", "global"]) globals[alias] = this.window;
@@ -100,7 +111,6 @@ export class Tab {
   #globals() {
     const { clock, network, storage, locks, broadcasts, localItems, settings, log } = this.#world;
     const chance = this.#world.chance.fork();
-    const openedAt = clock.now;
     const timeOrigin = clock.wall();
     const print = (...values) => this.isClosed || log(`${this.name} logs: ${values.join(" ").replaceAll("\n", "")}`);
     return {
@@ -124,7 +134,7 @@ export class Tab {
       setTimeout: (work, ms) => this.after(Math.max(1, ms | 0), work),
       clearTimeout: clock.cancel,
       queueMicrotask: (work) => void Promise.resolve().then(work),
-      performance: { timeOrigin, now: () => clock.now - openedAt },
+      performance: { timeOrigin, now: () => clock.now - this.openedAt },
       Date: new Proxy(Date, {
         get: (_, name) => (name === "now" ? clock.wall : Date[name]),
         construct: (_, values) => (values.length > 0 ? new Date(...values) : new Date(clock.wall())),

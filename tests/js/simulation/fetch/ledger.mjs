@@ -27,6 +27,8 @@ export class Write extends Change {
   requestSignal;
   /** A `flush` has given 0 since it was stored. */
   isFlushed = false;
+  /** @type {Set<Tab>} The tabs whose `unsent` has had it. */
+  listedIn = new Set();
 }
 
 /** @type {<T>(world: FetchWorld, kind: Span["kind"], tab: Tab, work: Promise<T>) => Promise<T>} */
@@ -56,6 +58,10 @@ export const hasJumped = ({ jumps }, since) => jumps.some((at) => at >= since);
 
 /** @type {(attempt: Attempt) => boolean} Only that attempt has the caller's `Authorization`. */
 export const isDirect = ({ init }) => new Headers(init.headers).get("authorization") === "caller";
+
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Without Web Locks the engine stores its lock, and goes on if there is no room. */
+export const mayLackLock = ({ settings, fullUntil }, attempt) =>
+  !settings.hasLocks && !isDirect(attempt) && fullUntil >= attempt.beganAt - BRIEFLY;
 
 /** @type {(attempt: Attempt) => boolean} Whether its answer is one for the caller. */
 export const isFinal = (attempt) =>
