@@ -93,21 +93,28 @@ git-package: build
 
 # Filters for the tests that run random seeds. The other tests of the simulations break the broker on purpose, which is slow.
 SEEDED := seeds brokers_receive relays_move dependents_wait
-test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: 16 seeds of each simulation; SKIP=text leaves tests out)
-	@.ci/tools rust
 ifeq ($(QUICK),1)
+# Clippy compiles the quick suite, which saves lint-rust a pass over the same code. Its output needs a folder of its own.
+test-native: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
+test-native: export CLIPPY_ARGS := -Dwarnings
+test-native: export CARGO_TARGET_DIR := $(TARGET)/quick
+endif
+test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, and fewer seeds; SKIP=text leaves tests out)
+ifeq ($(QUICK),1)
+	@.ci/tools rustfmt-clippy
 	cargo test --no-fail-fast --lib --test client $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs))
 	cargo test --test simulation -- $(SEEDED)
 else
+	@.ci/tools rust
 	ALL_SEEDS=1 cargo test --no-fail-fast --all-targets -- --include-ignored $(SKIP:%=--skip %)
 endif
 	cargo test --doc -- $(SKIP:%=--skip %)
 
 simulate: simulate-rust simulate-js ## all simulations, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which prints its trace)
 
-simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 100 seeds; JOBS=1 sets the threads; PACKAGE=folder tests another build)
+simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 40 seeds and the rare ones; JOBS=1 sets the threads; PACKAGE=folder tests another build)
 	@.ci/tools npm-js
-	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),100,20000))" node tests/js/simulation/run.mjs
+	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),40,20000))" node tests/js/simulation/run.mjs
 
 simulate-rust: ## the engine's simulations of several tabs, of several brokers, of relays and of dependencies
 	@.ci/tools rust
@@ -224,24 +231,24 @@ lint: lint-rust lint-js lint-python lint-workflows ## all lints, warnings denied
 
 # In a folder of its own, so that it does not wait for Cargo's lock while the tests compile.
 lint-rust: export CARGO_TARGET_DIR := $(TARGET)/lint
-lint-rust: ## formatting, clippy and rustdoc, native and wasm32 (QUICK=1: no rustdoc, and most conformance tests only natively)
+lint-rust: ## formatting, clippy and rustdoc, native and wasm32 (QUICK=1: only the files that `make test-native QUICK=1` does not lint)
 	@.ci/tools rustfmt-clippy wasm-target
 	cargo fmt --all --check
-	cargo clippy --all-targets -- -D warnings
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo clippy --manifest-path tests/fuzz/Cargo.toml --config profile.dev.debug=false --no-default-features -- -D warnings
 	cargo clippy --workspace --lib --examples --test client --test dedicated_worker --target $(WASM32) -- -D warnings
 ifeq ($(QUICK),0)
+	cargo clippy --all-targets -- -D warnings
 	cargo clippy --workspace --test window --target $(WASM32) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
 endif
 
-lint-js: build ## Biome's linter and formatter, and TypeScript's types and doc comments
+# The build has checked the types of pkg/src.
+lint-js: build ## Biome's linter and formatter, the type tests, and TypeScript's doc comments
 	@.ci/tools npm-js
 	node --test --test-reporter=spec .ci/lint-ignore.test.mjs
 	tests/js/node_modules/.bin/biome check --error-on-warnings
-	npm --prefix pkg run --silent check
 	node --test --test-reporter=spec tests/js/types/compile.mjs
 	node .ci/docs.mjs
 

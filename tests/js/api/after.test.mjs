@@ -1,5 +1,6 @@
 /** `after` in the package: its spellings, the relay, and what readers do with blocked messages. The conformance suite has its rules. */
 import { inStagingPage } from "../fixtures/staging-tests.mjs";
+import { onlyInTestAll } from "../support/quick.mjs";
 
 inStagingPage(
   "every way to enqueue takes each spelling of after at the call, and refuses a bad one",
@@ -132,6 +133,7 @@ inStagingPage(
     await broker.receive("other");
     h.equal((await handled.promise).length, 10_000);
   },
+  { skip: onlyInTestAll },
 );
 
 inStagingPage(

@@ -90,19 +90,45 @@ export const SLOW = [
   "replay-unseen",
   "two-brokers",
   "unheard",
+  // The native suite or a simulation has their rules.
+  "clock-jumps",
+  "commit",
+  "delayed-far",
+  "deliver",
+  "events",
+  "failures",
+  "limits",
+  "relay-no-room",
+  "replay-independent",
+  "replay-soon",
+  "robbing",
+  "transmitters",
+  "views",
+  "waiting",
+  // `schemas` opens the same saved databases.
+  "saved-related",
+  "upgrade",
   // Rare damage, and faults that other projects have reported.
   "bug-reports",
   "corrupt",
   "eviction",
   "kill-findings",
   "lost-files",
+  "quota-recovery",
+  "unanswered",
   // Further cases of an add-on that has another file in the quick suite.
   "delayed-stores",
   "docs-move",
   "docs-nats",
   "docs-offline-sync",
   "docs-reminder",
+  "background-sync-frame",
+  "fetch-sync",
   "http-answers",
+  "http-route",
+  "http-server",
+  "large-files",
+  "wasm-download",
   "inspector",
   "inspector-pending",
   "inspector-requests",
@@ -127,8 +153,8 @@ export const SLOW = [
   "tabs-page",
 ];
 
-/** What the quick suite runs in the other browsers: storage, locks, Blobs and the page lifecycle differ between engines. */
-const ENGINE_SPECIFIC = ["blobs", "closing-tab", "lifecycle", "stage"];
+/** What the quick suite runs in the other browsers: storage, Blobs and the end of a page differ between engines. */
+const ENGINE_SPECIFIC = ["blobs", "closing-tab", "stage"];
 
 /** What the quick suite runs without Web Locks, in the main browser. */
 const QUICK_WITHOUT_LOCKS = ["transaction"];

@@ -9,6 +9,7 @@ import { after, test } from "node:test";
 import { blocks, read as readPage } from "../support/code-blocks.mjs";
 import { packedPackage } from "../support/packed.mjs";
 import { ROOT } from "../support/paths.mjs";
+import { onlyInTestAll } from "../support/quick.mjs";
 
 const LONGEST_MESSAGE = 250;
 const SAYS = /@ts-expect-error says (.+)/;
@@ -60,7 +61,7 @@ for (const [subject, folder] of [["the package's types", "."], ["types with othe
   const expected = takeExpectations(folder);
   for (const compiler of ["typescript-oldest", "typescript-latest"]) {
     const { version } = JSON.parse(readFileSync(join(modules, compiler, "package.json"), "utf8"));
-    test(`${subject}, TypeScript ${version}`, () => {
+    test(`${subject}, TypeScript ${version}`, { skip: compiler === "typescript-oldest" && onlyInTestAll }, () => {
       const missing = new Map(expected);
       const problems = [];
       for (const { place, message, whole } of compile(compiler, folder)) {
