@@ -5,7 +5,6 @@ import { cp, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { onlyInTestAll } from "../js/support/quick.mjs";
 import { host, open, outputOf } from "./support/browser.mjs";
 import { filesIn, project, run, VITE } from "./support/project.mjs";
 
@@ -104,7 +103,7 @@ test("a later import() with broker.relay() sends what was staged before it, and 
   await page.close();
 });
 
-test("the page sends by itself when the browser refuses Background Sync", { skip: onlyInTestAll }, async (t) => {
+test("the page sends by itself when the browser refuses Background Sync", async (t) => {
   await run(folder, `"${VITE[8]}" build --mode fallback`);
   await writeFile(join(dist, "fallback/sw.js"), "");
   const { page, assertSent } = await firstLoad(t, join(dist, "fallback"), "fallback");

@@ -98,11 +98,16 @@ export const SLOW = [
   "events",
   "failures",
   "limits",
+  "poison",
   "relay-no-room",
+  "relay-records",
   "replay-independent",
   "replay-soon",
+  "retries",
   "robbing",
+  "timers",
   "transmitters",
+  "values",
   "views",
   "waiting",
   // `schemas` opens the same saved databases.
@@ -115,10 +120,13 @@ export const SLOW = [
   "kill-findings",
   "lost-files",
   "quota-recovery",
+  "trap",
   "unanswered",
   // Further cases of an add-on that has another file in the quick suite.
   "delayed-stores",
+  "bodies",
   "docs-move",
+  "encode",
   "docs-nats",
   "docs-offline-sync",
   "docs-reminder",
@@ -153,8 +161,8 @@ export const SLOW = [
   "tabs-page",
 ];
 
-/** What the quick suite runs in the other browsers: storage, Blobs and the end of a page differ between engines. */
-const ENGINE_SPECIFIC = ["blobs", "closing-tab", "stage"];
+/** What the quick suite runs in the other browsers: Blobs and the end of a page differ between engines. */
+const ENGINE_SPECIFIC = ["blobs", "closing-tab"];
 
 /** What the quick suite runs without Web Locks, in the main browser. */
 const QUICK_WITHOUT_LOCKS = ["transaction"];
