@@ -139,7 +139,8 @@ export class Server {
     } catch (error) {
       if (!nobodyAnswered(error)) throw error;
       await this.#makeStreams();
-      return (await this.#answer(js.publish(subject, payload, options))).duplicate;
+      // A stream that another client is creating is listed shortly before it takes messages.
+      return (await this.#answer(js.publish(subject, payload, { ...options, retries: 3 }))).duplicate;
     }
   }
 
@@ -214,7 +215,9 @@ export class Server {
     } catch (error) {
       if (numberOf(error) !== STREAM_NOT_FOUND) throw error;
       await manager.streams.add(config).catch((second: unknown) => {
-        if (numberOf(second) !== STREAM_EXISTS) throw second; // Somebody else was faster.
+        if (numberOf(second) === STREAM_EXISTS) return; // Somebody else was faster.
+        // In that race, nats-server 2.9 may instead say that the subjects overlap.
+        return manager.streams.info(config.name).catch(() => Promise.reject(second));
       });
     }
   }
