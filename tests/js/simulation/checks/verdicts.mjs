@@ -1,6 +1,6 @@
 // What the last answer means for the next attempt, in both kinds of run.
 import { isDirect } from "../fetch/ledger.mjs";
-import { describe, isAmbiguous, isConflict, isDirect4xx, seemsUnsent } from "../ledger.mjs";
+import { describe, isAmbiguous, isConflict, isDirect4xx, isSuccess, seemsUnsent } from "../ledger.mjs";
 
 /** @import { Attempt } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */
@@ -26,6 +26,7 @@ export const checkVerdicts = (world, { change, key, tab }) => {
   if (isDisturbed) return;
   // Only its own tab has the late answer to a direct attempt. Any other repeats the request.
   const isAnswerKnown = !isDirect(last) || last.tab === tab;
-  if (isConflict(last) && isAnswerKnown && !attempts.some(isAmbiguous)) violate("verdict: conflict retried");
+  const mayBeApplied = attempts.some((one) => isAmbiguous(one) || (isSuccess(one) && isDirect(one) && one.tab !== tab));
+  if (isConflict(last) && isAnswerKnown && !mayBeApplied) violate("verdict: conflict retried");
   if (world.clock.now < last.endedAt + 1_000 * last.answer?.retryAfter - 1) violate("verdict: Retry-After ignored");
 };

@@ -45,13 +45,18 @@ const isUnknown = (world, { tab, madeAt }, other) =>
   (other.storedAt >= madeAt ||
     wasBlocked(world, was(world, "frozen", madeAt, tab) ? madeAt : world.clock.now - BRIEFLY));
 
+/** @type {(attempt: Attempt) => boolean} Whether it is a direct attempt that the engine repeated before its answer came. */
+const isTakenOver = (attempt) => isDirect(attempt) && attempt.change.attempts[1]?.beganAt < attempt.endedAt;
+
 /** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether its `Retry-After` binds the sender now. */
-const isPausing = (world, { answer, endedAt, tab }, sender) => {
+const isPausing = (world, attempt, sender) => {
+  const { answer, endedAt, tab } = attempt;
   if (![429, 503].includes(answer?.status) || !(world.clock.now < endedAt + 1_000 * answer.retryAfter - 1))
     return false;
   const isStored = tab.closedAt > endedAt + BRIEFLY && !hadBadStorage(world, endedAt);
   return (
     (sender === tab || isStored) &&
+    !isTakenOver(attempt) &&
     wasFree(world, tab, endedAt) &&
     !was(world, "hurrying", endedAt) &&
     !hasJumped(world, endedAt)
