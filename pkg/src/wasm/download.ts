@@ -3,6 +3,7 @@ import { unlessAborted } from "../util/abort.js";
 import { safely, withName } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
 import { nextTurn } from "../util/turns.js";
+import { deleteSavedBytes, saveBytes, savedBytes } from "./saved-download.js";
 
 /** Milliseconds without a byte after which a download is abandoned. */
 export const STALL = 30_000;
@@ -51,7 +52,7 @@ export class Download {
       () => isHttp,
       absolute,
     );
-    if (!response.ok) partial = undefined;
+    if (!response.ok) await this.#keep(undefined);
     return response;
   }
 
@@ -105,19 +106,28 @@ export class Download {
       this.failure ??= isOffline() ? "offline" : "interrupted";
       // The signal does not reach a Response that the application has fetched.
       cancel(reader);
-      this.#keep(withPartial(response, joined(chunks)));
+      await this.#keep(withPartial(response, joined(chunks)));
       throw cause;
     }
     const bytes = withPartial(response, joined(chunks));
-    this.#keep(isCutShort(response, bytes) ? bytes : undefined);
+    await this.#keep(isCutShort(response, bytes) ? bytes : undefined);
     return bytes;
   }
 
   /** On a link that drops more often than a download takes, starting again each time would never finish. */
-  #keep(bytes: Uint8Array | undefined): void {
+  async #keep(bytes: Uint8Array<ArrayBuffer> | undefined): Promise<void> {
     const url = this.#resumable;
-    if (url === undefined || bytes === undefined || bytes.length <= OVERLAP) partial = undefined;
-    else if (bytes.length > (partial?.bytes.length ?? 0)) partial = { url, bytes, resumes: partial !== undefined };
+    if (url === undefined || bytes === undefined || bytes.length <= OVERLAP) {
+      partial = undefined;
+      if (url !== undefined) void deleteSavedBytes();
+      return;
+    }
+    // It is read only after a cut, because a whole download is compressed, and the browser caches it.
+    const saved = await savedBytes(url);
+    if (saved && saved.length > (partial?.bytes.length ?? 0)) partial = { url, bytes: saved, resumes: true };
+    if (bytes.length <= (partial?.bytes.length ?? 0)) return;
+    partial = { url, bytes, resumes: partial !== undefined };
+    await saveBytes(url, bytes);
   }
 
   /** Closes the connection, behind which a browser's cache would queue the next request. */
