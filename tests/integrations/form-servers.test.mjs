@@ -117,7 +117,7 @@ test("SvelteKit: the README's form keeps what the server has not saved, online a
   await shows(page, 1);
   await expire(page);
   link.isDown = false;
-  await page.waitForFunction(() => document.querySelector("output").value === "1 unsent, 1 refused", {
+  await page.waitForFunction(() => document.querySelector("output").value === "1 unsent, of which 1 failed", {
     timeout: 60_000,
   });
   assert.deepEqual(await server.saved(), ["stay"]);

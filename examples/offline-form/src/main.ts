@@ -18,5 +18,5 @@ form.addEventListener("submit", async (event) => {
 });
 
 offline.unsent.subscribe((all) => {
-  if (all) document.querySelector("output")!.value = `${all.length} unsent, ${all.filter(({ state }) => state === "failed").length} refused`;
+  if (all) document.querySelector("output")!.value = `${all.length} unsent, of which ${all.filter(({ state }) => state === "failed").length} failed`;
 });
