@@ -45,8 +45,9 @@ const isUnknown = (world, { tab, madeAt }, other) =>
   (other.storedAt >= madeAt ||
     wasBlocked(world, was(world, "frozen", madeAt, tab) ? madeAt : world.clock.now - BRIEFLY));
 
-/** @type {(attempt: Attempt) => boolean} Whether it is a direct attempt that the engine repeated before its answer came. */
-const isTakenOver = (attempt) => isDirect(attempt) && attempt.change.attempts[1]?.beganAt < attempt.endedAt;
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Whether a direct attempt's lease may have ended before its answer came. */
+const mayBeTakenOver = (world, attempt) =>
+  isDirect(attempt) && (hasJumped(world, attempt.change.madeAt) || attempt.endedAt > attempt.change.madeAt + TIMEOUT);
 
 /** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether its `Retry-After` binds the sender now. */
 const isPausing = (world, attempt, sender) => {
@@ -56,7 +57,7 @@ const isPausing = (world, attempt, sender) => {
   const isStored = tab.closedAt > endedAt + BRIEFLY && !hadBadStorage(world, endedAt);
   return (
     (sender === tab || isStored) &&
-    !isTakenOver(attempt) &&
+    !mayBeTakenOver(world, attempt) &&
     wasFree(world, tab, endedAt) &&
     !was(world, "hurrying", endedAt) &&
     !hasJumped(world, endedAt)
