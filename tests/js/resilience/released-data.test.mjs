@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
-import { inPage } from "../fixtures/harness.mjs";
+import { browserName, inPage } from "../fixtures/harness.mjs";
 
 /** @type {(format: number) => unknown} */
 const savedIn = (format) =>
@@ -234,6 +234,7 @@ function withFormat3(title, body) {
   const helpers = `await (${setUpFormat3})(h, await (${setUp})(h, pb, given))`;
   inPage(`${title} (37ee04b)`, `async (h, pb, given) => (${body})(h, ${helpers}, pb)`, {
     argument: { saved: savedIn(3), hours: 0 },
+    skip: browserName === "webkit" && "the saved databases hold Blobs, which its store refuses under automation",
   });
 }
 
