@@ -100,9 +100,10 @@ export class Coordinator implements Host {
       const records = await (hasBegun ? store.listRecent() : store.list());
       if (!hasBegun && (loader.engine || records.some((record) => isBacklog(record) && !isFailed(record)))) {
         hasBegun = true;
+        // After the signal, `endWaits` could end a pause that the server has asked for since.
         await loader
           .load()
-          .then((engine) => engine.handOver().then(() => endWaits(engine.broker)))
+          .then((engine) => engine.handOver().then(() => signal.aborted || endWaits(engine.broker)))
           .catch(() => {});
       }
       const isIdle = (await loader.engine?.idle()) ?? true;
