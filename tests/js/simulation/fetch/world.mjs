@@ -8,7 +8,7 @@ import { App } from "./app.mjs";
 import { checkEnd, settle } from "./checks/end.mjs";
 import { checkSending } from "./checks/sending.mjs";
 import { FAULTS } from "./faults.mjs";
-import { BRIEFLY, hasJumped, isDirect, mayLackLock } from "./ledger.mjs";
+import { BRIEFLY, hasJumped, isDirect, mayLackMark } from "./ledger.mjs";
 import { networkOf, serverOf } from "./network.mjs";
 import { ACTIONS, flush, press, save } from "./user.mjs";
 
@@ -60,13 +60,13 @@ export class FetchWorld extends BaseWorld {
     this.network.on("send", (attempt) => checkSending(this, attempt));
   }
 
-  /** @type {(attempt: Attempt) => boolean} `cancel` spares an attempt only while it has a lock or a lease, which a clock jump can end. */
+  /** @type {(attempt: Attempt) => boolean} `cancel` spares an attempt only while it has a mark and a lock or a lease, which a clock jump can end. */
   mayBeCancelledInFlight = (attempt) => {
     const { change, beganAt } = attempt;
     const hasLostLease = isDirect(attempt)
       ? hasJumped(this, change.madeAt)
       : !this.settings.hasLocks && hasJumped(this, beganAt - BRIEFLY);
-    return mayBeCancelled(change) && (hasLostLease || mayLackLock(this, attempt));
+    return mayBeCancelled(change) && (hasLostLease || mayLackMark(this, attempt));
   };
 
   async story() {

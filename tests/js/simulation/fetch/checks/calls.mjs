@@ -2,7 +2,7 @@
 import { resultOf } from "../../browser/storage.mjs";
 import { describe } from "../../ledger.mjs";
 import { DATABASES } from "../app.mjs";
-import { BRIEFLY, isFinal, isOwed, wasFree } from "../ledger.mjs";
+import { BRIEFLY, hasJumped, isDirect, isFinal, isOwed, wasFree } from "../ledger.mjs";
 import { checkList } from "./unsent.mjs";
 
 /** @import { App } from "../app.mjs" */
@@ -17,9 +17,13 @@ export const checkResult = (world, app, write, response) => {
   const violate = (rule) =>
     world.violate(rule, `${describe(write)} is ${result} after ${Math.round(settledAt - madeAt)} ms`);
   if (isUnstored) return void (result === "queued" && violate("call: queued but not stored"));
+  // If the clock jumps ahead and back, a request that another tab has finished looks deleted within its lease. The caller then gets any answer.
+  const seemsDeleted = hasJumped(world, madeAt) && attempts.length > 1;
+  const isForCaller = (attempt) =>
+    isFinal(attempt) || (seemsDeleted && isDirect(attempt) && attempt.answer !== undefined);
   if (
     result === "answered" &&
-    (response.bodyUsed || !attempts.some((one) => isFinal(one) && one.answer.status === response.status))
+    (response.bodyUsed || !attempts.some((one) => isForCaller(one) && one.answer.status === response.status))
   )
     violate("call: wrong answer");
   if (settledAt > madeAt + world.settings.wait + BRIEFLY && wasFree(world, app.tab, madeAt))

@@ -1,7 +1,7 @@
 // What must hold once the faults have ended.
 import { SOON, startOf } from "../../checks/soon.mjs";
 import { describe } from "../../ledger.mjs";
-import { BRIEFLY, isOwed } from "../ledger.mjs";
+import { BRIEFLY, isOwed, mayLackMark } from "../ledger.mjs";
 
 /** @import { FetchWorld } from "../world.mjs" */
 
@@ -37,7 +37,8 @@ export const settle = async (world) => {
 };
 
 /** @type {(world: FetchWorld, flushed: number | undefined) => void} */
-export const checkEnd = ({ changes, cancels, activeApps, violate }, flushed) => {
+export const checkEnd = (world, flushed) => {
+  const { changes, cancels, activeApps, violate } = world;
   if (flushed !== 0 || activeApps().some(({ rows }) => rows?.length !== 0))
     violate("soon: not empty", `the last flush gives ${flushed}`);
   const dropped = changes.filter(({ result, applied }) => result === "queued" && applied === 0);
@@ -46,9 +47,11 @@ export const checkEnd = ({ changes, cancels, activeApps, violate }, flushed) => 
     violate("once: lost", `${dropped.map(describe)} never arrived, but cancel counted ${counted}`);
   for (const call of cancels) {
     const matching = changes.filter((write) => write.cancels.includes(call));
+    // An attempt without a mark may be about to send its request.
+    const isUnderWay = (attempt) => attempt.beganAt <= call.endedAt + (mayLackMark(world, attempt) ? BRIEFLY : 0);
     const stopped = matching.filter(
       ({ attempts, result, settledAt }) =>
-        (result === "queued" || settledAt >= call.beganAt) && attempts.every(({ beganAt }) => beganAt <= call.endedAt),
+        (result === "queued" || settledAt >= call.beganAt) && attempts.every(isUnderWay),
     );
     if (call.count > stopped.length)
       violate("cancel: counted but sent", `it counted ${call.count} of ${matching.map(describe)}`);

@@ -9,6 +9,7 @@ import {
   isDirect,
   isOwed,
   mayLackLock,
+  mayLackMark,
   noteStored,
   was,
   wasBlocked,
@@ -32,10 +33,10 @@ const isExclusive = (world, attempt) => {
   );
 };
 
-/** @type {(world: FetchWorld, running: Attempt, next: Attempt) => boolean} Whether another tab has taken or cancelled the same request for lack of a lock. */
+/** @type {(world: FetchWorld, running: Attempt, next: Attempt) => boolean} Whether the same request was cancelled for lack of a mark, or taken for lack of a lock. */
 const isDoubled = (world, running, next) =>
-  mayLackLock(world, running) &&
-  (mayBeCancelled(running.change) ||
+  (mayLackMark(world, running) && mayBeCancelled(running.change)) ||
+  (mayLackLock(world, running) &&
     [...running.change.attempts, next].some(({ change, tab }) => change === running.change && tab !== running.tab));
 
 /** @type {(world: FetchWorld, write: Write, other: Write) => boolean} Whether the tab of an unstored request could not read another. */
