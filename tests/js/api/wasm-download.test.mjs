@@ -69,8 +69,8 @@ withServer(
         const waited = await timers.advanceUntil(failure);
         h.ok(mode === "hold" ? waited >= 30_000 : waited === 30_000, `${waited} ms`);
         h.match((await failure).message, /nothing arrived for 30 s\. Try again/);
-        // The application's own request can be cancelled only through its response.
-        if (mode === "silent" && kind === "promise") await fetch(`${url}/more`);
+        // The application's own request can be cancelled only through its response, which Firefox closes when more of it arrives.
+        if (kind !== "url") await fetch(`${url}/more`);
         await h.until(async () => !(await isOpen()), `the end of the connection (${mode}, ${kind})`);
       }
     }, url);
