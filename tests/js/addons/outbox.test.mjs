@@ -332,6 +332,15 @@ onSite("when opening the broker hangs, an offline request fails, and is not stor
   assert.deepEqual(await storedBodies(page), ["kept"]);
 }, { skip: onlyInTestAll, prepare: (site) => { site.wasm = new Promise((resolve) => { site.releaseWasm = () => resolve("present"); }); } });
 
+onSite("a request that gets no answer is stored before the browser stops the worker", async (page, site) => {
+  const arrived = site.holdNextOrder();
+  const status = post(page, "soup");
+  await arrived;
+  site.isReachable = false;
+  assert.equal(await status, 202);
+  assert.deepEqual(await storedBodies(page), ["soup"]);
+}, { skip: onlyInTestAll });
+
 onSite("when the write hangs, an offline request fails instead of getting 202", async (page, site) => {
   const arrived = site.holdNextOrder();
   const status = post(page, "soup");
