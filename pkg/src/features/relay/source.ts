@@ -209,11 +209,11 @@ export class Source {
   }
 
   /**
-   * Runs a large write to another database. If Chromium refuses it for the quota, it also refuses the small ones that commit at that moment.
+   * Runs a large write to another database. If Chromium or Firefox refuses it for the quota, small ones that commit at that moment fail too.
    * So a read of the store holds back the application's transactions until the quota has been checked.
    */
   async withoutWriters<T>(write: () => Promise<T>): Promise<T> {
-    if (!/Chrome\//.test(globalThis.navigator?.userAgent)) return write();
+    if (!/(Chrome|Firefox)\//.test(globalThis.navigator?.userAgent)) return write();
     let written: Promise<T> | undefined;
     await this.#transact("readonly", async (store): Promise<void> => {
       await resultOf(store.count(0));
