@@ -73,6 +73,8 @@ async function tourInWorker(h, _, scope) {
     },
   };
   const worker = await start[scope]();
+  // Firefox may collect a worker that nothing refers to.
+  h.state.worker = worker;
   const { port1, port2 } = new MessageChannel();
   worker.postMessage("begin", [port2]);
   return new Promise((resolve) => {
