@@ -79,5 +79,5 @@ test("the packaged crate compiles outside the repository, and documents for the 
   for (const command of ["check", "doc --no-deps"]) {
     await run(join(folder, crate), `CARGO_INCREMENTAL=0 RUSTDOCFLAGS=-Dwarnings cargo ${command} --target ${platform} --target-dir "${target}"`);
   }
-  assert.ok(existsSync(join(target, platform, "doc/pocket_broker/struct.BrowserBroker.html")));
+  assert.ok(existsSync(join(target, platform, "doc/pocket_broker/client/struct.Client.html")));
 });
