@@ -73,10 +73,10 @@ const HANDLERS = {
 };
 
 async function begin(name) {
-  stage = "asking for the wasm";
-  const response = await fetch("/pkg/wasm/pocket_broker_bg.wasm");
-  stage = "compiling the wasm";
-  await init(response);
+  stage = "loading the wasm";
+  const load = () => init("/pkg/wasm/pocket_broker_bg.wasm");
+  // After a kill, Firefox may never answer a fetch. `init` then gives up, and an application tries again.
+  await load().catch((error) => (error.details?.reason === "stalled" ? load() : Promise.reject(error)));
   stage = "opening";
   broker = await openBroker(name);
   stage = "defining";
