@@ -98,6 +98,15 @@ impl Core {
         false
     }
 
+    /// Frees space for the mark of an attempt, and returns whether it did. The last block is for finishing the message.
+    pub(super) async fn make_room_for_mark(&self) -> bool {
+        if !self.host.store.has_quota() {
+            return false;
+        }
+        self.reserve.short_for.set(Some(0));
+        self.release_block(1).await
+    }
+
     /// Tries to put missing blocks back after a commit, less often the longer that fails.
     pub(super) async fn keep_reserve(&self) {
         let Reserve { short_for, compactions, .. } = &self.reserve;

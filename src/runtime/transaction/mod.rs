@@ -144,7 +144,7 @@ impl Transaction {
         self.stays_open_when_full.set(true);
     }
 
-    /// Whether what it has received is marked as in flight. On a full disk it is not, and a crash leaves no trace.
+    /// Whether what it has received is marked as in flight. On a full disk it may not be, and a crash leaves no trace.
     pub fn is_marked(&self) -> bool {
         self.attempts.has_begun()
     }
@@ -272,9 +272,10 @@ impl Transaction {
                     marks = true
                 }
                 Ok(_) => return outcome,
-                // The disk is too full for the attempt's mark. Receive without it, since receiving frees space.
+                // If the reserve has no room for the attempt's mark, receive without it, since receiving frees space.
                 Err(Interrupt::Failed(error)) if marks && error.code() == ErrorCode::QuotaExceeded => {
-                    (marks, has_room) = (false, false);
+                    has_room = self.core.make_room_for_mark().await;
+                    marks = has_room;
                 }
                 Err(_) => {
                     changes.taken = taken;

@@ -67,6 +67,20 @@ withQuota(
   { skip: onlyInTestAll, timeout: 200_000 },
 );
 
+withQuota("with the quota full, a running message is listed as running, and cancel leaves it", async (page) => {
+  await enqueue(page, 1, 100);
+  await whileFull(page, () =>
+    page.run(async (h) => {
+      const { broker } = h.state;
+      const seen = [];
+      const { handled } = await broker.drain("requests", async () => {
+        seen.push((await broker.pending("requests").first()).running, await broker.cancel("requests", {}));
+      });
+      h.equal([...seen, handled], [true, 0, 1]);
+    }),
+  );
+});
+
 withQuota("new messages do not get the space that a cancel has released from the reserve", async (page) => {
   await enqueue(page, 1, 100);
   await whileFull(page, async () => {

@@ -105,11 +105,15 @@ export class Storage {
   factory = new fake.IDBFactory();
   /** How many commits that only finish messages were refused in a row, although the reserve had a block. */
   needlessRefusals = 0;
+  /** Whether the reserve has had at most its last block while the storage was full. */
+  hasSpentReserve = false;
   #room = 0;
 
   /** @param {IDBTransaction} transaction one that is about to commit */
   refuses({ db, written, deleted }) {
     if (!this.isFull) return false;
+    const blocks = db._rawDatabase.rawObjectStores.get("journal")?.count();
+    if (blocks <= 1) this.hasSpentReserve = true;
     if (deleted?.has("journal")) {
       this.#room += COMMITS_PER_BLOCK;
       this.needlessRefusals = 0;
@@ -120,7 +124,7 @@ export class Storage {
       return false;
     }
     const finishes = deleted?.has("messages") && !written.has("messages");
-    if (finishes && db._rawDatabase.rawObjectStores.get("journal").count() > 0) this.needlessRefusals += 1;
+    if (finishes && blocks > 0) this.needlessRefusals += 1;
     return true;
   }
 

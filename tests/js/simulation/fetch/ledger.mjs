@@ -59,11 +59,15 @@ export const hasJumped = ({ jumps }, since) => jumps.some((at) => at >= since);
 /** @type {(attempt: Attempt) => boolean} Only that attempt has the caller's `Authorization`. */
 export const isDirect = ({ init }) => new Headers(init.headers).get("authorization") === "caller";
 
-/** @type {(world: FetchWorld, attempt: Attempt) => boolean} The engine stores that an attempt runs, and goes on if there is no room. */
-export const mayLackMark = ({ fullUntil }, attempt) => !isDirect(attempt) && fullUntil >= attempt.beganAt - BRIEFLY;
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Whether the engine began it on full storage. */
+const beganFull = ({ fullUntil }, attempt) => !isDirect(attempt) && fullUntil >= attempt.beganAt - BRIEFLY;
 
-/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Without Web Locks, the same goes for its lock. */
-export const mayLackLock = (world, attempt) => !world.settings.hasLocks && mayLackMark(world, attempt);
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Without Web Locks the engine stores its lock, and goes on if there is no room. */
+export const mayLackLock = (world, attempt) => !world.settings.hasLocks && beganFull(world, attempt);
+
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} The mark of a running attempt takes its room from the reserve, and counts only with a lock. */
+export const mayLackMark = (world, attempt) =>
+  mayLackLock(world, attempt) || (world.storage.hasSpentReserve && beganFull(world, attempt));
 
 /** @type {(attempt: Attempt) => boolean} Whether its answer is one for the caller. */
 export const isFinal = (attempt) =>
