@@ -123,6 +123,7 @@ async function openWhenReachable<T>(open: () => Promise<T>, unmounted: AbortSign
       return await open();
     } catch (error) {
       if (!isBrokerError(error, "LoadFailed") || error.details["reason"] === undefined) throw error;
+      if (error.details["madeProgress"]) failures = 0;
       await sleep(doubled(FIRST_WAIT, failures, LONGEST_WAIT), woken.signal);
     } finally {
       stopListening();

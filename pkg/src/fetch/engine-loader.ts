@@ -1,7 +1,7 @@
 // Opens the engine, and again after it has failed to load or has closed.
 import type { Engine, Host, OpenEngine } from "./host.js";
 
-/** After each failure in a row, the next try waits so many milliseconds longer, up to the longest wait. */
+/** After each failure without progress, the next try waits so many milliseconds longer, up to the longest wait. */
 const WAIT_STEP = 1_000;
 const LONGEST_WAIT = 10_000;
 
@@ -47,6 +47,7 @@ export class EngineLoader {
       return engine;
     } catch (error) {
       this.error = error;
+      if ((error as { details?: { madeProgress?: boolean } } | undefined)?.details?.madeProgress) this.endWait();
       this.#backOff();
       throw error;
     }

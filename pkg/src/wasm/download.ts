@@ -22,12 +22,17 @@ let awaited: unknown;
 /** A resumed download asks for so many bytes again. If they differ, the file has changed. */
 const OVERLAP = 4_096;
 
-/** The most that a download got before it was cut, and whether the next one resumes there. */
-let partial: { url: string; bytes: Uint8Array; resumes: boolean } | undefined;
+/** After a range has arrived, so many tries ask for the next one, because the link may stay down for a while. */
+const RANGE_TRIES = 8;
+
+/** The most that a download got before it was cut, and how many tries resume there before one starts again. */
+let partial: { url: string; bytes: Uint8Array; rangeTries: number } | undefined;
 
 export class Download {
   /** Why a method has rejected, if that was the network or the Content Security Policy ("blocked"). */
   failure: NetworkFailure | "blocked" | undefined;
+  /** Whether it has resumed an earlier download and got further. */
+  madeProgress = false;
 
   readonly #stop = new AbortController();
   /** The URL, if a download from it can be resumed. Another origin might not allow the Range header. */
@@ -41,18 +46,18 @@ export class Download {
     this.#resumable = absolute?.startsWith(`${globalThis.location?.origin}/`) ? absolute : undefined;
     if (partial?.url !== absolute) partial = undefined;
     // A range comes uncompressed, so after a single cut it is usually quicker to start again.
-    const range = partial?.resumes && {
+    const range = partial?.rangeTries && {
       headers: { Range: `bytes=${partial.bytes.length - OVERLAP}-` },
       cache: "no-store" as const,
     };
     // Tries without progress take turns, because a server may fail every request for a range.
-    if (partial !== undefined) partial.resumes = !range;
+    if (partial !== undefined) partial.rangeTries = range ? partial.rangeTries - 1 : 1;
     const response = await this.response(
       fetch(url, absolute === undefined ? init : { ...init, ...range, signal }),
       () => isHttp,
       absolute,
     );
-    if (!response.ok) await this.#keep(undefined);
+    if (!response.ok) await this.#keep(response, undefined);
     return response;
   }
 
@@ -106,16 +111,16 @@ export class Download {
       this.failure ??= isOffline() ? "offline" : "interrupted";
       // The signal does not reach a Response that the application has fetched.
       cancel(reader);
-      await this.#keep(withPartial(response, joined(chunks)));
+      await this.#keep(response, withPartial(response, joined(chunks)));
       throw cause;
     }
     const bytes = withPartial(response, joined(chunks));
-    await this.#keep(isCutShort(response, bytes) ? bytes : undefined);
+    await this.#keep(response, isCutShort(response, bytes) ? bytes : undefined);
     return bytes;
   }
 
   /** On a link that drops more often than a download takes, starting again each time would never finish. */
-  async #keep(bytes: Uint8Array<ArrayBuffer> | undefined): Promise<void> {
+  async #keep({ status }: Response, bytes: Uint8Array<ArrayBuffer> | undefined): Promise<void> {
     const url = this.#resumable;
     if (url === undefined || bytes === undefined || bytes.length <= OVERLAP) {
       partial = undefined;
@@ -124,9 +129,10 @@ export class Download {
     }
     // It is read only after a cut, because a whole download is compressed, and the browser caches it.
     const saved = await savedBytes(url);
-    if (saved && saved.length > (partial?.bytes.length ?? 0)) partial = { url, bytes: saved, resumes: true };
+    if (saved && saved.length > (partial?.bytes.length ?? 0)) partial = { url, bytes: saved, rangeTries: 1 };
     if (bytes.length <= (partial?.bytes.length ?? 0)) return;
-    partial = { url, bytes, resumes: partial !== undefined };
+    this.madeProgress ||= status === 206;
+    partial = { url, bytes, rangeTries: this.madeProgress ? RANGE_TRIES : Number(partial !== undefined) };
     await saveBytes(url, bytes);
   }
 

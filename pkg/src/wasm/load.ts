@@ -86,7 +86,7 @@ async function start(source: WasmSource | undefined): Promise<Glue> {
     return glue;
   } catch (cause) {
     download.abort();
-    if (download.failure !== undefined) throw downloadFailed(from, download.failure, cause);
+    if (download.failure !== undefined) throw downloadFailed(from, download.failure, cause, download);
     throw isOwn(cause) ? cause : failed(from, withName(cause).replace(/\.$/, ""), cause);
   }
 }
@@ -112,7 +112,7 @@ async function fromResponse(response: Response, asked: string, download: Downloa
   const mime = type.split(";", 1)[0]?.trim().toLowerCase() ?? "";
   const page = mime === "text/html" ? `an HTML page (${mime})` : undefined;
   if (response.status >= 500 || [408, 425, 429].includes(response.status)) {
-    throw failed(from, `got ${response.status} ${response.statusText}`.trim(), undefined, "The server is unavailable. Try again later.", "unavailable");
+    throw failed(from, `got ${response.status} ${response.statusText}`.trim(), undefined, "The server is unavailable. Try again later.", { reason: "unavailable" });
   }
   if (!response.ok) throw failed(from, `got ${response.status} ${response.statusText}${page === undefined ? "" : ` and ${page}`}`.trim());
   if (page !== undefined) throw failed(from, `got ${page} instead of application/wasm: the server answers with a page where the .wasm file should be`);
@@ -121,7 +121,8 @@ async function fromResponse(response: Response, asked: string, download: Downloa
   if (isCutShort(response, bytes)) {
     // A browser that has not noticed the cut may have cached half the file, now or on an earlier visit.
     if (refetch !== undefined) return fromResponse(await refetch(), asked, download);
-    throw failed(from, NETWORK_PROBLEMS.interrupted, undefined, `${RETRY_IT} If it fails every time, the file on the server is incomplete.`, "interrupted");
+    const advice = `${RETRY_IT} If it fails every time, the file on the server is incomplete.`;
+    throw failed(from, NETWORK_PROBLEMS.interrupted, undefined, advice, { reason: "interrupted", madeProgress: download.madeProgress });
   }
   return compile(bytes, mime === "" || type === "application/wasm" ? from : `${from} (${mime})`, download);
 }
@@ -135,17 +136,19 @@ function checkBytes(source: BufferSource, from: string): void {
   throw failed(from, `got ${what}`);
 }
 
-function downloadFailed(from: string, failure: NetworkFailure | "blocked", cause: unknown): BrokerError {
+function downloadFailed(from: string, failure: NetworkFailure | "blocked", cause: unknown, { madeProgress }: Download): BrokerError {
   if (failure === "blocked") return failed(from, "the Content Security Policy forbids the request", cause, CONNECT_IT);
   const mayBeCors = failure === "unreachable" && safely(() => new URL(from, location.href).origin !== location.origin);
   const problem = NETWORK_PROBLEMS[failure] + (mayBeCors ? ", or does not allow this origin (CORS)" : "");
-  return failed(from, problem, failure === "stalled" ? undefined : cause, RETRY_IT, failure);
+  return failed(from, problem, failure === "stalled" ? undefined : cause, RETRY_IT, { reason: failure, madeProgress });
 }
 
-/** Only a failure that may pass by itself has a `reason`. */
-function failed(from: string, problem: string, cause?: unknown, advice = adviceFor(cause), reason?: NetworkFailure | "unavailable"): BrokerError {
+/** The details of a failure that may pass by itself. */
+interface Temporary { reason: NetworkFailure | "unavailable"; madeProgress?: boolean }
+
+function failed(from: string, problem: string, cause?: unknown, advice = adviceFor(cause), temporary?: Temporary): BrokerError {
   const message = `The WebAssembly of pocket-broker could not be loaded from ${from}: ${problem}. ${advice}`;
-  return new BrokerError("LoadFailed", message, { retryable: true, cause, details: { from, ...(reason && { reason }) } });
+  return new BrokerError("LoadFailed", message, { retryable: true, cause, details: { from, ...temporary } });
 }
 
 function adviceFor(cause: unknown): string {

@@ -6,22 +6,11 @@ for (const hasChanged of [false, true]) {
   inFreshPage(
     `a download that keeps being cut resumes${hasChanged ? ", but starts again if the file has changed" : ""}`,
     async (h, pb, hasChanged) => {
-      const file = new Uint8Array(await (await fetch("/pkg/wasm/pocket_broker_bg.wasm")).arrayBuffer());
+      const { cutAfter, startOf, WASM } = await import("/fixtures/cut-download.mjs");
       const isResumed = [];
-      h.watchFetch(async (_, _url, { headers }) => {
-        const from = Number(/\d+/.exec(headers?.Range ?? "0"));
-        const to = from + Math.ceil(0.4 * file.length);
-        const isOld = isResumed.push(from > 0) <= 2 && hasChanged;
-        return new Response(
-          new ReadableStream(
-            {
-              start: (stream) => stream.enqueue(isOld ? new Uint8Array(to) : file.slice(from, to)),
-              pull: (stream) => (to < file.length ? stream.error(new TypeError("cut")) : stream.close()),
-            },
-            { highWaterMark: 0 },
-          ),
-          { status: from > 0 ? 206 : 200 },
-        );
+      h.watchFetch(async (_, _url, init) => {
+        const isOld = isResumed.push(startOf(init) > 0) <= 2 && hasChanged;
+        return cutAfter(0.4, init, isOld ? new Uint8Array(WASM.length) : WASM);
       });
       const expected = [...(hasChanged ? [false, false, true] : []), false, false, true, true];
       for (const _ of expected.slice(1))
@@ -35,17 +24,11 @@ for (const hasChanged of [false, true]) {
 
 withPages("later pages continue a download that keeps being cut, and leave no copy of it", 3, async (pages) => {
   const tryTwice = async (h, pb) => {
-    const file = new Uint8Array(await (await fetch("/pkg/wasm/pocket_broker_bg.wasm")).arrayBuffer());
+    const { cutAfter, startOf, WASM } = await import("/fixtures/cut-download.mjs");
     const percents = [];
-    h.watchFetch(async (_, _url, { headers }) => {
-      const from = Number(/\d+/.exec(headers?.Range ?? "0"));
-      const to = from + Math.ceil(0.4 * file.length);
-      percents.push(10 * Math.round((10 * from) / file.length));
-      const source = {
-        start: (stream) => stream.enqueue(file.slice(from, to)),
-        pull: (stream) => (to < file.length ? stream.error(new TypeError("cut")) : stream.close()),
-      };
-      return new Response(new ReadableStream(source, { highWaterMark: 0 }), { status: from > 0 ? 206 : 200 });
+    h.watchFetch(async (_, _url, init) => {
+      percents.push(10 * Math.round((10 * startOf(init)) / WASM.length));
+      return cutAfter(0.4, init);
     });
     const loading = pb.init().catch(() => pb.init());
     const outcome = await loading.then(
@@ -60,21 +43,40 @@ withPages("later pages continue a download that keeps being cut, and leave no co
 });
 
 inFreshPage("if the request for a range fails, the next download starts again", async (h, pb) => {
+  const { cutAfter } = await import("/fixtures/cut-download.mjs");
   const urls = h.watchFetch(async (real, url, init) => {
     if (init.headers?.Range) throw new TypeError("Failed to fetch");
-    return urls.length > 2
-      ? real(url, init)
-      : new Response(
-          new ReadableStream(
-            {
-              start: (stream) => stream.enqueue(new Uint8Array(10_000)),
-              pull: (stream) => stream.error(new TypeError("cut")),
-            },
-            { highWaterMark: 0 },
-          ),
-        );
+    return urls.length > 2 ? real(url, init) : cutAfter(0.01, init);
   });
   for (const reason of ["interrupted", "interrupted", "unreachable"])
     await h.rejects(pb.init(), { code: "LoadFailed", details: { reason } });
   await pb.init();
+});
+
+inFreshPage(
+  "once a range has arrived, a try that finds the link down does not start the download again",
+  async (h, pb) => {
+    const { cutAfter } = await import("/fixtures/cut-download.mjs");
+    const urls = h.watchFetch(async (_, _url, init) => {
+      if (urls.length === 4) throw new TypeError("Failed to fetch");
+      return cutAfter(0.4, init);
+    });
+    for (const madeProgress of [false, false, true, false])
+      await h.rejects(pb.init(), { code: "LoadFailed", details: { madeProgress } });
+    await pb.init();
+  },
+);
+
+inFreshPage("the offline fetch does not back off while each download gets further", async (h) => {
+  const { cutAfter } = await import("/fixtures/cut-download.mjs");
+  const { open } = await import("/fixtures/offline-fetch.mjs");
+  const urls = h.watchFetch(async (_, _url, init) => cutAfter(0.1, init));
+  let now = 0;
+  h.patch(performance, "now", () => () => now);
+  const { offline, direct } = open();
+  for (let tries = 0; tries < 6; tries += 1) await offline.broker().catch(() => {});
+  h.equal(urls.length, 6);
+  now += 1_000;
+  await direct("milk", 503);
+  await h.until(() => urls.length === 7, "the next download");
 });
