@@ -44,6 +44,10 @@ export class Hints {
   readonly #stalled = new Map<string, string>();
   /** The error that keeps a result from being stored, by message id. */
   readonly #unstored = new Map<string, string>();
+  /** Why the poller can't end the waits of retrying and delayed messages. */
+  #pollError: string | undefined;
+  /** The queues in which `pending` has listed such a message. */
+  readonly #queuesWithWaits = new Set<string>();
   /** The latest reports by transaction, so that a new attempt never shows those of a tab that has died. */
   readonly #progress = new Map<number, { sender: number; reports: Map<string, Report> }>();
 
@@ -92,11 +96,25 @@ export class Hints {
     if (isForThis && hint.sender !== this.#sender) this.#apply(hint, hint.sender);
   }
 
+  /** The poller reports a full disk once, as a critical error. Any later commit shows that there is room again. */
+  notePollError({ critical, queues, delayed }: Notice): void {
+    const full = critical.find(({ source, error }) => source === "fetch" && error.code === "QuotaExceeded");
+    const error = full?.error.message ?? (queues.length > 0 || delayed ? undefined : this.#pollError);
+    if (error === this.#pollError) return;
+    this.#pollError = error;
+    for (const queue of this.#queuesWithWaits) this.#listener.changed(queue);
+  }
+
   isUnstored(messageId: string): boolean {
     return this.#unstored.has(messageId);
   }
 
-  stallOf(queue: string, { messageId, running }: PendingMessage): string | undefined {
+  stallOf(queue: string, { messageId, running, state, blockedBy }: PendingMessage): string | undefined {
+    if (state === "retrying" || state === "delayed") {
+      this.#queuesWithWaits.add(queue);
+      return this.#pollError && `Its wait can't end while the storage is full. ${this.#pollError}`;
+    }
+    if (state !== "ready" || blockedBy !== null) return undefined;
     const own = this.#unstored.get(messageId);
     if (own !== undefined) return `The attempt is over, but its result can't be stored yet. ${own}`;
     const error = this.#stalled.get(queue);

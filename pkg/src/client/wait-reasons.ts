@@ -14,16 +14,14 @@ export function outageText(destination: string): string {
     : `Not sent yet: other requests to ${destination} are failing.`;
 }
 
-/** `stall`: why the readers of its queue can't go on, if so. */
+/** `stall`: the error that holds it up, if any. */
 export function waitReason(
   message: PendingMessage,
   obstacles: RawObstacles | undefined,
   stall: string | undefined,
 ): string | null {
-  const { lastError, blockedBy, state } = message;
-  const general =
-    (obstacles?.awaitsTurn ? TURN : offText(obstacles)) ??
-    (state === "ready" && blockedBy === null ? stall : undefined);
+  const { lastError, blockedBy } = message;
+  const general = (obstacles?.awaitsTurn ? TURN : offText(obstacles)) ?? stall;
   if (general !== undefined) return lastError === null ? general : `${general} The last failure: ${lastError}`;
   if (obstacles === undefined || lastError !== null || blockedBy !== null) return lastError;
   if (obstacles.isLeased)

@@ -11,7 +11,10 @@ const TIME_LIMIT = 10_000;
 /** The slowest disk that the time limit allows for. */
 const BYTES_PER_MS = 1_000;
 
-const CODES: Record<string, BrokerErrorCode> = { QuotaExceededError: "QuotaExceeded", VersionError: "VersionTooNew" };
+const ERRORS: Record<string, [code: BrokerErrorCode, text: string]> = {
+  QuotaExceededError: ["QuotaExceeded", "The browser gives this site no more space. Free some, and try again."],
+  VersionError: ["VersionTooNew", "The stored requests belong to a newer version of pocket-broker. Reload the page."],
+};
 
 export interface Stores {
   /** Each `RequestRecord`, with the indexes "id" and "lane". */
@@ -71,11 +74,10 @@ export class Database {
       const cause = transaction?.error ?? thrown;
       safely(() => transaction?.abort());
       this.disconnect();
-      const code = CODES[shown(cause).name ?? ""] ?? "StorageUnavailable";
-      const text =
-        code === "VersionTooNew"
-          ? "The stored requests belong to a newer version of pocket-broker. Reload the page."
-          : `The browser's storage has failed (${withName(cause)}).`;
+      const [code, text] = ERRORS[shown(cause).name ?? ""] ?? [
+        "StorageUnavailable",
+        `The browser's storage has failed (${withName(cause)}).`,
+      ];
       throw new BrokerError(code, text, { cause, retryable: code === "StorageUnavailable" });
     } finally {
       this.#running.delete(transaction as IDBTransaction);

@@ -217,6 +217,28 @@ forReplay(
   },
 );
 
+forReplay(
+  "a retry that a full disk keeps from starting says so in a live list, until there is room",
+  async (h, pb, t) => {
+    const timers = h.stopTimers({ now: Date.now() });
+    const broker = await h.open({ definitions: { queues: { requests: {} } } });
+    h.collect(broker, "critical-error");
+    await broker.enqueue("requests", "now");
+    await broker.enqueue("requests", "tomorrow", { delay: 86_400_000 });
+    await broker.drain("requests", () => Promise.reject(new pb.RetryLater(5_000)));
+    let rows = [];
+    const list = pb.watch(broker, (views) => views.pending("requests").toArray());
+    h.afterwards(list.subscribe((all) => (rows = all ?? [])));
+    const stalled = () => rows.filter(({ lastError }) => /storage is full/.test(lastError)).map(({ state }) => state);
+    const free = t.fillDisk(h);
+    await timers.advanceUntil(() => stalled().length > 0);
+    h.equal(stalled().sort(), ["delayed", "retrying"]);
+    free();
+    await timers.advanceUntil(() => rows.some(({ state }) => state === "ready"));
+    h.equal(stalled(), []);
+  },
+);
+
 forReplay("a request that was cut off while the disk was full keeps its key after a refusal", async (h, _, t) => {
   const server = t.scriptedServer(new Promise(() => {}), 400, 200);
   const first = await t.open({ fetch: server.fetch });
