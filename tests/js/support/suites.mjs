@@ -10,6 +10,7 @@ import { isQuick } from "./quick.mjs";
 const NOT_IN_WEBKIT = [
   // A few cases are not repeatable there yet: see "The fault matrix" in CONTRIBUTING.md.
   "fault-matrix",
+  "fault-matrix-transactions",
   // Its MiniBrowser can't be given a small quota.
   "quota-entries",
   "quota-recovery",
@@ -74,6 +75,7 @@ export const SLOW = [
   "delayed-crash",
   "delayed-elsewhere",
   "fault-matrix",
+  "fault-matrix-transactions",
   "fuzz",
   "leaks",
   "live-list-property",
