@@ -24,8 +24,8 @@ const DRIVERS = {
 };
 const TARGET = "wasm32-unknown-unknown";
 const START_LIMIT = 120_000; // From the runner's start to the first line from the page: seconds on an idle machine.
-const TEST_LIMIT = 1_500; // Seconds for one context's suite.
-const SIDE_BY_SIDE = availableParallelism(); // Contexts at a time. With less than a whole core, the window's suite exceeds TEST_LIMIT.
+const TEST_LIMIT = 1_500; // Seconds for one run.
+const SIDE_BY_SIDE = availableParallelism(); // Runs at a time. With less than a whole core, one may exceed TEST_LIMIT.
 let starts = 3; // How often a suite is started at most. A browser that fails them all gets one for each suite after that.
 
 const root = resolve(fileURLToPath(import.meta.url), "../..");
@@ -134,16 +134,21 @@ async function startDisplay() {
   return { pid: server.pid, name: `:${number.trim()}` };
 }
 
+/** The runner's arguments for each run in a context. In WebKit, one run of both stores would not fit TEST_LIMIT. */
+function filtersOf(context) {
+  if (process.env.FILTER) return [[process.env.FILTER]];
+  // The memory store uses nothing that differs between a window and a worker.
+  if (context !== "window") return [["--skip", "::memory"]];
+  return isQuick ? [[]] : [["--skip", "::memory"], ["::memory"]];
+}
+
 /** One run of one suite. `started` tells whether the page came up, which is what decides between a failed start and failed tests. */
-async function run(context, file, environment) {
+async function run(context, args, environment) {
   if (stopping) throw new Error("stopped");
   // Drivers keep profiles in the temporary folder, and the runner kills them before they can clear up.
   const scratch = await mkdtemp(join(scratchRoot(), "pocket-broker-"));
   folders.add(scratch);
-  const filter = process.env.FILTER ? [process.env.FILTER] : [];
-  // The memory store uses nothing that differs between a window and a worker.
-  const skip = context === "window" || process.env.FILTER ? [] : ["--skip", "::memory"];
-  const runner = start("wasm-bindgen-test-runner", [file, ...filter, ...skip], {
+  const runner = start("wasm-bindgen-test-runner", args, {
     env: { ...environment, TMPDIR: scratch },
     stdio: ["ignore", "pipe", "pipe"],
   });
@@ -180,10 +185,10 @@ async function run(context, file, environment) {
   return { code, lines, started, stuck, result };
 }
 
-async function suite(context, file, environment) {
+async function suite(context, args, environment) {
   for (let attempt = 1; ; attempt += 1) {
     console.log(`--- ${browser} ${context} begins`);
-    const { code, lines, started, stuck, result } = await run(context, file, environment);
+    const { code, lines, started, stuck, result } = await run(context, args, environment);
     if (result) {
       const good = code === 0 && result.failed === 0 && result.passed > 0;
       if (!good && result.failed === 0) console.log(`${browser} ${context}: ${result.passed > 0 ? `ended with code ${code}` : "ran no test"}`);
@@ -224,17 +229,19 @@ async function main() {
   }
   const isClassic = contexts.includes("service_worker") && !hasModuleServiceWorkers();
   if (isClassic) console.log(`${browser} service_worker: as a classic worker: module service workers came with Firefox 147`);
-  const results = new Map();
-  const queue = [...contexts];
+  const summary = contexts.map((context) => ({ context, passed: 0, failed: 0 }));
+  const queue = summary.flatMap((total) => filtersOf(total.context).map((filter) => [total, filter])).values();
   const work = async () => {
-    for (let context = queue.shift(); context !== undefined; context = queue.shift()) {
+    for (const [total, filter] of queue) {
+      const { context } = total;
       const own = context === "service_worker" && isClassic ? { WASM_BINDGEN_USE_NO_MODULE: "1" } : {};
       const use = `WASM_BINDGEN_USE_${context === "window" ? "BROWSER" : context.toUpperCase()}`;
-      results.set(context, await suite(context, file, { ...environment, ...own, [use]: "1" }));
+      const { passed, failed } = await suite(context, [file, ...filter], { ...environment, ...own, [use]: "1" });
+      total.passed += passed;
+      total.failed += failed;
     }
   };
   await Promise.all(Array.from({ length: SIDE_BY_SIDE }, work));
-  const summary = contexts.map((context) => ({ context, ...results.get(context) }));
   if (display) await endSession(display.pid);
   for (const { context, passed, failed } of summary) console.log(`${browser} ${context}: ${passed} passed, ${failed} failed`);
   return summary.every(({ failed }) => failed === 0);
