@@ -19,4 +19,4 @@ inPage("every method of a broker and of a transaction has a scenario", async (h,
 }, { argument: Object.keys(SCENARIOS) });
 
 test("whichever call fails, nothing is lost or repeated, the code is right and the broker works afterwards", (context) =>
-  runScenarios(context, { transactions: false }));
+  runScenarios(context, 1));

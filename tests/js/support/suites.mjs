@@ -10,7 +10,8 @@ import { isQuick } from "./quick.mjs";
 const NOT_IN_WEBKIT = [
   // A few cases are not repeatable there yet: see "The fault matrix" in CONTRIBUTING.md.
   "fault-matrix",
-  "fault-matrix-transactions",
+  "fault-matrix-2",
+  "fault-matrix-3",
   // Its MiniBrowser can't be given a small quota.
   "quota-entries",
   "quota-recovery",
@@ -75,7 +76,8 @@ export const SLOW = [
   "delayed-crash",
   "delayed-elsewhere",
   "fault-matrix",
-  "fault-matrix-transactions",
+  "fault-matrix-2",
+  "fault-matrix-3",
   "fuzz",
   "leaks",
   "live-list-property",
