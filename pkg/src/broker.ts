@@ -262,7 +262,7 @@ export class PocketBroker extends Target implements Broker {
     if (this.#core.closed !== undefined) return;
     if (notice.inspect) return void this.#reporter.send(false);
     if (notice.hint) return this.#core.hints.receive(notice.hint);
-    this.#core.hints.notePollError(notice);
+    this.#core.hints.updatePollError(notice);
     for (const { backlog } of this.#owner.activations) queueMicrotask(() => backlog.notify(notice));
     for (const { attempt } of this.#open) attempt?.notify(notice.queues);
     this.#outcomes.changed(notice.queues);

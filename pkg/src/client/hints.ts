@@ -97,7 +97,7 @@ export class Hints {
   }
 
   /** The poller reports a full disk once, as a critical error. Any later commit shows that there is room again. */
-  notePollError({ critical, queues, delayed }: Notice): void {
+  updatePollError({ critical, queues, delayed }: Notice): void {
     const full = critical.find(({ source, error }) => source === "fetch" && error.code === "QuotaExceeded");
     const error = full?.error.message ?? (queues.length > 0 || delayed ? undefined : this.#pollError);
     if (error === this.#pollError) return;

@@ -132,7 +132,8 @@ export class Download {
     if (saved && saved.length > (partial?.bytes.length ?? 0)) partial = { url, bytes: saved, rangeTries: 1 };
     if (bytes.length <= (partial?.bytes.length ?? 0)) return;
     this.madeProgress ||= status === 206;
-    partial = { url, bytes, rangeTries: this.madeProgress ? RANGE_TRIES : Number(partial !== undefined) };
+    if (this.madeProgress) partial = { url, bytes, rangeTries: RANGE_TRIES };
+    else partial = { url, bytes, rangeTries: partial === undefined ? 0 : 1 };
     await saveBytes(url, bytes);
   }
 
