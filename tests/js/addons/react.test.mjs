@@ -92,6 +92,18 @@ withReact("useBroker waits longer after each failed download, and stops on unmou
   h.equal(seconds, [0, 1, 3, 7, 15, 31, 61, 91]);
 });
 
+withReact("useBroker starts its back-off again when a download has made progress", async (h, pb, { mount, useBroker }) => {
+  const timers = h.stopTimers({ now: 0 });
+  const seconds = [];
+  const view = mount(h, () => useBroker(async () => {
+    const madeProgress = seconds.push(Date.now() / 1_000) === 4;
+    throw new pb.BrokerError("LoadFailed", "Cut.", { details: { reason: "interrupted", madeProgress } });
+  }));
+  await timers.advance(15_000);
+  view.unmount();
+  h.equal(seconds, [0, 1, 3, 7, 8, 10, 14]);
+});
+
 withReact("a hidden Activity closes its broker, and works again when shown", async (h, _, r) => {
   const other = await h.openShop();
   const view = r.mount(h, () => {

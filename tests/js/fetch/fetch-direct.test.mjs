@@ -212,7 +212,8 @@ check("with full storage a call is a plain fetch, which is logged once, unless i
   makeRoom();
   await direct("c");
   f.fillStorage();
-  h.equal((await f.failure(() => post("d"))).code, "QuotaExceeded");
+  const { code, message } = await f.failure(() => post("d"));
+  h.equal([code, message], ["QuotaExceeded", "The browser gives this site no more space. Free some, and try again."]);
 });
 
 check(
