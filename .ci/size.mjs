@@ -6,6 +6,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
+import { isQuick } from "../tests/js/support/quick.mjs";
 
 const LIMITS = { fetch: 12 * 1024, outbox: 4 * 1024, engine: 720 * 1024 };
 /** Workbox does not precache a larger file by default, and an application would then not work offline. Never raise it. */
@@ -34,11 +35,11 @@ function reach(file, found = new Set()) {
   return found;
 }
 
-/** The bytes of these files: as they are, after gzip -9, and after Brotli at its highest level. */
+/** The bytes of these files: as they are, after gzip -9, and after Brotli at its highest level. The quick suite skips that, which is slow and has no limit. */
 function measure(files) {
   const contents = [...files].map((file) => readFileSync(file));
   const sum = (pack) => contents.reduce((total, bytes) => total + pack(bytes).length, 0);
-  return [sum((bytes) => bytes), sum((input) => execFileSync("gzip", ["-9c"], { input })), sum(brotliCompressSync)];
+  return [sum((bytes) => bytes), sum((input) => execFileSync("gzip", ["-9c"], { input })), isQuick ? NaN : sum(brotliCompressSync)];
 }
 
 const [wasm, script] = [measure([join(pkg, "wasm/pocket_broker_bg.wasm")]), measure(reach(entry(".")))];
@@ -47,7 +48,7 @@ const sizes = { fetch: measure(reach(entry("./fetch"))), outbox: measure(reach(e
 const kib = (bytes) => (bytes / 1024).toFixed(bytes < 10_240 ? 2 : 1);
 const line = (name, cells) => console.log(name.padEnd(16) + cells.map((cell) => cell.padStart(10)).join(""));
 line("KiB", ["raw", "gzip", "Brotli", "gzip limit"].map((title) => ` ${title}`));
-for (const [name, bytes] of Object.entries(sizes)) line(name, [...bytes, LIMITS[name]].filter(Boolean).map(kib));
+for (const [name, bytes] of Object.entries(sizes)) line(name, [...bytes, LIMITS[name]].map((size) => (size ? kib(size) : "")));
 for (const [name, limit] of Object.entries(LIMITS)) {
   const [, gzip] = sizes[name];
   if (gzip <= limit) continue;

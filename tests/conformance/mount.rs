@@ -11,7 +11,7 @@ macro_rules! mount {
 
             // As on plain http, where an origin has no locks. In browsers the package's tests do that.
             #[cfg(not(target_arch = "wasm32"))]
-            mounted! { leases, Bench::memory().with_leases() }
+            mounted! { without_locks, Bench::memory().with_leases() }
 
             #[cfg(target_arch = "wasm32")]
             mounted! { indexed_db, Bench::indexed_db() }

@@ -144,6 +144,7 @@ export const SLOW = [
   "inspector",
   "inspector-pending",
   "inspector-requests",
+  "inspector-stress",
   "nats-conversations",
   "nats-full",
   "nats-limits",
