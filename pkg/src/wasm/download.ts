@@ -124,7 +124,7 @@ export class Download {
     const url = this.#resumable;
     if (url === undefined || bytes === undefined || bytes.length <= OVERLAP) {
       partial = undefined;
-      if (url !== undefined) void deleteSavedBytes();
+      if (url !== undefined) deleteSavedBytes();
       return;
     }
     // It is read only after a cut, because a whole download is compressed, and the browser caches it.

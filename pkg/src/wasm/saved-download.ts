@@ -11,10 +11,13 @@ const PATIENCE = 2_000;
 /** The names of the closures differ between builds, which may share a URL. */
 const sourceOf = (url: string): string => encodeURI(`${url} ${closureExports}`);
 
+/** The last deletion. WebKit lets a later call overtake it, which would find the bytes of an outdated file. */
+let deletion: Promise<unknown> = Promise.resolve();
+
 /** Undefined if Cache Storage is missing, full or silent. */
 async function attempt<T>(work: () => Promise<T>): Promise<T | undefined> {
   try {
-    return await within(PATIENCE, work());
+    return await within(PATIENCE, deletion.then(work));
   } catch {
     return undefined;
   }
@@ -33,10 +36,7 @@ export function saveBytes(url: string, bytes: Uint8Array<ArrayBuffer>): Promise<
   });
 }
 
-export async function deleteSavedBytes(): Promise<void> {
-  try {
-    await caches.delete(CACHE);
-  } catch {
-    // There is no Cache Storage here.
-  }
+export function deleteSavedBytes(): void {
+  // It fails where there is no Cache Storage.
+  deletion = deletion.then(() => caches.delete(CACHE)).catch(() => {});
 }
