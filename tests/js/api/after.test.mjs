@@ -1,4 +1,5 @@
 /** `after` in the package: its spellings, the relay, and what readers do with blocked messages. The conformance suite has its rules. */
+import { browserName } from "../fixtures/harness.mjs";
 import { inStagingPage } from "../fixtures/staging-tests.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
 
@@ -133,7 +134,8 @@ inStagingPage(
     await broker.receive("other");
     h.equal((await handled.promise).length, 10_000);
   },
-  { skip: onlyInTestAll },
+  // Without its BBQ tier, WebKit takes four times as long to release the messages: up to two minutes.
+  { skip: onlyInTestAll, ...(browserName === "webkit" && { timeout: 230_000 }) },
 );
 
 inStagingPage(
