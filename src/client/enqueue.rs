@@ -16,7 +16,7 @@ use crate::verbs::{self, EnqueueOptions, PendingOptions, Verb};
 
 /// A message for a queue. Awaiting it stores the message and gives its [`MessageId`].
 ///
-/// ```
+/// ```ignore-wasm32
 /// # use pocket_broker::prelude::*;
 /// # pocket_broker::testing::block_on(async {
 /// # let client = Client::builder("notes").in_memory().open().await?;

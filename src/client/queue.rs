@@ -68,7 +68,7 @@ impl<T> QueueBuilder<T> {
 
 /// A queue of messages with bodies of type `T`. See [`Client::queue`](super::Client::queue).
 ///
-/// ```
+/// ```ignore-wasm32
 /// # use pocket_broker::prelude::*;
 /// # pocket_broker::testing::block_on(async {
 /// # let client = Client::builder("shop").in_memory().open().await?;

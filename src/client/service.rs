@@ -107,7 +107,7 @@ impl<T> ServiceBuilder<T> {
 
 /// One party of conversations, which receives bodies of type `T`. See [`Client::service`](super::Client::service).
 ///
-/// ```
+/// ```ignore-wasm32
 /// # use pocket_broker::prelude::*;
 /// # pocket_broker::testing::block_on(async {
 /// # let client = Client::builder("shop").in_memory().open().await?;

@@ -1,6 +1,6 @@
 //! Tests that need no browser and no waiting.
 //!
-//! ```
+//! ```ignore-wasm32
 //! use pocket_broker::prelude::*;
 //! use pocket_broker::testing::{TestClock, block_on};
 //!

@@ -15,7 +15,7 @@ use crate::runtime::transaction;
 ///
 /// A handler borrows the transaction that removes its message, so what it adds there happens exactly once.
 ///
-/// ```
+/// ```ignore-wasm32
 /// # use pocket_broker::prelude::*;
 /// # pocket_broker::testing::block_on(async {
 /// # let client = Client::builder("shop").in_memory().open().await?;
