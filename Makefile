@@ -112,9 +112,9 @@ endif
 
 simulate: simulate-rust simulate-js ## all simulations, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which prints its trace)
 
-simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 20 seeds and the rare ones; JOBS=1 sets the threads; PACKAGE=folder tests another build)
+simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 5 seeds and the rare ones; JOBS=1 sets the threads; PACKAGE=folder tests another build)
 	@.ci/tools npm-js
-	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),20,20000))" node tests/js/simulation/run.mjs
+	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),5,20000))" node tests/js/simulation/run.mjs
 
 simulate-rust: ## the engine's simulations of several tabs, of several brokers, of relays and of dependencies
 	@.ci/tools rust

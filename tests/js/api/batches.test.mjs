@@ -1,5 +1,6 @@
 /** `acrossKeys`. tests/conformance/pending/batches.rs has the rules for what a batch holds. */
 import { inPage } from "../fixtures/harness.mjs";
+import { onlyInTestAll } from "../support/quick.mjs";
 
 inPage("acrossKeys gives 300 keys to three calls, and each message the result of its call", async (h) => {
   const broker = await h.open({ definitions: { queues: { jobs: { keepOutcomes: 60_000 } } } });
@@ -37,6 +38,7 @@ inPage(
       await broker.cancel("jobs", {});
     }
   },
+  { skip: onlyInTestAll },
 );
 
 inPage("a server that refuses more than 60 items still gets batches", async (h) => {

@@ -2,6 +2,7 @@
 import { after, before } from "node:test";
 import { allowErrors, inPage, scripts } from "../fixtures/harness.mjs";
 import { natsClient, startNats, WEBSOCKET_ERRORS } from "../support/nats.mjs";
+import { onlyInTestAll } from "../support/quick.mjs";
 
 let server;
 
@@ -176,7 +177,7 @@ inPage("what has to wait comes again after its time and holds up nobody, however
   h.equal(shop.messages.filter(({ messageType }) => messageType === "Shy").length, 4);
   h.equal(shop.messages.filter(({ messageType }) => messageType === "Order").map(({ messageId }) => messageId), orders.map(({ messageId }) => messageId), "each once, in order");
   shop.stop();
-});
+}, { skip: onlyInTestAll });
 
 inPage("what is refused never comes again, and its reply goes to the sender", async (h) => {
   const n = await import("/fixtures/nats.mjs");
