@@ -50,9 +50,10 @@ fn the_first_runs_reach_cycles_overtaking_and_the_other_hard_cases() {
 #[ignore = "searches many seeds; `make test-native` runs it"]
 fn each_sabotage_is_noticed_by_its_check() {
     for (sabotage, text) in [
-        (Sabotage::NoAfter, "no order gives these answers\nReceive"),
-        (Sabotage::NoAfter, "is blocked by None"),
-        (Sabotage::NoAfter, "is Ready"),
+        (Sabotage::NoAfter, "waits for"),
+        (Sabotage::HiddenNoAfter, "no order gives these answers\nReceive"),
+        (Sabotage::HiddenNoAfter, "is blocked by None"),
+        (Sabotage::HiddenNoAfter, "is Ready"),
         (Sabotage::NoReplace, "pending has"),
         (Sabotage::NoReceive, "gets nothing"),
         (Sabotage::NoResult, "fate: Done(None) }), not"),

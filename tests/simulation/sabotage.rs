@@ -86,6 +86,8 @@ pub(crate) enum Sabotage {
     NoRollback,
     /// A key of `after` is ignored.
     NoAfter,
+    /// The same, and the `after` of the rows is not compared, because that check would come before all others.
+    HiddenNoAfter,
     /// A receive passes over messages that are free.
     NoReceive,
     /// A handler's result is not stored.

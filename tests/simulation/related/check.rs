@@ -54,14 +54,14 @@ impl Snapshot {
     }
 
     /// Also removes from the model the outcomes that were rightly deleted.
-    pub(super) fn compare(&self, model: &mut Model) -> Check {
+    pub(super) fn compare(&self, model: &mut Model, compares_after: bool) -> Check {
         let (mut found, mut wanted) = (Vec::from_iter(self.pending.iter().map(|(id, _)| *id)), model.ids(|_| true));
         found.sort_unstable();
         wanted.sort_unstable();
         require(found == wanted, || format!("pending has {found:?}, not {wanted:?}"))?;
         for (index, (id, row)) in self.pending.iter().enumerate() {
             let message = model.find(*id).expect("it is pending");
-            compare_row(model, message, row).map_err(|problem| format!("pending #{id} {problem}"))?;
+            compare_row(model, message, row, compares_after).map_err(|problem| format!("pending #{id} {problem}"))?;
             let is_listed_before = |id: &Id| self.pending[..index].iter().any(|(other, _)| other == id);
             let is_in_order = |id: &Id| is_listed_before(id) || model.find(*id).is_some_and(|it| it.is_returned);
             require(model.ahead_of(message).iter().all(is_in_order), || format!("pending lists #{id} too early"))?;
@@ -89,7 +89,7 @@ fn outcome(queue: usize, row: &MessageOutcome) -> Outcome {
     Outcome { queue, key, at: ((row.at - START) / 1_000.0) as Seconds, fate }
 }
 
-fn compare_row(model: &Model, message: &Message, row: &PendingMessage) -> Check {
+fn compare_row(model: &Model, message: &Message, row: &PendingMessage, compares_after: bool) -> Check {
     require(row.body.number() == Some(message.id.into()), || format!("has the body {:?}", row.body))?;
     require(row.state == message.state(), || format!("is {:?}", row.state))?;
     let is_running = message.place == Place::Running;
@@ -100,7 +100,8 @@ fn compare_row(model: &Model, message: &Message, row: &PendingMessage) -> Check 
     require(row.is_returned() == is_returned, || format!("has returned: {}", !is_returned))?;
     let awaited = row.after().iter().flat_map(|awaited| &awaited.message_ids);
     let awaited = BTreeSet::from_iter(awaited.map(|id| number_of(id)));
-    require(awaited == message.waits_for, || format!("waits for {awaited:?}, not {:?}", message.waits_for))?;
+    let is_right = !compares_after || awaited == message.waits_for;
+    require(is_right, || format!("waits for {awaited:?}, not {:?}", message.waits_for))?;
     let mut causes = model.ahead_of(message);
     causes.extend(&message.waits_for);
     let is_truthful = match row.blocked_by().map(number_of) {

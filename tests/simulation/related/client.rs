@@ -246,7 +246,8 @@ impl Client {
             },
             problem: call.is_invalid.then(refusal),
         };
-        let after = call.after.iter().filter(|_| !self.breaks(Sabotage::NoAfter));
+        let after =
+            call.after.iter().filter(|_| !self.breaks(Sabotage::NoAfter) && !self.breaks(Sabotage::HiddenNoAfter));
         (record, after.map(|(queue, key)| Dependency { queue: QUEUES[*queue].into(), key: text(*key) }).collect())
     }
 }

@@ -31,6 +31,8 @@ struct Run {
     /// The transactions that have received, or are about to.
     handlers: Vec<Handler>,
     cases: BTreeSet<Case>,
+    /// False only for [`Sabotage::HiddenNoAfter`].
+    compares_after: bool,
     is_traced: bool,
 }
 
@@ -44,7 +46,8 @@ struct Handler {
 
 pub(super) fn run(seed: u64, sabotage: Option<Sabotage>, is_traced: bool) -> Result<BTreeSet<Case>, Violation> {
     let (world, dice, models) = (World::new(seed, sabotage), Dice::new(seed), vec![Model::default()]);
-    let mut run = Run { world, dice, models, handlers: Vec::new(), cases: BTreeSet::new(), is_traced };
+    let compares_after = sabotage != Some(Sabotage::HiddenNoAfter);
+    let mut run = Run { world, dice, models, handlers: Vec::new(), cases: BTreeSet::new(), compares_after, is_traced };
     run.define();
     let keep = [0, 1, 2].map(|queue| run.dice.keep(queue));
     run.calmly(keep)?;
@@ -175,7 +178,7 @@ impl Run {
         self.models.iter_mut().for_each(Model::settle);
         let (mut models, mut problems, mut cases) = (Vec::new(), BTreeSet::new(), Vec::new());
         for mut model in explain(&self.models, steps) {
-            if let Err(problem) = snapshot.compare(&mut model) {
+            if let Err(problem) = snapshot.compare(&mut model, self.compares_after) {
                 problems.insert(problem);
                 continue;
             }
