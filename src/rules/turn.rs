@@ -1,8 +1,9 @@
 //! A transaction whose request waits for a connection keeps its group, but gives up its in-flight marks until its turn
 //! comes. Meanwhile its messages can be cancelled or replaced, and do not count as possibly applied if the tab dies.
+//! If a full disk took no mark when the messages were received, the end of the wait is a second chance to store one.
 
-use crate::base::{Error, ErrorCode};
-use crate::model::InFlight;
+use crate::base::{EndpointId, Error, ErrorCode};
+use crate::model::{EndpointRecord, InFlight};
 use crate::rules::consume::Consume;
 use crate::rules::{removal, replaced};
 use crate::work::change_set::Taken;
@@ -15,12 +16,17 @@ pub(crate) struct SetWaiting {
     /// What it has received from lanes.
     pub(crate) received: Vec<Consume>,
     pub(crate) is_waiting: bool,
+    /// Whether its receive stored a mark.
+    pub(crate) is_marked: bool,
 }
 
 impl SetWaiting {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         self.received.iter().try_for_each(|consume| self.check(work, consume))?;
         for Consume { side: id, .. } in &self.received {
+            if self.is_marked_by_another(work, *id)? {
+                continue;
+            }
             if !self.is_waiting {
                 let mut taken = Taken::default();
                 self.received.iter().filter(|other| other.side == *id).for_each(|other| other.add_to(&mut taken));
@@ -39,10 +45,21 @@ impl SetWaiting {
         replaced::end_unmarked(work, &self.received.iter().map(|consume| consume.side).collect::<Vec<_>>())
     }
 
+    /// Only if its own receive stored no mark. The other reader may have taken the lane over, so its mark must stay.
+    fn is_marked_by_another(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<bool> {
+        let lane = work.conversation(id.conversation)?;
+        let side = lane.as_ref().and_then(|lane| lane.side(id.role));
+        Ok(side.is_some_and(|side| !self.owns(side) && side.rows_in_flight().next().is_some()))
+    }
+
+    fn owns(&self, side: &EndpointRecord) -> bool {
+        side.attempt_counts.in_flight.reader == self.reader
+    }
+
     fn check(&self, work: &mut UnitOfWork<'_>, consume: &Consume) -> Outcome<()> {
         let lane = work.conversation(consume.side.conversation)?;
         let side = lane.as_ref().and_then(|lane| lane.side(consume.side.role));
-        if side.is_some_and(|side| side.attempt_counts.in_flight.reader == self.reader && consume.is_unread(side)) {
+        if side.is_some_and(|side| (self.owns(side) || !self.is_marked) && consume.is_unread(side)) {
             return Ok(());
         }
         let text = "The message was removed, or taken over by another reader, while it waited for its turn.";

@@ -156,7 +156,8 @@ impl Attempts {
         self.note_marks(consumes);
     }
 
-    fn note_marks(&self, consumes: &[Consume]) {
+    /// Remembers the marks that the end of the attempt must clear.
+    pub(crate) fn note_marks(&self, consumes: &[Consume]) {
         self.marked.borrow_mut().extend(removal::to_mark(consumes));
         self.has_lanes.set(self.has_lanes.get() || consumes.iter().any(|consume| consume.is_lane));
     }

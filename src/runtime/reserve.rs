@@ -37,6 +37,8 @@ pub(super) fn share(verb: &Verb) -> u32 {
         // The staged copies are deleted afterwards. The last block is for finishing the messages.
         Verb::Relay(_) if verb.size() < f64::from((BLOCKS - 1) * BLOCK_BYTES) => BLOCKS - 1,
         Verb::Relay(_) | Verb::Send(_) | Verb::Enqueue(_) | Verb::BeginDialog(_) => 0,
+        // The reserve had no room for this mark before, and what is left of it is for finishing the message.
+        Verb::SetWaiting(waiting) if !waiting.is_marked => 0,
         Verb::Deliver(_) | Verb::BeginTimer(_) | Verb::SetGroupState(..) if verb.size() > 0.0 => 0,
         Verb::All(verbs, _) if !verbs.iter().any(|verb| matches!(**verb, Verb::Consume(..))) => {
             verbs.iter().map(|verb| share(verb)).min().unwrap_or(BLOCKS)

@@ -21,6 +21,7 @@ mod relay;
 mod replace;
 mod replace_running;
 mod running;
+mod turn;
 mod upgrade;
 
 use std::rc::Rc;

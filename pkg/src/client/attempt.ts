@@ -1,6 +1,6 @@
 // One call of a handler or a transport: gives it the stored history, and turns its results into back-offs and a report to store.
 import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../util/attempts.js";
-import { shown } from "../util/errors.js";
+import { fromRaw } from "../util/errors.js";
 import type { Backoff, Backoffs, Cause } from "./backoff.js";
 import { fallbackMarks } from "./fallback-marks.js";
 import type { TurnWait } from "./turn.js";
@@ -30,7 +30,7 @@ export class Attempt implements AttemptContext {
   /** Where each request went, or was about to go, by message id. */
   readonly destinations: Map<string, string> = new Map();
   mayRewrite = false;
-  /** Only in an activation whose messages are marked as in flight. */
+  /** Only in an activation. */
   turn: TurnWait | undefined;
   readonly #backoffs: Backoffs;
   readonly #queue: string;
@@ -86,7 +86,7 @@ export class Attempt implements AttemptContext {
       marking &&
       (await marking.then(
         () => undefined,
-        (error: unknown): Retry => ({ ...WITHHELD, reason: `Not sent yet: ${shown(error).message}` }),
+        (error: unknown): Retry => ({ ...WITHHELD, reason: `Not sent yet: ${fromRaw(error).message}` }),
       ));
     this.#noteFallbackMark(messageId);
     const past = this.#past(messageId);

@@ -6,16 +6,20 @@ const NOTICEABLE = 100;
 
 export class TurnWait {
   readonly #raw: () => RawTransaction;
+  readonly #isMarked: boolean;
+  readonly #receivedAt = performance.now();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #isStored = false;
   #ended: Promise<void> | undefined;
 
-  /** `raw` throws once the transaction is over. */
-  constructor(raw: () => RawTransaction) {
+  /** `raw` throws once the transaction is over. `isMarked`: whether the disk had room to mark its messages as in flight. */
+  constructor(raw: () => RawTransaction, isMarked: boolean) {
     this.#raw = raw;
+    this.#isMarked = isMarked;
   }
 
   begin(): void {
+    if (!this.#isMarked) return;
     this.#soon((): Promise<void> => {
       this.#isStored = true;
       return this.#raw().setWaiting(true);
@@ -29,6 +33,8 @@ export class TurnWait {
 
   /** If this returns a promise, the request may be sent only after it has resolved. */
   end(): Promise<void> | undefined {
+    // Without a mark, the message may have been cancelled since the receive. The disk may also have room by now.
+    if (!this.#isMarked && performance.now() - this.#receivedAt >= NOTICEABLE) return this.#raw().setWaiting(false);
     clearTimeout(this.#timer);
     if (this.#isStored) this.#ended ??= this.#raw().setWaiting(false);
     return this.#ended;

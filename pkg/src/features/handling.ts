@@ -97,7 +97,7 @@ export class Handling {
     const { unit, rows } = taken;
     const attempt = backlog.begin(rows, { results: core.unstored, ...unit.earlier });
     unit.attempt = attempt;
-    if (unit.earlier.isMarked) attempt.turn = new TurnWait(() => unit.raw);
+    attempt.turn = new TurnWait(() => unit.raw, unit.earlier.isMarked === true);
     unit.received.push({ queue, rows: [...rows] });
     try {
       const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;

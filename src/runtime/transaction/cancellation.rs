@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::Transaction;
-use crate::base::{Error, Result};
+use crate::base::{Error, ErrorCode, Result};
 use crate::model::Loss;
 use crate::rules::consume::Consume;
 use crate::rules::turn::SetWaiting;
@@ -30,18 +30,24 @@ impl Transaction {
     }
 
     /// Says whether the handler waits for its turn to send. While it does, its messages do not count as running, and can be
-    /// cancelled or replaced. The handler may send only after the call with `false` has succeeded.
+    /// cancelled or replaced. The handler may send only after the call with `false` has succeeded. If the receive was not
+    /// [marked](Self::is_marked), that call stores the mark, and also succeeds if there is still no room for it.
     ///
     /// # Errors
     /// `TransactionClosed` if a message has gone meanwhile, or the transaction has ended; storage errors.
     pub async fn set_waiting(&self, is_waiting: bool) -> Result<()> {
         self.check_open()?;
-        let verb = SetWaiting { reader: self.attempts.reader, received: self.cancellable.borrow().clone(), is_waiting };
+        let (received, is_marked) = (self.cancellable.borrow().clone(), self.is_marked());
+        if !is_marked {
+            self.attempts.note_marks(&received);
+        }
+        let verb = SetWaiting { reader: self.attempts.reader, received, is_waiting, is_marked };
         let Err(error) = self.core.commit(Rc::new(Verb::SetWaiting(verb)), Purpose::Commit, 0, None, None).await else {
             return Ok(());
         };
         self.lose_if_cancelled().await?;
-        Err(error.into())
+        let error = Error::from(error);
+        if is_marked || error.code() != ErrorCode::QuotaExceeded { Err(error) } else { Ok(()) }
     }
 
     async fn lose_if_cancelled(&self) -> Result<()> {

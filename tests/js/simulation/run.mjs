@@ -22,9 +22,10 @@ const SHOWN = 5;
 /**
  * A run from seed 1 includes these seeds. Their runs have rare cases: a dead tab's lease, an overtaken retry, a full disk with a clock jump,
  * overlapping attempts, uploads of several tabs, a cancel just before a pause is stored or after a send on a full disk,
- * uploads that time out together after an outage. One more random choice in a run would change them.
+ * uploads that time out together after an outage, an upload that was received on a full disk and gets its turn later.
+ * One more random choice in a run would change them.
  */
-const RARE = [1007, 2194, 2418, 3632, 7382, 7943, 9652, 9850, 10727, 12995, 16028, 19285];
+const RARE = [1007, 2194, 2418, 2430, 3632, 7382, 7943, 9652, 9850, 10727, 12995, 16028, 19285];
 /**
  * The same for the offline fetch: a tab that hangs before its mark, a clock that is set back during a lease, a cancel during a hand-over,
  * a "queued" that can't be stored, two senders without a lock, a call that can't read the store, a late 409 with `Retry-After`,

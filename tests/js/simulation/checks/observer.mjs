@@ -167,6 +167,7 @@ export class Observer {
     if (state === "ready" && !isSending && !running && !blockedBy && !lastError && isReaderFree)
       yield ["silence: no reason", STANDSTILL];
     if (["retrying", "failed"].includes(state) && !lastError) yield ["silence: no lastError"];
+    if (lastError?.includes("[object ")) yield ["silence: unreadable lastError"];
     const causes = [...others, ...this.rows.filter((other) => mayAwait(world, change, other.change))];
     if (blockedBy && !causes.some(({ messageId }) => messageId === blockedBy)) yield ["silence: wrong blockedBy"];
     if (state === "ready" && !blockedBy && this.rows.some((other) => awaits(change, other.change)))

@@ -1,0 +1,64 @@
+//! The end of a request's wait for its turn, if the disk was too full to mark its message when it was received.
+
+use pocket_broker::Assessment;
+use pocket_broker::error::{Error, ErrorCode};
+use pocket_broker::store::{Fault, Operation};
+
+use super::super::support::shop::{Shop, keyed, refused};
+use super::*;
+
+mount_with_locks! {
+    an_unmarked_message_is_running_once_its_turn_finds_room,
+    an_unmarked_message_is_sent_and_finished_although_its_turn_finds_no_room,
+    an_unmarked_message_that_was_cancelled_does_not_get_its_turn,
+}
+
+/// Every write fails, until the faults are cleared.
+fn fill_disk(shop: &Shop) {
+    for nth in 1..=50 {
+        shop.faults.plan(Operation::Change, nth, Fault::Fail(Error::new(ErrorCode::QuotaExceeded, "full")));
+    }
+}
+
+async fn unmarked_handler(shop: &Shop) -> Rc<Transaction> {
+    enqueue(shop, "a1", keyed("a")).await;
+    fill_disk(shop);
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    shop.faults.clear();
+    assert!(!transaction.is_marked());
+    transaction
+}
+
+async fn an_unmarked_message_is_running_once_its_turn_finds_room(shop: &Shop) {
+    let transaction = unmarked_handler(shop).await;
+    transaction.set_waiting(false).await.expect("it may be sent");
+    assert!(list(&shop.broker, &all()).await[0].is_running());
+    assert_eq!(cancel(&shop.broker, &all()).await, 0);
+    let mut unsent = Assessment::default();
+    unsent.applied = Some(0);
+    transaction.assess(unsent);
+    transaction.fail(None).await;
+    assert!(!list(&shop.broker, &all()).await[0].may_be_applied(), "the end of the attempt clears the mark");
+}
+
+async fn an_unmarked_message_is_sent_and_finished_although_its_turn_finds_no_room(shop: &Shop) {
+    let transaction = unmarked_handler(shop).await;
+    fill_disk(shop);
+    transaction.set_waiting(false).await.expect("it may be sent");
+    shop.faults.clear();
+    transaction.commit().await.expect("it commits");
+    assert_eq!(states(&shop.broker, &all()).await, NONE);
+}
+
+async fn an_unmarked_message_that_was_cancelled_does_not_get_its_turn(shop: &Shop) {
+    for is_still_full in [false, true] {
+        let transaction = unmarked_handler(shop).await;
+        assert_eq!(cancel(&shop.broker, &all()).await, 1);
+        if is_still_full {
+            fill_disk(shop);
+        }
+        refused(transaction.set_waiting(false).await, ErrorCode::TransactionClosed);
+        assert!(transaction.is_lost());
+        shop.faults.clear();
+    }
+}
