@@ -54,7 +54,11 @@ export class UnitOfWork {
     const afterwards = (): RawVerbs | Promise<RawVerbs> => {
       if (this.#state === "open") return this.#raw;
       const settled = this.#outcome;
-      return this.#state === "committing" && settled !== undefined ? settled.then(() => openRaw(core)) : openRaw(core);
+      if (this.#state !== "committing" || settled === undefined) return openRaw(core);
+      const later = settled.then(() => openRaw(core));
+      // A call whose body is refused never waits for it.
+      later.catch(() => {});
+      return later;
     };
     const views: ViewCalls = new ViewCalls(core, () => conversations);
     const lineNow = (): Line => (line.isEmpty && (this.#state === "committed" || this.#state === "rolled back") ? core.line : line);

@@ -347,3 +347,18 @@ inPage("views inside a transaction read what is committed, its own received rows
   });
   h.equal(await broker.count("kitchen"), 4);
 });
+
+inPage("a refused call on a conversation during its commit leaves no unhandled rejection when the broker closes", async (h) => {
+  const broker = await h.openShop();
+  const begun = Promise.withResolvers();
+  const ended = Promise.allSettled([broker.transaction(async (tx) => begun.resolve(await tx.beginDialog({ from: "Counter", to: "Kitchen", contract: "Ordering" })))]);
+  const conversation = await begun.promise;
+  // The commit begins within a few microtasks, and needs a task to end.
+  for (let hop = 0; hop < 50; hop += 1) await undefined;
+  const refused = conversation.send("Order", () => {}).catch(({ code }) => code);
+  await Promise.all([broker.close(), ended]);
+  h.equal(await refused, "NotCloneable");
+  // The browser reports a rejection in a later task.
+  await h.open({}, broker.name);
+  h.equal(globalThis.pageErrors, []);
+});
