@@ -45,7 +45,7 @@ impl SetWaiting {
         replaced::end_unmarked(work, &self.received.iter().map(|consume| consume.side).collect::<Vec<_>>())
     }
 
-    /// Only if its own receive stored no mark. The other reader may have taken the lane over, so its mark must stay.
+    /// If this reader's receive stored no mark, another reader may have taken the lane over. That reader's mark stays.
     fn is_marked_by_another(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<bool> {
         let lane = work.conversation(id.conversation)?;
         let side = lane.as_ref().and_then(|lane| lane.side(id.role));

@@ -56,7 +56,7 @@ export class UnitOfWork {
       const settled = this.#outcome;
       if (this.#state !== "committing" || settled === undefined) return openRaw(core);
       const later = settled.then(() => openRaw(core));
-      // A call whose body is refused never waits for it.
+      // A call whose body is refused never awaits `later`, so its rejection would be unhandled.
       later.catch(() => {});
       return later;
     };

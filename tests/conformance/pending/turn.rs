@@ -11,6 +11,7 @@ mount_with_locks! {
     an_unmarked_message_is_running_once_its_turn_finds_room,
     an_unmarked_message_is_sent_and_finished_although_its_turn_finds_no_room,
     an_unmarked_message_that_was_cancelled_does_not_get_its_turn,
+    the_turn_of_an_unmarked_message_leaves_the_mark_of_a_reader_that_took_it_over,
 }
 
 /// Every write fails, until the faults are cleared.
@@ -61,4 +62,17 @@ async fn an_unmarked_message_that_was_cancelled_does_not_get_its_turn(shop: &Sho
         assert!(transaction.is_lost());
         shop.faults.clear();
     }
+}
+
+async fn the_turn_of_an_unmarked_message_leaves_the_mark_of_a_reader_that_took_it_over(shop: &Shop) {
+    let first = unmarked_handler(shop).await;
+    let other = shop.tab_without_locks().await;
+    let (second, received) = handle(&other, 1).await;
+    assert_eq!(received, ["a1"]);
+    first.set_waiting(false).await.expect("the message is still there");
+    second.set_waiting(true).await.expect("the second reader still has the mark");
+    second.set_waiting(false).await.expect("it may be sent");
+    second.commit().await.expect("it commits");
+    refused(first.commit().await, ErrorCode::TransactionClosed);
+    other.close().await;
 }
