@@ -154,9 +154,12 @@ test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit 
 NODE_TEST := node --test --test-concurrency=1 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
 	--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout
 
+PACKAGING_TESTS := $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
+# Only the Leptos example needs these, and `make test` must run without them.
+LEPTOS_TOOLS := $(if $(filter %/leptos.test.mjs,$(wildcard $(PACKAGING_TESTS))),wasm-pack chromium-driver)
 test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES="name …" narrows it down)
-	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen
-	$(NODE_TEST) $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
+	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen $(LEPTOS_TOOLS)
+	$(NODE_TEST) $(PACKAGING_TESTS)
 
 test-integrations: build ## the tarball with real frameworks, plugins and servers, in Chromium (FILES="name …" narrows it down)
 	@.ci/tools npm-js npm-packaging npm-integrations python rails laravel minio chromium
