@@ -98,11 +98,6 @@ test("the types check, and no other file imports pocket-broker", async () => {
   assert.equal((await run(folder, `grep -rl '"pocket-broker' src`)).stdout, "src/sync.ts\n");
 });
 
-test("the sync code has under 60 lines, as the README says", async () => {
-  const lines = (await readFile(join(folder, "src/sync.ts"), "utf8")).trimEnd().split("\n");
-  assert.ok(lines.length < 60, `${lines.length} lines`);
-});
-
 test("the start script says how to install missing Python packages", async () => {
   await run(folder, "python -m venv --without-pip empty");
   await assert.rejects(

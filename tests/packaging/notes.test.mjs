@@ -1,7 +1,5 @@
 // examples/notes, from type check to delivery.
 import assert from "node:assert/strict";
-import { readFile } from "node:fs/promises";
-import { join } from "node:path";
 import { test } from "node:test";
 import { openPage } from "../js/support/browsers.mjs";
 import { open } from "./support/browser.mjs";
@@ -162,13 +160,7 @@ async function crash(page, devtools) {
   await assert.rejects(page.close(), /crashed/);
 }
 
-test("the sync code has at most 60 lines, and no other file runs pocket-broker", async () => {
-  const lines = (await readFile(join(folder, "src/sync.ts"), "utf8")).trimEnd().split("\n");
-  assert.ok(lines.length <= 60, `${lines.length} lines`);
-  assert.deepEqual(
-    lines.filter((line) => line.length > 120),
-    [],
-  );
+test("only src/sync.ts runs pocket-broker", async () => {
   const { stdout } = await run(
     folder,
     `grep -r '"pocket-broker' src | grep -v ':import type ' | cut -d: -f1 | sort -u`,

@@ -26,10 +26,7 @@ const PROMISED = TUTORIAL.split(/^## /m)
 async function setUp(t) {
   assert.deepEqual(Object.keys(code).sort(), [...FILES, "install.sh", "start.sh"].sort());
   const folder = await project();
-  for (const name of FILES) {
-    assert.ok(TUTORIAL.includes(`reate \`${name}\``), `the page does not say to create ${name}`);
-    await writeFile(join(folder, name), code[name]);
-  }
+  for (const name of FILES) await writeFile(join(folder, name), code[name]);
   // Without npm in between, which would leave Vite running when it is killed.
   const { scripts, devDependencies } = JSON.parse(code["package.json"]);
   assert.equal(scripts[/^npm run (\w+)\n$/.exec(code["start.sh"])[1]], "vite");

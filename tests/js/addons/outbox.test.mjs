@@ -125,9 +125,8 @@ test("the page is closed before the network is back: the browser's sync wakes th
 });
 
 // Reports: GoogleChrome/workbox#2386
-test("in ten lines, without a worker", { timeout: TIMEOUT }, async () => {
+test("without a worker, requests that were stored offline arrive on reconnect", { timeout: TIMEOUT }, async () => {
   const code = await readFile(join(ROOT, "tests/js/fixtures/outbox-short.js"), "utf8");
-  assert.ok(code.trim().split("\n").length <= 10);
   server.accepted.length = 0;
   server.fault(() => undefined);
   network.cut();

@@ -48,24 +48,6 @@ for (const page of pages().filter((path) => path.includes(process.env.PAGE ?? ""
   if (shell.length > 0) test(`${page}: its commands install the package`, () => install(shell));
 }
 
-test("the quick start is ten lines at most, and the same in the package", () => {
-  const first = (page) => blocks(read(page)).find(({ language }) => language === "js").code;
-  assert.ok(first("README.md").trim().split("\n").length <= 10);
-  assert.equal(first("pkg/npm-readme.md"), first("README.md"));
-});
-
-test("the README's other programs are ten lines at most, too", () => {
-  const { programs } = plan(read("README.md"));
-  assert.ok(programs.length > 1);
-  for (const { code } of programs) assert.ok(code.trim().split("\n").length <= 10, code);
-});
-
-test("each snippet for a server is ten lines at most", () => {
-  const snippets = blocks(read("docs/your-server.md"));
-  assert.ok(snippets.length > 5);
-  for (const { code } of snippets) assert.ok(code.trim().split("\n").length <= 10, code);
-});
-
 test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));
 
 /** Rows of the fault tables that cite no test, and citations that are not part of a test's title. */

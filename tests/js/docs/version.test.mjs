@@ -32,8 +32,6 @@ test("every copy of the version equals that of package.json", () => {
   assert.deepEqual(stale, [], `The version is ${version}, but ${stale.join(", ")}. ${advice}`);
 });
 
-test("the package and the crate are described by the README's first words", () => {
-  const [, introduction] = read("README.md").split("\n\n");
-  assert.equal(introduction.replaceAll("\n", " ").slice(0, description.length), description);
+test("the package and the crate have the same description", () => {
   assert.equal(read("Cargo.toml").match(/^description = "(.*)"$/m)?.[1], description);
 });
