@@ -12,7 +12,7 @@ const interfaces = ["Broker", "Transaction", "Conversation", "Message", "Definit
 
 export default defineConfig({
   title: "pocket-broker",
-  description: "Durable, transactional message queues for the browser",
+  description: "A durable message queue for the browser, with queues, conversations, retention and delayed delivery",
   lang: "en",
   srcDir: CONTENT,
   outDir: OUTPUT,

@@ -1,4 +1,4 @@
-// The snippets of docs/your-server.md (fixtures/your-server) and the README's form, against real SvelteKit, Rails and Laravel servers.
+// The snippets of docs/your-server.md (fixtures/your-server) and examples/offline-form, against real SvelteKit, Rails and Laravel servers.
 import assert from "node:assert/strict";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -89,7 +89,7 @@ test("SvelteKit without options: a form whose action fails or redirects stays in
   assert.deepEqual(await server.saved(), ["stay"]);
 });
 
-test("SvelteKit: the README's form keeps what the server has not saved, online and offline", LIMIT, async (t) => {
+test("SvelteKit: the example form keeps what the server has not saved, online and offline", LIMIT, async (t) => {
   const server = await startServer(t, "SvelteKit");
   const source = await copy("../../examples/offline-form");
   const html = join(source, "index.html");

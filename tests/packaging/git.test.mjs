@@ -29,21 +29,21 @@ await run(
 
 const fixture = (name) => read(`tests/packaging/fixtures/git/${name}`).replace("/path/to/pocket-broker", repository);
 
-test("an install from git has the layout of the tarball, and the README's quick start and offline app run", async (t) => {
+test("an install from git has the layout of the tarball, and the README's handler and the example form run", async (t) => {
   const app = await mkdtemp(join(scratch, "app-"));
   // Deployments set NODE_ENV=production, under which npm leaves out the tools of the build unless it is told otherwise.
   await run(app, `export NODE_ENV=production; ${fixture("install.sh")}`);
   assert.deepEqual(await filesIn(join(app, "node_modules/pocket-broker")), await filesIn((await packed()).root));
 
-  const { code } = blocks(read("README.md")).find(({ language }) => language === "js");
+  const { code } = blocks(read("README.md")).find((block) => block.code.includes("openBroker"));
   await writeFile(
     join(app, "main.js"),
-    `console.log = (value) => { document.querySelector("output").value = JSON.stringify(value); };\n${code}`,
+    `console.log = (value) => { document.querySelector("output").value = value; };\n${code}`,
   );
   await writeFile(join(app, "index.html"), await readFile(join(ROOT, "tests/packaging/fixtures/app/index.html")));
   await run(app, `"${VITE[8]}" build`);
-  assert.deepEqual(statedOutput(code), ["{ minutes: 5 }"]);
-  assert.deepEqual(await visit(t, await host(t, join(app, "dist"))), { text: '{"minutes":5}', wasm: 1 });
+  const [text] = statedOutput(code);
+  assert.deepEqual(await visit(t, await host(t, join(app, "dist"))), { text, wasm: 1 });
 
   const form = await copy("../../examples/offline-form");
   await cp(join(app, "node_modules"), join(form, "node_modules"), { recursive: true });

@@ -1,4 +1,4 @@
-// Uses examples/offline-form, the README's offline app, in a browser.
+// Uses examples/offline-form in a browser.
 import assert from "node:assert/strict";
 import { open } from "./browser.mjs";
 import { start, VITE } from "./project.mjs";
