@@ -9,7 +9,7 @@ import { create } from "./fetch/create.js";
 import { openEngine } from "./fetch/engine/open.js";
 import type { OfflineFetch, OfflineFetchOptions } from "./types/fetch.js";
 
-export { isQueued } from "./fetch/queued.js";
+export { isQueued } from "./http/queued.js";
 export type { OfflineFetch, OfflineFetchOptions } from "./types/fetch.js";
 export type { StoredRequest } from "./types/http.js";
 export type { Live } from "./types/live.js";

@@ -38,8 +38,8 @@ test("a double click on a first visit at 400 kbit/s survives a dropped link and 
   t.after(link.close);
   const before = (page) => page.emulateNetworkConditions({ download: 50_000, upload: 50_000, latency: 400 });
   const page = await open(t, link.url, { before, allow: ["/api/feedback", "/assets/"] });
-  // These take a quarter of a second on this link. Nothing else can arrive before the save.
-  assert.ok(scriptBytes <= 12 * 1024, `the page has ${scriptBytes} bytes of scripts`);
+  // These take a third of a second on this link. Nothing else can arrive before the save.
+  assert.ok(scriptBytes <= 16 * 1024, `the page has ${scriptBytes} bytes of scripts`);
   link.cut();
   await page.type("input", "soup");
   await page.click("button", { count: 2 });

@@ -1,37 +1,36 @@
 // One call whose request is stored: it waits for its turn, makes the direct attempt, then removes or queues the request.
 import { KEY_HEADER } from "../http/key.js";
+import { queuedResponse } from "../http/queued.js";
 import type { StoredRequest } from "../types/http.js";
 import { BrokerError } from "../util/errors.js";
-import { type Attempted, attempt, UNSENT, type Write } from "./direct.js";
+import { type Attempted, attempt, responseOf, UNSENT, type Write } from "./direct.js";
 import type { Host } from "./host.js";
 import { timeLeft } from "./leases.js";
-import { queuedResponse } from "./queued.js";
-import { isBacklog, type Lease, type RequestRecord } from "./record.js";
+import { isBacklog, type RequestRecord } from "./record.js";
 import type { Added } from "./store.js";
 
 /** `waited` resolves when the option `wait` is over. `leasedAt` is by `performance.now()`. */
-export interface StoredWrite extends Write, Added {
+export interface Stored extends Added {
   stored: StoredRequest;
   waited: Promise<void>;
   leasedAt: number;
 }
 
-/** Other tabs end a lease by either clock, so its holder must too. */
-const holds = ({ leasedAt }: StoredWrite, lease: Lease): boolean =>
-  timeLeft(lease) > 0 && performance.now() - leasedAt < lease.ms;
-
 /** Calls `respond` or rejects, and resolves when the lease is no longer needed. That may be long after `respond`. */
-export async function runCall(host: Host, write: StoredWrite, respond: (response: Response) => void): Promise<void> {
+export async function runCall(
+  host: Host,
+  write: Write,
+  added: Stored,
+  respond: (response: Response) => void,
+): Promise<void> {
   const { store } = host;
-  const {
-    id,
-    record,
-    stored,
-    waited,
-    request: { signal },
-  } = write;
+  const { id, abort, left } = write;
+  const { signal } = write.request;
+  const { record, stored, waited, leasedAt } = added;
   const { lease } = record;
-  const abort = new AbortController();
+  /** Other tabs end a lease by either clock, so its holder must too. */
+  const holds = (): boolean =>
+    lease !== undefined && !left.aborted && timeLeft(lease) > 0 && performance.now() - leasedAt < lease.ms;
   const onAbort = (): void => abort.abort(signal.reason);
   // The listener stays after a direct answer, whose body the caller may abort.
   signal.addEventListener("abort", onAbort);
@@ -43,7 +42,7 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
   };
   /** Returns false if the request is lost. After the end of the lease, a missing one has been sent by another tab. */
   const update = async (changes: Partial<RequestRecord>): Promise<boolean> =>
-    lease === undefined || (await store.update(id, changes)) || (!holds(write, lease) && !store.database.isDeleted);
+    lease === undefined || (await store.update(id, changes)) || (!holds() && !store.database.isDeleted);
   const remove = async (durability?: IDBTransactionDurability): Promise<boolean> =>
     (await store.remove([record], durability).catch(() => 0)) > 0;
   const rejectIfAborted = async (): Promise<void> => {
@@ -52,8 +51,10 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
   };
 
   let attempted = UNSENT;
-  if (lease !== undefined && (write.isFirst || (await getsTurn(host, write, lease)))) {
-    const running = attempt(write, stored, abort, () => holds(write, lease) && !signal.aborted && !host.closed.aborted);
+  if (!write.running && (added.isFirst || (await getsTurn(host, added, signal, holds))))
+    write.running ??= attempt(write, stored, () => holds() && !signal.aborted && !host.closed.aborted);
+  const { running } = write;
+  if (running && lease) {
     const late = { lease: { ...lease, queuedAt: 0 } };
     if ((await Promise.race([running, waited])) === undefined && (await update(late)) && !signal.aborted) {
       respondQueued(late);
@@ -68,7 +69,7 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
   const isRepeatable = response?.ok && attempted.answer?.sent.has(KEY_HEADER);
   if (response && attempted.isFinal && (await remove(isRepeatable ? "relaxed" : "strict"))) {
     signal.throwIfAborted();
-    return respond(response);
+    return respond(responseOf(attempted));
   }
   // A request that could not be removed is queued despite its answer. If the caller saw a refusal, it might submit it a second time.
   const changes = handedOver(host, id, attempted.isFinal ? attempted : { changes: attempted.changes });
@@ -76,7 +77,7 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
     signal.throwIfAborted();
     if (response === undefined)
       throw new BrokerError("StorageLost", "The request got no answer, and its stored copy has been deleted.");
-    return respond(response);
+    return respond(responseOf(attempted));
   }
   await rejectIfAborted();
   // This frees the connection of an answer that nothing will read.
@@ -92,17 +93,17 @@ function handedOver({ answers }: Host, id: string, { answer, changes }: Attempte
 }
 
 /** Waits for the earlier direct attempts of its key. Returns false if the request has to be queued instead. */
-async function getsTurn({ store }: Host, write: StoredWrite, lease: Lease): Promise<boolean> {
-  const {
-    record,
-    waited,
-    request: { signal },
-  } = write;
+async function getsTurn(
+  { store }: Host,
+  { record, waited }: Stored,
+  signal: AbortSignal,
+  holds: () => boolean,
+): Promise<boolean> {
   const givenUp = new Promise<true>((resolve): void => {
     void waited.then(() => resolve(true));
     signal.addEventListener("abort", () => resolve(true));
   });
-  while (!signal.aborted && holds(write, lease)) {
+  while (!signal.aborted && holds()) {
     const changed = store.nextChange();
     const lane = (await store.list().catch(() => [])).filter(
       ({ lane, order }) => lane === record.lane && order <= record.order,

@@ -19,6 +19,16 @@ const SLOW_POLL = 5_000;
 /** A longer list waits a millisecond for every few records before it is read again, so that changes share a read. */
 const SHORT_LIST = 100;
 const RECORDS_PER_MS = 4;
+/** Milliseconds from `pagehide` within which Firefox interrupts a closing tab. */
+const INTERRUPTION = 30;
+
+/** Firefox ends the script that is running, once, when it closes a site's last tab. Better this loop than a listener that saves. */
+function awaitInterruption({ isTrusted, persisted }: PageTransitionEvent): void {
+  if (!isTrusted || persisted || !navigator.userAgent.includes("Firefox/")) return;
+  // Unlike the page's clocks, an event's time stamp is never replaced by a test's fake timers.
+  const now = (): number => new Event("").timeStamp;
+  for (const end = now() + INTERRUPTION; now() < end; );
+}
 
 export class Coordinator implements Host {
   readonly store: RequestStore;
@@ -29,7 +39,7 @@ export class Coordinator implements Host {
   pending: Row[] | undefined;
   #poll: ReturnType<typeof setTimeout> | undefined;
   #sync: SyncManager | undefined;
-  #isClosing = false;
+  #page = new AbortController();
 
   constructor(
     readonly name: string,
@@ -40,7 +50,14 @@ export class Coordinator implements Host {
     this.store = new RequestStore(name, this.refresh);
     this.unsent = new Unsent(this.store, closed);
     this.loader = new EngineLoader(this, open);
+    void this.store.setClosed(false);
     this.#listen();
+  }
+
+  get left(): AbortSignal {
+    // The application's listener may run before ours.
+    if (globalThis.event?.type === "pagehide") this.#page.abort();
+    return this.#page.signal;
   }
 
   readonly refresh: () => Promise<void> = coalesced(() =>
@@ -118,7 +135,7 @@ export class Coordinator implements Host {
     const on = (target: Partial<EventTarget> | undefined, type: string, listener: () => void): void =>
       target?.addEventListener?.(type, listener, { signal: closed });
     const resume = (): void => {
-      this.#isClosing = false;
+      if (this.left.aborted) this.#page = new AbortController();
       store.connect();
       this.loader.endWait();
       this.#reread();
@@ -133,9 +150,12 @@ export class Coordinator implements Host {
     };
     on(globalThis, "online", resume);
     on(globalThis, "pageshow", resume);
+    globalThis.addEventListener?.("pagehide", awaitInterruption, { capture: true, signal: closed });
     on(globalThis, "pagehide", (): void => {
-      this.#isClosing = true;
-      suspend();
+      // The database stays open, for the writes of the application's own listeners.
+      clearTimeout(this.#poll);
+      store.closeChannel();
+      this.#page.abort();
     });
     on(globalThis.document, "resume", resume);
     on(globalThis.document, "freeze", (): void => {
@@ -162,6 +182,6 @@ export class Coordinator implements Host {
 
   requestSync(): void {
     // In a page that is closing, this call can crash the process of the service worker in Chromium.
-    if (!this.#isClosing) this.#sync?.register(SYNC_TAG).catch(() => {});
+    if (!this.left.aborted) this.#sync?.register(SYNC_TAG).catch(() => {});
   }
 }

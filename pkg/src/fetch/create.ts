@@ -1,4 +1,5 @@
 // The object that `createOfflineFetch` returns.
+import { isMarked } from "../http/own-attempts.js";
 import type { Broker } from "../types/broker.js";
 import type { OfflineFetch } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
@@ -10,18 +11,21 @@ import { Coordinator } from "./coordinator.js";
 import { type OpenEngine, QUEUE, type Row } from "./host.js";
 import { Intake } from "./intake.js";
 import { liveValue } from "./live-value.js";
+import { matchingRequest } from "./match.js";
 import { isBacklog, type Listed } from "./record.js";
-import { matchingRequest, readFilter, readSettings, type Settings } from "./settings.js";
+import { readFilter, readSettings, type Settings } from "./settings.js";
 
 const FLUSH_TIMEOUT = 10_000;
 
 /** Those that are open in this page, by name. */
-const instances = new Map<string, { api: OfflineFetch; host: Coordinator; globalFetch: typeof fetch }>();
+const instances = new Map<string, { api: OfflineFetch; host: Coordinator }>();
+/** For the `fetch` of each closed one, the global that it may have replaced. The next user's calls must not get its options. */
+const replaced = new WeakMap<typeof fetch, typeof fetch>();
 
 export function create(name: string, given: unknown, open: OpenEngine): OfflineFetch {
   check(name, "name", NAME);
   const known = instances.get(name);
-  const globalFetch = known?.globalFetch ?? globalThis.fetch;
+  const globalFetch = known?.host.settings.globalFetch ?? replaced.get(globalThis.fetch) ?? globalThis.fetch;
   const settings = readSettings(given, globalFetch);
   if (!("indexedDB" in globalThis || "document" in globalThis)) return onServer(settings);
   if (known !== undefined) {
@@ -31,8 +35,11 @@ export function create(name: string, given: unknown, open: OpenEngine): OfflineF
   const closing = new AbortController();
   const host = outsideAngular(() => new Coordinator(name, settings, closing.signal, open));
   const api = apiOf(host, closing);
-  instances.set(name, { api, host, globalFetch });
-  closing.signal.addEventListener("abort", () => instances.delete(name));
+  instances.set(name, { api, host });
+  closing.signal.addEventListener("abort", (): void => {
+    instances.delete(name);
+    replaced.set(api.fetch, globalFetch);
+  });
   return api;
 }
 
@@ -46,10 +53,11 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
   return {
     fetch: (...call): Promise<Response> =>
       new Promise((resolve, reject): void => {
-        const { plainFetch } = host.settings;
-        const request = matchingRequest(host.settings, call[0], call[1]);
-        if (request === undefined) resolve(plainFetch(...call));
-        else outsideAngular(() => intake.write(request, call[1], resolve)).catch(reject);
+        const { plainFetch, globalFetch, matches } = host.settings;
+        const isAttempt = isMarked(call[1]);
+        const request = isAttempt ? undefined : matchingRequest(matches, call[0], call[1]);
+        if (request === undefined) resolve((isAttempt ? globalFetch : plainFetch)(...call));
+        else outsideAngular(() => intake.write(request, call, resolve)).catch(reject);
       }),
     unsent: host.unsent.live,
     retry: (given): Promise<number> =>
@@ -62,12 +70,14 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
     flush: (given): Promise<number> => whileOpen(() => flush(host, checkOptions(given, { timeout: MILLISECONDS }))),
     broker: (): Promise<Broker> => whileOpen(async () => (await loader.load()).broker),
     async close(): Promise<void> {
+      const noted = closed.aborted || store.setClosed(true);
       closing.abort(
         new BrokerError("Closed", `The offline fetch "${host.name}" is closed. Call createOfflineFetch again.`, {
           details: { reason: "closed" },
         }),
       );
-      await loader.engine?.broker.close();
+      await Promise.all([noted, loader.engine?.broker.close()]);
+      store.disconnect();
     },
   };
 }

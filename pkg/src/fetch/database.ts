@@ -5,7 +5,8 @@ import { resultOf, completion } from "../util/indexed-db.js";
 import { within } from "../util/waiting.js";
 
 /** The database's version. A build refuses a higher one. */
-const FORMAT = 1;
+const FORMAT = 2;
+const STORES = ["requests", "unrelayed", "state"];
 /** Milliseconds after which a browser that does not answer counts as failed. */
 const TIME_LIMIT = 10_000;
 /** The slowest disk that the time limit allows for. */
@@ -24,11 +25,15 @@ export interface Stores {
    * So a hand-over ends with a delete, which needs no room.
    */
   unrelayed: IDBObjectStore;
+  /** It has the key "closed" from a page's `close` until a page uses the name again. */
+  state: IDBObjectStore;
 }
 
 export class Database {
   /** `deleteBroker` has deleted it. A read would create it again, so only a new request resets this. */
   isDeleted = false;
+  /** A transaction can begin in this task. */
+  isOpen = false;
   readonly #name: string;
   readonly #onLoss: () => void;
   readonly #running = new Set<IDBTransaction>();
@@ -49,8 +54,8 @@ export class Database {
     let transaction: IDBTransaction | undefined;
     const begin = (database: IDBDatabase): IDBTransaction =>
       mode === "readonly"
-        ? database.transaction(["requests", "unrelayed"])
-        : database.transaction(["requests", "unrelayed"], "readwrite", { durability: mode });
+        ? database.transaction(STORES)
+        : database.transaction(STORES, "readwrite", { durability: mode });
     try {
       const database = await this.#connect();
       transaction = safely(() => begin(database));
@@ -59,10 +64,12 @@ export class Database {
         this.disconnect();
         transaction = begin(await this.#connect());
       }
+      this.isOpen = this.#connection !== undefined;
       this.#running.add(transaction);
       const result = work({
         requests: transaction.objectStore("requests"),
         unrelayed: transaction.objectStore("unrelayed"),
+        state: transaction.objectStore("state"),
       });
       const committed = Promise.all([result, completion(transaction)]);
       // In a page that was frozen, the timer may fire before the events of a transaction that has committed.
@@ -98,6 +105,7 @@ export class Database {
   disconnect(): void {
     this.#connection?.then((database) => database.close()).catch(() => {});
     this.#connection = undefined;
+    this.isOpen = false;
   }
 
   #connect(): Promise<IDBDatabase> {
@@ -107,7 +115,9 @@ export class Database {
 
   async #open(): Promise<IDBDatabase> {
     const opening = indexedDB.open(this.#name, FORMAT);
-    opening.onupgradeneeded = (): void => {
+    opening.onupgradeneeded = ({ oldVersion }): void => {
+      opening.result.createObjectStore("state");
+      if (oldVersion > 0) return;
       const requests = opening.result.createObjectStore("requests", { keyPath: "order", autoIncrement: true });
       requests.createIndex("id", "id");
       requests.createIndex("lane", "lane");

@@ -1,10 +1,13 @@
-// The direct attempt: the one request that the calling tab sends without the engine.
-import { fileOf } from "../http/capacitor-file.js";
-import { KEY_HEADER, setKey } from "../http/key.js";
-import { timeToUpload } from "../http/settings.js";
-import { fetchSettingsOf } from "../http/to-stored-request.js";
+// The direct attempt: the one request that the calling tab sends without the engine. `http/` builds it and judges its answer.
+import { forBridge, goesNative } from "../http/capacitor.js";
+import { announced, fetchAsOwn } from "../http/own-attempts.js";
+import { addHeaders, type Init, initOf, mayForbidKey, neverLeft, send, Unanswered } from "../http/send.js";
+import { timeLimit } from "../http/settings.js";
+import type { Call } from "../http/target.js";
+import { judgeDirect } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
+import { shown } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { within } from "../util/waiting.js";
@@ -12,116 +15,127 @@ import type { Answer } from "./host.js";
 import { type RequestRecord, sizeOf } from "./record.js";
 import { failureText, type Settings } from "./settings.js";
 
-/** After these answers the request is queued. The caller gets any other. */
-const TRY_LATER = [408, 429, 502, 503, 504];
-const CORS =
-  "the server can't be reached, or does not allow this page (CORS). Its Access-Control-Allow-Headers must include Idempotency-Key.";
-
 /** One call of `fetch` that matches. */
 export interface Write {
-  id: string;
-  request: Request;
-  init: RequestInit | undefined;
-  settings: Settings;
+  readonly id: string;
+  readonly key: string | null;
+  readonly request: Request;
+  /** A copy of the caller's. A replacement for `fetch` may have fields of its own. */
+  readonly init: RequestInit;
+  readonly settings: Settings;
+  /** Aborts when the page is left. */
+  readonly left: AbortSignal;
+  /** Ends the direct attempt. */
+  readonly abort: AbortController;
+  /** The direct attempt, once it has begun. */
+  running?: Promise<Attempted>;
 }
 
 export interface Attempted {
   answer?: Answer;
   /** The answer is for the caller. */
   isFinal?: boolean;
+  /** What plain `fetch` would have rejected with. */
+  error?: unknown;
   /** What to store if the request is queued. */
   changes: Partial<RequestRecord>;
 }
 
 export const UNSENT: Attempted = { changes: { mayBeApplied: false } };
 
-/** The time limit of an attempt, in milliseconds. */
-export const limitOf = ({ timeout, isTimeoutGiven }: Settings, request: StoredRequest): number =>
-  timeout + (isTimeoutGiven ? 0 : timeToUpload(sizeOf(request)));
+/** The result of plain `fetch`. */
+export function responseOf({ answer, error }: Attempted): Response {
+  if (error !== undefined || answer === undefined) throw error;
+  return answer.response;
+}
 
-/** The headers that `replay` would send, except that the caller's `Authorization` stays. */
-export async function headersFor({ id, request, settings }: Write): Promise<Headers> {
-  const headers = new Headers(request.headers);
-  const given = await settings.headers(request.url, request);
-  if (headers.has("authorization") && !given.has("authorization")) {
-    report("`headers` has no Authorization header", request.url, "If this request is queued, it is sent without one.");
+/**
+ * Builds the call as `replay` would, and passes it to `work`. It awaits only what it must, because the page may be closing.
+ * The stored body lets a server which compares the attempts of a key find the same bytes. Without one, the Request itself goes.
+ */
+async function withCall<T>(
+  write: Write,
+  stored: StoredRequest | undefined,
+  work: (call: Call) => Promise<T>,
+): Promise<T> {
+  const { id, request, settings } = write;
+  const { url, keepalive, referrer, referrerPolicy, mode } = request;
+  const init: Init = {
+    ...(stored ? { ...write.init, body: null, ...initOf(stored) } : { referrer, referrerPolicy }),
+    // The browser follows the redirects of a navigation itself, and refuses a response that has followed one.
+    ...(mode === "navigate" && { redirect: "manual" }),
+    keepalive,
+    headers: new Headers(request.headers),
+  };
+  const given = settings.fixedHeaders ? new Headers([...settings.fixedHeaders]) : await settings.headers(url, request);
+  if (init.headers.has("authorization")) {
+    if (!given.has("authorization"))
+      report("`headers` has no Authorization header", url, "If this request is queued, it is sent without one.");
+    given.delete("authorization");
   }
-  for (const [name, value] of given) if (name !== "authorization" || !headers.has(name)) headers.set(name, value);
-  if (!headers.has(KEY_HEADER)) setKey(headers, id, settings);
-  return headers;
+  addHeaders(init, given, settings, id);
+  let call: Call = { input: stored ? url : request, init };
+  if (stored?.body && goesNative(call, settings)) call = await forBridge(call, new Blob([stored.body]), init.headers);
+  return write.left.aborted ? work(call) : announced(call, () => work(call));
+}
+
+/** For a request that could not be stored: it has no time limit, and the caller gets whatever `fetch` gives. */
+export function sendOnce(write: Write, stored: StoredRequest | undefined, closed: AbortSignal): Promise<Response> {
+  const { signal } = write.request;
+  const sending = withCall(write, stored, ({ input, init }) => {
+    closed.throwIfAborted();
+    signal.throwIfAborted();
+    return fetchAsOwn({ input, init: { ...init, signal } }, write.settings);
+  });
+  return unlessAborted(sending, signal);
 }
 
 /** Never rejects. `maySend` is asked at the last moment, because the page may have been frozen since the request was stored. */
 export async function attempt(
   write: Write,
-  stored: StoredRequest,
-  abort: AbortController,
+  stored: StoredRequest | undefined,
   maySend: () => boolean,
 ): Promise<Attempted> {
-  const { request, settings } = write;
-  const { fetch: send } = settings;
-  const limit = limitOf(settings, stored);
+  const { settings, abort } = write;
+  const size = stored ? sizeOf(stored) : 0;
+  const limit = timeLimit(settings, size);
   let isSent = false;
-  const exchange = async (): Promise<Attempted> => {
-    const sent = await headersFor(write);
+  const exchange = async (call: Call): Promise<Attempted> => {
     if (abort.signal.aborted || !maySend()) return UNSENT;
     isSent = true;
     const wasOffline = isOffline();
     try {
-      return answered(
-        { response: await send(request.url, { ...initOf(write, stored), headers: sent, signal: abort.signal }), sent },
-        request,
-      );
-    } catch (cause) {
+      return await answered(await send(call, settings, size, abort.signal), call);
+    } catch (error) {
       abort.signal.throwIfAborted();
-      const mayBeCors =
-        !isOffline() && sent.has(KEY_HEADER) && new URL(request.url).origin !== globalThis.location?.origin;
-      if (mayBeCors) report("A request to another origin was queued", cause, `Either ${CORS}`);
-      const why = mayBeCors ? CORS : isOffline() ? "the device is offline." : "the server can't be reached.";
-      return { changes: { mayBeApplied: !(wasOffline && isOffline()), lastError: `${failureText(cause)}: ${why}` } };
+      const [lastError, cause] = [shown(error).message, error instanceof Unanswered ? error.cause : error];
+      if (mayForbidKey(call)) report("A request to another origin was queued", cause, lastError);
+      return { error: cause, changes: { mayBeApplied: !neverLeft(error, wasOffline), lastError } };
     }
   };
   try {
-    return await within(limit, unlessAborted(exchange(), abort.signal));
-  } catch (cause) {
-    abort.abort(cause);
+    return await within(limit, unlessAborted(withCall(write, stored, exchange), abort.signal));
+  } catch (error) {
+    abort.abort(error);
     const lastError = isSent
       ? `The answer took longer than \`timeout\`, ${limit} ms.`
-      : `Its headers could not be made (${failureText(cause)}).`;
-    return { changes: { mayBeApplied: isSent, lastError } };
+      : `Its headers could not be made (${failureText(error)}).`;
+    return { error, changes: { mayBeApplied: isSent, lastError } };
   }
 }
 
-/** It has the stored body, so that a server which compares the attempts of a key finds the same bytes. */
-export function initOf({ request, init }: Write, stored: StoredRequest): RequestInit {
-  const { method, mode, keepalive, integrity, referrer } = request;
-  let { body = null } = stored;
-  if (body && typeof body !== "string" && "CapacitorWebFetch" in globalThis)
-    body = fileOf(body, stored.headers["content-type"] ?? "");
-  return {
-    ...init,
-    ...fetchSettingsOf(stored),
-    method,
-    keepalive,
-    integrity,
-    referrer,
-    ...(mode !== "navigate" && { mode }),
-    body,
-  };
-}
-
-function answered(answer: Answer, request: Request): Attempted {
-  const { status, headers, url } = answer.response;
-  // Native replacements for `fetch` set `url`, but never `redirected`.
-  const redirected =
-    answer.response.redirected || (Object.hasOwn(answer.response, "url") && !!url && url !== request.url.split("#")[0]);
+async function answered(response: Response, call: Call): Promise<Attempted> {
+  const { status, headers } = response;
+  const { isFinal, effect, rejection } = await judgeDirect(response, call);
   const value = headers.get("retry-after");
-  const mayBeRunning = status === 423 || (status === 409 && value !== null);
-  const mayBeApplied = status < 400 || status >= 500 || redirected || mayBeRunning;
   // Any refusal may ask for a pause, because the request is queued if the answer is late. Another tab may then send it.
   const retryAfter =
     value === null || status < 400 ? undefined : { value, date: headers.get("date") ?? "", at: Date.now() };
-  const isFinal = !TRY_LATER.includes(status);
   const lastError = isFinal && !retryAfter ? null : `The server answered ${status}.`;
-  return { answer, isFinal, changes: { mayBeApplied, lastError, retryAfter } };
+  return {
+    answer: { response, sent: new Headers(call.init.headers) },
+    isFinal,
+    error: rejection && new TypeError(rejection),
+    changes: { mayBeApplied: effect === "possible", lastError, retryAfter },
+  };
 }

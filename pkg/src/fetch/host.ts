@@ -23,6 +23,8 @@ export interface Host {
   readonly settings: Settings;
   readonly store: RequestStore;
   readonly closed: AbortSignal;
+  /** Aborts at `pagehide`. A page that returns from the back/forward cache gets a new one. */
+  readonly left: AbortSignal;
   /** `isUsed`: the application reads the list, and so learns of failed requests. */
   readonly unsent: { readonly isUsed: boolean };
   /** By id, the answers to direct attempts that `replay` has yet to judge. */

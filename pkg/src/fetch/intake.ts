@@ -1,17 +1,20 @@
 // The first half of a call: the request is read and stored, in call order within its key.
-import { LARGE, toStoredRequest, withoutBody } from "../http/to-stored-request.js";
+import { KEY_HEADER } from "../http/key.js";
+import { isAnnounced, isServiceWorker, mayBeAnnounced } from "../http/own-attempts.js";
+import { timeLimit } from "../http/settings.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { invalid, isBrokerError } from "../util/errors.js";
 import { report } from "../util/unheard.js";
 import { uuid } from "../util/uuid.js";
 import { sleep, within } from "../util/waiting.js";
-import { runCall, type StoredWrite } from "./call.js";
-import { headersFor, initOf, limitOf, type Write } from "./direct.js";
+import { runCall, type Stored } from "./call.js";
+import { type Capture, capture, hasStream } from "./capture.js";
+import { attempt, responseOf, sendOnce, UNSENT, type Write } from "./direct.js";
 import type { Host } from "./host.js";
-import { isCallerWaiting, laneOf, type Lease, type RequestRecord } from "./record.js";
+import { laneOf, type Lease, sizeOf } from "./record.js";
 import { keyOf } from "./settings.js";
-import { type Added, POLL } from "./store.js";
+import { type Added, POLL, recordWith } from "./store.js";
 
 /** A lease outlasts its attempt by so many milliseconds, for the commits before and after it. */
 const GRACE = 1_000;
@@ -19,120 +22,178 @@ const GRACE = 1_000;
 const LONGEST_LEASE = 150_000;
 /** After so many milliseconds a call asks for a `sync` event, in case its tab is killed. A quicker one does not wake the worker. */
 const SLOW_CALL = 1_000;
+/** Later calls wait at most so many milliseconds for a body that is a stream. */
+const SLOW_STREAM = 500;
 
 const finite = (ms: number): number => (ms === Infinity ? LONGEST_LEASE : ms);
 
-/** Text is taken as it was given, because reading it back from the Request takes about as long as a commit. */
-function read({ request, init }: Write): StoredRequest | Promise<StoredRequest> {
-  const body = init?.body;
-  return typeof body === "string" && body.length < LARGE ? { ...withoutBody(request), body } : toStoredRequest(request);
+/** A call's place among those of its key that are not stored yet. */
+interface Place {
+  readonly earlier: Promise<unknown> | undefined;
+  /** Lets the later calls go on. */
+  release(): void;
+}
+
+/** Calls `listener` if the page is left before `over` aborts, or has been left already. */
+function onLeave({ left }: Write, over: AbortSignal, listener: () => void): void {
+  if (left.aborted) listener();
+  else left.addEventListener("abort", listener, { signal: over });
 }
 
 export class Intake {
   readonly #host: Host;
-  /** By lane, settles when the last call has its place in the store. Reading a large body takes longer than reading a small one. */
-  readonly #storing = new Map<string, Promise<unknown>>();
+  /** By key, resolves when the last call has its place in the store. Reading a large body takes longer than reading a small one. */
+  readonly #storing = new Map<string | null, Promise<unknown>>();
+  /** By id and in call order, the calls that have not settled. */
+  readonly #unsettled = new Map<string, Write>();
 
   constructor(host: Host) {
     this.#host = host;
   }
 
-  /** Calls `respond` or rejects. */
-  async write(request: Request, init: RequestInit | undefined, respond: (response: Response) => void): Promise<void> {
-    const { settings, store, closed } = this.#host;
+  /** Calls `resolve` or rejects. */
+  async write(request: Request, call: Parameters<typeof fetch>, resolve: (response: Response) => void): Promise<void> {
+    const { settings, store, closed, left } = this.#host;
     request.signal.throwIfAborted();
-    closed.throwIfAborted();
-    if (request.headers.has("authorization") && !settings.hasHeaders) {
-      throw invalid(
-        "headers",
-        "is missing. The request's Authorization header is never stored, so pass createOfflineFetch a function that returns the current one",
-      );
-    }
-    const key = keyOf(settings, request);
-    const write = { id: uuid(), request, init, settings };
-    const over = new AbortController();
-    const waited = sleep(settings.wait, over.signal);
+    const [id, key, over] = [uuid(), keyOf(settings, request), new AbortController()];
+    const write: Write = { id, key, request, init: { ...call[1] }, settings, left, abort: new AbortController() };
+    const respond = (response: Response): void => {
+      this.#unsettled.delete(id);
+      resolve(response);
+    };
+    const captured = capture(request, call[0], call[1]);
+    const place = this.#takePlace(key);
     const slow = setTimeout(() => this.#host.requestSync(), SLOW_CALL);
+    store.leases.own.add(id);
     try {
-      const locked = store.leases.hold(write.id, sleep(Infinity, over.signal));
-      await this.#storeInOrder(write, key, locked).then(
-        (added) => runCall(this.#host, { ...write, ...added, waited }, respond),
-        (error: unknown) => this.#sendUnstored(write, key, error).then(respond),
+      const isGlobal = globalThis.fetch !== settings.globalFetch;
+      if (mayBeAnnounced(isGlobal) && (await this.#isAttempt(request, isGlobal).catch(() => false))) {
+        const { globalFetch } = settings;
+        place.release();
+        return respond(await globalFetch(request));
+      }
+      this.#admit(write);
+      const storing = this.#store(write, captured, place, over.signal).finally(place.release);
+      if (request.keepalive) onLeave(write, over.signal, () => this.#sendWhileLeaving(write, captured));
+      await storing.then(
+        (stored) => runCall(this.#host, write, stored, respond),
+        (error: unknown) => this.#sendUnstored(write, captured, error).then(respond),
       );
     } finally {
+      place.release();
       clearTimeout(slow);
+      this.#unsettled.delete(id);
+      store.leases.own.delete(id);
       over.abort(0);
       if (closed.aborted) store.disconnect();
     }
   }
 
-  #storeInOrder(
-    write: Write,
-    key: string | null,
-    locked: Promise<boolean>,
-  ): Promise<Omit<StoredWrite, keyof Write | "waited">> {
-    const { request, settings } = write;
-    const lane = laneOf(key);
-    const queuedAt = Date.now() + settings.wait;
-    const earlier = this.#storing.get(lane);
-    const ready = unlessAborted(Promise.all([read(write), locked, earlier]), request.signal);
-    const storing = ready.then(async ([stored, hasLock]) => {
-      delete stored.headers["authorization"];
-      const limit = limitOf(settings, stored);
-      let leasedAt = 0;
-      const leaseBehind = (first?: RequestRecord): Lease | undefined => {
-        if (first !== undefined && !isCallerWaiting(first)) return undefined;
-        leasedAt = performance.now();
-        return {
-          since: Date.now(),
-          ms: (first ? finite(settings.wait) : 0) + (hasLock ? limit : finite(limit)) + GRACE,
-          hasLock,
-          queuedAt,
-        };
-      };
-      const add = (form: StoredRequest): Promise<Added> =>
-        this.#host.store.add({ id: write.id, key, lane, request: form }, leaseBehind);
-      const added = await add(stored).catch(async (error: unknown): Promise<Added> => {
-        // Safari's private windows store bytes, but no Blob.
-        if (!(stored.body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;
-        return add({ ...stored, body: await stored.body.arrayBuffer() });
-      });
-      return { ...added, stored, leasedAt };
+  #takePlace(key: string | null): Place {
+    const place = { earlier: this.#storing.get(key), release(): void {} };
+    const released = new Promise<void>((resolve): void => {
+      place.release = resolve;
     });
-    // The store keeps the order from here on, except for a Blob, which may need a second try.
-    const placed = ready.then(([{ body }]): unknown => body instanceof Blob && storing);
-    const last: Promise<unknown> = Promise.allSettled([earlier, placed]).then(
-      () => this.#storing.get(lane) === last && this.#storing.delete(lane),
+    const last: Promise<unknown> = Promise.all([place.earlier, released]).then(
+      () => this.#storing.get(key) === last && this.#storing.delete(key),
     );
-    this.#storing.set(lane, last);
-    return storing;
+    this.#storing.set(key, last);
+    return place;
+  }
+
+  /** Whether the request is one of the package's own attempts. */
+  async #isAttempt(request: Request, isGlobal: boolean): Promise<boolean> {
+    if (await isAnnounced(request, isGlobal)) return true;
+    // A page that has closed announces nothing, but the default key is the id of its record.
+    const id = isServiceWorker() && request.headers.get(KEY_HEADER);
+    return Boolean(id && (await this.#host.store.database.transact("readonly", (stores) => recordWith(stores, id))));
+  }
+
+  #admit(write: Write): void {
+    this.#host.closed.throwIfAborted();
+    if (write.request.headers.has("authorization") && !write.settings.hasHeaders) {
+      throw invalid(
+        "headers",
+        "is missing. The request's Authorization header is never stored, so pass createOfflineFetch a function that returns the current one",
+      );
+    }
+    this.#unsettled.set(write.id, write);
+  }
+
+  async #store(write: Write, { now, read }: Capture, place: Place, over: AbortSignal): Promise<Stored> {
+    const { id, key, request, settings, left } = write;
+    const { store } = this.#host;
+    const leaving = new Promise<void>((resolve) => onLeave(write, over, resolve));
+    const locked = store.leases.hold(id, Promise.race([leaving, sleep(Infinity, over)]));
+    const beginWait = (): [number, Promise<void>] => [Date.now() + settings.wait, sleep(settings.wait, over)];
+    let [queuedAt, waited] = beginWait();
+    const readInTime = async (): Promise<StoredRequest> => {
+      const later = read();
+      if (now) return Promise.race([later, leaving.then(() => now)]);
+      void leaving.then(place.release);
+      const quick = await Promise.race([later, sleep(Math.min(SLOW_STREAM, settings.wait / 2), over)]);
+      if (quick || !hasStream(request, write.init)) return later;
+      // The call counts as made when its stream ends.
+      place.release();
+      await later;
+      [queuedAt, waited] = beginWait();
+      return later;
+    };
+    const [stored, hasLock] = await unlessAborted(Promise.all([readInTime(), locked, place.earlier]), request.signal);
+
+    const limit = timeLimit(settings, sizeOf(stored));
+    let leasedAt = 0;
+    const leaseFor = (mayWait: boolean): Lease => {
+      leasedAt = performance.now();
+      const ms = (mayWait ? finite(settings.wait) : 0) + (hasLock ? limit : finite(limit)) + GRACE;
+      return { since: Date.now(), ms: left.aborted ? 0 : ms, hasLock, queuedAt };
+    };
+    const isUrgent = left.aborted || (request.keepalive && "document" in globalThis);
+    const add = (form: StoredRequest): Promise<Added> =>
+      store.add({ id, key, lane: laneOf(key), request: form }, leaseFor, isUrgent);
+    const adding = add(stored);
+    // The store keeps the order from here on, except for a Blob, which may need a second try.
+    if (stored.body instanceof Blob) void leaving.then(place.release);
+    else place.release();
+    const added = await adding.catch(async (error: unknown): Promise<Added> => {
+      // Safari's private windows store bytes, but no Blob.
+      if (!(stored.body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;
+      return add({ ...stored, body: await stored.body.arrayBuffer() });
+    });
+    return { ...added, stored, leasedAt, waited };
+  }
+
+  /** A page that is left does not see its commit end, so a `keepalive` request goes without waiting for that. */
+  #sendWhileLeaving(write: Write, { now }: Capture): void {
+    const { store, closed } = this.#host;
+    const { id, key, request, settings } = write;
+    const hasBacklog = store.lastSeen.some((other) => other.lane === laneOf(key) && !this.#unsettled.has(other.id));
+    if (hasBacklog || !this.#unsettled.has(id)) return;
+    const isFirst = [...this.#unsettled.values()].find((other) => other.key === key) === write;
+    // No page sees the answer, so the stored request is sent as well. Without a key, any server would apply both.
+    const hasKey = request.headers.has(KEY_HEADER) || (settings.idempotencyKey !== false && request.mode !== "no-cors");
+    // WebKit aborts the transactions of a page that is left.
+    const isStorable = now !== undefined && store.database.isOpen && !navigator.vendor?.startsWith("Apple");
+    if (!isStorable || (isFirst && hasKey))
+      write.running ??= attempt(write, now, () => !closed.aborted && !request.signal.aborted);
   }
 
   /** Sends the request as plain `fetch` would, unless it is known to overtake a stored one. */
-  async #sendUnstored(write: Write, key: string | null, error: unknown): Promise<Response> {
-    const { name, store } = this.#host;
-    const {
-      request,
-      settings: { fetch: send },
-    } = write;
+  async #sendUnstored(write: Write, { read }: Capture, error: unknown): Promise<Response> {
+    const { name, store, closed } = this.#host;
+    const { id, key, request, running } = write;
+    this.#unsettled.delete(id);
     request.signal.throwIfAborted();
-    await this.#storing.get(laneOf(key));
+    if (running && (await running) !== UNSENT) return responseOf(await running);
+    await this.#storing.get(key);
     await store.added;
     const listing = store.list();
     // In a page that was frozen, the first timer may fire before the read has had any time.
     const records = await within(POLL, listing)
       .catch(() => within(POLL, listing))
-      .catch(() => [...store.known, ...store.unlisted.values()]);
+      .catch(() => store.lastSeen);
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
     report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
-    const { url, signal, referrer, referrerPolicy } = request;
-    const [headers, stored] = await unlessAborted(
-      Promise.all([headersFor(write), Promise.resolve(read(write)).catch(() => undefined)]),
-      signal,
-    );
-    // The option `fetch` expects a URL. Only a body that can't be read has to go as the Request itself.
-    return stored
-      ? send(url, { ...initOf(write, stored), headers, signal })
-      : send(request, { headers, referrer, referrerPolicy });
+    return sendOnce(write, await read().catch(() => undefined), closed);
   }
 }

@@ -1,4 +1,5 @@
 // Downloads the engine's script when it is first needed, which is usually when the network is down.
+import { isServiceWorker } from "../http/own-attempts.js";
 import { BrokerError } from "../util/errors.js";
 import { WORKER_ENGINE } from "../util/fetch-hooks.js";
 import { within } from "../util/waiting.js";
@@ -38,10 +39,9 @@ export function lazyEngine(files: EngineFiles): OpenEngine {
     open ??= Reflect.get(globalThis, WORKER_ENGINE);
     const cause: unknown = open ? undefined : await within(STALLED, download()).catch((error: unknown) => error);
     if (open) return open(host, host.settings.wasm ?? files.wasm());
-    const text =
-      "ServiceWorkerGlobalScope" in globalThis
-        ? "A service worker can't download the engine's script. Call handleSync, which includes it."
-        : "The engine's script could not be downloaded.";
+    const text = isServiceWorker()
+      ? "A service worker can't download the engine's script. Call handleSync, which includes it."
+      : "The engine's script could not be downloaded.";
     throw new BrokerError("LoadFailed", text, { cause, retryable: true });
   };
 }

@@ -15,19 +15,17 @@ import {
   type Rule,
 } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
-import { outsideAngular } from "../util/zones.js";
+import { isPrefix, type Matcher, matcherOf } from "./match.js";
+import { passThrough, warningOfMisses } from "./pass-through.js";
 
 const WAIT = 5_000;
 
 const [isFunction] = FUNCTION;
 const urlText = (value: unknown): unknown => (tagOf(value) === "URL" ? String(value) : value);
-/** Any base will do here: a relative prefix is resolved again at each call. */
-const isPrefix = (value: string): boolean =>
-  /^[^*]+$/.test(value) && safely(() => new URL(value, "http://localhost").protocol.startsWith("http")) === true;
 
 const MATCH: Rule = [
   (value) => isFunction(value) || (isText(value) && isPrefix(value as string)),
-  'the start of the URLs whose writes may be queued, such as "/api/notes", without wildcards, or a function that tests a Request',
+  'the start of the URLs whose writes may be queued, such as "/api/notes", without wildcards or placeholders, or a function that tests a Request',
   urlText,
 ];
 const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
@@ -64,21 +62,18 @@ const FILTER: Record<keyof PendingFilter, Rule> = {
   ],
 };
 
-/** Marks the `init` of an attempt. If the application's `fetch` leads back to an offline fetch, that must not queue it again. */
-const ATTEMPT = Symbol();
-
 export interface Settings extends ReplaySettings {
-  readonly match: OfflineFetchOptions["match"];
+  readonly matches: Matcher;
   readonly key: OfflineFetchOptions["key"];
   readonly wait: number;
   readonly wasm: string | URL | undefined;
   readonly hasHeaders: boolean;
+  readonly failureText: typeof failureText;
   /** For calls that are passed through. */
   readonly plainFetch: typeof fetch;
+  /** The global `fetch` at the first creation. */
+  readonly globalFetch: typeof fetch;
 }
-
-const resolved = (url: unknown): string | undefined =>
-  safely(() => new URL(url as string, globalThis.document?.baseURI ?? globalThis.location?.href).href);
 
 /** Each browser has its own words for a network error, and none of them means anything to a user. */
 export function failureText(cause: unknown): string {
@@ -90,51 +85,20 @@ export function failureText(cause: unknown): string {
 
 export function readSettings(given: unknown, globalFetch: typeof fetch): Settings {
   const read: Partial<OfflineFetchOptions> = checkOptions(given, OPTIONS);
-  const match = check(read.match, "match", MATCH) as Settings["match"];
-  const { key, wait = WAIT, wasm, fetch: plainFetch = globalFetch } = read;
-  let isPassing = false;
-  const passThrough: typeof fetch = (...call) => {
-    // The option `fetch` may call the global one, which may be this offline fetch.
-    if (isPassing || ATTEMPT in Object(call[1])) return globalFetch(...call);
-    isPassing = true;
-    try {
-      return plainFetch(...call);
-    } finally {
-      isPassing = false;
-    }
-  };
-  const marked: typeof fetch = (input, init) =>
-    outsideAngular(() => plainFetch(input, { ...init, [ATTEMPT]: true } as RequestInit));
-  // `replay` recognises Capacitor's unpatched `fetch` by its identity.
-  const isUnpatched = plainFetch === Reflect.get(globalThis, "CapacitorWebFetch");
+  const match = check(read.match, "match", MATCH) as OfflineFetchOptions["match"];
+  const { key, wait = WAIT, wasm } = read;
   return {
     ...replaySettings(read),
-    fetch: isUnpatched ? plainFetch : marked,
-    plainFetch: passThrough,
+    fetch: read.fetch ?? globalFetch,
+    plainFetch: warningOfMisses(passThrough(read.fetch, globalFetch)),
+    globalFetch,
     failureText,
-    match,
+    matches: matcherOf(match),
     key,
     wait,
     wasm,
     hasHeaders: "headers" in read,
   };
-}
-
-/** The call as a Request if it may be queued. Otherwise its arguments are left unused. */
-export function matchingRequest(
-  { match }: Settings,
-  input: RequestInfo | URL,
-  init: RequestInit | undefined,
-): Request | undefined {
-  const given = tagOf(input) === "Request" ? (input as Request) : undefined;
-  if (/^(GET|HEAD|OPTIONS)$/i.test(init?.method ?? given?.method ?? "GET") || ATTEMPT in Object(init)) return undefined;
-  const url = resolved(given?.url ?? input);
-  if (!url?.startsWith("http")) return undefined;
-  if (typeof match === "string")
-    return url.startsWith(resolved(match) ?? match) ? new Request(given ?? url, init) : undefined;
-  const isMatch: unknown = match(new Request(given?.bodyUsed === false ? given.clone() : (given ?? url), init));
-  if (tagOf(isMatch) === "Promise") throw invalid("match", "must return true or false, not a Promise");
-  return isMatch ? new Request(given ?? url, init) : undefined;
 }
 
 export function keyOf({ key }: Settings, request: Request): string | null {

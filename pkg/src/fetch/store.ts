@@ -1,4 +1,5 @@
 // The stored requests of all tabs, and notifications of changes to them.
+import { isServiceWorker } from "../http/own-attempts.js";
 import type { StoredRequest } from "../types/http.js";
 import { coalesced } from "../util/coalesce.js";
 import { safely } from "../util/errors.js";
@@ -31,13 +32,17 @@ export class RequestStore {
   /** The last list, with what `reconcile` has stored since. */
   known: Listed[] = [];
   /** By id, the records that this page has added and not removed, until a list has read them. */
-  readonly unlisted: Map<string, RequestRecord> = new Map();
+  readonly #unlisted = new Map<string, RequestRecord>();
   /** The next list takes nothing from `known`. */
   isStale = false;
   /** Resolves when every `add` so far has ended. */
   added: Promise<unknown> = Promise.resolve();
   /** The batch that still takes requests. */
   #batch: Batch | undefined;
+  /** Each begins a batch that waits for the one before it. */
+  readonly #waiting = new Set<(isUrgent: boolean) => void>();
+  /** This is a page or one of its workers, and has not called `close`. */
+  #isInUse = false;
   readonly #name: string;
   readonly #onChange: () => void;
   /** By id, the updates that could not be stored. The pages that were open go by them. */
@@ -54,6 +59,25 @@ export class RequestStore {
     });
   }
 
+  /** The records that this page knows of without a read. */
+  get lastSeen(): RequestRecord[] {
+    return [...this.known, ...this.#unlisted.values()];
+  }
+
+  /** Tells the service worker, which outlives a user's session, whether it may send. Never rejects. */
+  async setClosed(isClosed: boolean): Promise<void> {
+    if (isServiceWorker()) return;
+    this.#isInUse = !isClosed;
+    await this.database
+      .transact(isClosed ? "strict" : "relaxed", async ({ state }): Promise<void> => {
+        if (isClosed) state.put(true, "closed");
+        else state.delete("closed");
+        // A sign-out usually leaves the page next. WebKit keeps the database locked if a worker ends after this call.
+        if ("document" in globalThis) state.transaction.commit?.();
+      })
+      .catch(() => {});
+  }
+
   /** All records, oldest first. */
   list(): Promise<Listed[]> {
     this.isStale = true;
@@ -68,7 +92,7 @@ export class RequestStore {
       last = order;
     }
     this.isStale = false;
-    const added = [...this.unlisted.keys()];
+    const added = [...this.#unlisted.keys()];
     for (;;) {
       const [recent, ids] = (await this.database.transact("readonly", ({ requests, unrelayed }) =>
         Promise.all([
@@ -91,7 +115,7 @@ export class RequestStore {
         // A call behind a backlog gets "queued" at once, and its tab may have no room to store that.
         return { ...record, phase: phase === "direct" && backlogs.has(record.lane) ? "late" : phase };
       });
-      for (const id of added) this.unlisted.delete(id);
+      for (const id of added) this.#unlisted.delete(id);
       return this.known;
     }
   });
@@ -101,37 +125,49 @@ export class RequestStore {
     return isCallerWaiting(record) && !this.leases.mayBeLate(record.id, record.lease) ? "direct" : "late";
   }
 
-  /** Stores requests in the order of the calls. */
-  add(given: NewRecord, leaseBehind: LeaseBehind): Promise<Added> {
+  /** Stores requests in the order of the calls. `isUrgent`: the commit is issued in this task, which may be the page's last. */
+  add(given: NewRecord, leaseFor: LeaseFor, isUrgent: boolean): Promise<Added> {
     const size = sizeOf(given.request);
     const isLarge = size >= LARGE_BODY;
     // Small requests of a burst share a commit. A large one has its own, because there may be no room for it.
     const batch = (isLarge ? undefined : this.#batch) ?? this.#beginBatch(size);
     this.#batch = isLarge ? undefined : batch;
-    const index = batch.inserts.push((stores) => insert(stores, given, isLarge, leaseBehind)) - 1;
+    const index = batch.inserts.push((stores, commitsNow) => insert(stores, given, isLarge, leaseFor, commitsNow)) - 1;
+    if (isUrgent) for (const begin of this.#waiting) begin(true);
     return batch.committed.then((all): Added => {
       const added = all?.[index] as Added;
-      this.unlisted.set(given.id, added.record);
+      this.#unlisted.set(given.id, added.record);
       return added;
     });
   }
 
   #beginBatch(bytes: number): Batch {
     const inserts: Batch["inserts"] = [];
-    const committed = this.added.then(() => {
+    const earlier = this.added;
+    const turn = new Promise<boolean>((begin): void => {
+      this.#waiting.add(begin);
+      void earlier.then((): void => {
+        this.#waiting.delete(begin);
+        begin(false);
+      });
+    });
+    const committed = turn.then((isUrgent) => {
       if (this.#batch?.inserts === inserts) this.#batch = undefined;
       this.database.isDeleted = false;
       return this.database.transact(
         "strict",
         async (stores): Promise<Added[]> => {
-          const added = await Promise.all(inserts.map((run) => run(stores)));
+          const adding = Promise.all(inserts.map((run) => run(stores, isUrgent)));
+          if (this.#isInUse) stores.state.delete("closed");
+          if (isUrgent) stores.requests.transaction.commit?.();
+          else await adding;
           this.#broadcast();
-          return added;
+          return adding;
         },
         bytes,
       );
     });
-    this.added = Promise.allSettled([committed]);
+    this.added = Promise.allSettled([earlier, committed]).then(() => {});
     return { inserts, committed };
   }
 
@@ -163,7 +199,7 @@ export class RequestStore {
         requests.transaction.commit?.();
         return removable.length;
       })) ?? 0;
-    if (removed > 0) for (const { id } of records) this.unlisted.delete(id);
+    if (removed > 0) for (const { id } of records) this.#unlisted.delete(id);
     return removed;
   }
 
@@ -200,16 +236,26 @@ export class RequestStore {
     };
   }
 
-  /** A message would evict a page from the back/forward cache, and a frozen page's connection would block `deleteBroker`. */
-  disconnect(): void {
+  /** A message would evict a page from the back/forward cache. */
+  closeChannel(): void {
     this.#channel?.close();
     this.#channel = undefined;
+  }
+
+  /** A frozen page's connection would block `deleteBroker`. */
+  disconnect(): void {
+    this.closeChannel();
     this.database.disconnect();
   }
 
   /** `add` calls it before its commit, in case the tab dies then. The reads of other tabs wait for that commit. */
   #broadcast(message: Unstored | 0 = 0): void {
-    if (!this.database.isDeleted) safely(() => this.#channel?.postMessage(message));
+    if (this.database.isDeleted) return;
+    safely((): void => {
+      const channel = this.#channel ?? new BroadcastChannel(this.#name);
+      channel.postMessage(message);
+      if (channel !== this.#channel) channel.close();
+    });
   }
 
   #notify(): void {
@@ -231,11 +277,11 @@ type Unstored = [id: string, changes: Partial<RequestRecord>];
 
 type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
 
-/** Gives a request's lease from the first record of its lane, which is read in the same transaction. */
-type LeaseBehind = (first?: RequestRecord) => Lease | undefined;
+/** Gives a request's lease. `mayWait`: an earlier direct attempt of its lane may come first. */
+type LeaseFor = (mayWait: boolean) => Lease;
 
 interface Batch {
-  inserts: ((stores: Stores) => Promise<Added>)[];
+  inserts: ((stores: Stores, commitsNow: boolean) => Promise<Added>)[];
   committed: Promise<Added[] | undefined>;
 }
 
@@ -243,7 +289,8 @@ async function insert(
   { requests, unrelayed }: Stores,
   given: NewRecord,
   isLarge: boolean,
-  leaseBehind: LeaseBehind,
+  leaseFor: LeaseFor,
+  commitsNow: boolean,
 ): Promise<Added> {
   const { body, ...head } = given.request;
   // The lane is usually empty, so the writes do not wait for the read.
@@ -251,7 +298,7 @@ async function insert(
     ...given,
     ...(isLarge && { request: head }),
     isLarge,
-    lease: leaseBehind(),
+    lease: leaseFor(commitsNow),
     mayBeApplied: true,
     lastError: null,
   };
@@ -261,8 +308,8 @@ async function insert(
     resultOf(unrelayed.add(isLarge ? body : null, given.id)),
   ]);
   const record: RequestRecord = { ...draft, order: order as number };
-  if (first !== undefined) {
-    record.lease = leaseBehind(first);
+  if (first !== undefined && !commitsNow) {
+    record.lease = isCallerWaiting(first) ? leaseFor(true) : undefined;
     record.mayBeApplied = record.lease !== undefined;
     requests.put(record);
   }

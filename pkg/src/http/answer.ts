@@ -50,9 +50,9 @@ export function withFields(response: Response, fields: Partial<Response>): Respo
 }
 
 /** A clone for the application. `clone` alone drops the fields that a replacement for `fetch` has set on its Response. */
-export function copyOf(response: Response, redirected: boolean = response.redirected): Response {
+export function copyOf(response: Response, redirected: boolean = response.redirected, url: string = response.url): Response {
   const copy = response.clone();
-  return copy.url === response.url && copy.redirected === redirected ? copy : withFields(copy, { url: response.url, headers: response.headers, redirected });
+  return copy.url === url && copy.redirected === redirected ? copy : withFields(copy, { url, headers: response.headers, redirected });
 }
 
 export function named({ status, statusText }: Response): string {

@@ -3,11 +3,25 @@ import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Ret
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { copyOf, drain, isForbidden, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
+import { Blocked, type Exchange, unlessBlocked } from "./blocked.js";
 import { fetchWithin, textOf, TimedOut, uploadOf } from "./call.js";
+import { KEY_HEADER } from "./key.js";
+import { neverLeft, Unanswered } from "./send.js";
 import type { RequestSettings } from "./settings.js";
 import { targetOf, type Call } from "./target.js";
 import { inTurn, mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
-import { decide, isKeyInUse, redirectNote, redirectsOf, type Asked, type Decision } from "./verdict.js";
+import {
+  decide,
+  decideForeign,
+  effectOf,
+  headerRedirectOf,
+  isKeyInUse,
+  redirectNote,
+  redirectsOf,
+  rejectionOf,
+  type Asked,
+  type Decision,
+} from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
 
 /** An upload that is about to get the link to itself waits so many milliseconds, however long its back-off has become. */
@@ -20,6 +34,8 @@ export interface Job<T> {
   readonly onResponse: ((response: Response) => unknown) | undefined;
   /** An attempt that the broker's history lacks may have taken effect. */
   readonly wasAttempted: boolean;
+  /** The request was made with the mode "no-cors". */
+  readonly wantsNoAnswer?: boolean;
   readonly maxServerFailures?: number | undefined;
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
   readonly read: (arrived: Arrived, orElse: (value: T) => void) => Promise<T>;
@@ -45,7 +61,6 @@ export async function attempt<T>(
     job.isLate?.()
       ? undefined
       : context.run(job.messageId, upload.origin, (past) => {
-          if (Number.isFinite(upload.limit)) context.extend?.(upload.limit);
           const known = job.wasAttempted ? { ...past, mayBeApplied: true } : past;
           return send({ ...job, upload, past: known, context }, settings, signal);
         }),
@@ -76,7 +91,7 @@ interface Turn<T> extends Job<T> {
 
 async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSignal): Promise<AttemptResult<T>> {
   const began = performance.now();
-  const { refusedSince } = turn.past;
+  const { refusedSince, mayBeApplied: isRepeat } = turn.past;
   const wasOffline = isOffline();
   let response: Response | undefined;
   let effect: Evidence["effect"] = "possible";
@@ -86,10 +101,12 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   const onLeave = (): void => {
     isLeaving = true;
   };
-  const page = turn.maxServerFailures === undefined ? undefined : globalThis.document?.defaultView;
+  const page = turn.maxServerFailures === undefined && !isRepeat ? undefined : globalThis.document?.defaultView;
   page?.addEventListener("beforeunload", onLeave);
-  try {
-    return await fetchWithin(turn.call, settings, turn.upload, signal, async (arrived) => {
+  const exchange: Exchange<AttemptResult<T>> = (call, check) => {
+    if (Number.isFinite(turn.upload.limit)) turn.context.extend?.(turn.upload.limit);
+    return fetchWithin(call, settings, turn.upload, signal, async (arrived) => {
+      check?.(arrived);
       response = arrived.response;
       // The pause begins before `onResponse`, which may be slow, throw, or be cut off by a cancel or a reload.
       const pause = pauseOf(arrived);
@@ -109,11 +126,23 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
         concludeThrown(turn, arrived, asked, error, wasOffline),
       );
     });
+  };
+  const mayRepeatAfter = (error: unknown): boolean =>
+    error instanceof Unanswered && error.cause instanceof TypeError && !isOffline() && !isLeaving;
+  try {
+    return await (isRepeat ? unlessBlocked(turn.call, settings, exchange, mayRepeatAfter) : exchange(turn.call));
   } catch (cause) {
     signal.throwIfAborted();
     if (unread !== undefined) return unread;
-    const neverLeft = response === undefined && !(cause instanceof TimedOut) && wasOffline && isOffline();
-    const evidence = { effect: neverLeft ? "unsent" : effect, health: "down" } as const;
+    if (cause instanceof Blocked)
+      return {
+        kind: "fail",
+        reason: cause.message,
+        headers: { HttpStatus: "0", ...turn.keyHeaders(true, true) },
+        effect,
+        health: "up",
+      };
+    const evidence = { effect: neverLeft(cause, wasOffline) ? "unsent" : effect, health: "down" } as const;
     const isServerFailure = !isLeaving && hasServerFailed(response, wasOffline);
     const note = isServerFailure ? givingUp(turn) : undefined;
     if (note !== undefined)
@@ -228,12 +257,6 @@ function pauseOf({ response: { status, headers } }: Arrived): number | undefined
   return status === 429 || status === 503 ? retryAfter(headers) : undefined;
 }
 
-/** Only a direct 4xx shows that the request was not applied. A 423 and a retried 409 may mean that the server is still applying it. */
-function effectOf({ response: { status } }: Arrived, asked: Asked, isRetried: boolean): Evidence["effect"] {
-  const mayBeRunning = status === 423 || asked.isKeyInUse || (status === 409 && isRetried);
-  return status >= 400 && status < 500 && !asked.isRedirected && !mayBeRunning ? "refused" : "possible";
-}
-
 /** What to say if one more server failure reaches the limit. */
 function givingUp<T>({ past, maxServerFailures = Infinity }: Turn<T>): string | undefined {
   return past.serverFailures + 1 >= maxServerFailures
@@ -249,10 +272,12 @@ function sentences(first: string, ...more: (string | undefined)[]): string {
 }
 
 /** The application's verdict, if it gives one. It gets a copy, so that the body can still be read here. */
-async function ask<T>({ onResponse }: Job<T>, arrived: Arrived, asked: Asked): Promise<Decision | undefined> {
-  if (onResponse === undefined) return undefined;
+async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Asked): Promise<Decision | undefined> {
+  const foreign = decideForeign(arrived, asked);
+  if (foreign !== undefined || onResponse === undefined) return foreign;
   const { response } = arrived;
-  const verdict = await onResponse(copyOf(response, asked.isRedirected));
+  const place = headerRedirectOf(response, targetOf(call).url);
+  const verdict = await onResponse(copyOf(response, asked.isRedirected || place !== undefined, place));
   if (verdict === undefined || verdict === null) return undefined;
   if (verdict === "done") return { verdict };
   if (verdict === "fail") return { verdict, note: '`onResponse` returned "fail".' };
@@ -264,7 +289,7 @@ async function ask<T>({ onResponse }: Job<T>, arrived: Arrived, asked: Asked): P
 }
 
 async function askedBy<T>(
-  { call, past, context }: Turn<T>,
+  { call, past, context, wantsNoAnswer = false }: Turn<T>,
   arrived: Arrived,
   { isFetchGiven }: RequestSettings,
 ): Promise<Asked> {
@@ -274,6 +299,9 @@ async function askedBy<T>(
     method,
     accept: headers.get("accept") ?? "",
     contentType: headers.get("content-type") ?? "",
+    hasKey: headers.has(KEY_HEADER),
+    wantsNoAnswer,
+    rejection: await rejectionOf(arrived.response, call),
     isRepeated: past.mayBeApplied,
     ...(await redirectsOf(arrived, url, isFetchGiven)),
     isKeyInUse: await isKeyInUse(arrived),

@@ -1,14 +1,14 @@
 // One request: its turn, its time, its answer.
 import { describe, LONGEST_TIMER } from "../util/check.js";
 import type { Arrived } from "./answer.js";
-import { goesNative, recover205, withRedirect } from "./capacitor.js";
+import { goesNative, withRedirect } from "./capacitor.js";
+import { announced, mayBeIntercepted } from "./own-attempts.js";
 import { inTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
-import { timeToUpload, type RequestSettings } from "./settings.js";
-import { originOf, targetOf, type Call } from "./target.js";
-import { LARGE } from "./to-stored-request.js";
-import { mayBeIntercepted, sendByXhr } from "./xhr.js";
-import { isOffline } from "../util/retry-later.js";
-import { outsideAngular } from "../util/zones.js";
+import { send } from "./send.js";
+import { timeLimit, timeToUpload, type RequestSettings } from "./settings.js";
+import { originOf, type Call } from "./target.js";
+import { sendByXhr } from "./xhr.js";
+import type { Progress } from "../types/pending.js";
 
 /** So many bytes may wait in the buffers of the operating system, after the browser has reported them as sent. */
 const BUFFERED = 4_000_000;
@@ -60,28 +60,14 @@ export async function exchange<T>(call: Call, settings: RequestSettings, signal:
 export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Upload, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
   const began = performance.now();
   return limited(upload.limit, signal, timeoutText(call, upload.limit), async (own, restart) => {
-    // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
-    const forbidsRedirects = targetOf(call).redirect === "error";
-    // Not as a method: the browser's own fetch refuses a `this`.
-    const { fetch: send } = settings;
-    const { input, onProgress } = call;
-    const init: RequestInit = { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal };
-    const isNative = goesNative(call, settings);
-    if (onProgress !== undefined && mayBeIntercepted()) {
-      // Until the first upload event, silence does not mean that no byte moves.
-      const whole = settings.timeout + timeToUpload(upload.size);
-      restart(whole, tookLonger("The answer", whole));
-    }
-    let response: Response;
-    try {
-      if (onProgress !== undefined) response = await outsideAngular(() => sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));
-      else response = await (isNative ? Promise.resolve(send(input, init)).catch(recover205) : send(input, init));
-    } catch (cause) {
-      throw new Error(`${(settings.failureText ?? textOf)(cause).replace(/\.$/, "")}: ${whyUnanswered(call, settings)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
-    }
+    const byXhr = call.onProgress && ((sent: Call) => withProgress(sent, settings, upload, restart));
+    let response = await announced(call, () => {
+      own.signal.throwIfAborted();
+      return send(call, { failureText: textOf, ...settings }, upload.size, own.signal, byXhr);
+    });
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     if (response.ok && !own.signal.aborted) uploadSucceeded(upload, began);
-    if (isNative) response = await withRedirect(response, call, settings);
+    if (goesNative(call, settings)) response = await withRedirect(response, call, settings);
     return read({ response, cut: () => own.abort() });
   }).catch((error: unknown) => {
     if (error instanceof TimedOut) uploadTimedOut(upload);
@@ -89,15 +75,25 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
   });
 }
 
-const REFUSED_UNREAD = " A server that refuses a large body without reading it can look the same.";
-
-/** Browsers tell a script nothing about why a request failed. */
-function whyUnanswered(call: Call, settings: RequestSettings): string {
-  if (isOffline()) return "the device is offline.";
-  if (goesNative(call, settings)) return "the server can't be reached.";
-  if (originOf(call) === globalThis.location?.origin) return "the server can't be reached, or redirects to another origin that does not allow this page (CORS).";
-  const key = new Headers(call.init.headers).has("idempotency-key") ? " Its Access-Control-Allow-Headers must include Idempotency-Key, unless you pass `idempotencyKey: false`." : "";
-  return `the server can't be reached, or does not allow this page to send the request or to read its answer (CORS).${key} The browser's console says which.`;
+/** Sends by XMLHttpRequest, and begins the time limit again whenever bytes move. */
+function withProgress(call: Call, { timeout }: RequestSettings, upload: Upload, restart: (ms?: number, text?: string) => void): Promise<Response> {
+  if (mayBeIntercepted()) {
+    // Until the first upload event, silence does not mean that no byte moves.
+    const whole = timeout + timeToUpload(upload.size);
+    restart(whole, tookLonger("The answer", whole));
+  }
+  let firstAt: number | undefined;
+  const onProgress = (progress: Progress): void => {
+    firstAt ??= performance.now();
+    if (progress.loaded === progress.total) {
+      // After a 307 or 308, Chromium sends the body again and reports nothing. That may take twice as long as the first time.
+      const seconds = Math.round((performance.now() - firstAt) / 1_000);
+      const limit = upload.lastLimit + 2_000 * seconds;
+      restart(limit, timeoutText(call, limit));
+    }
+    call.onProgress?.(progress);
+  };
+  return sendByXhr(call.input as string, call.init, { onProgress, onMove: restart, limit: upload.limit });
 }
 
 /**
@@ -109,7 +105,7 @@ export async function uploadOf(call: Call, { timeout, isTimeoutGiven, progress }
   const unseen = call.onProgress === undefined ? size : Math.min(size, hasTimedOut ? BUFFERED : 0);
   // With the option `progress`, `timeout` was not meant for a whole upload, even if this one has to go by `fetch`.
   const isFixed = isTimeoutGiven && (!progress || call.onProgress !== undefined);
-  return { origin: originOf(call), size, limit: isFixed ? timeout : timeout + timeToUpload(unseen) };
+  return { origin: originOf(call), size, limit: timeLimit({ timeout, isTimeoutGiven: isFixed }, unseen), lastLimit: timeout + timeToUpload(unseen) };
 }
 
 /** The bytes of a request's body, or 0 if they can't be known beforehand. */

@@ -1,11 +1,9 @@
 // CapacitorHttp replaces `fetch` and XMLHttpRequest with calls to native code. Those carry only a string or a File intact, and hide redirects.
 import { withFields } from "./answer.js";
-import { fileOf } from "./capacitor-file.js";
 import type { RequestSettings } from "./settings.js";
 import { targetOf, type Call } from "./target.js";
 import { asText } from "./to-stored-request.js";
 import { isRedirected } from "./verdict.js";
-import { UnrecoverableError } from "../index.js";
 
 /** What Capacitor's bridge script adds to the page. It keeps the browser's own functions whether or not it replaces them. */
 interface Bridge {
@@ -13,9 +11,6 @@ interface Bridge {
   CapacitorWebFetch?: typeof fetch;
   CapacitorWebXMLHttpRequest?: { fullObject?: unknown };
 }
-
-/** In bytes. A body crosses the bridge as one string, of which native code makes several copies. One that crashed the app would do so at every start. */
-const LARGEST = 32 * 1024 * 1024;
 
 const bridge = globalThis as Bridge;
 
@@ -35,19 +30,10 @@ export function goesNative(call: Call, settings: RequestSettings): boolean {
   return !url.startsWith(`${bridge.Capacitor?.getServerUrl?.()}/`) && method !== "GET" && method !== "HEAD";
 }
 
-/** The call in a form that CapacitorHttp sends unchanged. Throws UnrecoverableError if there is none. */
-export async function forCapacitor(call: Call, settings: RequestSettings): Promise<Call> {
-  if (!goesNative(call, settings)) return call;
-  const { input, init } = call;
-  const request = new Request(typeof input === "string" ? input : input.clone(), init);
-  if (request.body === null) return call;
-  if (request.method === "OPTIONS") throw refusal("it drops the body of an OPTIONS request");
-
-  const blob = init.body instanceof Blob ? init.body : await request.blob();
-  if (blob.size > LARGEST)
-    throw refusal(`its body has ${blob.size} bytes, and more than ${LARGEST} may exhaust the app's memory`);
+/** The call with a body that crosses the bridge. That is an ArrayBuffer only if there is no such form. */
+export async function forBridge({ input, init }: Call, blob: Blob, headersOfBody: Headers): Promise<Call> {
   // Native code sends no body without this header.
-  const type = request.headers.get("Content-Type") || "application/octet-stream";
+  const type = headersOfBody.get("Content-Type") || "application/octet-stream";
   const headers = new Headers(init.headers);
   headers.set("Content-Type", type);
   // Android takes a body of this type as text, and would send a File's base64.
@@ -55,8 +41,12 @@ export async function forCapacitor(call: Call, settings: RequestSettings): Promi
     type.includes("application/json") || typeof init.body === "string"
       ? asText(await blob.arrayBuffer())
       : fileOf(blob, type);
-  if (body instanceof ArrayBuffer) throw refusal("its Content-Type says JSON, but its body is not UTF-8");
   return { input, init: { ...init, headers, body }, size: blob.size };
+}
+
+/** The bridge sends the File's type as a second Content-Type, and the constructor would put a multipart boundary in lower case. */
+function fileOf(bytes: BlobPart, type: string): File {
+  return Object.defineProperty(new File([bytes], "body"), "type", { value: type });
 }
 
 /** The bridge throws on a 205, because it gives the Response a body. The only other such status, 304, answers no write. */
@@ -89,11 +79,5 @@ function placeOf(url: string): string {
   const { origin, pathname, search } = new URL(url);
   return `${origin}${pathname}${search}`.replace(/%([\da-f]{2})/gi, (_, hex: string): string =>
     String.fromCharCode(Number.parseInt(hex, 16)),
-  );
-}
-
-function refusal(why: string): UnrecoverableError {
-  return new UnrecoverableError(
-    `The request was not sent through CapacitorHttp: ${why}. To send it through the web view, which needs CORS, pass the option \`fetch: window.CapacitorWebFetch\`.`,
   );
 }

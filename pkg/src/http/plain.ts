@@ -4,7 +4,7 @@ import { describe } from "../util/check.js";
 import { readUpTo, text, type Arrived } from "./answer.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, tookLonger } from "./call.js";
-import { forCapacitor } from "./capacitor.js";
+import { forCapacitor } from "./capacitor-limits.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { toHeaders } from "./settings.js";
 import type { Call } from "./target.js";

@@ -6,8 +6,9 @@ import { report } from "../util/unheard.js";
 import { copyOf } from "./answer.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
-import { forCapacitor } from "./capacitor.js";
-import { KEY_HEADER, newKey, setKey } from "./key.js";
+import { addHeaders } from "./send.js";
+import { forCapacitor } from "./capacitor-limits.js";
+import { KEY_HEADER, newKey } from "./key.js";
 import { replayOptions } from "./options.js";
 import type { ReplaySettings } from "./settings.js";
 import { requestFor } from "./request-for.js";
@@ -113,6 +114,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   return await attempt<Kept>({
     messageId, call, maxServerFailures,
     wasAttempted: wasAttempted(message.headers),
+    wantsNoAnswer: message.body.mode === "no-cors",
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
     async read(arrived, orElse) {
       const { response } = arrived;
@@ -141,13 +143,8 @@ async function callFor(settings: ReplaySettings, message: Message<StoredRequest>
 async function make(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal): Promise<Call | Unread | "done"> {
   const { url, init } = fromStoredRequest(message.body);
   if (init.body) init.body = await sendable(init.body);
-  const { headers } = init;
   const given = await settings.headers(url, init);
-  for (const [name, value] of given) headers.set(name, value);
-  const own = headers.get(KEY_HEADER);
-  const retryKey = message.headers["HttpRetryKey"];
-  if (own === null) setKey(headers, retryKey ?? message.messageId, settings);
-  else if (retryKey !== undefined) setKey(headers, own.startsWith("\"") && settings.idempotencyKey === undefined ? `"${retryKey}"` : retryKey, settings);
+  addHeaders(init, given, settings, message.messageId, message.headers["HttpRetryKey"]);
   if (settings.request === undefined) return { input: url, init };
 
   const request = requestFor(url, { ...init, signal });

@@ -14,7 +14,7 @@ export async function callInstead(
   messageId: string,
   signal: AbortSignal,
 ): Promise<Call> {
-  const { url, method, mode } = request;
+  const { url, method } = request;
   const unread =
     request.headers.get("Content-Type")?.startsWith("multipart/") && !(await readsForms())
       ? request.clone()
@@ -47,7 +47,6 @@ export async function callInstead(
       method,
       headers,
       ...fetchSettingsOf(request),
-      ...(mode !== "cors" && mode !== "navigate" && { mode }),
       ...(blob.size > 0 && { body }),
     },
   };

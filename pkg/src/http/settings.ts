@@ -2,7 +2,6 @@
 import type { HttpOptions, ReplayOptions } from "../types/http.js";
 import { shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
-import { outsideAngular } from "../util/zones.js";
 
 const TIMEOUT = 30_000;
 /** The slowest upload that the default time limit allows for, in bytes per second. */
@@ -10,6 +9,12 @@ const SLOW_LINK = 10_000;
 
 /** The milliseconds that a body adds to the default time limit. */
 export const timeToUpload = (bytes: number): number => 1_000 * Math.floor(bytes / SLOW_LINK);
+
+/** The time limit of a request with so many bytes, in milliseconds. */
+export const timeLimit = (
+  { timeout, isTimeoutGiven }: Pick<RequestSettings, "timeout" | "isTimeoutGiven">,
+  bytes: number,
+): number => timeout + (isTimeoutGiven ? 0 : timeToUpload(bytes));
 
 type GivenHeaders = HeadersInit | Record<string, string | null | undefined>;
 
@@ -61,7 +66,7 @@ export function requestSettings({ headers, timeout, fetch: own, idempotencyKey }
     isFetchGiven: own !== undefined,
     idempotencyKey,
     // The global one is looked up at each call, as any script of the page would do it.
-    fetch: own ?? ((...call) => outsideAngular(() => fetch(...call))),
+    fetch: own ?? ((...call) => fetch(...call)),
   };
 }
 

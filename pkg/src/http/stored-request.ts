@@ -3,8 +3,7 @@ import { bytesOf } from "../body/blobs.js";
 import { describe } from "../util/check.js";
 import { tagOf } from "../util/tag.js";
 import { textOf } from "./call.js";
-import { toHeaders } from "./settings.js";
-import { fetchSettingsOf } from "./to-stored-request.js";
+import { type Init, initOf } from "./send.js";
 import { UnrecoverableError } from "../index.js";
 import type { StoredRequest } from "../types/http.js";
 
@@ -28,26 +27,21 @@ export async function sendable(body: BodyInit): Promise<BodyInit> {
 }
 
 /** The arguments of `fetch` for a message's body. Throws UnrecoverableError if the body is no stored request. */
-export function fromStoredRequest(stored: StoredRequest): { url: string; init: RequestInit & { headers: Headers } } {
+export function fromStoredRequest(stored: StoredRequest): { url: string; init: Init } {
   const wrong = (what: string, cause?: unknown): UnrecoverableError =>
     new UnrecoverableError(`The message's body is no stored request: ${what}. toStoredRequest makes one.`, { cause });
   if (typeof stored !== "object" || stored === null) throw wrong(`it is ${describe(stored)}`);
-  const { url, method, headers, body } = stored;
+  const { url, method, body } = stored;
   if (typeof url !== "string" || typeof method !== "string") throw wrong("url and method must be strings");
   if (!/^https?:/i.test(url)) throw wrong("its url must be an absolute one, of http or https");
   const isBody = body === undefined || typeof body === "string" || tagOf(body) === "ArrayBuffer" || isBlob(body);
   if (!isBody) throw wrong(`its body must be a string, an ArrayBuffer or a Blob, not ${describe(body)}`);
   try {
-    const init = {
-      method,
-      headers: toHeaders(headers),
-      ...fetchSettingsOf(stored),
-      ...(stored.cache === "only-if-cached" && { mode: "same-origin" as const }),
-    };
+    const init = initOf(stored);
     // fetch would refuse these, with an error that looks like a network's.
-    new Request(url, init);
+    new Request(url, { ...init, body: null });
     if (body !== undefined && /^(get|head)$/i.test(method)) throw new TypeError(`${method} has no body`);
-    return { url, init: { ...init, ...(body !== undefined && { body }) } };
+    return { url, init };
   } catch (cause) {
     throw wrong(textOf(cause), cause);
   }

@@ -5,7 +5,16 @@ import { invalid } from "../util/errors.js";
 import { inOneBuffer } from "./one-buffer.js";
 
 /** The settings of a request that are stored, with the defaults of `fetch`. */
-const DEFAULTS = { credentials: "same-origin", redirect: "follow", referrerPolicy: "", cache: "default" } as const;
+const DEFAULTS = {
+  credentials: "same-origin",
+  redirect: "follow",
+  referrerPolicy: "",
+  cache: "default",
+  mode: "cors",
+  referrer: "about:client",
+  integrity: "",
+  priority: "auto",
+} as const;
 
 export type FetchSettings = Pick<StoredRequest, keyof typeof DEFAULTS>;
 
@@ -18,7 +27,7 @@ const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
 
 /**
  * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. The request may still be used afterwards, but must not have been before: give a service worker's
- * `event.request.clone()` to `fetch`. It keeps the URL, method, headers and body, and `credentials`, `redirect`, `referrerPolicy` and `cache` unless they have their defaults.
+ * `event.request.clone()` to `fetch`. It keeps the URL, method, headers and body, and `credentials`, `redirect`, `referrer`, `referrerPolicy`, `cache`, `integrity` and the `mode` "same-origin" unless they have their defaults.
  *
  * Errors: InvalidArgument.
  */
@@ -48,7 +57,10 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
 
 export function withoutBody(request: Request): StoredRequest {
   const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
-  return { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
+  const stored = { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
+  // That mode would drop the idempotency key and hide the response.
+  if (stored.mode === "no-cors") delete stored.mode;
+  return stored;
 }
 
 /** The body as a Blob without a type: the header says what it is. Firefox reads a clone into memory, but a new Request into a temporary file. */
@@ -73,13 +85,13 @@ export function asText(bytes: ArrayBuffer): string | ArrayBuffer {
 }
 
 /** The settings that differ from the defaults. Leaving out the others lets a `fetch` of the application's supply its own. */
-export function fetchSettingsOf(request: Request | StoredRequest): FetchSettings {
+export function fetchSettingsOf(request: FetchSettings): FetchSettings {
   const names = Object.keys(DEFAULTS) as (keyof typeof DEFAULTS)[];
   // A navigation says "manual", because the browser follows its redirects outside of fetch.
   const kept = names.filter(
     (name) =>
       (request[name] ?? DEFAULTS[name]) !== DEFAULTS[name] &&
-      !(name === "redirect" && (request as Request).mode === "navigate"),
+      !(["mode", "redirect"].includes(name) && request.mode === "navigate"),
   );
   return Object.fromEntries(kept.map((name) => [name, request[name]]));
 }

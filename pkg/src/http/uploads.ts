@@ -22,6 +22,8 @@ const gates = new Gates(mayEnter);
 export interface Upload extends Ticket {
   /** Its time limit in milliseconds. */
   readonly limit: number;
+  /** With progress: the limit once every byte is reported as sent. */
+  readonly lastLimit: number;
 }
 
 const lockName = (origin: string): string => `pocket-broker-upload:${origin}`;

@@ -1,7 +1,11 @@
-// The answer table: what a response means for a request of `replay` or of the plain transport.
+// The answer table: what a response means for a request of `replay`, of the plain transport or of `pocket-broker/fetch`.
 // A request is done only on evidence that the server applied it, and is retried only while a retry can help.
+import type { Evidence } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
 import { isForbidden, named, readUpTo, text, type Arrived } from "./answer.js";
+import { canCheckIntegrity, hasIntegrity } from "./integrity.js";
+import { isQueued } from "./queued.js";
+import { type Call, targetOf } from "./target.js";
 
 /** A 403 or 419, or a 409 or 423 that may come from an attempt that is still running, is retried for so many milliseconds. */
 const PATIENCE = 3_600_000;
@@ -12,6 +16,10 @@ const KEY_IN_USE = /idempoten|request.{0,20}in.progress|in.progress request/i;
 /** How SvelteKit's JSON for a form action begins if the action has failed or redirected. Its status is 200 even then. */
 const ACTION_RESULT = /^\{"type":"(failure|redirect)"(\}|,"(status":\d|data":"|location":"))/;
 const ACTION_RESULT_BYTES = 32;
+/** The server is busy, or a proxy can't reach it. 511 is a captive portal's status, and those from 520 on are Cloudflare's. */
+const UNAVAILABLE = [408, 429, 502, 503, 504, 511, 520, 521, 522, 523, 524, 525, 526, 527, 530];
+/** With these, a server tells htmx, Remix or Next.js to go to another page. */
+const REDIRECT_HEADERS = ["hx-redirect", "hx-location", "x-remix-redirect", "x-action-redirect"];
 
 export type Decision =
   | { readonly verdict: "done" }
@@ -25,6 +33,11 @@ export interface Asked {
   readonly method: string;
   readonly accept: string;
   readonly contentType: string;
+  readonly hasKey: boolean;
+  /** It was made with the mode "no-cors". */
+  readonly wantsNoAnswer: boolean;
+  /** See `rejectionOf`. */
+  readonly rejection: string | undefined;
   /** An earlier attempt may have been applied. */
   readonly isRepeated: boolean;
   readonly isRedirected: boolean;
@@ -40,12 +53,64 @@ const MAY_BE_SIGN_IN =
   "That may be a confirmation or a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.";
 const IF_APPLIED = 'If this means that an earlier attempt was applied, return "done" from `onResponse`.';
 
+/** For an attempt whose caller is waiting. `isFinal`: the caller gets the answer, or a TypeError with `rejection`. */
+export async function judgeDirect(
+  response: Response,
+  call: Call,
+): Promise<{ isFinal: boolean; effect: Evidence["effect"]; rejection: string | undefined }> {
+  const { status, redirected, url } = response;
+  const arrived = { response, cut: (): void => {} };
+  const seen = {
+    // The caller must not wait for the body that `redirectsOf` reads, so any other URL from a replacement for `fetch` counts.
+    isRedirected: redirected || (!isFromBrowser(response) && !!url && url !== targetOf(call).url.split("#")[0]),
+    isKeyInUse: await isKeyInUse(arrived),
+  };
+  // After a redirect, the status may be that of the next page, and the write is already answered.
+  const isUnavailable = UNAVAILABLE.includes(status) && !redirected;
+  const isFinal = !isUnavailable && !mayBeRunning(status, seen.isKeyInUse);
+  return { isFinal, effect: effectOf(arrived, seen, false), rejection: await rejectionOf(response, call) };
+}
+
+const mayBeRunning = (status: number, isInDoubt: boolean): boolean => status === 423 || (status === 409 && isInDoubt);
+
+/** Only a direct 4xx shows that the request was not applied. A 423 and a retried 409 may mean that the server is still applying it. */
+export function effectOf(
+  { response: { status } }: Arrived,
+  asked: Pick<Asked, "isRedirected" | "isKeyInUse">,
+  isRetried: boolean,
+): Evidence["effect"] {
+  const isRefused = status >= 400 && status < 500 && !mayBeRunning(status, asked.isKeyInUse || isRetried);
+  return isRefused && !asked.isRedirected ? "refused" : "possible";
+}
+
+/** Why plain `fetch` would have rejected, if so. `send` keeps the browser from checking this. */
+export async function rejectionOf(response: Response, call: Call): Promise<string | undefined> {
+  const { integrity } = call.init;
+  if (response.type === "opaqueredirect" && targetOf(call).redirect === "error")
+    return 'The server redirected the request, and the request\'s `redirect` is "error".';
+  if (integrity && canCheckIntegrity() && !(await hasIntegrity(response, integrity)))
+    return "The server's answer does not match the request's `integrity`.";
+  return undefined;
+}
+
+/** Where the headers of a 2xx send the user, if anywhere. */
+export function headerRedirectOf({ ok, headers, url }: Response, sentTo?: string): string | undefined {
+  const value =
+    REDIRECT_HEADERS.map((name) => headers.get(name)).find(Boolean) ??
+    /url\s*=\s*["']?([^"']+)/i.exec(headers.get("refresh") ?? "")?.[1];
+  if (!ok || !value) return undefined;
+  // `HX-Location` may be JSON, and Next.js appends how to change the history.
+  const place: string = safely(() => JSON.parse(value).path) ?? value.replace(/;(push|replace)$/, "");
+  return safely(() => new URL(place, url || sentTo).href) ?? place;
+}
+
 /** Leaves the response's body unread. */
 export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> {
   const { response } = arrived;
   const { status, type } = response;
   const answered = `The server answered ${named(response)}`;
   if (response.ok) return decideSuccess(arrived, asked);
+  if (type === "opaque" && asked.wantsNoAnswer) return DONE;
   if (type === "opaque")
     return ambiguous(
       'The answer can\'t be read, because the request has the mode "no-cors". Let the server allow this origin (CORS), or decide in `onResponse`.',
@@ -64,7 +129,7 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
       verdict: "retry",
       reason: `${answered}. The request is retried with the credentials that are current then.`,
     };
-  if (isForbidden(status) || status === 423 || (status === 409 && (asked.isRepeated || asked.isKeyInUse))) {
+  if (isForbidden(status) || mayBeRunning(status, asked.isRepeated || asked.isKeyInUse)) {
     if (asked.refusedFor >= PATIENCE)
       return {
         verdict: "fail",
@@ -85,8 +150,24 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
   return { verdict: "fail", ...(asked.isRepeated && status === 412 && { note: IF_APPLIED }) };
 }
 
+/** A 2xx that is not the server's own. `onResponse` does not get it. */
+export function decideForeign({ response }: Arrived, { hasKey, rejection }: Asked): Decision | undefined {
+  if (response.ok && rejection !== undefined) return ambiguous(`${rejection} The request may have been applied.`);
+  if (!isQueued(response)) return undefined;
+  const reason =
+    "Another offline fetch, as in a service worker, has queued a copy of the request. Leave the request out of its `match`.";
+  // Each retry may add a copy, which a server can recognise only by its key.
+  return hasKey ? { verdict: "retry", reason } : ambiguous(reason);
+}
+
 async function decideSuccess(arrived: Arrived, asked: Asked): Promise<Decision> {
   const { response } = arrived;
+  const place = headerRedirectOf(response);
+  // Here a 204 is the status of the redirect itself.
+  if (place !== undefined && ![201, 202].includes(response.status))
+    return ambiguous(
+      `The server answered ${named(response)} with a header that redirects to ${place}. ${MAY_BE_SIGN_IN}`,
+    );
   const isProof = [201, 202, 204].includes(response.status);
   if (asked.isRedirected && !isProof) {
     return ambiguous(

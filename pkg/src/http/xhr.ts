@@ -4,6 +4,7 @@ import { LONGEST_TIMER } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { withFields } from "./answer.js";
 import { hasCapacitorHttp } from "./capacitor.js";
+import { mayBeIntercepted } from "./own-attempts.js";
 
 export interface Observer {
   onProgress(progress: Progress): void;
@@ -19,20 +20,14 @@ type Head = Pick<Response, "status" | "statusText" | "url" | "headers">;
 const WAIT_FOR_END = 2_000;
 
 /** Whether there is a body to report on, and XMLHttpRequest can send the request as `fetch` would. `init` has no setting that is the default. */
-export function fitsXhr({ body, credentials, redirect, cache, referrerPolicy, mode }: RequestInit): boolean {
+export function fitsXhr({ body, credentials, redirect, cache, referrer, referrerPolicy, mode }: RequestInit): boolean {
   return (
     typeof XMLHttpRequest === "function" &&
     !hasCapacitorHttp() &&
     body !== undefined &&
     credentials !== "omit" &&
-    (redirect ?? cache ?? referrerPolicy ?? mode) === undefined
+    (redirect ?? cache ?? referrer ?? referrerPolicy ?? mode) === undefined
   );
-}
-
-/** Whether a service worker may send the request in our place, which hides its progress and its redirects. Some workers can't ask. */
-export function mayBeIntercepted(): boolean {
-  const container = safely(() => navigator.serviceWorker);
-  return container ? container.controller !== null : globalThis.document === undefined && globalThis.isSecureContext;
 }
 
 /** The body of the Response may still be arriving. */

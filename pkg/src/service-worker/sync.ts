@@ -2,7 +2,7 @@
 import { unlessAborted } from "../util/abort.js";
 import { describe } from "../util/check.js";
 import { BrokerError, isBrokerError } from "../index.js";
-import { SEND_BACKLOG, type SendBacklog } from "../util/fetch-hooks.js";
+import { IS_CURRENT, SEND_BACKLOG, type SendBacklog } from "../util/fetch-hooks.js";
 import { syncHookOf } from "../util/sync-hook.js";
 import { report } from "../util/unheard.js";
 import type { ActivationOptions, Handler } from "../types/activation.js";
@@ -48,6 +48,8 @@ export class SyncAttempts {
   /** Why the relay failed in the last round. */
   #relayFailure: PromiseRejectedResult | undefined;
   #broker: Promise<Broker> | undefined;
+  /** The broker is that of an offline fetch, whose user may change while the worker lives. */
+  #isPerUser = false;
   #running: Promise<readonly string[] | "out of time"> | undefined;
   /** The last `drain` of each queue. Its handler may outlast its event. */
   readonly #drains = new Map<string, Promise<unknown>>();
@@ -87,10 +89,9 @@ export class SyncAttempts {
     const { signal } = limit;
     const timer = setTimeout(() => limit.abort(), TIME_LIMIT);
     try {
-      const broker = await unlessAborted(this.#opened(), signal);
       let left: readonly string[] = [];
       // At the limit no more handlers start. A running one goes on: if it were aborted, a long upload would never finish.
-      while (this.#isAsked) left = await unlessAborted(this.#work(broker, signal), signal);
+      while (this.#isAsked && !this.#isOver) left = await unlessAborted(this.#work(await unlessAborted(this.#opened(), signal), signal), signal);
       return left;
     } catch (error) {
       if (signal.aborted) return "out of time";
@@ -133,11 +134,14 @@ export class SyncAttempts {
   }
 
   #opened(): Promise<Broker> {
+    if (this.#isPerUser) this.#broker = undefined;
     const opening = this.#broker ??= (async () => {
       const broker = await this.#open();
       const has = (method: "transmit" | "drain" | "close"): boolean => typeof (broker as Partial<Broker> | null | undefined)?.[method] === "function";
       if (!has("transmit") || !has("drain") || !has("close")) throw new BrokerError("InvalidArgument", `\`open\` must resolve with an open broker, not with ${describe(broker)}.`, { details: { argument: "open" } });
       broker.addEventListener("close", () => { if (this.#broker === opening) this.#broker = undefined; }, { once: true });
+      this.#isPerUser = SEND_BACKLOG in broker;
+      if (this.#isPerUser) Reflect.set(broker, IS_CURRENT, async () => await this.#open() === broker);
       return broker;
     })();
     opening.catch((error: unknown) => {

@@ -29,7 +29,7 @@ export interface ReplayOptions extends HttpOptions {
   maxServerFailures?: number;
   /**
    * Reports how much of each body is sent, with `tx.progress`. An attempt then ends when no byte has moved for `timeout`. It needs XMLHttpRequest, so a request goes by `fetch`
-   * and reports nothing in a service worker, under CapacitorHttp, with the option `fetch`, with `credentials: "omit"`, or with its own `redirect`, `cache`, `referrerPolicy` or `mode`.
+   * and reports nothing in a service worker, under CapacitorHttp, with the option `fetch`, with `credentials: "omit"`, or with its own `redirect`, `cache`, `referrer`, `referrerPolicy` or `mode`.
    */
   progress?: boolean;
   /**
@@ -111,4 +111,12 @@ export interface StoredRequest {
   referrerPolicy?: ReferrerPolicy;
   /** As in `fetch`. Absent for "default". */
   cache?: RequestCache;
+  /** As in `fetch`. Absent for the default, "cors". With "no-cors", the request has no idempotency key, and an opaque response counts as done. */
+  mode?: RequestMode;
+  /** As in `fetch`. Absent for the default, the page or worker that sends it. */
+  referrer?: string;
+  /** As in `fetch`. A 2xx response that does not match fails the request. */
+  integrity?: string;
+  /** As in `fetch`. */
+  priority?: "high" | "low" | "auto";
 }

@@ -34,5 +34,8 @@ export type SendBacklog = (signal: AbortSignal) => Promise<number>;
 /** The key of `SendBacklog` on a broker that the entry has opened. */
 export const SEND_BACKLOG: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.send-backlog");
 
+/** `handleSync` puts a function under this key on such a broker. It says whether the application's `open` still gives that broker. */
+export const IS_CURRENT: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.is-current");
+
 /** The global under which `handleSync` provides the entry's engine, because a service worker can't call `import()`. */
 export const WORKER_ENGINE: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.fetch-engine");

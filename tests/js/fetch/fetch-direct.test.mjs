@@ -1,7 +1,7 @@
 // `pocket-broker/fetch` without its engine: which calls it takes, the direct attempt, and failing storage. No test here may load the wasm.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { inPage, packageDirectory } from "../fixtures/harness.mjs";
+import { browserName, inPage, packageDirectory } from "../fixtures/harness.mjs";
 import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
 
 const check = (title, body) => inPage(title, withFetch(body));
@@ -46,18 +46,22 @@ check("reads and writes that do not match reach fetch with their own arguments, 
 });
 
 check(
-  "no answer, 408, 429, 502, 503 and 504 queue the request, and unsent has it when the call resolves",
+  "no answer, and each answer of a server that is busy or out of reach, queue the request, and unsent has it when the call resolves",
   async (h, f) => {
-    for (const [status, mayBeApplied] of [
+    for (const [status, mayBeApplied, headers] of [
       [0, true],
       [408, false],
       [429, false],
       [502, true],
       [503, true],
       [504, true],
+      [522, true],
+      [530, true],
+      [423, true],
+      [409, true, { "Retry-After": "1" }],
     ]) {
       const { offline, direct, requests, shows } = f.open(f.NO_ENGINE);
-      const response = await direct("milk", status);
+      const response = await direct("milk", status, headers);
       const [row] = offline.unsent.getSnapshot();
       h.equal(
         [response.status, f.idOf(response), await response.json()],
@@ -137,10 +141,102 @@ check("the calls of a burst share commits, and keep their order", async (h, f) =
   );
 });
 
-check("the option fetch may call the global fetch that this one has replaced", async (h, f) => {
-  h.patch(globalThis, "fetch", () => async () => new Response("server"));
-  globalThis.fetch = f.open({ fetch: (...call) => fetch(...call) }).offline.fetch;
-  for (const method of ["GET", "POST"]) h.equal(await (await fetch("/api/notes", { method })).text(), "server");
+check("the option fetch may call the global fetch that this one has replaced, in any way", async (h, f) => {
+  let received;
+  h.patch(
+    globalThis,
+    "fetch",
+    () =>
+      async (...call) =>
+        new Response(received.push(await new Request(...call).text())),
+  );
+  for (const forward of [
+    (...call) => fetch(...call),
+    (url, init) => fetch(new Request(url, init)),
+    async (url, init) => fetch(await url, { ...init }),
+    async (url, init) => fetch(await new Request(url, init)),
+  ]) {
+    for (const idempotencyKey of [undefined, false]) {
+      let calls = 0;
+      received = [];
+      const { offline, post } = f.open({ idempotencyKey, fetch: (...call) => ++calls && forward(...call) });
+      globalThis.fetch = offline.fetch;
+      const statuses = (await Promise.all([post("a"), post("b")])).map(({ status }) => status);
+      h.equal([statuses, calls], [[200, 200], 2]);
+      await fetch("/api/notes");
+      h.equal(received, ["a", "b", ""]);
+      await offline.close();
+    }
+  }
+});
+
+check("the next user's calls do not get the options of a closed global fetch", async (h, f) => {
+  h.patch(globalThis, "fetch", () => async () => new Response("plain"));
+  const { offline } = f.open({ fetch: async () => new Response("as A") });
+  globalThis.fetch = offline.fetch;
+  await offline.close();
+  h.equal(await (await f.open({ fetch: undefined }).offline.fetch("/other", { method: "POST" })).text(), "plain");
+});
+
+inPage(
+  "a body that is a slow stream holds up no later call, and is sent when it ends",
+  withFetch(async (h, f) => {
+    for (const wrap of [(...call) => call, (...call) => [new Request(...call)]]) {
+      const { offline, direct, next } = f.open();
+      const { readable, writable } = new TransformStream();
+      const slow = offline.fetch(...wrap("/api/notes", { method: "POST", body: readable, duplex: "half" }));
+      h.equal(await (await direct("quick", 201)).text(), "201 to quick");
+      await new Blob(["slow"]).stream().pipeTo(writable);
+      (await next()).answer(201);
+      h.equal(await (await slow).text(), "201 to slow");
+    }
+  }),
+  { skip: browserName !== "chromium" && "only Chromium uploads streams" },
+);
+
+check("a 503 from the page that a write was redirected to is the caller's", async (h, f) => {
+  const fetch = async () => Object.defineProperty(new Response("", { status: 503 }), "redirected", { value: true });
+  const { offline, post } = f.open({ fetch });
+  h.equal([(await post("milk")).status, await offline.flush()], [503, 0]);
+});
+
+check("match keeps its meaning when the page's URL changes, and takes each ordinary spelling", async (h, f) => {
+  const { href, origin } = location;
+  h.afterwards(() => history.replaceState(null, "", href));
+  const fetch = async (_, { headers }) => Response.json(new Headers(headers).has("Idempotency-Key"));
+  for (const [before, match, after, url, expected = true] of [
+    ["/form#a*", `${origin}/form#a*`, "/form#b", "/form#b"],
+    ["/form?step=1", `${origin}/form?step=1`, "/form?step=2", ""],
+    ["/?do=save", "/?do=save", "/?do=save", "/?do=login", false],
+    ["/", "api/notes", "/notes/7", "/api/notes"],
+    ["/", "api/notes", "/notes/7", "api/notes"],
+    ["/", "api.test/notes", "/", "https://api.test/notes/7"],
+    ["/", " /users/a@b ", "/", "/users/a%40b"],
+    ["/", "/odata/$batch(1,2):run", "/", "/odata/$batch(1,2):run"],
+    ["/", "http://[::1]:8080/", "/", "http://[::1]:8080/notes"],
+  ]) {
+    history.replaceState(null, "", before);
+    const { offline } = f.open({ match, fetch });
+    history.replaceState(null, "", after);
+    h.equal(await (await offline.fetch(url, { method: "POST" })).json(), expected, match);
+  }
+});
+
+check("a write that fails without matching is logged once", async (h, f) => {
+  const warnings = [];
+  h.patch(
+    console,
+    "warn",
+    () =>
+      (...values) =>
+        warnings.push(values.join(" ")),
+  );
+  const { direct } = f.open({ match: (request) => /api/.test(request) });
+  for (const body of "ab") h.equal((await f.failure(() => direct(body))).name, "TypeError");
+  h.equal(
+    warnings.map((text) => /`match`.*POST .*\/api\/notes/.test(text)),
+    [true],
+  );
 });
 
 check("a token that `headers` would not replace is logged while the write still works", async (h, f) => {
@@ -256,7 +352,7 @@ check("a body that can't be read, or whose record is deleted during the attempt,
 
 check("a database of a newer format is refused", async (h, f) => {
   const name = h.name();
-  (await h.raw(`pocket-broker:fetch:${name}`, 2)).close();
+  (await h.raw(`pocket-broker:fetch:${name}`, 3)).close();
   const { offline, post, requests } = f.open({ name });
   for (const call of [() => post("milk"), offline.flush]) h.equal((await f.failure(call)).code, "VersionTooNew");
   h.equal([offline.unsent.getSnapshot(), offline.unsent.error.code, requests], [undefined, "VersionTooNew", []]);
@@ -268,7 +364,19 @@ check("bad arguments give InvalidArgument with their name", async (h, f) => {
     h.equal([code, details.argument], ["InvalidArgument", argument]);
   };
   const bad = {
-    match: [undefined, "", "/api/*", /api/],
+    match: [
+      undefined,
+      "",
+      " ",
+      "/api/*",
+      /api/,
+      "/notes/:id",
+      "/notes/{id}",
+      "/notes/[id]",
+      "^/api",
+      "POST /api",
+      "/a,/b",
+    ],
     key: ["id"],
     wait: [-1, "5s"],
     timeout: [0],

@@ -4,7 +4,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { withPages } from "../fixtures/harness.mjs";
 import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
 
-const FIXTURE = new URL("../fixtures/schemas/fetch-1.json.gz", import.meta.url);
+const FORMAT = 2;
 
 const save = withFetch(async (h, f, pb) => {
   const { dump } = await import("/fixtures/database.mjs");
@@ -22,43 +22,55 @@ const save = withFetch(async (h, f, pb) => {
   key = "b";
   await direct("paused", 503, { "Retry-After": "1" });
   key = null;
-  post("direct");
+  post("direct", { mode: "same-origin" });
   await next();
   await offline.close();
   await (await h.open({}, "saved")).alterQueue("requests", { maxLength: Infinity });
   return JSON.stringify(await pb.encodeBody([await dump("saved"), await dump("pocket-broker:fetch:saved")]));
 });
 
-withPages("requests of format 1 in every phase are sent once, with their keys and in order", 1, async ([page]) => {
-  if (process.env.SAVE_SCHEMA && !existsSync(FIXTURE)) {
-    writeFileSync(FIXTURE, gzipSync(await page.step(save)));
-    await page.cleanUp();
-    await page.reload();
-  }
-  await page.run(
-    withFetch(async (h, f, pb, saved) => {
-      const { restore } = await import("/fixtures/database.mjs");
-      const [broker, entry] = await pb.decodeBody(JSON.parse(saved));
-      await restore(broker, "saved");
-      await restore(entry, "pocket-broker:fetch:saved");
-      const sent = [];
-      const fetch = async (_, { body, headers }) => new Response(sent.push([headers.get("Idempotency-Key"), body]));
-      const { offline } = f.open({ name: "saved", fetch });
-      h.equal(
-        [await offline.flush({ timeout: Infinity }), await offline.retry(), await offline.flush({ timeout: Infinity })],
-        [1, 1, 0],
+for (let format = 1; format <= FORMAT; format += 1)
+  withPages(
+    `requests of format ${format} in every phase are sent once, with their keys and in order`,
+    1,
+    async ([page]) => {
+      const fixture = new URL(`../fixtures/schemas/fetch-${format}.json.gz`, import.meta.url);
+      if (process.env.SAVE_SCHEMA && format === FORMAT && !existsSync(fixture)) {
+        writeFileSync(fixture, gzipSync(await page.step(save)));
+        await page.cleanUp();
+        await page.reload();
+      }
+      await page.run(
+        withFetch(async (h, f, pb, saved) => {
+          const { restore } = await import("/fixtures/database.mjs");
+          const [broker, entry] = await pb.decodeBody(JSON.parse(saved));
+          await restore(broker, "saved");
+          await restore(entry, "pocket-broker:fetch:saved");
+          const sent = [];
+          const fetch = async (_, { body, headers, mode }) =>
+            new Response(sent.push([headers.get("Idempotency-Key"), body, mode]));
+          const { offline } = f.open({ name: "saved", fetch });
+          h.equal(
+            [
+              await offline.flush({ timeout: Infinity }),
+              await offline.retry(),
+              await offline.flush({ timeout: Infinity }),
+            ],
+            [1, 1, 0],
+          );
+          h.equal(sent.find(([, body]) => body === "direct")[2], entry.version === 1 ? undefined : "same-origin");
+          const ids = entry.stores.requests.records.map(([, { id }]) => id);
+          const numbered = sent.map(([key, body]) => [ids.indexOf(key), body]);
+          h.equal(
+            numbered.map(([number]) => number).filter((number) => number < 3),
+            [1, 2, 0],
+          );
+          h.equal(
+            numbered.sort().map(([, body]) => body),
+            ["failed", "relayed", "large".padEnd(10_000), "paused", "direct"],
+          );
+        }),
+        gunzipSync(readFileSync(fixture)).toString(),
       );
-      const ids = entry.stores.requests.records.map(([, { id }]) => id);
-      const numbered = sent.map(([key, body]) => [ids.indexOf(key), body]);
-      h.equal(
-        numbered.map(([number]) => number).filter((number) => number < 3),
-        [1, 2, 0],
-      );
-      h.equal(
-        numbered.sort().map(([, body]) => body),
-        ["failed", "relayed", "large".padEnd(10_000), "paused", "direct"],
-      );
-    }),
-    gunzipSync(readFileSync(FIXTURE)).toString(),
+    },
   );
-});

@@ -50,6 +50,43 @@ check(
   },
 );
 
+check("a redirect by header is a redirect, for the table and for onResponse", async (h, f) => {
+  const onResponse = ({ redirected, url }) => (redirected && url === `${location.origin}/thanks` ? "done" : undefined);
+  const { offline, direct, next } = f.open({ onResponse });
+  for (const [status, headers, isDone] of [
+    [200, { "HX-Redirect": "/login" }],
+    [204, { "HX-Redirect": "/login" }],
+    [200, { "HX-Location": '{"path":"/login"}' }],
+    [200, { Refresh: "0; URL='/login'" }],
+    [200, { "HX-Redirect": "/thanks" }, true],
+    [201, { "HX-Redirect": "/notes/7" }, true],
+  ]) {
+    offline.unsent.getSnapshot();
+    await direct("a", 429);
+    (await next()).answer(status, headers);
+    await offline.flush();
+    h.equal(
+      offline.unsent
+        .getSnapshot()
+        .map(({ state, mayBeApplied, lastError }) => [state, mayBeApplied, lastError.includes("/login. ")]),
+      isDone ? [] : [["failed", true, true]],
+    );
+    await offline.cancel({});
+  }
+});
+
+check('another offline fetch\'s "queued" never counts as done', async (h, f) => {
+  for (const [idempotencyKey, state] of [
+    [undefined, "retrying"],
+    [false, "failed"],
+  ]) {
+    const { direct, next, shows } = f.open({ idempotencyKey, onResponse: () => "done" });
+    await direct("a");
+    (await next()).answer(202, { "Pocket-Broker-Queued": "id" });
+    h.match((await shows(([row]) => row.state === state))[0].lastError, /Another offline fetch/);
+  }
+});
+
 check("an answer after `wait` goes to replay, and the request is not sent again", async (h, f) => {
   const { offline, post, next, requests, shows } = f.open({ wait: 0 });
   const ids = [f.idOf(await post("a")), f.idOf(await post("b"))];

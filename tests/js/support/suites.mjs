@@ -12,6 +12,9 @@ const NOT_IN_WEBKIT = [
   "fault-matrix",
   "fault-matrix-2",
   "fault-matrix-3",
+  // These need navigations that webkit.mjs does not wait for, and compare with the other two browsers' `fetch`.
+  "fetch-parity",
+  "fetch-worker",
   // Its MiniBrowser can't be given a small quota.
   "quota-entries",
   "quota-recovery",
@@ -135,6 +138,7 @@ export const SLOW = [
   "docs-offline-sync",
   "docs-reminder",
   "background-sync-frame",
+  "fetch-leaving",
   "fetch-sync",
   "http-answers",
   "http-route",

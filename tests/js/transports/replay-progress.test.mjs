@@ -162,6 +162,40 @@ test("the time limit ignores the size and starts again when bytes move; after a 
   }
 });
 
+test("the time limit allows for the second upload after a 307, of which Chromium reports nothing", async (h, _, t) => {
+  const timers = h.stopTimers();
+  let [now, upload] = [performance.now()];
+  h.patch(performance, "now", () => () => now);
+  h.patch(XMLHttpRequest.prototype, "abort", () => () => {
+    upload.isCut = true;
+  });
+  h.patch(
+    XMLHttpRequest.prototype,
+    "send",
+    () =>
+      function () {
+        for (const loaded of [1, 1_000_000]) {
+          now += 10_000;
+          this.upload.dispatchEvent(
+            new ProgressEvent("progress", { lengthComputable: true, loaded, total: 1_000_000 }),
+          );
+        }
+        upload.isSent = true;
+      },
+  );
+  const { broker, add, clock } = await t.open();
+  await add("a", new Uint8Array(1_000_000));
+  // The second attempt also allows for a first upload that only filled the buffers.
+  for (const limit of [23_000, 123_000]) {
+    upload = {};
+    const drained = broker.drain("requests", t.replay({ progress: true, timeout: 3_000 }));
+    await h.until(() => upload.isSent, "the whole body");
+    h.equal(await timers.advanceUntil(() => upload.isCut), limit);
+    await drained;
+    await clock.advance(t.MINUTE);
+  }
+});
+
 test("where progress has to use fetch, a given timeout still allows for the size", async (h, _, t) => {
   const timers = h.stopTimers();
   const server = t.fakeServer(() => new Promise(() => {}));

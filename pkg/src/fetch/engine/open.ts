@@ -25,7 +25,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
   const hook: FetchHook = Reflect.get(broker, FETCH);
   const pending = coalesced(hook.pendingReader<StoredRequest>(QUEUE));
   const handOver = new HandOver(host, broker, hook, pending);
-  const activation = broker.activate(QUEUE, sender(host, handOver, pending), {
+  const activation = broker.activate(QUEUE, sender(host, broker, handOver, pending), {
     maxReaders: MOST_AT_ONCE,
     signal: closed,
   });

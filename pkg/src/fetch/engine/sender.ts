@@ -1,10 +1,13 @@
 // The handler of the queue: `replay`, with a check before each attempt, and with the late answers to direct attempts.
+import { isServiceWorker } from "../../http/own-attempts.js";
 import { replayWith } from "../../http/replay.js";
 import type { ReplaySettings } from "../../http/settings.js";
 import { RetryLater } from "../../index.js";
 import type { Handler } from "../../types/activation.js";
+import type { Broker } from "../../types/broker.js";
 import type { StoredRequest } from "../../types/http.js";
 import { shown } from "../../util/errors.js";
+import { IS_CURRENT } from "../../util/fetch-hooks.js";
 import { resultOf } from "../../util/indexed-db.js";
 import type { Host, Row } from "../host.js";
 import { isFailed, isLeased } from "../record.js";
@@ -12,8 +15,21 @@ import { POLL, recordWith } from "../store.js";
 import type { HandOver } from "./hand-over.js";
 import { change, retried } from "./reconcile.js";
 
-export function sender(host: Host, handOver: HandOver, pending: () => Promise<Row[]>): Handler<StoredRequest> {
+export function sender(
+  host: Host,
+  broker: Broker,
+  handOver: HandOver,
+  pending: () => Promise<Row[]>,
+): Handler<StoredRequest> {
   const { store, answers } = host;
+
+  /** A service worker outlives a user's session, and would send with the next user's cookies. */
+  const checkUser = async (): Promise<void> => {
+    if (!isServiceWorker()) return;
+    const isClosed = await store.database.transact("readonly", ({ state }) => resultOf(state.count("closed")));
+    if (isClosed || (await Reflect.get(broker, IS_CURRENT)?.()) === false)
+      throw new RetryLater(POLL, "Not sent yet: it waits for its user to sign in.");
+  };
 
   /** Why a message must not be sent now, if so. */
   const obstacleTo = async (id: string): Promise<string | undefined> => {
@@ -55,7 +71,11 @@ export function sender(host: Host, handOver: HandOver, pending: () => Promise<Ro
       async headers(url, init): Promise<Headers> {
         const obstacle = await obstacleTo(messageId).catch((error: unknown) => shown(error).message);
         if (obstacle !== undefined) throw new RetryLater(POLL, obstacle);
-        return settings.headers(url, init);
+        await checkUser();
+        const given = await settings.headers(url, init);
+        // The application's function may have waited for a sign-in.
+        if (settings.fixedHeaders === undefined) await checkUser();
+        return given;
       },
     };
   });

@@ -1,0 +1,70 @@
+// A call as a stored request. Reading a body back from a Request takes about as long as a commit, which a closing page does not have.
+import { LARGE, toStoredRequest, withoutBody } from "../http/to-stored-request.js";
+import type { StoredRequest } from "../types/http.js";
+import { safely } from "../util/errors.js";
+import { tagOf } from "../util/tag.js";
+
+export interface Capture {
+  /** A copy that needed no reading, if the kind of body allows one. */
+  readonly now: StoredRequest | undefined;
+  read(): Promise<StoredRequest>;
+}
+
+/** `request` is made of the two arguments of the call. */
+export function capture(request: Request, input: RequestInfo | URL, init: RequestInit | undefined): Capture {
+  const head = headOf(request, init);
+  const withBody = (body: StoredRequest["body"]): StoredRequest => (body === undefined ? head : { ...head, body });
+  const given = tagOf(init?.body) === "URLSearchParams" ? String(init?.body) : (init?.body ?? undefined);
+  if (typeof given === "string" ? given.length < LARGE : given === undefined && tagOf(input) !== "Request") {
+    const now = withBody(given as string | undefined);
+    return { now, read: async () => now };
+  }
+  const copy = request.keepalive ? copyOf(given, head) : undefined;
+  return {
+    now: copy === undefined ? undefined : withBody(copy),
+    read: () => toStoredRequest(request).then(({ body }) => withBody(body)),
+  };
+}
+
+function headOf(request: Request, init: RequestInit | undefined): StoredRequest {
+  const head = withoutBody(request);
+  delete head.headers["authorization"];
+  // Another page may send it, and servers read the form's page from `Referer`.
+  const page = globalThis.location?.href.split("#")[0];
+  if (page?.startsWith("http")) head.referrer ??= page;
+  if (request.mode === "no-cors") head.mode = "no-cors";
+  if (init?.priority) head.priority = init.priority;
+  return head;
+}
+
+function copyOf(body: BodyInit | undefined, { headers }: StoredRequest): StoredRequest["body"] {
+  if (ArrayBuffer.isView(body)) return body.buffer.slice(body.byteOffset, body.byteOffset + body.byteLength);
+  if (body instanceof ArrayBuffer || body instanceof Blob) return body.slice(0);
+  const boundary = headers["content-type"]?.split("boundary=")[1];
+  return body instanceof FormData && boundary ? multipart(body, boundary) : undefined;
+}
+
+/** The same bytes as the browser's encoding. */
+function multipart(form: FormData, boundary: string): string | Blob {
+  const lines = (text: string): string => text.replace(/\r\n?|\n/g, "\r\n");
+  const quoted = (text: string): string => `"${text.replace(/["\r\n]/g, encodeURIComponent)}"`;
+  const parts: (string | Blob)[] = [];
+  for (const [name, value] of form) {
+    parts.push(`--${boundary}\r\nContent-Disposition: form-data; name=${quoted(lines(name))}`);
+    if (typeof value === "string") parts.push("\r\n\r\n", lines(value));
+    else
+      parts.push(
+        `; filename=${quoted(value.name)}\r\nContent-Type: ${value.type || "application/octet-stream"}\r\n\r\n`,
+        value,
+      );
+    parts.push("\r\n");
+  }
+  parts.push(`--${boundary}--\r\n`);
+  return parts.every((part) => typeof part === "string") ? parts.join("") : new Blob(parts);
+}
+
+/** A Request does not say whether its body was given as a stream, but only such a one can't take the mode "no-cors". */
+export const hasStream = (request: Request, { body }: RequestInit): boolean =>
+  body
+    ? tagOf(body) === "ReadableStream"
+    : !safely(() => new Request(request.clone(), { method: "POST", mode: "no-cors" }));

@@ -1,0 +1,90 @@
+// How every attempt is built and handed to `fetch`. `pocket-broker/fetch` imports this, so it must not import the main entry.
+import type { StoredRequest } from "../types/http.js";
+import { isOffline } from "../util/retry-later.js";
+import { outsideAngular } from "../util/zones.js";
+import { goesNative, recover205 } from "./capacitor.js";
+import { canCheckIntegrity } from "./integrity.js";
+import { KEY_HEADER, setKey } from "./key.js";
+import { fetchAsOwn } from "./own-attempts.js";
+import { type RequestSettings, toHeaders } from "./settings.js";
+import { type Call, isCrossOrigin, targetOf } from "./target.js";
+import { fetchSettingsOf, LARGE } from "./to-stored-request.js";
+
+export type Init = RequestInit & { headers: Headers };
+
+/** `fetch` has rejected with `cause`. */
+export class Unanswered extends Error {}
+
+export function initOf(stored: StoredRequest): Init {
+  const { method, headers, body } = stored;
+  return {
+    method,
+    headers: toHeaders(headers),
+    ...fetchSettingsOf(stored),
+    // Browsers demand that mode, and a request may be stored without it.
+    ...(stored.cache === "only-if-cached" && { mode: "same-origin" }),
+    ...(body !== undefined && { body }),
+  };
+}
+
+/** Adds what the option `headers` has given, and the idempotency key. The request's own key stays, unless there is a `retryKey`. */
+export function addHeaders(
+  { headers, mode }: Init,
+  given: Headers,
+  settings: RequestSettings,
+  messageId: string,
+  retryKey?: string,
+): void {
+  for (const [name, value] of given) headers.set(name, value);
+  // The browser would drop the key.
+  if (mode === "no-cors") return;
+  const own = headers.get(KEY_HEADER);
+  const isQuoted = own?.startsWith('"') && settings.idempotencyKey === undefined;
+  if (own === null) setKey(headers, retryKey ?? messageId, settings);
+  else if (retryKey !== undefined) setKey(headers, isQuoted ? `"${retryKey}"` : retryKey, settings);
+}
+
+/** Sends a request of `size` bytes, and resolves when the head of its response is there. */
+export async function send(
+  call: Call,
+  settings: RequestSettings & { failureText(cause: unknown): string },
+  size: number,
+  signal: AbortSignal,
+  transport: typeof fetchAsOwn = fetchAsOwn,
+): Promise<Response> {
+  const init: RequestInit = { ...call.init, signal };
+  // With these two, the browser reports an answer as a network error, and the request would be repeated. `rejectionOf` checks them.
+  if (targetOf(call).redirect === "error") init.redirect = "manual";
+  if (init.integrity && canCheckIntegrity()) init.integrity = "";
+  const isNative = goesNative(call, settings);
+  try {
+    const sending = outsideAngular(() => transport({ ...call, init }, settings));
+    return await (isNative ? sending.catch(recover205) : sending);
+  } catch (cause) {
+    const what = settings.failureText(cause).replace(/\.$/, "");
+    const note = size >= LARGE && !isOffline() ? REFUSED_UNREAD : "";
+    throw new Unanswered(`${what}: ${whyUnanswered(call, isNative)}${note}`, { cause });
+  }
+}
+
+/** Whether a request that has failed with `error` can't have reached the server. */
+export const neverLeft = (error: unknown, wasOffline: boolean): boolean =>
+  error instanceof Unanswered && wasOffline && isOffline();
+
+/** Whether the server's CORS rules may forbid the request only because of its idempotency key. */
+export const mayForbidKey = (call: Call): boolean =>
+  !isOffline() && isCrossOrigin(targetOf(call).url) && new Headers(call.init.headers).has(KEY_HEADER);
+
+const REFUSED_UNREAD = " A server that refuses a large body without reading it can look the same.";
+
+/** Browsers tell a script nothing about why a request failed. */
+function whyUnanswered(call: Call, isNative: boolean): string {
+  if (isOffline()) return "the device is offline.";
+  if (isNative || call.init.mode === "no-cors") return "the server can't be reached.";
+  if (!isCrossOrigin(targetOf(call).url))
+    return "the server can't be reached. It looks the same if the server redirects to another origin that does not allow this page (CORS).";
+  const key = mayForbidKey(call)
+    ? " Its Access-Control-Allow-Headers must include Idempotency-Key, unless you pass `idempotencyKey: false`."
+    : "";
+  return `the server can't be reached, or does not allow this page to send the request or to read its answer (CORS).${key} The browser's console says which.`;
+}

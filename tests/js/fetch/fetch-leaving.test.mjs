@@ -1,0 +1,71 @@
+// A write that is made as its page is left arrives or is stored, and passes no backlog. fetch-parity has the single write to a healthy server.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { browserName, origins, settle } from "../fixtures/fetch-origins.mjs";
+
+const WAYS = {
+  navigates: (page, site) => page.goto(`${site.own}/fixtures/empty.html`),
+  reloads: (page) => page.reload(),
+  closes: (page) => page.close(),
+};
+const NO_ENGINE = { wasm: "/fixtures/empty.html" };
+/** WebKit aborts the transactions of a page that is left, so there all writes go at once. */
+const canStore = browserName !== "webkit";
+const onPageHide = (page, code) =>
+  page.evaluate(`addEventListener("pagehide", () => { const init = { keepalive: true }; ${code} })`);
+
+for (const [way, leave] of Object.entries(WAYS)) {
+  test(`the page ${way}: the first of five writes arrives at once, and the others follow in order`, async (t) => {
+    const site = await origins(t);
+    const page = await site.open();
+    await onPageHide(page, 'for (const body of "abcde") post(body, init)');
+    await leave(page, site);
+    await site.until(() => site.received[0]);
+    await settle(await site.open());
+    await site.until(() => site.received.length >= 5);
+    assert.match((canStore ? site.bodies() : site.bodies().sort()).join(""), /^aa?bcde$/);
+  });
+
+  test(`the page ${way}: a write without a key arrives once`, async (t) => {
+    const site = await origins(t);
+    const page = await site.open({ idempotencyKey: false });
+    await onPageHide(page, 'post("a", init)');
+    await leave(page, site);
+    await settle(await site.open());
+    assert.deepEqual(site.bodies(), ["a"]);
+  });
+
+  if (!canStore) continue;
+
+  test(`the page ${way}: a write is stored if the server is down`, async (t) => {
+    const site = await origins(t);
+    const page = await site.open();
+    site.isDown = true;
+    await onPageHide(page, 'post("a", init)');
+    await leave(page, site);
+    assert.equal(await (await site.open(NO_ENGINE)).evaluate("offline.flush()"), 1);
+  });
+
+  for (const [kind, code] of Object.entries({
+    text: 'post("b", init)',
+    "a Blob": 'post(new Blob(["b"]), init)',
+  })) {
+    test(`the page ${way}: a write of ${kind} stays behind a backlog`, async (t) => {
+      const site = await origins(t);
+      const page = await site.open(NO_ENGINE);
+      site.isDown = true;
+      await page.evaluate('post("a")');
+      site.isDown = false;
+      await onPageHide(page, code);
+      await leave(page, site);
+      await settle(await site.open());
+      assert.deepEqual(site.bodies(), ["a", "b"]);
+    });
+  }
+}
+
+test("a page that returns from the back/forward cache sends directly again", async (t) => {
+  const page = await (await origins(t)).open();
+  await page.evaluate('for (const type of ["pagehide", "pageshow"]) dispatchEvent(new Event(type))');
+  assert.deepEqual([await page.evaluate('post("a")'), await page.evaluate("offline.flush()")], [201, 0]);
+});
