@@ -22,7 +22,7 @@ export type { PendingFilter, PendingMessage } from "./types/pending.js";
  * A second call with the same name returns the same object, which then uses the new options. On a server, its `fetch` is the plain one.
  *
  * Errors: InvalidArgument.
- * @param name The name of the broker. If users sign in, give each their own.
+ * @param name The name of the broker. If users sign in, give each their own, and check the user in `headers`.
  */
 export function createOfflineFetch(name: string, options: OfflineFetchOptions): OfflineFetch {
   return create(name, options, openEngine);

@@ -24,7 +24,7 @@ export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-w
  * their handlers; what has failed before is tried at once. While anything is left that could go (staged records; messages for which there is a route; messages of `queues`, unless the queue or its
  * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
  *
- * `handleSync(offline.broker)` sends the requests that `createOfflineFetch` has queued, and needs no options.
+ * `handleSync(offline.broker)` sends the requests that `createOfflineFetch` has queued, and needs no options. For such a broker, `open` is called at each event and before each attempt.
  *
  * The event waits for a page that is sending, and takes over if that closes. After 165 s it starts no more handlers, requests another event and ends.
  *

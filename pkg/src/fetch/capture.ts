@@ -1,5 +1,5 @@
 // A call as a stored request. Reading a body back from a Request takes about as long as a commit, which a closing page does not have.
-import { LARGE, toStoredRequest, withoutBody } from "../http/to-stored-request.js";
+import { LARGE, withBodyOf, withoutBody } from "../http/to-stored-request.js";
 import type { StoredRequest } from "../types/http.js";
 import { safely } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
@@ -22,7 +22,7 @@ export function capture(request: Request, input: RequestInfo | URL, init: Reques
   const copy = request.keepalive ? copyOf(given, head) : undefined;
   return {
     now: copy === undefined ? undefined : withBody(copy),
-    read: () => toStoredRequest(request).then(({ body }) => withBody(body)),
+    read: () => withBodyOf(request, head),
   };
 }
 
@@ -32,7 +32,6 @@ function headOf(request: Request, init: RequestInit | undefined): StoredRequest 
   // Another page may send it, and servers read the form's page from `Referer`.
   const page = globalThis.location?.href.split("#")[0];
   if (page?.startsWith("http")) head.referrer ??= page;
-  if (request.mode === "no-cors") head.mode = "no-cors";
   if (init?.priority) head.priority = init.priority;
   return head;
 }

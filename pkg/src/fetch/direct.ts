@@ -97,15 +97,14 @@ export async function attempt(
   maySend: () => boolean,
 ): Promise<Attempted> {
   const { settings, abort } = write;
-  const size = stored ? sizeOf(stored) : 0;
-  const limit = timeLimit(settings, size);
+  const limit = timeLimit(settings, stored ? sizeOf(stored) : 0);
   let isSent = false;
   const exchange = async (call: Call): Promise<Attempted> => {
     if (abort.signal.aborted || !maySend()) return UNSENT;
     isSent = true;
     const wasOffline = isOffline();
     try {
-      return await answered(await send(call, settings, size, abort.signal), call);
+      return await answered(await send(call, settings, abort.signal), call);
     } catch (error) {
       abort.signal.throwIfAborted();
       const [lastError, cause] = [shown(error).message, error instanceof Unanswered ? error.cause : error];

@@ -168,12 +168,18 @@ export class Intake {
     const { store, closed } = this.#host;
     const { id, key, request, settings } = write;
     const hasBacklog = store.lastSeen.some((other) => other.lane === laneOf(key) && !this.#unsettled.has(other.id));
-    if (hasBacklog || !this.#unsettled.has(id)) return;
+    if (!this.#unsettled.has(id)) return;
+    if (hasBacklog) {
+      // It can only be stored, and a transaction that waits for another ends with the page.
+      store.database.interrupt();
+      return;
+    }
     const isFirst = [...this.#unsettled.values()].find((other) => other.key === key) === write;
     // No page sees the answer, so the stored request is sent as well. Without a key, any server would apply both.
     const hasKey = request.headers.has(KEY_HEADER) || (settings.idempotencyKey !== false && request.mode !== "no-cors");
-    // WebKit aborts the transactions of a page that is left.
-    const isStorable = now !== undefined && store.database.isOpen && !navigator.vendor?.startsWith("Apple");
+    // When a page is left, WebKit aborts its transactions, and Chromium may drop its Blobs.
+    const isStorable =
+      now && !(now.body instanceof Blob) && store.database.isIdle && !navigator.vendor?.startsWith("Apple");
     if (!isStorable || (isFirst && hasKey))
       write.running ??= attempt(write, now, () => !closed.aborted && !request.signal.aborted);
   }

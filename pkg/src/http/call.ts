@@ -4,10 +4,12 @@ import type { Arrived } from "./answer.js";
 import { goesNative, withRedirect } from "./capacitor.js";
 import { announced, mayBeIntercepted } from "./own-attempts.js";
 import { inTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
-import { send } from "./send.js";
+import { send, Unanswered } from "./send.js";
 import { timeLimit, timeToUpload, type RequestSettings } from "./settings.js";
 import { originOf, type Call } from "./target.js";
+import { LARGE } from "./to-stored-request.js";
 import { sendByXhr } from "./xhr.js";
+import { isOffline } from "../util/retry-later.js";
 import type { Progress } from "../types/pending.js";
 
 /** So many bytes may wait in the buffers of the operating system, after the browser has reported them as sent. */
@@ -63,7 +65,7 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     const byXhr = call.onProgress && ((sent: Call) => withProgress(sent, settings, upload, restart));
     let response = await announced(call, () => {
       own.signal.throwIfAborted();
-      return send(call, { failureText: textOf, ...settings }, upload.size, own.signal, byXhr);
+      return send(call, { failureText: textOf, ...settings }, own.signal, byXhr);
     });
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     if (response.ok && !own.signal.aborted) uploadSucceeded(upload, began);
@@ -71,9 +73,12 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     return read({ response, cut: () => own.abort() });
   }).catch((error: unknown) => {
     if (error instanceof TimedOut) uploadTimedOut(upload);
+    if (error instanceof Unanswered && upload.size >= LARGE && !isOffline()) error.message += REFUSED_UNREAD;
     throw error;
   });
 }
+
+const REFUSED_UNREAD = " A server that refuses a large body without reading it can look the same.";
 
 /** Sends by XMLHttpRequest, and begins the time limit again whenever bytes move. */
 function withProgress(call: Call, { timeout }: RequestSettings, upload: Upload, restart: (ms?: number, text?: string) => void): Promise<Response> {

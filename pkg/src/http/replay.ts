@@ -8,7 +8,7 @@ import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
 import { addHeaders } from "./send.js";
 import { forCapacitor } from "./capacitor-limits.js";
-import { KEY_HEADER, newKey } from "./key.js";
+import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions } from "./options.js";
 import type { ReplaySettings } from "./settings.js";
 import { requestFor } from "./request-for.js";
@@ -144,7 +144,10 @@ async function make(settings: ReplaySettings, message: Message<StoredRequest>, t
   const { url, init } = fromStoredRequest(message.body);
   if (init.body) init.body = await sendable(init.body);
   const given = await settings.headers(url, init);
-  addHeaders(init, given, settings, message.messageId, message.headers["HttpRetryKey"]);
+  const own = given.get(KEY_HEADER) ?? init.headers.get(KEY_HEADER);
+  const retryKey = message.headers["HttpRetryKey"];
+  addHeaders(init, given, settings, retryKey ?? message.messageId);
+  if (own !== null && retryKey !== undefined) setKey(init.headers, own.startsWith("\"") && settings.idempotencyKey === undefined ? `"${retryKey}"` : retryKey, settings);
   if (settings.request === undefined) return { input: url, init };
 
   const request = requestFor(url, { ...init, signal });

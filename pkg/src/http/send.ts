@@ -8,7 +8,7 @@ import { KEY_HEADER, setKey } from "./key.js";
 import { fetchAsOwn } from "./own-attempts.js";
 import { type RequestSettings, toHeaders } from "./settings.js";
 import { type Call, isCrossOrigin, targetOf } from "./target.js";
-import { fetchSettingsOf, LARGE } from "./to-stored-request.js";
+import { fetchSettingsOf } from "./to-stored-request.js";
 
 export type Init = RequestInit & { headers: Headers };
 
@@ -21,34 +21,21 @@ export function initOf(stored: StoredRequest): Init {
     method,
     headers: toHeaders(headers),
     ...fetchSettingsOf(stored),
-    // Browsers demand that mode, and a request may be stored without it.
-    ...(stored.cache === "only-if-cached" && { mode: "same-origin" }),
     ...(body !== undefined && { body }),
   };
 }
 
-/** Adds what the option `headers` has given, and the idempotency key. The request's own key stays, unless there is a `retryKey`. */
-export function addHeaders(
-  { headers, mode }: Init,
-  given: Headers,
-  settings: RequestSettings,
-  messageId: string,
-  retryKey?: string,
-): void {
+/** Adds what the option `headers` has given, and the idempotency key. The request's own key stays. */
+export function addHeaders({ headers, mode }: Init, given: Headers, settings: RequestSettings, key: string): void {
   for (const [name, value] of given) headers.set(name, value);
-  // The browser would drop the key.
-  if (mode === "no-cors") return;
-  const own = headers.get(KEY_HEADER);
-  const isQuoted = own?.startsWith('"') && settings.idempotencyKey === undefined;
-  if (own === null) setKey(headers, retryKey ?? messageId, settings);
-  else if (retryKey !== undefined) setKey(headers, isQuoted ? `"${retryKey}"` : retryKey, settings);
+  // With "no-cors", the browser would drop it.
+  if (mode !== "no-cors" && !headers.has(KEY_HEADER)) setKey(headers, key, settings);
 }
 
-/** Sends a request of `size` bytes, and resolves when the head of its response is there. */
+/** Sends a request, and resolves when the head of its response is there. */
 export async function send(
   call: Call,
   settings: RequestSettings & { failureText(cause: unknown): string },
-  size: number,
   signal: AbortSignal,
   transport: typeof fetchAsOwn = fetchAsOwn,
 ): Promise<Response> {
@@ -62,8 +49,7 @@ export async function send(
     return await (isNative ? sending.catch(recover205) : sending);
   } catch (cause) {
     const what = settings.failureText(cause).replace(/\.$/, "");
-    const note = size >= LARGE && !isOffline() ? REFUSED_UNREAD : "";
-    throw new Unanswered(`${what}: ${whyUnanswered(call, isNative)}${note}`, { cause });
+    throw new Unanswered(`${what}: ${whyUnanswered(call, isNative)}`, { cause });
   }
 }
 
@@ -74,8 +60,6 @@ export const neverLeft = (error: unknown, wasOffline: boolean): boolean =>
 /** Whether the server's CORS rules may forbid the request only because of its idempotency key. */
 export const mayForbidKey = (call: Call): boolean =>
   !isOffline() && isCrossOrigin(targetOf(call).url) && new Headers(call.init.headers).has(KEY_HEADER);
-
-const REFUSED_UNREAD = " A server that refuses a large body without reading it can look the same.";
 
 /** Browsers tell a script nothing about why a request failed. */
 function whyUnanswered(call: Call, isNative: boolean): string {

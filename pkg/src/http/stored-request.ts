@@ -38,6 +38,7 @@ export function fromStoredRequest(stored: StoredRequest): { url: string; init: I
   if (!isBody) throw wrong(`its body must be a string, an ArrayBuffer or a Blob, not ${describe(body)}`);
   try {
     const init = initOf(stored);
+    if (stored.cache === "only-if-cached") init.mode = "same-origin";
     // fetch would refuse these, with an error that looks like a network's.
     new Request(url, { ...init, body: null });
     if (body !== undefined && /^(get|head)$/i.test(method)) throw new TypeError(`${method} has no body`);

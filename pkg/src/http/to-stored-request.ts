@@ -36,6 +36,12 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
   if (request.bodyUsed) throw invalid("request", "has been read already: pass `request.clone()` to `fetch`");
   if (!/^https?:/.test(request.url)) throw invalid("request", "must be http or https");
   const stored = withoutBody(request);
+  // That mode would drop the idempotency key and hide the response.
+  if (stored.mode === "no-cors") delete stored.mode;
+  return withBodyOf(request, stored);
+}
+
+export async function withBodyOf(request: Request, stored: StoredRequest): Promise<StoredRequest> {
   const { headers } = stored;
   // Both are cloned now, because the caller may use the request before this call resolves.
   const [whole, small] = [request.clone(), request.clone()];
@@ -57,10 +63,7 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
 
 export function withoutBody(request: Request): StoredRequest {
   const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
-  const stored = { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
-  // That mode would drop the idempotency key and hide the response.
-  if (stored.mode === "no-cors") delete stored.mode;
-  return stored;
+  return { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
 }
 
 /** The body as a Blob without a type: the header says what it is. Firefox reads a clone into memory, but a new Request into a temporary file. */

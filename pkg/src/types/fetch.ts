@@ -60,6 +60,6 @@ export interface OfflineFetch {
    * Errors: those of `openBroker`, Closed; NotSupported on a server.
    */
   broker(): Promise<Broker>;
-  /** Stops sending from this page. Queued requests stay stored. */
+  /** Stops sending from this page and from the service worker. Queued requests stay stored. */
   close(): Promise<void>;
 }

@@ -35,6 +35,15 @@ for (const [way, leave] of Object.entries(WAYS)) {
     assert.deepEqual(site.bodies(), ["a"]);
   });
 
+  test(`the page ${way}: Blobs, which it may fail to store, all go at once`, async (t) => {
+    const site = await origins(t);
+    const page = await site.open();
+    await onPageHide(page, 'for (const body of "ab") post(new Blob([body]), init)');
+    await leave(page, site);
+    await site.until(() => site.received[1]);
+    assert.deepEqual(site.bodies().sort(), ["a", "b"]);
+  });
+
   if (!canStore) continue;
 
   test(`the page ${way}: a write is stored if the server is down`, async (t) => {
@@ -48,7 +57,7 @@ for (const [way, leave] of Object.entries(WAYS)) {
 
   for (const [kind, code] of Object.entries({
     text: 'post("b", init)',
-    "a Blob": 'post(new Blob(["b"]), init)',
+    bytes: 'post(new TextEncoder().encode("b"), init)',
   })) {
     test(`the page ${way}: a write of ${kind} stays behind a backlog`, async (t) => {
       const site = await origins(t);
