@@ -129,8 +129,7 @@ export class Intake {
     let [queuedAt, waited] = beginWait();
     const readInTime = async (): Promise<StoredRequest> => {
       const later = read();
-      if (now) return Promise.race([later, leaving.then(() => now)]);
-      void leaving.then(place.release);
+      if (now) return later;
       const quick = await Promise.race([later, sleep(Math.min(SLOW_STREAM, settings.wait / 2), over)]);
       if (quick || !hasStream(request, write.init)) return later;
       // The call counts as made when its stream ends.
@@ -139,7 +138,12 @@ export class Intake {
       [queuedAt, waited] = beginWait();
       return later;
     };
-    const [stored, hasLock] = await unlessAborted(Promise.all([readInTime(), locked, place.earlier]), request.signal);
+    const ready = new Promise<[StoredRequest, boolean, unknown?]>((resolve, reject): void => {
+      Promise.all([readInTime(), locked, place.earlier]).then(resolve, reject);
+      // All calls then go on together and in order, so they share one commit.
+      if (now) void leaving.then(() => resolve([now, false]));
+    });
+    const [stored, hasLock] = await unlessAborted(ready, request.signal);
 
     const limit = timeLimit(settings, sizeOf(stored));
     let leasedAt = 0;
@@ -153,8 +157,7 @@ export class Intake {
       store.add({ id, key, lane: laneOf(key), request: form }, leaseFor, isUrgent);
     const adding = add(stored);
     // The store keeps the order from here on, except for a Blob, which may need a second try.
-    if (stored.body instanceof Blob) void leaving.then(place.release);
-    else place.release();
+    if (!(stored.body instanceof Blob)) place.release();
     const added = await adding.catch(async (error: unknown): Promise<Added> => {
       // Safari's private windows store bytes, but no Blob.
       if (!(stored.body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;

@@ -13,10 +13,9 @@ export class Leases {
   /** When each lease was first seen, by `performance.now()`. The device's clock may have been set back since it began. */
   #seenAt = new Map<string, number>();
 
-  /** Holds the lock of a request until `over` resolves. Resolves with false if that comes first, or there are no Web Locks. */
+  /** Holds the lock of a request until `over` resolves. Resolves with false where there are no Web Locks. */
   hold(id: string, over: Promise<void>): Promise<boolean> {
     return new Promise<boolean>((resolve, reject): void => {
-      void over.then(() => resolve(false));
       navigator.locks
         .request(lockName(id), (): Promise<void> => {
           resolve(true);

@@ -11,15 +11,14 @@ export function passThrough(option: typeof fetch | undefined, globalFetch: typeo
   const running: string[] = [];
   let isCalling = false;
   return async (...call): Promise<Response> => {
-    if (globalThis.fetch === globalFetch) return option(...call);
+    const isGlobal = globalThis.fetch !== globalFetch;
     const [input, init] = call;
     const target = JSON.stringify(targetOf(input, init));
     // Only the count shows a Request that the option has built after an `await`.
-    const isNested =
-      isCalling || mark in Object(init) || running.filter((other) => other === target).length >= MOST_NESTED;
-    if (isNested) return globalFetch(...call);
-    const start = async (): Promise<Response> =>
-      option(input, tagOf(init) === "Request" ? init : ({ ...init, [mark]: true } as RequestInit));
+    const isLooping = isGlobal && running.filter((other) => other === target).length >= MOST_NESTED;
+    if (isCalling || mark in Object(init) || isLooping) return globalFetch(...call);
+    if (isGlobal && tagOf(init) !== "Request") call[1] = { ...init, [mark]: true } as RequestInit;
+    const start = async (): Promise<Response> => option(...call);
     running.push(target);
     isCalling = true;
     const response = start();

@@ -1,6 +1,7 @@
 // A browser reports an answer that it blocks, such as a redirect to a site without CORS, as a network error.
 // The request would then be applied again at every retry, so a repeat that fails finds out which of the two it is.
 import { safely } from "../util/errors.js";
+import { within } from "../util/waiting.js";
 import { type Arrived, drain } from "./answer.js";
 import type { RequestSettings } from "./settings.js";
 import { type Call, isCrossOrigin, targetOf } from "./target.js";
@@ -32,6 +33,10 @@ export async function unlessBlocked<T>(
         return await exchange(call);
       } catch (error) {
         if (!mayRepeatAfter(error) || !browser.hasSent()) throw error;
+        // The option `headers` is where an application checks that the user has not changed.
+        await within(settings.timeout, settings.headers(targetOf(call).url, call.init)).catch(() =>
+          Promise.reject(error),
+        );
       }
     }
   } finally {

@@ -40,3 +40,16 @@ test('after an outage, a redirect is still followed and a no-cors form arrives o
   assert.equal(await post(page, "c", { redirect: "error" }, redirecting), "TypeError");
   assert.deepEqual([await settle(page), site.bodies()], [[], ["a", "b", "c"]]);
 });
+
+test("the repeats stop when `headers` finds another user", async (t) => {
+  const site = await origins(t);
+  const page = await site.open();
+  await page.evaluate(async () => {
+    const { createOfflineFetch } = await import("/pkg/dist/fetch.js");
+    let calls = 0;
+    const headers = () => (++calls > 2 ? Promise.reject(new DOMException("Another user", "RetryLater")) : {});
+    createOfflineFetch("notes", { match: "/api/", headers });
+  });
+  await post(page, "a", {}, api(303, { Location: site.forbidding + api(200) }));
+  assert.deepEqual([await page.evaluate("offline.flush()"), site.bodies()], [1, ["a", "a"]]);
+});
