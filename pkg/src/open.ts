@@ -6,7 +6,8 @@ import { fits, limitsOf } from "./body/limits.js";
 import { functionsFor, lacking, misshapen } from "./features/delayed-store.js";
 import { BrokerError, invalid, isBrokerError, reading, rethrow } from "./util/errors.js";
 import { swapInstanceId } from "./util/eviction.js";
-import { fetchDatabase } from "./util/fetch-hooks.js";
+import { itemsWith, removeItem } from "./util/local-storage.js";
+import { fetchDatabase, journalPrefix } from "./util/fetch-hooks.js";
 import { outboxDatabase } from "./util/staged.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
@@ -89,6 +90,7 @@ export async function deleteBroker(name: string): Promise<void> {
   const glue = await load(undefined);
   // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
   swapInstanceId(name);
+  for (const key of itemsWith(journalPrefix(name))) removeItem(key);
   // All requests go out at once: a later `openBroker` must not come between them, and a tab that dies must not leave old messages for the next broker.
   const sources = [outboxDatabase(name), fetchDatabase(name)].map((database) => glue.deleteBroker(database));
   for (const deleted of await Promise.allSettled([glue.deleteBroker(name), ...sources])) if (deleted.status === "rejected") rethrow(deleted.reason);

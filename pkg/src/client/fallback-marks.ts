@@ -1,12 +1,8 @@
 // A request is marked as in flight before it is sent, so that it keeps its idempotency key if its tab dies. When the database is too full for
 // that mark, it goes to localStorage, which has a quota of its own. Workers have no localStorage.
-import { safely } from "../util/errors.js";
+import { itemsWith, removeItem, withStorage } from "../util/local-storage.js";
 
 const PREFIX = "pocket-broker-sent:";
-
-// Node prints a warning when its localStorage is read.
-const withStorage = <T>(use: (storage: Storage) => T): T | undefined =>
-  safely(() => globalThis.document && use(localStorage));
 
 const countOf = (messageId: string): number =>
   Number(withStorage((storage) => storage.getItem(PREFIX + messageId))) || 0;
@@ -20,7 +16,6 @@ export const fallbackMarks = {
       if (sum > 0) storage.setItem(PREFIX + messageId, String(sum));
       else storage.removeItem(PREFIX + messageId);
     }),
-  delete: (messageId: string): void => withStorage((storage) => storage.removeItem(PREFIX + messageId)),
-  all: (): string[] =>
-    (withStorage(Object.keys) ?? []).filter((key) => key.startsWith(PREFIX)).map((key) => key.slice(PREFIX.length)),
+  delete: (messageId: string): void => removeItem(PREFIX + messageId),
+  all: (): string[] => itemsWith(PREFIX).map((key) => key.slice(PREFIX.length)),
 };

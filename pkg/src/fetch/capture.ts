@@ -38,28 +38,21 @@ function headOf(request: Request, init: RequestInit | undefined): StoredRequest 
 
 function copyOf(body: BodyInit | undefined, { headers }: StoredRequest): StoredRequest["body"] {
   if (ArrayBuffer.isView(body)) return body.buffer.slice(body.byteOffset, body.byteOffset + body.byteLength);
-  if (body instanceof ArrayBuffer || body instanceof Blob) return body.slice(0);
+  if (body instanceof ArrayBuffer) return body.slice(0);
   const boundary = headers["content-type"]?.split("boundary=")[1];
   return body instanceof FormData && boundary ? multipart(body, boundary) : undefined;
 }
 
-/** The same bytes as the browser's encoding. */
-function multipart(form: FormData, boundary: string): string | Blob {
+/** The same bytes as the browser's encoding. A file can't be read synchronously. */
+function multipart(form: FormData, boundary: string): string | undefined {
   const lines = (text: string): string => text.replace(/\r\n?|\n/g, "\r\n");
-  const quoted = (text: string): string => `"${text.replace(/["\r\n]/g, encodeURIComponent)}"`;
-  const parts: (string | Blob)[] = [];
+  let body = "";
   for (const [name, value] of form) {
-    parts.push(`--${boundary}\r\nContent-Disposition: form-data; name=${quoted(lines(name))}`);
-    if (typeof value === "string") parts.push("\r\n\r\n", lines(value));
-    else
-      parts.push(
-        `; filename=${quoted(value.name)}\r\nContent-Type: ${value.type || "application/octet-stream"}\r\n\r\n`,
-        value,
-      );
-    parts.push("\r\n");
+    if (typeof value !== "string") return undefined;
+    const escaped = lines(name).replace(/["\r\n]/g, encodeURIComponent);
+    body += `--${boundary}\nContent-Disposition: form-data; name="${escaped}"\n\n${lines(value)}\n`;
   }
-  parts.push(`--${boundary}--\r\n`);
-  return parts.every((part) => typeof part === "string") ? parts.join("") : new Blob(parts);
+  return lines(`${body}--${boundary}--\n`);
 }
 
 /** A Request does not say whether its body was given as a stream, but only such a one can't take the mode "no-cors". */

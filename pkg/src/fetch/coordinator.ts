@@ -150,11 +150,10 @@ export class Coordinator implements Host {
     };
     on(globalThis, "online", resume);
     on(globalThis, "pageshow", resume);
+    on(globalThis, "storage", () => store.recover()?.then(this.refresh));
     globalThis.addEventListener?.("pagehide", awaitInterruption, { capture: true, signal: closed });
     on(globalThis, "pagehide", (): void => {
-      // The database stays open, for the writes of the application's own listeners.
-      clearTimeout(this.#poll);
-      store.closeChannel();
+      suspend();
       this.#page.abort();
     });
     on(globalThis.document, "resume", resume);

@@ -115,7 +115,7 @@ async function flush(host: Coordinator, { timeout = FLUSH_TIMEOUT }: { timeout?:
     .finally(end);
   // A call counts from its start, while its body is still being read.
   return new Set([
-    ...records.map(({ id }) => id),
+    ...[...records, ...host.store.journal.list()].map(({ id }) => id),
     ...host.store.leases.own,
     ...(host.pending ?? []).map(({ messageId }) => messageId),
   ]).size;

@@ -32,7 +32,6 @@ export interface Stores {
 export class Database {
   /** `deleteBroker` has deleted it. A read would create it again, so only a new request resets this. */
   isDeleted = false;
-  #isOpen = false;
   readonly #name: string;
   readonly #onLoss: () => void;
   readonly #running = new Set<IDBTransaction>();
@@ -41,11 +40,6 @@ export class Database {
   constructor(name: string, onLoss: () => void) {
     this.#name = name;
     this.#onLoss = onLoss;
-  }
-
-  /** A transaction would begin in this task, and wait for no other of this page. */
-  get isIdle(): boolean {
-    return this.#isOpen && this.#running.size === 0;
   }
 
   /** Resolves after the commit, or with undefined if the database is deleted. `work` may await only its own requests. */
@@ -68,7 +62,6 @@ export class Database {
         this.disconnect();
         transaction = begin(await this.#connect());
       }
-      this.#isOpen = this.#connection !== undefined;
       this.#running.add(transaction);
       const result = work({
         requests: transaction.objectStore("requests"),
@@ -109,7 +102,6 @@ export class Database {
   disconnect(): void {
     this.#connection?.then((database) => database.close()).catch(() => {});
     this.#connection = undefined;
-    this.#isOpen = false;
   }
 
   #connect(): Promise<IDBDatabase> {

@@ -27,6 +27,7 @@ export interface Write {
   readonly left: AbortSignal;
   /** Ends the direct attempt. */
   readonly abort: AbortController;
+  storedIn?: "database" | "journal";
   /** The direct attempt, once it has begun. */
   running?: Promise<Attempted>;
 }

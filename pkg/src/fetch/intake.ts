@@ -1,10 +1,12 @@
 // The first half of a call: the request is read and stored, in call order within its key.
 import { KEY_HEADER } from "../http/key.js";
 import { isAnnounced, isServiceWorker, mayBeAnnounced } from "../http/own-attempts.js";
+import { queuedResponse } from "../http/queued.js";
 import { timeLimit } from "../http/settings.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { invalid, isBrokerError } from "../util/errors.js";
+import { resultOf } from "../util/indexed-db.js";
 import { report } from "../util/unheard.js";
 import { uuid } from "../util/uuid.js";
 import { sleep, within } from "../util/waiting.js";
@@ -67,17 +69,18 @@ export class Intake {
     store.leases.own.add(id);
     try {
       const isGlobal = globalThis.fetch !== settings.globalFetch;
-      if (mayBeAnnounced(isGlobal) && (await this.#isAttempt(request, isGlobal).catch(() => false))) {
+      if (mayBeAnnounced(isGlobal) && (await this.#mustPass(request, isGlobal).catch(() => false))) {
         const { globalFetch } = settings;
         place.release();
         return respond(await globalFetch(request));
       }
       this.#admit(write);
       const storing = this.#store(write, captured, place, over.signal).finally(place.release);
-      if (request.keepalive) onLeave(write, over.signal, () => this.#sendWhileLeaving(write, captured));
+      onLeave(write, over.signal, () => this.#leave(write, captured, over.signal));
       await storing.then(
         (stored) => runCall(this.#host, write, stored, respond),
-        (error: unknown) => this.#sendUnstored(write, captured, error).then(respond),
+        async (error: unknown) =>
+          respond(write.storedIn ? queuedResponse(id) : await this.#sendUnstored(write, captured, error)),
       );
     } finally {
       place.release();
@@ -101,12 +104,16 @@ export class Intake {
     return place;
   }
 
-  /** Whether the request is one of the package's own attempts. */
-  async #isAttempt(request: Request, isGlobal: boolean): Promise<boolean> {
+  /** Whether the request is one of the package's own attempts, or has reached a service worker after its user's `close`. */
+  async #mustPass(request: Request, isGlobal: boolean): Promise<unknown> {
     if (await isAnnounced(request, isGlobal)) return true;
-    // A page that has closed announces nothing, but the default key is the id of its record.
-    const id = isServiceWorker() && request.headers.get(KEY_HEADER);
-    return Boolean(id && (await this.#host.store.database.transact("readonly", (stores) => recordWith(stores, id))));
+    if (!isServiceWorker()) return false;
+    // A page that has been left announces nothing, but the default key is the id of its record.
+    const id = request.headers.get(KEY_HEADER) ?? "";
+    return this.#host.store.database.transact(
+      "readonly",
+      async (stores) => (await recordWith(stores, id)) ?? resultOf(stores.state.get("closed")),
+    );
   }
 
   #admit(write: Write): void {
@@ -124,7 +131,7 @@ export class Intake {
     const { id, key, request, settings, left } = write;
     const { store } = this.#host;
     const leaving = new Promise<void>((resolve) => onLeave(write, over, resolve));
-    const locked = store.leases.hold(id, Promise.race([leaving, sleep(Infinity, over)]));
+    const locked = !left.aborted && store.leases.hold(id, Promise.race([leaving, sleep(Infinity, over)]));
     const beginWait = (): [number, Promise<void>] => [Date.now() + settings.wait, sleep(settings.wait, over)];
     let [queuedAt, waited] = beginWait();
     const readInTime = async (): Promise<StoredRequest> => {
@@ -138,23 +145,23 @@ export class Intake {
       [queuedAt, waited] = beginWait();
       return later;
     };
-    const ready = new Promise<[StoredRequest, boolean, unknown?]>((resolve, reject): void => {
-      Promise.all([readInTime(), locked, place.earlier]).then(resolve, reject);
-      // All calls then go on together and in order, so they share one commit.
-      if (now) void leaving.then(() => resolve([now, false]));
-    });
-    const [stored, hasLock] = await unlessAborted(ready, request.signal);
+    const [stored, hasLock] = await unlessAborted(Promise.all([readInTime(), locked, place.earlier]), request.signal);
 
+    // Another page may have sent it from the journal while this one was in the back/forward cache.
+    const stopIfJournaled = (): void => {
+      if (write.storedIn) throw left.reason;
+    };
+    stopIfJournaled();
     const limit = timeLimit(settings, sizeOf(stored));
     let leasedAt = 0;
     const leaseFor = (mayWait: boolean): Lease => {
+      stopIfJournaled();
       leasedAt = performance.now();
       const ms = (mayWait ? finite(settings.wait) : 0) + (hasLock ? limit : finite(limit)) + GRACE;
       return { since: Date.now(), ms: left.aborted ? 0 : ms, hasLock, queuedAt };
     };
-    const isUrgent = left.aborted || (request.keepalive && "document" in globalThis);
     const add = (form: StoredRequest): Promise<Added> =>
-      store.add({ id, key, lane: laneOf(key), request: form }, leaseFor, isUrgent);
+      store.add({ id, key, lane: laneOf(key), request: form }, leaseFor);
     const adding = add(stored);
     // The store keeps the order from here on, except for a Blob, which may need a second try.
     if (!(stored.body instanceof Blob)) place.release();
@@ -163,28 +170,27 @@ export class Intake {
       if (!(stored.body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;
       return add({ ...stored, body: await stored.body.arrayBuffer() });
     });
+    if (write.storedIn) store.journal.remove(id);
+    write.storedIn = "database";
     return { ...added, stored, leasedAt, waited };
   }
 
-  /** A page that is left does not see its commit end, so a `keepalive` request goes without waiting for that. */
-  #sendWhileLeaving(write: Write, { now }: Capture): void {
+  /** A page that is left sees no commit end. So the request goes to the journal, and with `keepalive` to the server too. */
+  #leave(write: Write, { now }: Capture, over: AbortSignal): void {
     const { store, closed } = this.#host;
     const { id, key, request, settings } = write;
-    const hasBacklog = store.lastSeen.some((other) => other.lane === laneOf(key) && !this.#unsettled.has(other.id));
-    if (!this.#unsettled.has(id)) return;
-    if (hasBacklog) {
-      // It can only be stored, and a transaction that waits for another ends with the page.
-      store.database.interrupt();
-      return;
-    }
-    const isFirst = [...this.#unsettled.values()].find((other) => other.key === key) === write;
+    const lane = laneOf(key);
+    // When the page returns, the lease is over, and Firefox would never settle the attempt.
+    if (request.keepalive) globalThis.addEventListener("pageshow", () => write.abort.abort(), { signal: over });
+    if (!this.#unsettled.has(id) || request.signal.aborted) return;
+    const isFirst = [...store.journal.list(), ...this.#unsettled.values()].find((other) => other.key === key) === write;
+    if (!write.storedIn && now && store.journal.add({ id, key, lane, request: now })) write.storedIn = "journal";
+
+    const hasBacklog = store.lastSeen.some((other) => other.lane === lane && !this.#unsettled.has(other.id));
     // No page sees the answer, so the stored request is sent as well. Without a key, any server would apply both.
-    const hasKey = request.headers.has(KEY_HEADER) || (settings.idempotencyKey !== false && request.mode !== "no-cors");
-    // When a page is left, WebKit aborts its transactions, and Chromium may drop its Blobs.
-    const isStorable =
-      now && !(now.body instanceof Blob) && store.database.isIdle && !navigator.vendor?.startsWith("Apple");
-    if (!isStorable || (isFirst && hasKey))
-      write.running ??= attempt(write, now, () => !closed.aborted && !request.signal.aborted);
+    const hasKey = request.mode !== "no-cors" && (settings.idempotencyKey !== false || request.headers.has(KEY_HEADER));
+    if (request.keepalive && !hasBacklog && (!write.storedIn || (isFirst && hasKey)))
+      write.running ??= attempt(write, now, () => !closed.aborted);
   }
 
   /** Sends the request as plain `fetch` would, unless it is known to overtake a stored one. */

@@ -12,7 +12,7 @@ export type Matcher = (url: string, request: () => Request) => boolean;
 /** How routers, globs, regular expressions and lists are written. As a prefix, such a value would match nothing. */
 const PATTERN = /\*|^[^?]*(\/:[a-z]|\/\[[a-z.]+\]|[{<^|]|\\[dw/.]|\.\+|\$$|[,\s](\/|https?:))/i;
 /** A URL without its scheme, such as "api.example.com/notes". */
-const HOST = /^[\w-]+(\.[\w-]+)+(:\d+)?(\/|$)/;
+const HOST = /^[\w-]+(\.[\w-]+|:\d+)+(\/|$)/;
 
 const withoutHash = (url: string): string => url.replace(/#.*/s, "");
 const withoutQuery = (url: string): string => url.replace(/[?#].*/s, "");

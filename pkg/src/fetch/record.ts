@@ -32,6 +32,8 @@ export interface RequestRecord {
   failure?: Record<string, string>;
 }
 
+export type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
+
 /**
  * - "direct": the calling tab has the lease, and the caller is waiting.
  * - "late": the tab still has the lease, but the caller has got "queued".

@@ -7,12 +7,14 @@ import { fetchDatabase } from "../util/fetch-hooks.js";
 import { resultOf } from "../util/indexed-db.js";
 import { sleep } from "../util/waiting.js";
 import { Database, type Stores } from "./database.js";
+import { Journal } from "./journal.js";
 import { Leases } from "./leases.js";
 import {
   isCallerWaiting,
   isFailed,
   type Lease,
   type Listed,
+  type NewRecord,
   type Phase,
   type RequestRecord,
   sizeOf,
@@ -28,6 +30,7 @@ export const recordWith = ({ requests }: Stores, id: string): Promise<RequestRec
 
 export class RequestStore {
   readonly database: Database;
+  readonly journal: Journal;
   readonly leases: Leases = new Leases();
   /** The last list, with what `reconcile` has stored since. */
   known: Listed[] = [];
@@ -39,8 +42,6 @@ export class RequestStore {
   added: Promise<unknown> = Promise.resolve();
   /** The batch that still takes requests. */
   #batch: Batch | undefined;
-  /** Each begins a batch that waits for the one before it. */
-  readonly #waiting = new Set<(isUrgent: boolean) => void>();
   /** This is a page or one of its workers, and has not called `close`. */
   #isInUse = false;
   readonly #name: string;
@@ -53,6 +54,7 @@ export class RequestStore {
   constructor(broker: string, onChange: () => void) {
     this.#name = fetchDatabase(broker);
     this.#onChange = onChange;
+    this.journal = new Journal(broker);
     this.database = new Database(this.#name, (): void => {
       this.isStale = true;
       onChange();
@@ -86,6 +88,7 @@ export class RequestStore {
 
   /** The same for a page with the engine. The leading relayed records are not read again, because they only follow their messages. */
   readonly listRecent: () => Promise<Listed[]> = coalesced(async (): Promise<Listed[]> => {
+    await this.recover();
     let last = 0;
     for (const { phase, order } of this.known) {
       if (this.isStale || phase !== "relayed") break;
@@ -125,15 +128,15 @@ export class RequestStore {
     return isCallerWaiting(record) && !this.leases.mayBeLate(record.id, record.lease) ? "direct" : "late";
   }
 
-  /** Stores requests in the order of the calls. `isUrgent`: the commit is issued in this task, which may be the page's last. */
-  add(given: NewRecord, leaseFor: LeaseFor, isUrgent: boolean): Promise<Added> {
+  /** Stores requests in the order of the calls. */
+  add(given: NewRecord, leaseFor: LeaseFor): Promise<Added> {
+    void this.recover();
     const size = sizeOf(given.request);
     const isLarge = size >= LARGE_BODY;
     // Small requests of a burst share a commit. A large one has its own, because there may be no room for it.
     const batch = (isLarge ? undefined : this.#batch) ?? this.#beginBatch(size);
     this.#batch = isLarge ? undefined : batch;
-    const index = batch.inserts.push((stores, commitsNow) => insert(stores, given, isLarge, leaseFor, commitsNow)) - 1;
-    if (isUrgent) for (const begin of this.#waiting) begin(true);
+    const index = batch.inserts.push((stores) => insert(stores, given, leaseFor)) - 1;
     return batch.committed.then((all): Added => {
       const added = all?.[index] as Added;
       this.#unlisted.set(given.id, added.record);
@@ -143,32 +146,42 @@ export class RequestStore {
 
   #beginBatch(bytes: number): Batch {
     const inserts: Batch["inserts"] = [];
-    const earlier = this.added;
-    const turn = new Promise<boolean>((begin): void => {
-      this.#waiting.add(begin);
-      void earlier.then((): void => {
-        this.#waiting.delete(begin);
-        begin(false);
-      });
-    });
-    const committed = turn.then((isUrgent) => {
+    const committed = this.added.then(() => {
       if (this.#batch?.inserts === inserts) this.#batch = undefined;
       this.database.isDeleted = false;
       return this.database.transact(
         "strict",
         async (stores): Promise<Added[]> => {
-          const adding = Promise.all(inserts.map((run) => run(stores, isUrgent)));
           if (this.#isInUse) stores.state.delete("closed");
-          if (isUrgent) stores.requests.transaction.commit?.();
-          else await adding;
+          const added = await Promise.all(inserts.map((run) => run(stores)));
           this.#broadcast();
-          return adding;
+          return added;
         },
         bytes,
       );
     });
-    this.added = Promise.allSettled([earlier, committed]).then(() => {});
+    this.added = Promise.allSettled([committed]);
     return { inserts, committed };
+  }
+
+  /** Moves the journal's requests into the database, ahead of later calls. If that fails, they stay in the journal. */
+  recover(): Promise<unknown> | undefined {
+    const { journal } = this;
+    if (journal.list().length === 0) return undefined;
+    const moved = this.added.then(async (): Promise<void> => {
+      const records = await this.write("strict", async (stores): Promise<NewRecord[]> => {
+        // Other tabs do the same, so the journal is read when this transaction has its turn.
+        await resultOf(stores.state.count());
+        const all = journal.list();
+        for (const { order: _, ...record } of all)
+          if (!(await recordWith(stores, record.id))) await insert(stores, record, () => undefined);
+        return all;
+      });
+      for (const { id } of records ?? []) journal.remove(id);
+    });
+    this.#batch = undefined;
+    this.added = Promise.allSettled([moved]);
+    return this.added;
   }
 
   /** Stores what a call has learned. Returns false if the record is gone. */
@@ -236,26 +249,16 @@ export class RequestStore {
     };
   }
 
-  /** A message would evict a page from the back/forward cache. */
-  closeChannel(): void {
+  /** A message would evict a page from the back/forward cache, and a frozen page's connection would block `deleteBroker`. */
+  disconnect(): void {
     this.#channel?.close();
     this.#channel = undefined;
-  }
-
-  /** A frozen page's connection would block `deleteBroker`. */
-  disconnect(): void {
-    this.closeChannel();
     this.database.disconnect();
   }
 
   /** `add` calls it before its commit, in case the tab dies then. The reads of other tabs wait for that commit. */
   #broadcast(message: Unstored | 0 = 0): void {
-    if (this.database.isDeleted) return;
-    safely((): void => {
-      const channel = this.#channel ?? new BroadcastChannel(this.#name);
-      channel.postMessage(message);
-      if (channel !== this.#channel) channel.close();
-    });
+    if (!this.database.isDeleted) safely(() => this.#channel?.postMessage(message));
   }
 
   #notify(): void {
@@ -275,30 +278,23 @@ export interface Added {
 /** An update that could not be stored. */
 type Unstored = [id: string, changes: Partial<RequestRecord>];
 
-type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
-
 /** Gives a request's lease. `mayWait`: an earlier direct attempt of its lane may come first. */
-type LeaseFor = (mayWait: boolean) => Lease;
+type LeaseFor = (mayWait: boolean) => Lease | undefined;
 
 interface Batch {
-  inserts: ((stores: Stores, commitsNow: boolean) => Promise<Added>)[];
+  inserts: ((stores: Stores) => Promise<Added>)[];
   committed: Promise<Added[] | undefined>;
 }
 
-async function insert(
-  { requests, unrelayed }: Stores,
-  given: NewRecord,
-  isLarge: boolean,
-  leaseFor: LeaseFor,
-  commitsNow: boolean,
-): Promise<Added> {
+async function insert({ requests, unrelayed }: Stores, given: NewRecord, leaseFor: LeaseFor): Promise<Added> {
   const { body, ...head } = given.request;
+  const isLarge = sizeOf(given.request) >= LARGE_BODY;
   // The lane is usually empty, so the writes do not wait for the read.
   const draft = {
     ...given,
     ...(isLarge && { request: head }),
     isLarge,
-    lease: leaseFor(commitsNow),
+    lease: leaseFor(false),
     mayBeApplied: true,
     lastError: null,
   };
@@ -308,7 +304,8 @@ async function insert(
     resultOf(unrelayed.add(isLarge ? body : null, given.id)),
   ]);
   const record: RequestRecord = { ...draft, order: order as number };
-  if (first !== undefined && !commitsNow) {
+  // A request from the journal has no lease, and its page may have sent it.
+  if (first !== undefined && record.lease) {
     record.lease = isCallerWaiting(first) ? leaseFor(true) : undefined;
     record.mayBeApplied = record.lease !== undefined;
     requests.put(record);

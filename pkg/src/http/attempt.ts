@@ -36,6 +36,7 @@ export interface Job<T> {
   readonly wasAttempted: boolean;
   /** The request was made with the mode "no-cors". */
   readonly wantsNoAnswer?: boolean;
+  readonly lastError?: string | null;
   readonly maxServerFailures?: number | undefined;
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
   readonly read: (arrived: Arrived, orElse: (value: T) => void) => Promise<T>;
@@ -91,7 +92,9 @@ interface Turn<T> extends Job<T> {
 
 async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSignal): Promise<AttemptResult<T>> {
   const began = performance.now();
-  const { refusedSince, mayBeApplied: isRepeat } = turn.past;
+  const { refusedSince, mayBeApplied } = turn.past;
+  // After an answer, one network error is no sign that answers are blocked.
+  const mayBeBlocked = mayBeApplied && !turn.lastError?.startsWith("The server answered");
   const wasOffline = isOffline();
   let response: Response | undefined;
   let effect: Evidence["effect"] = "possible";
@@ -101,7 +104,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   const onLeave = (): void => {
     isLeaving = true;
   };
-  const page = turn.maxServerFailures === undefined && !isRepeat ? undefined : globalThis.document?.defaultView;
+  const page = turn.maxServerFailures === undefined && !mayBeBlocked ? undefined : globalThis.document?.defaultView;
   page?.addEventListener("beforeunload", onLeave);
   const exchange: Exchange<AttemptResult<T>> = (call, check) => {
     if (Number.isFinite(turn.upload.limit)) turn.context.extend?.(turn.upload.limit);
@@ -130,7 +133,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   const mayRepeatAfter = (error: unknown): boolean =>
     error instanceof Unanswered && error.cause instanceof TypeError && !isOffline() && !isLeaving;
   try {
-    return await (isRepeat ? unlessBlocked(turn.call, settings, exchange, mayRepeatAfter) : exchange(turn.call));
+    return await (mayBeBlocked ? unlessBlocked(turn.call, settings, exchange, mayRepeatAfter) : exchange(turn.call));
   } catch (cause) {
     signal.throwIfAborted();
     if (unread !== undefined) return unread;

@@ -114,6 +114,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   return await attempt<Kept>({
     messageId, call, maxServerFailures,
     wasAttempted: wasAttempted(message.headers),
+    lastError: message.lastError,
     wantsNoAnswer: message.body.mode === "no-cors",
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
     async read(arrived, orElse) {

@@ -5,6 +5,9 @@ import type { Staged } from "./staged.js";
 /** The database of `createOfflineFetch`. */
 export const fetchDatabase = (broker: string): string => `pocket-broker:fetch:${broker}`;
 
+/** How the keys of its items in localStorage begin. */
+export const journalPrefix = (broker: string): string => fetchDatabase(JSON.stringify(broker));
+
 /** The default tag of `sync` events. */
 export const SYNC_TAG = "pocket-broker";
 

@@ -211,6 +211,7 @@ check("match keeps its meaning when the page's URL changes, and takes each ordin
     ["/", "api/notes", "/notes/7", "/api/notes"],
     ["/", "api/notes", "/notes/7", "api/notes"],
     ["/", "api.test/notes", "/", "https://api.test/notes/7"],
+    ["/", "localhost:8080/api", "/", "http://localhost:8080/api/notes"],
     ["/", " /users/a@b ", "/", "/users/a%40b"],
     ["/", "/odata/$batch(1,2):run", "/", "/odata/$batch(1,2):run"],
     ["/", "http://[::1]:8080/", "/", "http://[::1]:8080/notes"],

@@ -1,7 +1,7 @@
 // The saved databases of `pocket-broker/fetch` keep opening. SAVE_SCHEMA=1 writes the fixture if it is missing.
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { gunzipSync, gzipSync } from "node:zlib";
-import { withPages } from "../fixtures/harness.mjs";
+import { inPage, withPages } from "../fixtures/harness.mjs";
 import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
 
 const FORMAT = 2;
@@ -74,3 +74,21 @@ for (let format = 1; format <= FORMAT; format += 1)
       );
     },
   );
+
+inPage(
+  "a journal of format 2 is sent in order and before a new call, unless deleteBroker has deleted it",
+  withFetch(async (h, f, pb) => {
+    const items = await (await fetch("/fixtures/schemas/fetch-2-journal.json")).json();
+    Object.assign(localStorage, items);
+    await pb.deleteBroker("saved");
+    h.equal(
+      Object.keys(items).filter((key) => key in localStorage),
+      [],
+    );
+    Object.assign(localStorage, items);
+    const { offline, post, next, requests } = f.open({ name: "saved" });
+    h.ok(f.isQueued(await post("c")));
+    for (const status of [201, 201, 201]) (await next()).answer(status);
+    h.equal([await offline.flush(), requests.map(({ body }) => body)], [0, ["a", "b", "c"]]);
+  }),
+);

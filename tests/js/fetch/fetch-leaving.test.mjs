@@ -1,7 +1,7 @@
 // A write that is made as its page is left arrives or is stored, and passes no backlog. fetch-parity has the single write to a healthy server.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { browserName, origins, settle } from "../fixtures/fetch-origins.mjs";
+import { origins, settle } from "../fixtures/fetch-origins.mjs";
 
 const WAYS = {
   navigates: (page, site) => page.goto(`${site.own}/fixtures/empty.html`),
@@ -9,8 +9,6 @@ const WAYS = {
   closes: (page) => page.close(),
 };
 const NO_ENGINE = { wasm: "/fixtures/empty.html" };
-/** WebKit aborts the transactions of a page that is left, so there all writes go at once. */
-const canStore = browserName !== "webkit";
 const onPageHide = (page, code) =>
   page.evaluate(`addEventListener("pagehide", () => { const init = { keepalive: true }; ${code} })`);
 
@@ -22,8 +20,7 @@ for (const [way, leave] of Object.entries(WAYS)) {
     await leave(page, site);
     await site.until(() => site.received[0]);
     await settle(await site.open());
-    await site.until(() => site.received.length >= 5);
-    assert.match((canStore ? site.bodies() : site.bodies().sort()).join(""), /^aa?bcde$/);
+    assert.match(site.bodies().join(""), /^aa?bcde$/);
   });
 
   test(`the page ${way}: a write without a key arrives once`, async (t) => {
@@ -35,7 +32,7 @@ for (const [way, leave] of Object.entries(WAYS)) {
     assert.deepEqual(site.bodies(), ["a"]);
   });
 
-  test(`the page ${way}: Blobs, which it may fail to store, all go at once`, async (t) => {
+  test(`the page ${way}: Blobs, which it can't store, all go at once`, async (t) => {
     const site = await origins(t);
     const page = await site.open();
     await onPageHide(page, 'for (const body of "ab") post(new Blob([body]), init)');
@@ -43,8 +40,6 @@ for (const [way, leave] of Object.entries(WAYS)) {
     await site.until(() => site.received[1]);
     assert.deepEqual(site.bodies().sort(), ["a", "b"]);
   });
-
-  if (!canStore) continue;
 
   test(`the page ${way}: a write is stored if the server is down`, async (t) => {
     const site = await origins(t);
@@ -73,8 +68,29 @@ for (const [way, leave] of Object.entries(WAYS)) {
   }
 }
 
-test("a page that returns from the back/forward cache sends directly again", async (t) => {
-  const page = await (await origins(t)).open();
-  await page.evaluate('for (const type of ["pagehide", "pageshow"]) dispatchEvent(new Event(type))');
-  assert.deepEqual([await page.evaluate('post("a")'), await page.evaluate("offline.flush()")], [201, 0]);
+test("a page that returns from the back/forward cache sends its write, and then sends directly again", async (t) => {
+  const site = await origins(t);
+  const page = await site.open({ idempotencyKey: false });
+  await onPageHide(page, 'globalThis.saved = post("a", init)');
+  assert.equal(await page.evaluate('dispatchEvent(new Event("pagehide")), saved'), 202);
+  await page.evaluate('dispatchEvent(new Event("pageshow"))');
+  await settle(page);
+  assert.deepEqual(
+    [
+      await page.evaluate('post("b")'),
+      site.bodies(),
+      await page.evaluate("Object.values(localStorage).filter((item) => item.includes('/api/'))"),
+    ],
+    [201, ["a", "b"], []],
+  );
+});
+
+test("tabs that stay open send the writes of one that is left, once", async (t) => {
+  const site = await origins(t);
+  const pages = [await site.open(), await site.open(), await site.open({ idempotencyKey: false })];
+  await onPageHide(pages[2], 'for (const body of "ab") post(body)');
+  await pages.pop().reload();
+  await site.until(() => site.received[1]);
+  for (const page of pages) await settle(page);
+  assert.deepEqual(site.bodies(), ["a", "b"]);
 });

@@ -82,7 +82,7 @@ check('another offline fetch\'s "queued" never counts as done', async (h, f) => 
   ]) {
     const { direct, next, shows } = f.open({ idempotencyKey, onResponse: () => "done" });
     await direct("a");
-    (await next()).answer(202, { "Pocket-Broker-Queued": "id" });
+    (await next()).answer(202, { "Pocket-Broker-Queued": "id", "Retry-After": "600" });
     h.match((await shows(([row]) => row.state === state))[0].lastError, /Another offline fetch/);
   }
 });

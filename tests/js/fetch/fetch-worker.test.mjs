@@ -46,6 +46,14 @@ test("a form's navigation follows its redirect, and another site's form keeps it
   }
 });
 
+test("after a page's close, the worker stores no more writes under that name", async (t) => {
+  const site = await origins(t);
+  const page = await site.open();
+  await control(site, page, intercepting());
+  await page.evaluate("offline.close()");
+  assert.equal(await page.evaluate(`fetch("${api(503)}", { method: "POST" }).then(({ status }) => status)`), 503);
+});
+
 /** A worker in which a message names the user, and stands for a `sync` event. */
 const PER_USER = `let user;
 handleSync(() => createOfflineFetch(user, options).broker(), { tag: "test" });

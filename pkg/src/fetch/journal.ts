@@ -1,0 +1,42 @@
+// Browsers drop some or all IndexedDB commits of a page that is being left. Its last requests go to localStorage, which is synchronous,
+// and the next page moves them into the database. The storage promise covers these items.
+import { journalPrefix } from "../util/fetch-hooks.js";
+import { itemsWith, removeItem, withStorage } from "../util/local-storage.js";
+import type { NewRecord } from "./record.js";
+
+export class Journal {
+  readonly #prefix: string;
+
+  constructor(broker: string) {
+    this.#prefix = journalPrefix(broker);
+  }
+
+  /** Returns whether the request is stored. Its body must not be a Blob. */
+  add(record: NewRecord): boolean {
+    const { body } = record.request;
+    const order = (this.list().at(-1)?.order ?? 0) + 1;
+    const item = JSON.stringify([{ ...record, order }, body instanceof ArrayBuffer && [...new Uint8Array(body)]]);
+    return (
+      withStorage((storage): true => {
+        storage.setItem(this.#prefix + record.id, item);
+        return true;
+      }) ?? false
+    );
+  }
+
+  /** Oldest first. */
+  list(): (NewRecord & { order: number })[] {
+    const read = (item: string): NewRecord & { order: number } => {
+      const [record, bytes] = JSON.parse(item);
+      if (bytes) record.request.body = new Uint8Array(bytes).buffer;
+      return record;
+    };
+    return itemsWith(this.#prefix)
+      .flatMap((key) => withStorage((storage) => read(storage[key])) ?? [])
+      .sort((one, other) => one.order - other.order);
+  }
+
+  remove(id: string): void {
+    removeItem(this.#prefix + id);
+  }
+}
