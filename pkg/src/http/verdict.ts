@@ -239,11 +239,17 @@ export async function isRedirected(arrived: Arrived, sentTo: string): Promise<bo
 
 /** A browser resends a request by itself if a reused connection drops, so even a first attempt can find its key in use. */
 export async function isKeyInUse({ response }: Arrived): Promise<boolean> {
-  return (
-    response.status === 409 &&
-    (response.headers.has("retry-after") ||
-      KEY_IN_USE.test(text(await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED, true))))
-  );
+  if (response.status !== 409) return false;
+  if (response.headers.has("retry-after")) return true;
+  // The words are ASCII, so the fetch entry needs no decoder for them.
+  const reader = response.clone().body?.getReader();
+  let start = "";
+  while (start.length < SNIFFED) {
+    const chunk = await reader?.read().catch(() => undefined);
+    if (chunk?.value === undefined) break;
+    start += String.fromCharCode(...chunk.value.subarray(0, SNIFFED - start.length));
+  }
+  return KEY_IN_USE.test(start);
 }
 
 export function redirectNote({ response }: Arrived, asked: Asked): string | undefined {
