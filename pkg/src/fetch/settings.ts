@@ -15,6 +15,7 @@ import {
   type Rule,
 } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
+import { outsideAngular } from "../util/zones.js";
 import { isPrefix, type Matcher, matcherOf } from "./match.js";
 import { passThrough, warningOfMisses } from "./pass-through.js";
 
@@ -86,10 +87,12 @@ export function failureText(cause: unknown): string {
 export function readSettings(given: unknown, globalFetch: typeof fetch): Settings {
   const read: Partial<OfflineFetchOptions> = checkOptions(given, OPTIONS);
   const match = check(read.match, "match", MATCH) as OfflineFetchOptions["match"];
-  const { key, wait = WAIT, wasm } = read;
+  const { key, wait = WAIT, wasm, fetch: send = globalFetch } = read;
+  // `replay` recognises Capacitor's unpatched `fetch` by its identity.
+  const isUnpatched = send === Reflect.get(globalThis, "CapacitorWebFetch");
   return {
     ...replaySettings(read),
-    fetch: read.fetch ?? globalFetch,
+    fetch: isUnpatched ? send : (...call) => outsideAngular(() => send(...call)),
     plainFetch: warningOfMisses(passThrough(read.fetch, globalFetch)),
     globalFetch,
     failureText,

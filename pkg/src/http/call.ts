@@ -10,6 +10,7 @@ import { originOf, type Call } from "./target.js";
 import { LARGE } from "./to-stored-request.js";
 import { sendByXhr } from "./xhr.js";
 import { isOffline } from "../util/retry-later.js";
+import { outsideAngular } from "../util/zones.js";
 import type { Progress } from "../types/pending.js";
 
 /** So many bytes may wait in the buffers of the operating system, after the browser has reported them as sent. */
@@ -98,7 +99,7 @@ function withProgress(call: Call, { timeout }: RequestSettings, upload: Upload, 
     }
     call.onProgress?.(progress);
   };
-  return sendByXhr(call.input as string, call.init, { onProgress, onMove: restart, limit: upload.limit });
+  return outsideAngular(() => sendByXhr(call.input as string, call.init, { onProgress, onMove: restart, limit: upload.limit }));
 }
 
 /**

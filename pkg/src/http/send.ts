@@ -1,7 +1,6 @@
 // How every attempt is built and handed to `fetch`. `pocket-broker/fetch` imports this, so it must not import the main entry.
 import type { StoredRequest } from "../types/http.js";
 import { isOffline } from "../util/retry-later.js";
-import { outsideAngular } from "../util/zones.js";
 import { goesNative, recover205 } from "./capacitor.js";
 import { canCheckIntegrity } from "./integrity.js";
 import { KEY_HEADER, setKey } from "./key.js";
@@ -45,7 +44,7 @@ export async function send(
   if (init.integrity && canCheckIntegrity()) init.integrity = "";
   const isNative = goesNative(call, settings);
   try {
-    const sending = outsideAngular(() => transport({ ...call, init }, settings));
+    const sending = transport({ ...call, init }, settings);
     return await (isNative ? sending.catch(recover205) : sending);
   } catch (cause) {
     const what = settings.failureText(cause).replace(/\.$/, "");

@@ -2,6 +2,7 @@
 import type { HttpOptions, ReplayOptions } from "../types/http.js";
 import { shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
+import { outsideAngular } from "../util/zones.js";
 
 const TIMEOUT = 30_000;
 /** The slowest upload that the default time limit allows for, in bytes per second. */
@@ -66,7 +67,7 @@ export function requestSettings({ headers, timeout, fetch: own, idempotencyKey }
     isFetchGiven: own !== undefined,
     idempotencyKey,
     // The global one is looked up at each call, as any script of the page would do it.
-    fetch: own ?? ((...call) => fetch(...call)),
+    fetch: own ?? ((...call) => outsideAngular(() => fetch(...call))),
   };
 }
 

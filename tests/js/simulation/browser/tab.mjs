@@ -1,4 +1,5 @@
 // A tab evaluates the classic bundle with globals of its own, and has its own instance of the wasm.
+import { setMaxListeners } from "node:events";
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { compileFunction } from "node:vm";
@@ -12,6 +13,9 @@ import { IDB_CLASSES, NATIVE } from "./storage.mjs";
 const PACKAGE = resolve(process.env.PACKAGE || join(ROOT, "pkg"));
 const BUNDLE = join(PACKAGE, "dist/classic.js");
 export const WASM = new WebAssembly.Module(readFileSync(join(PACKAGE, "wasm/pocket_broker_bg.wasm")));
+
+// Each running call of an offline fetch listens to one signal of its page, and Node warns from the eleventh listener on.
+setMaxListeners(200);
 
 // Node 20 keeps a listener with the option `signal` in a global registry, and with it the memory of its whole run.
 const { addEventListener } = EventTarget.prototype;
