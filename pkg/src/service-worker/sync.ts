@@ -89,9 +89,13 @@ export class SyncAttempts {
     const { signal } = limit;
     const timer = setTimeout(() => limit.abort(), TIME_LIMIT);
     try {
+      let broker = await unlessAborted(this.#opened(), signal);
       let left: readonly string[] = [];
       // At the limit no more handlers start. A running one goes on: if it were aborted, a long upload would never finish.
-      while (this.#isAsked && !this.#isOver) left = await unlessAborted(this.#work(await unlessAborted(this.#opened(), signal), signal), signal);
+      while (this.#isAsked) {
+        left = await unlessAborted(this.#work(broker, signal), signal);
+        if (this.#isAsked && this.#isPerUser && !this.#isOver) broker = await unlessAborted(this.#opened(), signal);
+      }
       return left;
     } catch (error) {
       if (signal.aborted) return "out of time";
