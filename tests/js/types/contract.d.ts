@@ -362,6 +362,7 @@ export function replay(options?: HttpOptions): Handler<StoredRequest>;
 export interface StoredRequest {
   url: string; method: string; headers: Record<string, string>; body?: Blob | ArrayBuffer | string;
   credentials?: RequestCredentials; redirect?: RequestRedirect; referrerPolicy?: ReferrerPolicy; cache?: RequestCache;
+  mode?: RequestMode; referrer?: string; integrity?: string; priority?: "high" | "low" | "auto";
 }
 
 export function natsTransport(options: { connection: unknown; stream: string; subjectPrefix?: string }): Transport;
