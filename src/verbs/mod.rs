@@ -53,7 +53,9 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Result};
-use crate::model::{Definitions, Dependency, Finally, Limits, Loss, QueueOptions, Recovered, Rows, ServiceChange};
+use crate::model::{
+    Definitions, Dependency, Finally, Limits, Loss, MessageRef, QueueOptions, Recovered, Rows, ServiceChange,
+};
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
 use crate::rules::dependencies::link;
@@ -91,6 +93,8 @@ pub(crate) enum Verb {
     GetConversationGroup(Rc<str>, Option<f64>),
     /// Removes the rows that a transaction received.
     Consume(Vec<Consume>, Results),
+    /// Stores the outcome of a message that was handled before it reached its queue.
+    RecordDone(MessageRef, Body),
     BeginTimer(BeginTimer),
     End(End),
     Move(Move),
@@ -255,6 +259,7 @@ impl Verb {
                 }
                 Ok(Answer::Done)
             }
+            Self::RecordDone(message, result) => finish::done_elsewhere(work, message, result).map(|()| Answer::Done),
             Self::BeginTimer(timer) => timer.run(work).map(|()| Answer::Done),
             Self::End(end) => end.run(work).map(Answer::Ended),
             Self::Move(moved) => moved.run(work).map(Answer::Moved),

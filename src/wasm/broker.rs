@@ -175,6 +175,16 @@ impl RawBroker {
         })
     }
 
+    /// Stores the outcome of a request that the fetch entry has sent. `result` is plain data.
+    #[wasm_bindgen(js_name = recordDone)]
+    pub fn record_done(&self, queue: String, key: Option<String>, message_id: String, result: JsValue) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            member.record_done(&queue, key.as_deref(), &message_id, input::body(result, 0, 0.0)).await?;
+            Ok(JsValue::UNDEFINED)
+        })
+    }
+
     /// Whether a queue has `keepOutcomes`, by the cached definitions.
     #[wasm_bindgen(js_name = keepsOutcomes)]
     pub fn keeps_outcomes(&self, queue: &str) -> bool {

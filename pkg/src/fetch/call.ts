@@ -3,11 +3,20 @@ import { KEY_HEADER } from "../http/key.js";
 import { queuedResponse } from "../http/queued.js";
 import type { StoredRequest } from "../types/http.js";
 import { BrokerError } from "../util/errors.js";
-import { type Attempted, attempt, responseOf, UNSENT, type Write } from "./direct.js";
+import { type Attempted, attempt, type Outgoing, responseOf, UNSENT } from "./attempt.js";
+import { conclude } from "./conclude.js";
 import type { Host } from "./host.js";
-import { timeLeft } from "./leases.js";
-import { isBacklog, type RequestRecord } from "./record.js";
+import { isLive } from "./leases.js";
+import type { RequestRecord } from "./record.js";
 import type { Added } from "./store.js";
+
+/** One call of `fetch` that matches. */
+export interface Write extends Outgoing {
+  readonly key: string | null;
+  storedIn?: "database" | "journal";
+  /** The direct attempt, once it has begun. */
+  running?: Promise<Attempted>;
+}
 
 /** `waited` resolves when the option `wait` is over. `leasedAt` is by `performance.now()`. */
 export interface Stored extends Added {
@@ -28,9 +37,7 @@ export async function runCall(
   const { signal } = write.request;
   const { record, stored, waited, leasedAt } = added;
   const { lease } = record;
-  /** Other tabs end a lease by either clock, so its holder must too. */
-  const holds = (): boolean =>
-    lease !== undefined && !left.aborted && timeLeft(lease) > 0 && performance.now() - leasedAt < lease.ms;
+  const holds = (): boolean => lease !== undefined && !left.aborted && isLive(lease, leasedAt);
   const onAbort = (): void => abort.abort(signal.reason);
   // The listener stays after a direct answer, whose body the caller may abort.
   signal.addEventListener("abort", onAbort);
@@ -42,7 +49,7 @@ export async function runCall(
   };
   /** Returns false if the request is lost. After the end of the lease, a missing one has been sent by another tab. */
   const update = async (changes: Partial<RequestRecord>): Promise<boolean> =>
-    lease === undefined || (await store.update(id, changes)) || (!holds() && !store.database.isDeleted);
+    lease === undefined || (await store.update(record, { changes })) || (!holds() && !store.database.isDeleted);
   const remove = async (durability?: IDBTransactionDurability): Promise<boolean> =>
     (await store.remove([record], durability).catch(() => 0)) > 0;
   const rejectIfAborted = async (): Promise<void> => {
@@ -58,21 +65,21 @@ export async function runCall(
     const late = { lease: { ...lease, queuedAt: 0 } };
     if ((await Promise.race([running, waited])) === undefined && (await update(late)) && !signal.aborted) {
       respondQueued(late);
-      await update(handedOver(host, id, await running));
-      return host.refresh();
+      await store.update(record, await conclude(write, record, await running));
+      return abort.abort();
     }
     attempted = await running;
   }
   await rejectIfAborted();
   const response = attempted.answer?.response;
   // If a power failure undoes this removal, the request is repeated with its key, as after a lost response.
-  const isRepeatable = response?.ok && attempted.answer?.sent.has(KEY_HEADER);
+  const isRepeatable = response?.ok && new Headers(attempted.answer?.call.init.headers).has(KEY_HEADER);
   if (response && attempted.isFinal && (await remove(isRepeatable ? "relaxed" : "strict"))) {
     signal.throwIfAborted();
     return respond(responseOf(attempted));
   }
   // A request that could not be removed is queued despite its answer. If the caller saw a refusal, it might submit it a second time.
-  const changes = handedOver(host, id, attempted.isFinal ? attempted : { changes: attempted.changes });
+  const { changes } = await conclude(write, record, attempted.isFinal ? attempted : { changes: attempted.changes });
   if (!(await update(changes))) {
     signal.throwIfAborted();
     if (response === undefined)
@@ -83,13 +90,6 @@ export async function runCall(
   // This frees the connection of an answer that nothing will read.
   if (!attempted.isFinal) abort.abort();
   respondQueued(changes);
-}
-
-/** Keeps the answer for `replay`, and returns the changes that end the lease. */
-function handedOver({ answers }: Host, id: string, { answer, changes }: Attempted): Partial<RequestRecord> {
-  // A stored `Retry-After` holds for every tab. `replay` would begin that pause a second time.
-  if (answer !== undefined && changes.retryAfter === undefined) answers.set(id, answer);
-  return { ...changes, lease: undefined };
 }
 
 /** Waits for the earlier direct attempts of its key. Returns false if the request has to be queued instead. */
@@ -104,12 +104,10 @@ async function getsTurn(
     signal.addEventListener("abort", () => resolve(true));
   });
   while (!signal.aborted && holds()) {
-    const changed = store.nextChange();
-    const lane = (await store.list().catch(() => [])).filter(
-      ({ lane, order }) => lane === record.lane && order <= record.order,
-    );
-    if (lane.at(-1)?.id !== record.id || lane.some(isBacklog)) break;
-    if (lane.length === 1) return true;
+    const changed = store.cache.nextChange();
+    const first = (await store.list().catch(() => [])).find(({ lane }) => lane === record.lane);
+    if (first === undefined || store.cache.get(record.id)?.phase !== "direct") break;
+    if (first.id === record.id) return true;
     if (await Promise.race([givenUp, changed])) break;
   }
   return false;

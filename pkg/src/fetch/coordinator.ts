@@ -1,4 +1,4 @@
-// Keeps one offline fetch going: after each change it reads the requests, loads the engine if they need it, and updates `unsent`.
+// Keeps one offline fetch going: after each change it reads the requests, has them sent early or by the engine, and updates `unsent`.
 import type { SyncManager } from "../service-worker/register.js";
 import type { Broker } from "../types/broker.js";
 import { unlessAborted } from "../util/abort.js";
@@ -7,20 +7,24 @@ import { safely, shown } from "../util/errors.js";
 import { SYNC_TAG } from "../util/fetch-hooks.js";
 import { sleep } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
+import { POLL } from "./cache.js";
+import { EarlyAttempts } from "./early.js";
 import { EngineLoader } from "./engine-loader.js";
-import type { Answer, Host, OpenEngine, Row } from "./host.js";
-import { isBacklog, isFailed, isLeased, type Listed, type RequestRecord } from "./record.js";
+import type { Host, OpenEngine, Row } from "./host.js";
+import { awaitsEngine, isFailed, isLeased, isRelayed, type Listed, type RequestRecord } from "./record.js";
 import type { Settings } from "./settings.js";
-import { POLL, RequestStore } from "./store.js";
+import { RequestStore } from "./store.js";
 import { type Found, Unsent } from "./unsent.js";
 
 /** Milliseconds between reads while the engine has every request, or the storage fails. */
 const SLOW_POLL = 5_000;
-/** A longer list waits a millisecond for every few records before it is read again, so that changes share a read. */
-const SHORT_LIST = 100;
-const RECORDS_PER_MS = 4;
+/** The changes to a longer list share a read. */
+const SHORT_LIST = 10;
 /** Milliseconds from `pagehide` within which Firefox interrupts a closing tab. */
 const INTERRUPTION = 30;
+
+/** Milliseconds between two reads of a list. A backlog takes longer than that to send, so its end shows at once. */
+const paceOf = (records: number): number => Math.min(records, 200 + records / 4);
 
 /** Firefox ends the script that is running, once, when it closes a site's last tab. Better this loop than a listener that saves. */
 function awaitInterruption({ isTrusted, persisted }: PageTransitionEvent): void {
@@ -34,7 +38,7 @@ export class Coordinator implements Host {
   readonly store: RequestStore;
   readonly unsent: Unsent;
   readonly loader: EngineLoader;
-  readonly answers: Map<string, Answer> = new Map();
+  readonly early: EarlyAttempts;
   /** The engine's messages at the last read. They include any that the application has enqueued on the broker itself. */
   pending: Row[] | undefined;
   #poll: ReturnType<typeof setTimeout> | undefined;
@@ -47,9 +51,10 @@ export class Coordinator implements Host {
     readonly closed: AbortSignal,
     open: OpenEngine,
   ) {
-    this.store = new RequestStore(name, this.refresh);
+    this.store = new RequestStore(name, this.refreshSoon);
     this.unsent = new Unsent(this.store, closed);
     this.loader = new EngineLoader(this, open);
+    this.early = new EarlyAttempts(this, this.loader);
     void this.store.setClosed(false);
     this.#listen();
   }
@@ -60,35 +65,40 @@ export class Coordinator implements Host {
     return this.#page.signal;
   }
 
+  /** Reads what has changed, and acts on it. Never rejects. */
   readonly refresh: () => Promise<void> = coalesced(() =>
     outsideAngular(async (): Promise<void> => {
       const { store, unsent, loader, closed } = this;
       clearTimeout(this.#poll);
-      if (store.known.length > SHORT_LIST) await sleep(store.known.length / RECORDS_PER_MS, closed);
       if (closed.aborted) return;
       await unsent.update(() => this.#read());
-      if (closed.aborted || (store.known.length === 0 && unsent.live.error === undefined)) return;
-      this.#poll = setTimeout(
-        this.#reread,
-        store.known.some(({ phase }) => !loader.engine || phase !== "relayed") ? POLL : SLOW_POLL,
-      );
+      const { records } = store.cache;
+      if (closed.aborted || (records.length === 0 && unsent.live.error === undefined)) return;
+      const isSlow = records.every((record) => loader.engine && isRelayed(record));
+      this.#poll = setTimeout(this.#recheck, isSlow ? SLOW_POLL : POLL);
     }),
   );
 
-  /** For when a notification may have been missed. */
-  readonly #reread = (): void => {
-    this.store.isStale = true;
+  readonly refreshSoon: () => void = coalesced(async (): Promise<void> => {
+    await this.refresh();
+    const { length } = this.store.cache.records;
+    if (length > SHORT_LIST) await outsideAngular(() => sleep(paceOf(length), this.closed));
+  });
+
+  readonly #recheck = (): void => {
+    this.store.cache.verify();
     void this.refresh();
   };
 
   async #read(): Promise<Found> {
-    const { store, loader } = this;
-    const records = await (loader.engine ? store.listRecent() : store.list());
+    const { store, loader, early } = this;
+    const records = await store.list();
     const { engine } = loader;
     let { error } = loader;
-    if (records.some(isBacklog)) loader.loadIfDue();
+    // The download would compete with attempts that have just begun.
+    if (!early.start(records) && records.some(early.needsEngine)) loader.loadIfDue();
     // If it fails, so does the next read, which reports that.
-    if (records.some(({ phase }) => phase === "queued")) engine?.handOver().catch(() => {});
+    if (store.cache.hasDone || records.some(awaitsEngine)) engine?.handOver().catch(() => {});
     this.pending = await engine?.reconcile(records).catch((failure: unknown): undefined => {
       error = failure;
     });
@@ -99,34 +109,40 @@ export class Coordinator implements Host {
 
   queued(record: RequestRecord): void {
     this.unsent.add(record);
-    void this.refresh();
+    this.refreshSoon();
     this.requestSync();
   }
 
   async sendAll(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<Listed[]> {
     // Whatever stops the sending, the records say what is left.
     await unlessAborted(this.#untilIdle(signal, endWaits), signal).catch(() => {});
+    this.store.cache.verify();
     return this.store.list();
   }
 
   async #untilIdle(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<void> {
-    const { store, loader } = this;
+    const { store, loader, early } = this;
     for (let hasBegun = false; !signal.aborted && !this.closed.aborted; ) {
-      const changed = store.nextChange();
-      const hadCalls = store.leases.own.size > 0;
-      const records = await (hasBegun ? store.listRecent() : store.list());
-      if (!hasBegun && (loader.engine || records.some((record) => isBacklog(record) && !isFailed(record)))) {
+      const changed = store.cache.nextChange();
+      const hadCalls = store.leases.own.size > 0 || early.isRunning;
+      const records = await store.list();
+      const isBusy = early.start(records) || early.isRunning || hadCalls || records.some(isLeased);
+      if (!hasBegun && (loader.engine || records.some((record) => early.needsEngine(record) && !isFailed(record)))) {
         hasBegun = true;
-        // After the signal, `endWaits` could end a pause that the server has asked for since.
         await loader
           .load()
-          .then((engine) => engine.handOver().then(() => signal.aborted || endWaits(engine.broker)))
+          // A stored answer may begin a wait, so it is judged first.
+          .then(async (engine): Promise<void> => {
+            await (records.some(({ answer }) => answer) ? engine.idle() : engine.handOver());
+            // After the signal, `endWaits` could end a pause that the server has asked for since.
+            if (!signal.aborted) await endWaits(engine.broker);
+          })
           .catch(() => {});
       }
       const isIdle = (await loader.engine?.idle()) ?? true;
-      await this.refresh();
-      if (isIdle && !hadCalls && !records.some(isLeased)) return;
-      if (store.known.length > 0 || store.leases.own.size > 0 || !isIdle) await changed;
+      if (isIdle && !isBusy) return this.refresh();
+      this.refreshSoon();
+      await changed;
     }
   }
 
@@ -136,9 +152,10 @@ export class Coordinator implements Host {
       target?.addEventListener?.(type, listener, { signal: closed });
     const resume = (): void => {
       if (this.left.aborted) this.#page = new AbortController();
-      store.connect();
+      store.cache.connect();
+      this.early.endWaits();
       this.loader.endWait();
-      this.#reread();
+      this.#recheck();
     };
     const suspend = (): void => {
       clearTimeout(this.#poll);
@@ -146,7 +163,7 @@ export class Coordinator implements Host {
     };
     // The page may be closing in the middle of a direct attempt.
     const requestSyncIfUnsent = (): void => {
-      if (store.leases.own.size > 0 || !store.known.every(isFailed)) this.requestSync();
+      if (store.leases.own.size > 0 || !store.cache.records.every(isFailed)) this.requestSync();
     };
     on(globalThis, "online", resume);
     on(globalThis, "pageshow", resume);

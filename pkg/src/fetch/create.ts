@@ -12,7 +12,7 @@ import { type OpenEngine, QUEUE, type Row } from "./host.js";
 import { Intake } from "./intake.js";
 import { liveValue } from "./live-value.js";
 import { matchingRequest } from "./match.js";
-import { isBacklog, type Listed } from "./record.js";
+import { awaitsEngine, isBacklog, isRelayed, type Listed } from "./record.js";
 import { readFilter, readSettings, type Settings } from "./settings.js";
 
 const FLUSH_TIMEOUT = 10_000;
@@ -83,20 +83,18 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
 }
 
 async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Promise<number> {
-  const matching = async (phase: Listed["phase"]): Promise<Listed[]> =>
+  const matching = async (isInPhase: (record: Listed) => boolean): Promise<Listed[]> =>
     (await store.list()).filter(
       (record) =>
-        record.phase === phase &&
-        record.id === (filter.messageId ?? record.id) &&
-        record.key === (filter.key ?? record.key),
+        isInPhase(record) && record.id === (filter.messageId ?? record.id) && record.key === (filter.key ?? record.key),
     );
-  let removed = (filter.state ?? "ready") === "ready" ? await store.remove(await matching("queued")) : 0;
+  let removed = (filter.state ?? "ready") === "ready" ? await store.remove(await matching(awaitsEngine)) : 0;
   try {
-    if (!loader.engine && (await matching("relayed")).length === 0) return removed;
+    if (!loader.engine && (await matching(isRelayed)).length === 0) return removed;
     const engine = await loader.load();
     if (removed === 0) return await engine.cancel(filter);
     // A hand-over under way may still enqueue the removed ones. The last goes first, so that none gets its turn meanwhile.
-    for (const { id, key } of (await matching("relayed")).reverse())
+    for (const { id, key } of (await matching(isRelayed)).reverse())
       removed += await engine.cancel({ ...filter, ...(key !== null && { key }), messageId: id });
     return removed;
   } catch (error) {
@@ -110,6 +108,7 @@ async function flush(host: Coordinator, { timeout = FLUSH_TIMEOUT }: { timeout?:
   const over = new AbortController();
   const end = (): void => over.abort();
   void sleep(timeout, over.signal).then(end);
+  host.early.endWaits(true);
   const records = await host
     .sendAll(over.signal, (broker) => broker.retryNow(QUEUE, { state: "retrying" }))
     .finally(end);

@@ -3,10 +3,11 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import { BrokerError, safely, shown, withName } from "../util/errors.js";
 import { resultOf, completion } from "../util/indexed-db.js";
 import { within } from "../util/waiting.js";
+import type { Entry, RequestRecord } from "./record.js";
 
 /** The database's version. A build refuses a higher one. */
-const FORMAT = 2;
-const STORES = ["requests", "unrelayed", "state"];
+const FORMAT = 3;
+const STORES = ["requests", "unrelayed", "state", "done"];
 /** Milliseconds after which a browser that does not answer counts as failed. */
 const TIME_LIMIT = 10_000;
 /** The slowest disk that the time limit allows for. */
@@ -21,13 +22,27 @@ export interface Stores {
   /** Each `RequestRecord`, with the indexes "id" and "lane". */
   requests: IDBObjectStore;
   /**
-   * By id, for each request that the engine does not have yet: its body if that is large, or else null.
-   * So a hand-over ends with a delete, which needs no room.
+   * A request's stage is the number of its marks here, so each step of a hand-over is a delete, which needs no room.
+   * Its id is a key until it is relayed, with the body that its record lacks, or null. `queuedMark` is one until it is offered.
    */
   unrelayed: IDBObjectStore;
   /** It has the key "closed" from a page's `close` until a page uses the name again. */
   state: IDBObjectStore;
+  /** Each `Done`, oldest first. */
+  done: IDBObjectStore;
 }
+
+export const queuedMark = (id: string): string => `${id} queued`;
+
+export const marksOf = (id: string): IDBKeyRange => IDBKeyRange.bound(id, queuedMark(id));
+
+export async function entryOf({ unrelayed }: Stores, record: RequestRecord): Promise<Entry> {
+  const marks = await resultOf(unrelayed.count(marksOf(record.id)));
+  return { record, stage: marks > 1 ? "queued" : marks ? "offered" : "relayed" };
+}
+
+export const recordWith = ({ requests }: Stores, id: string): Promise<RequestRecord | undefined> =>
+  resultOf(requests.index("id").get(id));
 
 export class Database {
   /** `deleteBroker` has deleted it. A read would create it again, so only a new request resets this. */
@@ -67,6 +82,7 @@ export class Database {
         requests: transaction.objectStore("requests"),
         unrelayed: transaction.objectStore("unrelayed"),
         state: transaction.objectStore("state"),
+        done: transaction.objectStore("done"),
       });
       const committed = Promise.all([result, completion(transaction)]);
       // In a page that was frozen, the timer may fire before the events of a transaction that has committed.
@@ -112,7 +128,8 @@ export class Database {
   async #open(): Promise<IDBDatabase> {
     const opening = indexedDB.open(this.#name, FORMAT);
     opening.onupgradeneeded = ({ oldVersion }): void => {
-      opening.result.createObjectStore("state");
+      opening.result.createObjectStore("done", { keyPath: ["at", "order"] });
+      if (oldVersion < 2) opening.result.createObjectStore("state");
       if (oldVersion > 0) return;
       const requests = opening.result.createObjectStore("requests", { keyPath: "order", autoIncrement: true });
       requests.createIndex("id", "id");

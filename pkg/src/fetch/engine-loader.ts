@@ -22,7 +22,7 @@ export class EngineLoader {
   }
 
   load(): Promise<Engine> {
-    this.#loading ??= this.#start().finally(() => void this.#host.refresh());
+    this.#loading ??= this.#start().finally(this.#host.refreshSoon);
     return this.#loading;
   }
 
@@ -40,7 +40,7 @@ export class EngineLoader {
       const engine = await this.#open(this.#host);
       engine.broker.addEventListener("close", (): void => {
         this.#backOff();
-        void this.#host.refresh();
+        this.#host.refreshSoon();
       });
       [this.engine, this.error] = [engine, undefined];
       this.endWait();

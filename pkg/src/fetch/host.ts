@@ -1,4 +1,4 @@
-// What the entry and its engine know of each other. The engine is bundled apart, and loads only when a request is queued.
+// What the entry and its engine know of each other. The engine is bundled apart, and loads only when a request needs it.
 import type { Broker } from "../types/broker.js";
 import type { StoredRequest } from "../types/http.js";
 import type { PendingFilter, PendingMessage } from "../types/pending.js";
@@ -8,13 +8,9 @@ import type { RequestStore } from "./store.js";
 
 export const QUEUE = "requests";
 
-export type Row = PendingMessage<StoredRequest>;
+export const SIGNED_OUT = "it waits for its user to sign in";
 
-/** A response, and the headers of its request. */
-export interface Answer {
-  response: Response;
-  sent: Headers;
-}
+export type Row = PendingMessage<StoredRequest>;
 
 /** The state of one offline fetch. */
 export interface Host {
@@ -27,10 +23,8 @@ export interface Host {
   readonly left: AbortSignal;
   /** `isUsed`: the application reads the list, and so learns of failed requests. */
   readonly unsent: { readonly isUsed: boolean };
-  /** By id, the answers to direct attempts that `replay` has yet to judge. */
-  readonly answers: Map<string, Answer>;
-  /** Reads the requests again, and acts on them. Never rejects. */
-  readonly refresh: () => Promise<void>;
+  /** Reads what has changed, and acts on it. With a long list, that may wait for more changes. */
+  readonly refreshSoon: () => void;
   /** A caller is about to get "queued". `record` has the whole request. */
   queued(record: RequestRecord): void;
   /** Asks for an event for `handleSync`. Where the browser refuses, open pages do the work. */
@@ -43,7 +37,7 @@ export interface Engine {
   readonly broker: Broker;
   /** Returns the pending messages, and updates the relayed ones of `records` from them. */
   reconcile(records: Listed[]): Promise<Row[]>;
-  /** Moves queued requests into the broker. */
+  /** Moves queued requests, and the outcomes of early attempts, into the broker. */
   handOver(): Promise<void>;
   /** Why a request could not be moved, if so. */
   problemOf(id: string): string | undefined;

@@ -10,24 +10,21 @@ import { resultOf } from "../util/indexed-db.js";
 import { report } from "../util/unheard.js";
 import { uuid } from "../util/uuid.js";
 import { sleep, within } from "../util/waiting.js";
-import { runCall, type Stored } from "./call.js";
+import { attempt, responseOf, sendOnce, UNSENT } from "./attempt.js";
+import { POLL } from "./cache.js";
+import { runCall, type Stored, type Write } from "./call.js";
 import { type Capture, capture, hasStream } from "./capture.js";
-import { attempt, responseOf, sendOnce, UNSENT, type Write } from "./direct.js";
+import { recordWith } from "./database.js";
 import type { Host } from "./host.js";
+import { leaseLength } from "./leases.js";
 import { laneOf, type Lease, sizeOf } from "./record.js";
 import { keyOf } from "./settings.js";
-import { type Added, POLL, recordWith } from "./store.js";
+import type { Added } from "./store.js";
 
-/** A lease outlasts its attempt by so many milliseconds, for the commits before and after it. */
-const GRACE = 1_000;
-/** Replaces a `wait` or `timeout` of Infinity where nothing else would end the lease of a dead or frozen tab. */
-const LONGEST_LEASE = 150_000;
 /** After so many milliseconds a call asks for a `sync` event, in case its tab is killed. A quicker one does not wake the worker. */
 const SLOW_CALL = 1_000;
 /** Later calls wait at most so many milliseconds for a body that is a stream. */
 const SLOW_STREAM = 500;
-
-const finite = (ms: number): number => (ms === Infinity ? LONGEST_LEASE : ms);
 
 /** A call's place among those of its key that are not stored yet. */
 interface Place {
@@ -130,8 +127,7 @@ export class Intake {
   async #store(write: Write, { now, read }: Capture, place: Place, over: AbortSignal): Promise<Stored> {
     const { id, key, request, settings, left } = write;
     const { store } = this.#host;
-    const leaving = new Promise<void>((resolve) => onLeave(write, over, resolve));
-    const locked = !left.aborted && store.leases.hold(id, Promise.race([leaving, sleep(Infinity, over)]));
+    const locked = !left.aborted && store.leases.hold(id, left, over);
     const beginWait = (): [number, Promise<void>] => [Date.now() + settings.wait, sleep(settings.wait, over)];
     let [queuedAt, waited] = beginWait();
     const readInTime = async (): Promise<StoredRequest> => {
@@ -157,7 +153,7 @@ export class Intake {
     const leaseFor = (mayWait: boolean): Lease => {
       stopIfJournaled();
       leasedAt = performance.now();
-      const ms = (mayWait ? finite(settings.wait) : 0) + (hasLock ? limit : finite(limit)) + GRACE;
+      const ms = leaseLength(limit, hasLock, mayWait ? settings.wait : 0);
       return { since: Date.now(), ms: left.aborted ? 0 : ms, hasLock, queuedAt };
     };
     const add = (form: StoredRequest): Promise<Added> =>
@@ -186,7 +182,7 @@ export class Intake {
     const isFirst = [...store.journal.list(), ...this.#unsettled.values()].find((other) => other.key === key) === write;
     if (!write.storedIn && now && store.journal.add({ id, key, lane, request: now })) write.storedIn = "journal";
 
-    const hasBacklog = store.lastSeen.some((other) => other.lane === lane && !this.#unsettled.has(other.id));
+    const hasBacklog = store.cache.lastSeen.some((other) => other.lane === lane && !this.#unsettled.has(other.id));
     // No page sees the answer, so the stored request is sent as well. Without a key, any server would apply both.
     const hasKey = request.mode !== "no-cors" && (settings.idempotencyKey !== false || request.headers.has(KEY_HEADER));
     if (request.keepalive && !hasBacklog && (!write.storedIn || (isFirst && hasKey)))
@@ -206,7 +202,7 @@ export class Intake {
     // In a page that was frozen, the first timer may fire before the read has had any time.
     const records = await within(POLL, listing)
       .catch(() => within(POLL, listing))
-      .catch(() => store.lastSeen);
+      .catch(() => store.cache.lastSeen);
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
     report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
     return sendOnce(write, await read().catch(() => undefined), closed);

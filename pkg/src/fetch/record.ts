@@ -1,8 +1,19 @@
 // What is stored about a request, from the call until the engine has finished it. The storage promise covers it.
+import { retryAfter } from "../http/answer.js";
+import type { StoredAnswer, StoredResponse } from "../http/stored-answer.js";
 import type { StoredRequest } from "../types/http.js";
 
-/** The calling tab's sole right to send a request. Instants are epoch milliseconds. */
+/** A body of so many bytes gets commits of its own, because there may be no room for it. */
+export const LARGE_BODY = 8_192;
+/** Text of so many characters is too long to keep both in its record and in the engine. */
+const LONG_TEXT = 65_536;
+/** For how many milliseconds the outcome of a request is kept. */
+export const KEEP_OUTCOMES = 86_400_000;
+
+/** One tab's sole right to send a request. Instants are epoch milliseconds. */
 export interface Lease {
+  /** It names the Web Lock. Default, for a direct attempt: the request's id. */
+  id?: string;
   since: number;
   /** Its length in milliseconds. */
   ms: number;
@@ -20,13 +31,19 @@ export interface RequestRecord {
   key: string | null;
   /** `laneOf(key)`. A request has none while it is failed, because it then holds up no other. */
   lane?: string | undefined;
-  /** Without its body if that is large. */
   request: StoredRequest;
+  /** `request` lacks its body. */
   isLarge: boolean;
   lease?: Lease | undefined;
+  /** How many early attempts have begun. So each lease has another value. */
+  tries?: number;
+  /** When the lease of the last attempt began. */
+  triedAt?: number;
+  /** For the engine to judge. */
+  answer?: StoredAnswer | undefined;
   mayBeApplied: boolean;
   lastError: string | null;
-  /** The headers `Retry-After` and `Date` of the direct attempt's answer, and when it came. */
+  /** The headers `Retry-After` and `Date` of the last answer, and when it came. */
   retryAfter?: { value: string; date: string; at: number } | undefined;
   /** The message's headers when it last failed for good. They stay after a retry. */
   failure?: Record<string, string>;
@@ -34,13 +51,28 @@ export interface RequestRecord {
 
 export type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
 
-/**
- * - "direct": the calling tab has the lease, and the caller is waiting.
- * - "late": the tab still has the lease, but the caller has got "queued".
- * - "queued": it waits for the hand-over to the engine.
- * - "relayed": the engine has it.
- */
-export type Phase = "direct" | "late" | "queued" | "relayed";
+/** What an attempt has shown. `isDone`: the table of `replay` says so of `changes.answer`. */
+export interface Conclusion {
+  changes: Partial<RequestRecord>;
+  isDone?: boolean;
+}
+
+/** What is left of a request that was done without the engine, until the engine stores its outcome. */
+export interface Done extends Pick<RequestRecord, "order" | "id" | "key"> {
+  at: number;
+  answer: StoredResponse;
+}
+
+/** How far the hand-over to the engine has come. */
+export type Stage = "queued" | "offered" | "relayed";
+
+/** The stage, unless a tab has a lease. pkg/src/README.md has the diagram. */
+export type Phase = "direct" | "sending" | Stage;
+
+export interface Entry {
+  record: RequestRecord;
+  stage: Stage;
+}
 
 export interface Listed extends RequestRecord {
   phase: Phase;
@@ -49,7 +81,11 @@ export interface Listed extends RequestRecord {
 /** IndexedDB can't index null. */
 export const laneOf = (key: string | null): string => JSON.stringify(key);
 
-export const isLeased = ({ phase }: Listed): boolean => phase === "direct" || phase === "late";
+export const isLeased = ({ phase }: Listed): boolean => phase === "direct" || phase === "sending";
+
+export const awaitsEngine = ({ phase }: Listed): boolean => phase === "queued" || phase === "offered";
+
+export const isRelayed = ({ phase }: Listed): boolean => phase === "relayed";
 
 export const isBacklog = ({ phase }: Listed): boolean => phase !== "direct";
 
@@ -57,6 +93,21 @@ export const isFailed = ({ lane }: RequestRecord): boolean => lane === undefined
 
 export const isCallerWaiting = ({ lease }: RequestRecord): boolean =>
   lease !== undefined && Date.now() < lease.queuedAt;
+
+/** The milliseconds that are left of the pause that the last answer asked for. */
+export function pauseLeft({ retryAfter: asked }: RequestRecord): number {
+  if (asked === undefined) return 0;
+  const wait = retryAfter(new Headers({ "retry-after": asked.value, date: asked.date }), asked.at) ?? 0;
+  // The clock may have been set back since the answer.
+  return wait - Math.abs(Date.now() - asked.at);
+}
+
+/** A request as its record has it. `unsent` shows that without the engine, and applications parse its text. */
+export function listable(request: StoredRequest): Pick<RequestRecord, "request" | "isLarge"> {
+  const { body, ...head } = request;
+  const isLarge = sizeOf(request) >= (typeof body === "string" ? LONG_TEXT : LARGE_BODY);
+  return { request: isLarge ? head : request, isLarge };
+}
 
 /** About how many bytes a body has. */
 export function sizeOf({ body = "" }: StoredRequest): number {

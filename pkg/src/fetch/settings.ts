@@ -90,8 +90,10 @@ export function readSettings(given: unknown, globalFetch: typeof fetch): Setting
   const { key, wait = WAIT, wasm, fetch: send = globalFetch } = read;
   // `replay` recognises Capacitor's unpatched `fetch` by its identity.
   const isUnpatched = send === Reflect.get(globalThis, "CapacitorWebFetch");
+  const ofReplay = replaySettings(read);
   return {
-    ...replaySettings(read),
+    ...ofReplay,
+    timeout: read.timeout ?? Math.max(ofReplay.timeout, wait),
     fetch: isUnpatched ? send : (...call) => outsideAngular(() => send(...call)),
     plainFetch: warningOfMisses(passThrough(read.fetch, globalFetch)),
     globalFetch,

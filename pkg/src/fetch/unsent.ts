@@ -36,8 +36,14 @@ export class Unsent {
 
   /** Lists a request before its caller learns that it is queued. */
   add(record: RequestRecord): void {
-    this.#added.push({ ...record, phase: record.lease ? "late" : "queued" });
-    if (this.#rows !== undefined) this.#publish(joined(this.#rows, this.#added));
+    const listed: Listed = { ...record, phase: record.lease ? "sending" : "queued" };
+    const rows = this.#rows;
+    this.#added.push(listed);
+    if (rows === undefined || rows.some(({ messageId }) => messageId === record.id)) return;
+    const first = rows.find(({ key, state }) => key === record.key && state !== "failed");
+    rows.push(rowOf(listed, first?.messageId ?? null));
+    this.#signature = undefined;
+    this.#set([...rows]);
   }
 
   /** Never rejects. */
@@ -49,11 +55,9 @@ export class Unsent {
       const others: Listed[] = [];
       for (const record of records.filter((each) => isBacklog(each) && !(pending && each.phase === "relayed"))) {
         const { id } = record;
-        // A request whose body can't be read is listed without it, so that the user can cancel it.
-        const request = this.#requests.get(id) ?? (await this.#store.requestOf(record).catch(() => record.request));
-        // Only the engine has this body.
-        if (request === undefined && pending === undefined) return this.#publish(undefined);
-        if (request === undefined) return this.update(read);
+        // A request whose body is unreadable, or only in the engine, is listed without it.
+        const request =
+          this.#requests.get(id) ?? (await this.#store.requestOf(record).catch(() => {})) ?? record.request;
         requests.set(id, request);
         others.push({ ...record, request });
       }
@@ -75,7 +79,7 @@ export class Unsent {
 }
 
 /** The rows, followed by one for each record that they lack. */
-function joined(known: Row[], records: Listed[], problemOf?: Found["problemOf"]): Row[] {
+function joined(known: Row[], records: Listed[], problemOf: Found["problemOf"]): Row[] {
   const rows = new Map<string, Row>();
   const firstOfKey = new Map<string | null, string>();
   const add = (row: Row): void => {
@@ -84,13 +88,13 @@ function joined(known: Row[], records: Listed[], problemOf?: Found["problemOf"])
   };
   known.forEach(add);
   for (const record of records)
-    if (!rows.has(record.id)) add(rowOf(record, firstOfKey.get(record.key) ?? null, problemOf?.(record.id)));
+    if (!rows.has(record.id)) add(rowOf(record, firstOfKey.get(record.key) ?? null, problemOf(record.id)));
   return [...rows.values()];
 }
 
-function rowOf(record: Listed, blockedBy: string | null, problem: string | undefined): Row {
+function rowOf(record: Listed, blockedBy: string | null, problem?: string): Row {
   const { id: messageId, key, request: body, failure: headers = {}, phase, mayBeApplied, lastError } = record;
-  const running = phase === "late" && blockedBy === null;
+  const running = phase === "sending" && blockedBy === null;
   const row = {
     messageId,
     key,
@@ -115,6 +119,6 @@ function rowOf(record: Listed, blockedBy: string | null, problem: string | undef
     attempts: 0,
     blockedBy,
     mayBeApplied: mayBeApplied || phase === "relayed",
-    lastError: reasons || (running || blockedBy ? null : "It waits for the engine to take it."),
+    lastError: reasons || (running || blockedBy ? null : "It waits for a tab to send it."),
   };
 }

@@ -3,22 +3,20 @@ import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Ret
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { copyOf, drain, isForbidden, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
-import { Blocked, type Exchange, unlessBlocked } from "./blocked.js";
-import { fetchWithin, textOf, TimedOut, uploadOf } from "./call.js";
-import { KEY_HEADER } from "./key.js";
-import { neverLeft, Unanswered } from "./send.js";
+import { Blocked, type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
+import { fetchWithin, limited, textOf, TimedOut, tookLonger, uploadOf } from "./call.js";
+import { neverLeft } from "./send.js";
 import type { RequestSettings } from "./settings.js";
+import { type EarlierAnswer, restore } from "./stored-answer.js";
 import { targetOf, type Call } from "./target.js";
 import { inTurn, mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
 import {
+  askedBy,
   decide,
   decideForeign,
   effectOf,
   headerRedirectOf,
-  isKeyInUse,
   redirectNote,
-  redirectsOf,
-  rejectionOf,
   type Asked,
   type Decision,
 } from "./verdict.js";
@@ -31,6 +29,8 @@ const RETRY_ALONE = 1_000;
 export interface Job<T> {
   readonly messageId: string;
   readonly call: Call;
+  /** With it, nothing is sent. */
+  readonly earlier?: EarlierAnswer | undefined;
   readonly onResponse: ((response: Response) => unknown) | undefined;
   /** An attempt that the broker's history lacks may have taken effect. */
   readonly wasAttempted: boolean;
@@ -39,7 +39,7 @@ export interface Job<T> {
   readonly lastError?: string | null;
   readonly maxServerFailures?: number | undefined;
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
-  readonly read: (arrived: Arrived, orElse: (value: T) => void) => Promise<T>;
+  readonly read: (arrived: Arrived, orElse: (value: T) => void, asked: Asked) => Promise<T>;
   /** The headers that decide its idempotency key if it fails and is sent again. */
   readonly keyHeaders: (keepsKey: boolean, mayBeApplied: boolean) => FailureHeaders;
   /** Asked when a connection is free: whether it is too late to begin. */
@@ -61,9 +61,11 @@ export async function attempt<T>(
   return inTurn(upload, signal, async () =>
     job.isLate?.()
       ? undefined
-      : context.run(job.messageId, upload.origin, (past) => {
+      : context.run(job.messageId, upload.origin, async (past) => {
           const known = job.wasAttempted ? { ...past, mayBeApplied: true } : past;
-          return send({ ...job, upload, past: known, context }, settings, signal);
+          const result = await send({ ...job, upload, past: known, context }, settings, signal);
+          if (result.kind !== "done") job.earlier?.discard();
+          return result;
         }),
   );
 }
@@ -93,47 +95,47 @@ interface Turn<T> extends Job<T> {
 async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSignal): Promise<AttemptResult<T>> {
   const began = performance.now();
   const { refusedSince, mayBeApplied } = turn.past;
-  // After an answer, one network error is no sign that answers are blocked.
-  const mayBeBlocked = mayBeApplied && !turn.lastError?.startsWith("The server answered");
   const wasOffline = isOffline();
   let response: Response | undefined;
   let effect: Evidence["effect"] = "possible";
   let unread: AttemptResult<T> | undefined;
-  // Firefox fails a page's requests when the user reloads or leaves it, well before `pagehide`. That is not the server's failure.
-  let isLeaving = false;
-  const onLeave = (): void => {
-    isLeaving = true;
+  // A request that the browser has ended is not the server's failure.
+  const leaving = turn.maxServerFailures === undefined ? undefined : watchLeaving();
+  const judge = async (arrived: Arrived, stored?: Asked): Promise<AttemptResult<T>> => {
+    response = arrived.response;
+    // The pause begins before `onResponse`, which may be slow, throw, or be cut off by a cancel or a reload.
+    const pause = pauseOf(arrived);
+    if (pause !== undefined) turn.context.pause?.(turn.upload.origin, pause);
+    const asked = stored ?? (await askedIn(turn, arrived, settings));
+    effect = effectOf(arrived, asked, true);
+    const orElse = (partial: T): void => {
+      unread = done(partial);
+    };
+    const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
+      const decision = own ?? (await decide(arrived, asked));
+      if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
+      const value = await turn.read(arrived, orElse, asked);
+      drain(arrived);
+      return done(value);
+    };
+    return ask(turn, arrived, asked).then(conclusion, (error: unknown) =>
+      concludeThrown(turn, arrived, asked, error, wasOffline),
+    );
   };
-  const page = turn.maxServerFailures === undefined && !mayBeBlocked ? undefined : globalThis.document?.defaultView;
-  page?.addEventListener("beforeunload", onLeave);
-  const exchange: Exchange<AttemptResult<T>> = (call, check) => {
-    if (Number.isFinite(turn.upload.limit)) turn.context.extend?.(turn.upload.limit);
-    return fetchWithin(call, settings, turn.upload, signal, async (arrived) => {
-      check?.(arrived);
-      response = arrived.response;
-      // The pause begins before `onResponse`, which may be slow, throw, or be cut off by a cancel or a reload.
-      const pause = pauseOf(arrived);
-      if (pause !== undefined) turn.context.pause?.(turn.upload.origin, pause);
-      const asked = await askedBy(turn, arrived, settings);
-      effect = effectOf(arrived, asked, true);
-      const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
-        const decision = own ?? (await decide(arrived, asked));
-        if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
-        const value = await turn.read(arrived, (partial): void => {
-          unread = done(partial);
-        });
-        drain(arrived);
-        return done(value);
-      };
-      return ask(turn, arrived, asked).then(conclusion, (error: unknown) =>
-        concludeThrown(turn, arrived, asked, error, wasOffline),
-      );
+  const { call, earlier, upload, lastError } = turn;
+  const exchange: Exchange<AttemptResult<T>> = (form, check) => {
+    if (Number.isFinite(upload.limit)) turn.context.extend?.(upload.limit);
+    return fetchWithin(form, settings, upload, signal, (arrived) => {
+      check?.(arrived.response);
+      return judge(arrived);
     });
   };
-  const mayRepeatAfter = (error: unknown): boolean =>
-    error instanceof Unanswered && error.cause instanceof TypeError && !isOffline() && !isLeaving;
   try {
-    return await (mayBeBlocked ? unlessBlocked(turn.call, settings, exchange, mayRepeatAfter) : exchange(turn.call));
+    if (earlier !== undefined)
+      return await limited(upload.limit, signal, tookLonger("`onResponse`", upload.limit), async () =>
+        judge(...(await restore(earlier.answer, call, settings))),
+      );
+    return await (mayBeBlocked(mayBeApplied, lastError) ? unlessBlocked(call, settings, exchange) : exchange(call));
   } catch (cause) {
     signal.throwIfAborted();
     if (unread !== undefined) return unread;
@@ -146,7 +148,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
         health: "up",
       };
     const evidence = { effect: neverLeft(cause, wasOffline) ? "unsent" : effect, health: "down" } as const;
-    const isServerFailure = !isLeaving && hasServerFailed(response, wasOffline);
+    const isServerFailure = !leaving?.signal.aborted && hasServerFailed(response, wasOffline);
     const note = isServerFailure ? givingUp(turn) : undefined;
     if (note !== undefined)
       return {
@@ -170,7 +172,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
       ...evidence,
     };
   } finally {
-    page?.removeEventListener("beforeunload", onLeave);
+    leaving?.abort();
   }
 }
 
@@ -291,25 +293,13 @@ async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Ask
   );
 }
 
-async function askedBy<T>(
+function askedIn<T>(
   { call, past, context, wantsNoAnswer = false }: Turn<T>,
   arrived: Arrived,
   { isFetchGiven }: RequestSettings,
 ): Promise<Asked> {
-  const { url, method } = targetOf(call);
-  const headers = new Headers(call.init.headers);
-  return {
-    method,
-    accept: headers.get("accept") ?? "",
-    contentType: headers.get("content-type") ?? "",
-    hasKey: headers.has(KEY_HEADER),
-    wantsNoAnswer,
-    rejection: await rejectionOf(arrived.response, call),
-    isRepeated: past.mayBeApplied,
-    ...(await redirectsOf(arrived, url, isFetchGiven)),
-    isKeyInUse: await isKeyInUse(arrived),
-    refusedFor: past.refusedSince === undefined ? 0 : context.now() - past.refusedSince,
-  };
+  const refusedFor = past.refusedSince === undefined ? 0 : context.now() - past.refusedSince;
+  return askedBy(call, arrived, isFetchGiven, { wantsNoAnswer, isRepeated: past.mayBeApplied, refusedFor });
 }
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */

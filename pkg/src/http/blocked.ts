@@ -1,9 +1,10 @@
 // A browser reports an answer that it blocks, such as a redirect to a site without CORS, as a network error.
 // The request would then be applied again at every retry, so a repeat that fails finds out which of the two it is.
 import { safely } from "../util/errors.js";
+import { isOffline } from "../util/retry-later.js";
 import { within } from "../util/waiting.js";
-import { type Arrived, drain } from "./answer.js";
-import type { RequestSettings } from "./settings.js";
+import { Unanswered } from "./send.js";
+import { headersToSend, type RequestSettings } from "./settings.js";
 import { type Call, isCrossOrigin, targetOf } from "./target.js";
 
 /** The server answers, but the browser does not let this page have the answer. */
@@ -12,42 +13,51 @@ export class Blocked extends Error {}
 const MAY_BE_APPLIED = "The request may have been applied. The browser's console has the details.";
 
 /** Sends a request. `check` sees its answer first, and may throw. */
-export type Exchange<T> = (call: Call, check?: (arrived: Arrived) => void) => Promise<T>;
+export type Exchange<T> = (call: Call, check?: (response: Response) => void) => Promise<T>;
+
+/** After an answer, one network error is no sign that answers are blocked. */
+export const mayBeBlocked = (mayBeApplied: boolean, lastError: string | null | undefined): boolean =>
+  mayBeApplied && !lastError?.startsWith("The server answered");
 
 /**
  * After a network error, sends the request again at once, in case only a connection was cut. After a second error, sends it in a form
  * whose answer is not blocked, and throws `Blocked` if that has helped. No request follows one that was seen to be answered.
  */
-export async function unlessBlocked<T>(
-  call: Call,
-  settings: RequestSettings,
-  exchange: Exchange<T>,
-  mayRepeatAfter: (error: unknown) => boolean,
-): Promise<T> {
+export async function unlessBlocked<T>(call: Call, settings: RequestSettings, exchange: Exchange<T>): Promise<T> {
   const lenient = lenientForm(call);
   if (lenient === undefined) return exchange(call);
   const browser = watchBrowser(targetOf(call).url, settings);
+  const page = watchLeaving();
   try {
     for (let tries = 0; tries < 2; tries += 1) {
       try {
         return await exchange(call);
       } catch (error) {
-        if (!mayRepeatAfter(error) || !browser.hasSent()) throw error;
+        const isNetworkError = error instanceof Unanswered && error.cause instanceof TypeError;
+        if (!isNetworkError || isOffline() || page.signal.aborted || !browser.hasSent()) throw error;
         // The option `headers` is where an application checks that the user has not changed.
-        await within(settings.timeout, settings.headers(targetOf(call).url, call.init)).catch(() =>
+        await within(settings.timeout, headersToSend(settings, targetOf(call).url, call.init)).catch(() =>
           Promise.reject(error),
         );
       }
     }
   } finally {
     browser.stop();
+    page.abort();
   }
-  return exchange({ input: call.input, init: { ...call.init, ...lenient } }, (arrived): void => {
-    const why = whyBlocked(arrived.response, call);
-    if (why === undefined) return;
-    drain(arrived);
-    throw new Blocked(`${why} ${MAY_BE_APPLIED}`);
+  return exchange({ input: call.input, init: { ...call.init, ...lenient } }, (response): void => {
+    const why = whyBlocked(response, call);
+    if (why !== undefined) throw new Blocked(`${why} ${MAY_BE_APPLIED}`);
   });
+}
+
+/** Aborts when the user reloads or leaves the page. Firefox then fails its requests, well before `pagehide`. */
+export function watchLeaving(): AbortController {
+  const leaving = new AbortController();
+  const [page, abort] = [globalThis.document?.defaultView, (): void => leaving.abort()];
+  page?.addEventListener("beforeunload", abort);
+  leaving.signal.onabort = (): void => page?.removeEventListener("beforeunload", abort);
+  return leaving;
 }
 
 /** The settings with which the server gets the same request, but the browser checks less of its answer. */

@@ -6,15 +6,16 @@ import { report } from "../util/unheard.js";
 import { copyOf } from "./answer.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
-import { addHeaders } from "./send.js";
+import { addHeaders, initOf } from "./send.js";
 import { forCapacitor } from "./capacitor-limits.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions } from "./options.js";
-import type { ReplaySettings } from "./settings.js";
+import { headersToSend, type ReplaySettings } from "./settings.js";
 import { requestFor } from "./request-for.js";
 import { trackHeaders } from "./request-headers.js";
 import { callInstead } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
+import type { EarlierAnswer } from "./stored-answer.js";
 import { fromStoredRequest, sendable } from "./stored-request.js";
 import type { Call } from "./target.js";
 import { fitsXhr } from "./xhr.js";
@@ -43,8 +44,11 @@ export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   return replayWith(() => settings);
 }
 
-/** `replay`, with settings for each attempt. */
-export function replayWith(settingsFor: (message: Message<StoredRequest>) => ReplaySettings): Handler<StoredRequest> {
+/** Runs before each attempt. If it rejects, the message waits. If it gives an answer, that is judged and nothing is sent. */
+export type BeforeAttempt = (message: Message<StoredRequest>) => Promise<EarlierAnswer | undefined>;
+
+/** `replay`, with settings that may change. */
+export function replayWith(settingsNow: () => ReplaySettings, before?: BeforeAttempt): Handler<StoredRequest> {
   const standalone = standaloneContext();
   const sender: Sender = async (message, tx, context) => {
     const { messageTypeName: type, messageId } = message;
@@ -52,7 +56,7 @@ export function replayWith(settingsFor: (message: Message<StoredRequest>) => Rep
       await tx.endConversation(message);
       return { kind: "done" };
     }
-    const sent = await send(settingsFor(message), message, tx, context);
+    const sent = await send(settingsNow(), message, tx, context, before);
     if (sent.kind === "done") context.replayed?.set(messageId, sent.value?.result);
     return resultOf(sent);
   };
@@ -82,12 +86,13 @@ function resultOf(result: AttemptResult): HandlerResult {
   return { kind: "later", after: result.after, error: new RetryLater(result.after, reason, cause === undefined ? undefined : { cause }) };
 }
 
-async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, context: AttemptContext): Promise<AttemptResult<Kept>> {
+async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, context: AttemptContext, before: BeforeAttempt | undefined): Promise<AttemptResult<Kept>> {
   const { messageId } = message;
   const { onResponse, maxServerFailures } = settings;
   const destination = destinationOf(message);
   const unsent = { effect: "unsent", health: "unknown" } as const;
   let call: Call | "done";
+  let answered: EarlierAnswer | undefined;
   let isInRequest = false;
   const request: typeof settings.request = settings.request && ((...given) => {
     isInRequest = true;
@@ -99,7 +104,8 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     // What `onResponse` did on the earlier transaction was rolled back.
     if (earlier?.kind === "done" && earlier.value?.copy !== undefined) await onResponse?.(earlier.value.copy.clone(), message, tx);
     if (earlier !== undefined) return earlier;
-    call = await callFor({ ...settings, request }, message, tx);
+    answered = before && await before(message);
+    call = answered ? { input: message.body.url, init: { ...initOf(message.body), body: null } } : await callFor({ ...settings, request }, message, tx);
     if (call !== "done") call = await forCapacitor(call, settings);
   } catch (cause) {
     tx.signal.throwIfAborted();
@@ -110,19 +116,19 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   }
   if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
   if (settings.progress && !settings.isFetchGiven && fitsXhr(call.init)) call = { ...call, onProgress: (progress) => tx.progress(progress) };
-  const { headers } = call.init;
   return await attempt<Kept>({
     messageId, call, maxServerFailures,
+    earlier: answered,
     wasAttempted: wasAttempted(message.headers),
     lastError: message.lastError,
     wantsNoAnswer: message.body.mode === "no-cors",
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
-    async read(arrived, orElse) {
+    async read(arrived, orElse, { hasKey }) {
       const { response } = arrived;
       const copy = onResponse && copyOf(response);
       if (context.replayed === undefined) return { copy };
       // Without a key, asking again for the body would apply the request twice.
-      if (!response.ok || !new Headers(headers).has(KEY_HEADER)) orElse({ copy, result: withoutBody(response) });
+      if (!response.ok || !hasKey) orElse({ copy, result: withoutBody(response) });
       return { copy, result: await readResult(arrived) };
     },
     // Servers answer a known key with the response that they saved for it.
@@ -144,7 +150,7 @@ async function callFor(settings: ReplaySettings, message: Message<StoredRequest>
 async function make(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal): Promise<Call | Unread | "done"> {
   const { url, init } = fromStoredRequest(message.body);
   if (init.body) init.body = await sendable(init.body);
-  const given = await settings.headers(url, init);
+  const given = await headersToSend(settings, url, init);
   const own = given.get(KEY_HEADER) ?? init.headers.get(KEY_HEADER);
   const retryKey = message.headers["HttpRetryKey"];
   addHeaders(init, given, settings, retryKey ?? message.messageId);

@@ -3,7 +3,7 @@ import type { ReplayResult } from "../types/http.js";
 import { parseJson } from "../util/parse-json.js";
 import { type Arrived, readUpTo, text } from "./answer.js";
 
-const MAX_BODY_BYTES = 65_536;
+export const MAX_BODY_BYTES = 65_536;
 
 export function withoutBody({ status, headers }: Response): ReplayResult {
   return { status, location: headers.get("location"), etag: headers.get("etag"), body: null };

@@ -34,8 +34,19 @@ export interface RequestSettings {
   /** Only `replay` has it. */
   readonly progress?: boolean;
   readonly idempotencyKey: HttpOptions["idempotencyKey"];
+  /** Rejects if the request must not be sent now. */
+  readonly checkUser?: () => Promise<void>;
   /** Words for what `fetch` has thrown. Default: its own. */
   readonly failureText?: (cause: unknown) => string;
+}
+
+/** The option `headers`, for a request that is about to be sent. */
+export async function headersToSend(settings: RequestSettings, url: string, init: RequestInit): Promise<Headers> {
+  await settings.checkUser?.();
+  const given = await settings.headers(url, init);
+  // The application's function may have waited for a sign-in.
+  if (settings.fixedHeaders === undefined) await settings.checkUser?.();
+  return given;
 }
 
 export interface ReplaySettings extends RequestSettings {

@@ -2,8 +2,9 @@
 // A request is done only on evidence that the server applied it, and is retried only while a retry can help.
 import type { Evidence } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
-import { isForbidden, named, readUpTo, text, type Arrived } from "./answer.js";
+import { isForbidden, named, readUpTo, text, type Arrived, type Content } from "./answer.js";
 import { canCheckIntegrity, hasIntegrity } from "./integrity.js";
+import { KEY_HEADER } from "./key.js";
 import { isQueued } from "./queued.js";
 import { type Call, targetOf } from "./target.js";
 
@@ -28,7 +29,7 @@ export type Decision =
   /** `description` replaces the status and the start of the body; `note` follows them. `isRefusal`: that hour is over. */
   | { readonly verdict: "fail"; readonly description?: string; readonly note?: string; readonly isRefusal?: boolean };
 
-/** What the table needs to know about the request. */
+/** What the table needs to know about the request. It is stored as a part of `StoredResponse`. */
 export interface Asked {
   readonly method: string;
   readonly accept: string;
@@ -46,6 +47,26 @@ export interface Asked {
   readonly isKeyInUse: boolean;
   /** For how many milliseconds the server has refused it. */
   readonly refusedFor: number;
+}
+
+export async function askedBy(
+  call: Call,
+  arrived: Arrived,
+  isFetchGiven: boolean,
+  known: Pick<Asked, "wantsNoAnswer" | "isRepeated" | "refusedFor">,
+): Promise<Asked> {
+  const { url, method } = targetOf(call);
+  const headers = new Headers(call.init.headers);
+  return {
+    ...known,
+    method,
+    accept: headers.get("accept") ?? "",
+    contentType: headers.get("content-type") ?? "",
+    hasKey: headers.has(KEY_HEADER),
+    rejection: await rejectionOf(arrived.response, call),
+    ...(await redirectsOf(arrived, url, isFetchGiven)),
+    isKeyInUse: await isKeyInUse(arrived),
+  };
 }
 
 const DONE: Decision = { verdict: "done" };
@@ -84,7 +105,7 @@ export function effectOf(
 }
 
 /** Why plain `fetch` would have rejected, if so. `send` keeps the browser from checking this. */
-export async function rejectionOf(response: Response, call: Call): Promise<string | undefined> {
+async function rejectionOf(response: Response, call: Call): Promise<string | undefined> {
   const { integrity } = call.init;
   if (response.type === "opaqueredirect" && targetOf(call).redirect === "error")
     return 'The server redirected the request, and the request\'s `redirect` is "error".';
@@ -93,15 +114,41 @@ export async function rejectionOf(response: Response, call: Call): Promise<strin
   return undefined;
 }
 
+const redirectHeaderOf = (headers: Headers): string | undefined =>
+  REDIRECT_HEADERS.map((name) => headers.get(name)).find(Boolean) ??
+  /url\s*=\s*["']?([^"']+)/i.exec(headers.get("refresh") ?? "")?.[1];
+
 /** Where the headers of a 2xx send the user, if anywhere. */
 export function headerRedirectOf({ ok, headers, url }: Response, sentTo?: string): string | undefined {
-  const value =
-    REDIRECT_HEADERS.map((name) => headers.get(name)).find(Boolean) ??
-    /url\s*=\s*["']?([^"']+)/i.exec(headers.get("refresh") ?? "")?.[1];
+  const value = redirectHeaderOf(headers);
   if (!ok || !value) return undefined;
   // `HX-Location` may be JSON, and Next.js appends how to change the history.
   const place: string = safely(() => JSON.parse(value).path) ?? value.replace(/;(push|replace)$/, "");
   return safely(() => new URL(place, url || sentTo).href) ?? place;
+}
+
+/** Whether the table says "done", without the words for its other verdicts. Leaves the response's body unread. */
+export const isDone = async (arrived: Arrived, asked: Asked): Promise<boolean> =>
+  !asked.rejection && !isQueued(arrived.response) && isSuccess(arrived, asked) && !(await doubtAbout(arrived, asked));
+
+const isSuccess = ({ response: { ok, type, status } }: Arrived, asked: Asked): boolean =>
+  ok ||
+  (type === "opaque" && asked.wantsNoAnswer) ||
+  (asked.isRepeated && !asked.isRedirected && asked.method === "DELETE" && (status === 404 || status === 410));
+
+/** Why a success may not mean that the request was applied. "failure" and "redirect" are results of a SvelteKit action. */
+type Doubt = "header" | "redirected" | "page" | "failure" | "redirect" | "hidden";
+
+async function doubtAbout(arrived: Arrived, asked: Asked): Promise<Doubt | undefined> {
+  const { ok, status, headers } = arrived.response;
+  const hidden = asked.mayHideRedirect ? "hidden" : undefined;
+  if (!ok) return hidden;
+  // Here a 204 is the status of the redirect itself.
+  if (redirectHeaderOf(headers) && ![201, 202].includes(status)) return "header";
+  const isProof = [201, 202, 204].includes(status);
+  if (asked.isRedirected && !isProof) return "redirected";
+  if (names(asked.accept, "json") && !names(asked.accept, "html") && (await isWebPage(arrived))) return "page";
+  return isProof ? undefined : ((await actionResultOf(arrived, asked)) ?? hidden);
 }
 
 /** Leaves the response's body unread. */
@@ -109,8 +156,7 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
   const { response } = arrived;
   const { status, type } = response;
   const answered = `The server answered ${named(response)}`;
-  if (response.ok) return decideSuccess(arrived, asked);
-  if (type === "opaque" && asked.wantsNoAnswer) return DONE;
+  if (isSuccess(arrived, asked)) return decideSuccess(response, await doubtAbout(arrived, asked));
   if (type === "opaque")
     return ambiguous(
       'The answer can\'t be read, because the request has the mode "no-cors". Let the server allow this origin (CORS), or decide in `onResponse`.',
@@ -145,8 +191,6 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
       reason: `${answered}. The request is retried for an hour, because ${why}.`,
     };
   }
-  if (asked.isRepeated && !asked.isRedirected && asked.method === "DELETE" && (status === 404 || status === 410))
-    return doneIfDirect(response, asked);
   return { verdict: "fail", ...(asked.isRepeated && status === 412 && { note: IF_APPLIED }) };
 }
 
@@ -160,60 +204,54 @@ export function decideForeign({ response }: Arrived, { hasKey, rejection }: Aske
   return hasKey ? { verdict: "retry", reason } : ambiguous(reason);
 }
 
-async function decideSuccess(arrived: Arrived, asked: Asked): Promise<Decision> {
-  const { response } = arrived;
-  const place = headerRedirectOf(response);
-  // Here a 204 is the status of the redirect itself.
-  if (place !== undefined && ![201, 202].includes(response.status))
-    return ambiguous(
-      `The server answered ${named(response)} with a header that redirects to ${place}. ${MAY_BE_SIGN_IN}`,
-    );
-  const isProof = [201, 202, 204].includes(response.status);
-  if (asked.isRedirected && !isProof) {
-    return ambiguous(
-      `The server redirected the request to ${response.url}, which answered ${named(response)}. ${MAY_BE_SIGN_IN}`,
-    );
+function decideSuccess(response: Response, doubt: Doubt | undefined): Decision {
+  switch (doubt) {
+    case undefined:
+      return DONE;
+    case "header":
+      return ambiguous(
+        `The server answered ${named(response)} with a header that redirects to ${headerRedirectOf(response)}. ${MAY_BE_SIGN_IN}`,
+      );
+    case "redirected":
+      return ambiguous(
+        `The server redirected the request to ${response.url}, which answered ${named(response)}. ${MAY_BE_SIGN_IN}`,
+      );
+    case "page":
+      return {
+        verdict: "retry",
+        reason: `The request asked for JSON and got an HTML page with ${named(response)}: a captive portal or a proxy may have answered. If the server did, decide in \`onResponse\`.`,
+      };
+    case "failure":
+      return { verdict: "fail", note: "That is how SvelteKit reports that a form action has failed." };
+    case "redirect":
+      return {
+        verdict: "fail",
+        note: `A SvelteKit form action has redirected the request to that location. ${MAY_BE_SIGN_IN}`,
+      };
+    case "hidden":
+      return ambiguous(
+        `The server answered ${named(response)} with an HTML page from ${response.url}. \`progress\` or a replacement for \`fetch\` hides whether a redirect led there, ` +
+          "as to a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.",
+      );
   }
-  if (names(asked.accept, "json") && !names(asked.accept, "html") && (await isWebPage(arrived))) {
-    return {
-      verdict: "retry",
-      reason: `The request asked for JSON and got an HTML page with ${named(response)}: a captive portal or a proxy may have answered. If the server did, decide in \`onResponse\`.`,
-    };
-  }
-  if (isProof) return DONE;
-  const action = await actionResultOf(arrived, asked);
-  if (action === "failure")
-    return { verdict: "fail", note: "That is how SvelteKit reports that a form action has failed." };
-  if (action === "redirect")
-    return {
-      verdict: "fail",
-      note: `A SvelteKit form action has redirected the request to that location. ${MAY_BE_SIGN_IN}`,
-    };
-  return doneIfDirect(response, asked);
 }
 
-async function actionResultOf({ response }: Arrived, { method, contentType }: Asked): Promise<string | undefined> {
+async function actionResultOf({ response }: Arrived, { method, contentType }: Asked): Promise<Doubt | undefined> {
   const isForm = method === "POST" && /^(application\/x-www-form-urlencoded|multipart\/form-data)/i.test(contentType);
   if (!isForm || !response.headers.get("content-type")?.includes("json")) return undefined;
-  return ACTION_RESULT.exec(
-    text(await readUpTo({ response: response.clone(), cut: () => {} }, ACTION_RESULT_BYTES)),
-  )?.[1];
+  return ACTION_RESULT.exec(text(await peek(response, ACTION_RESULT_BYTES)))?.[1] as Doubt | undefined;
 }
 
-function doneIfDirect(response: Response, { mayHideRedirect }: Asked): Decision {
-  if (!mayHideRedirect) return DONE;
-  return ambiguous(
-    `The server answered ${named(response)} with an HTML page from ${response.url}. \`progress\` or a replacement for \`fetch\` hides whether a redirect led there, ` +
-      "as to a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.",
-  );
-}
+/** `readUpTo` on a copy. */
+export const peek = async (response: Response, most: number, isLenient?: boolean): Promise<Content> =>
+  readUpTo({ response: response.clone(), cut: (): void => {} }, most, isLenient);
 
 /** Only the browser can give a Response its real `url`. Other code has to cover that property. */
 const isFromBrowser = (response: Response): boolean =>
   safely(() => Reflect.get(Response.prototype, "url", response)) === response.url;
 
 /** What a response shows of redirects. */
-export async function redirectsOf(
+async function redirectsOf(
   arrived: Arrived,
   sentTo: string,
   isFetchGiven: boolean,
@@ -238,18 +276,9 @@ export async function isRedirected(arrived: Arrived, sentTo: string): Promise<bo
 }
 
 /** A browser resends a request by itself if a reused connection drops, so even a first attempt can find its key in use. */
-export async function isKeyInUse({ response }: Arrived): Promise<boolean> {
+async function isKeyInUse({ response }: Arrived): Promise<boolean> {
   if (response.status !== 409) return false;
-  if (response.headers.has("retry-after")) return true;
-  // The words are ASCII, so the fetch entry needs no decoder for them.
-  const reader = response.clone().body?.getReader();
-  let start = "";
-  while (start.length < SNIFFED) {
-    const chunk = await reader?.read().catch(() => undefined);
-    if (chunk?.value === undefined) break;
-    start += String.fromCharCode(...chunk.value.subarray(0, SNIFFED - start.length));
-  }
-  return KEY_IN_USE.test(start);
+  return response.headers.has("retry-after") || KEY_IN_USE.test(text(await peek(response, SNIFFED, true)));
 }
 
 export function redirectNote({ response }: Arrived, asked: Asked): string | undefined {
@@ -275,7 +304,7 @@ async function isWebPage({ response }: Arrived): Promise<boolean> {
   const type = response.headers.get("content-type");
   if (type !== null && !/html/i.test(type)) return false;
   // The status of a failure counts even if its body breaks off.
-  const content = await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED, !response.ok);
+  const content = await peek(response, SNIFFED, !response.ok);
   const start = text(content).trimStart();
   // Templates can put any amount of white space before the first tag.
   if (start === "") return type !== null && !content.isWhole;

@@ -1,4 +1,5 @@
 // How `pocket-broker/fetch` reaches a broker, and how `handleSync` reaches that entry: by symbols, because they are bundled apart.
+import type { ReplayResult } from "../types/http.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { Staged } from "./staged.js";
 
@@ -24,6 +25,8 @@ export interface FetchHook {
   relay(revision: number, entries: { key: number; staged: Staged }[]): Promise<LastBatch>;
   /** Stores a `Retry-After` pause, which ends at `until` in epoch milliseconds. */
   pause(queue: string, origin: string, until: number): Promise<void>;
+  /** Stores the outcome of a request that the entry has sent itself. */
+  recordDone(queue: string, key: string | null, messageId: string, result: ReplayResult): Promise<void>;
   /** A function that lists the pending messages as of one commit, and reads only what has changed since its last call. */
   pendingReader<B>(queue: string): () => Promise<PendingMessage<B>[]>;
 }

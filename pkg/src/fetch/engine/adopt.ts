@@ -1,9 +1,10 @@
 // Gives a record to each request that the application has enqueued on the broker itself, as an import does.
 // Without one, a page that starts would not load the engine for it, `flush` would not count it, and a direct attempt could overtake it.
 import { safely } from "../../util/errors.js";
+import { recordWith } from "../database.js";
 import type { Row } from "../host.js";
-import { laneOf, type RequestRecord, sizeOf } from "../record.js";
-import { LARGE_BODY, recordWith, type RequestStore } from "../store.js";
+import { laneOf, listable, type RequestRecord } from "../record.js";
+import type { RequestStore } from "../store.js";
 import { failed } from "./reconcile.js";
 
 /** The queue takes any body. */
@@ -12,7 +13,7 @@ export const isRequest = ({ body }: Row): boolean => typeof body?.url === "strin
 /** Each row must still have been pending after the last hand-over was confirmed, or it may be of a cancelled request. */
 export async function adopt(store: RequestStore, rows: Row[]): Promise<void> {
   if (rows.length === 0) return;
-  await store.write("strict", (stores) =>
+  await store.write("strict", [], (stores) =>
     Promise.all(
       rows.map(async (row): Promise<void> => {
         if ((await recordWith(stores, row.messageId)) === undefined) stores.requests.add(recordOf(row));
@@ -23,15 +24,12 @@ export async function adopt(store: RequestStore, rows: Row[]): Promise<void> {
 
 function recordOf(row: Row): Omit<RequestRecord, "order"> {
   const { messageId: id, key, body: request, mayBeApplied } = row;
-  const { body: _, ...head } = request;
-  // A request that was made by hand may have any body.
-  const isLarge = (safely(() => sizeOf(request)) ?? 0) >= LARGE_BODY;
   return {
     id,
     key,
     lane: laneOf(key),
-    request: isLarge ? head : request,
-    isLarge,
+    // A request that was made by hand may have any body.
+    ...(safely(() => listable(request)) ?? { request, isLarge: false }),
     mayBeApplied,
     lastError: null,
     ...(row.state === "failed" && failed(row)),

@@ -1,15 +1,16 @@
 // Moves queued requests into the broker, exactly once, by the checkpoint that `src/verbs/relay.rs` explains.
-// A batch is committed there, then confirmed here. No request is sent before that, so a tab without the engine can cancel it until then.
+// A batch is offered here, committed there, then confirmed here. Nothing sends its requests in between, so a tab without the engine can cancel them.
 import { LOST, readFailure } from "../../features/relay/lost.js";
-import { retryAfter } from "../../http/answer.js";
 import type { Broker } from "../../types/broker.js";
 import { coalesced } from "../../util/coalesce.js";
 import { shown } from "../../util/errors.js";
 import type { FetchHook, LastBatch } from "../../util/fetch-hooks.js";
 import { resultOf } from "../../util/indexed-db.js";
 import type { Staged } from "../../util/staged.js";
+import { queuedMark } from "../database.js";
 import { type Host, QUEUE, type Row } from "../host.js";
-import { isLeased, type Listed } from "../record.js";
+import { isLeased, LARGE_BODY, type Listed, pauseLeft, type RequestRecord, sizeOf } from "../record.js";
+import { moveOutcomes } from "./outcomes.js";
 
 const BATCH = 64;
 /** Milliseconds until a request that the broker could not take is offered again. */
@@ -34,11 +35,14 @@ export class HandOver {
 
   readonly run: () => Promise<void> = coalesced(async (): Promise<void> => {
     const failed = new Set([...this.problems].filter(([, { until }]) => until > performance.now()).map(([id]) => id));
+    const { store } = this.#host;
     let limit = BATCH;
     while (!this.#host.closed.aborted) {
       // The records must be read after this revision was confirmed.
       const revision = this.#revision;
-      const batch = nextBatch(await this.#host.store.listRecent(), failed).slice(0, limit);
+      const records = await store.list();
+      if (store.cache.hasDone) await moveOutcomes(store, this.#hook);
+      const batch = nextBatch(records, failed).slice(0, limit);
       if (batch.length === 0) break;
       await this.#relay(revision, batch).catch((error: unknown): void => {
         // One request may be the cause, so each gets a try of its own.
@@ -66,9 +70,15 @@ export class HandOver {
 
   async #relay(revision: number, batch: Listed[]): Promise<void> {
     const entries: { key: number; staged: Staged }[] = [];
-    for (const record of batch) {
+    const offered = await this.#host.store.edit(
+      "strict",
+      batch,
+      ({ record, stage }, { unrelayed }) => stage !== "relayed" && unrelayed.delete(queuedMark(record.id)),
+    );
+    // Another tab has begun to send one, or has relayed or cancelled it.
+    if (offered.length < batch.length) return;
+    for (const record of offered) {
       const staged = await this.#staged(record);
-      // Another tab has relayed or cancelled it.
       if (staged.body === undefined) return;
       await this.#pause(record);
       entries.push({ key: record.order, staged });
@@ -76,7 +86,7 @@ export class HandOver {
     await this.#confirm(await this.#hook.relay(revision, entries));
   }
 
-  async #staged(record: Listed): Promise<Staged> {
+  async #staged(record: RequestRecord): Promise<Staged> {
     const options = { key: record.key, ...(record.mayBeApplied && { headers: { HttpAttempted: "true" } }) };
     const staged = { format: 1, messageId: record.id, stagedAt: Date.now(), queue: QUEUE, options };
     try {
@@ -87,19 +97,16 @@ export class HandOver {
     }
   }
 
-  /** Stores the pause that the answer to the direct attempt asked for. A `delay` would let later requests overtake this one. */
-  async #pause({ retryAfter: asked, request }: Listed): Promise<void> {
-    if (asked === undefined) return;
-    const wait = retryAfter(new Headers({ "retry-after": asked.value, date: asked.date }), asked.at) ?? 0;
-    // The clock may have been set back since the answer.
-    const until = Math.min(asked.at, Date.now()) + wait;
-    if (until > Date.now()) await this.#hook.pause(QUEUE, new URL(request.url).origin, until);
+  /** Stores the pause that the last answer asked for. A `delay` would let later requests overtake this one. */
+  async #pause(record: RequestRecord): Promise<void> {
+    const left = pauseLeft(record);
+    if (left > 0) await this.#hook.pause(QUEUE, new URL(record.request.url).origin, Date.now() + left);
   }
 
   async #confirm({ revision, ids }: LastBatch): Promise<void> {
     if (revision === this.#revision) return;
     const gone = new Set(
-      await this.#host.store.write("strict", async ({ requests, unrelayed }): Promise<string[]> => {
+      await this.#host.store.write("strict", ids, async ({ requests, unrelayed }): Promise<string[]> => {
         for (const id of ids) unrelayed.delete(id);
         const counts = await Promise.all(ids.map((id) => resultOf(requests.index("id").count(id))));
         return ids.filter((_, index) => counts[index] === 0);
@@ -122,6 +129,6 @@ function nextBatch(records: Listed[], failed: ReadonlySet<string>): Listed[] {
     if (isLeased(record) || failed.has(record.id)) blocked.add(record.key);
     return !blocked.has(record.key);
   });
-  const large = ready.findIndex(({ isLarge }) => isLarge);
+  const large = ready.findIndex(({ isLarge, request }) => isLarge || sizeOf(request) >= LARGE_BODY);
   return large < 0 ? ready : ready.slice(0, Math.max(1, large));
 }

@@ -7,22 +7,22 @@ import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../uti
 import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
-import { isFailed } from "../record.js";
+import { isFailed, KEEP_OUTCOMES } from "../record.js";
 import { adopt, isRequest } from "./adopt.js";
 import { HandOver } from "./hand-over.js";
+import { moveOutcomes } from "./outcomes.js";
 import { reconcile } from "./reconcile.js";
 import { sender } from "./sender.js";
 
-const DAY = 86_400_000;
-
 export async function openEngine(host: Host, wasm: string | URL | undefined = host.settings.wasm): Promise<Engine> {
-  const { name, store, answers, closed } = host;
+  const { name, store, closed } = host;
   await init(wasm);
   const broker = await openBroker(name, {
-    definitions: { queues: { [QUEUE]: { keepOutcomes: DAY } } },
+    definitions: { queues: { [QUEUE]: { keepOutcomes: KEEP_OUTCOMES } } },
     signal: closed,
   });
   const hook: FetchHook = Reflect.get(broker, FETCH);
+  await moveOutcomes(store, hook);
   const pending = coalesced(hook.pendingReader<StoredRequest>(QUEUE));
   const handOver = new HandOver(host, broker, hook, pending);
   const activation = broker.activate(QUEUE, sender(host, broker, handOver, pending), {
@@ -31,7 +31,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
   });
   // The host opens another broker when this one has closed.
   activation.done.finally(() => broker.close()).catch(() => {});
-  broker.addEventListener("changed", ({ detail }) => detail.queues.includes(QUEUE) && host.refresh());
+  broker.addEventListener("changed", ({ detail }) => detail.queues.includes(QUEUE) && host.refreshSoon());
   broker.addEventListener("message-failed", ({ detail: { next, error } }): void => {
     if (next === "error-queue" && !host.unsent.isUsed)
       report(
@@ -60,7 +60,6 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
     problemOf: (id): string | undefined => handOver.problems.get(id)?.text,
     async reconcile(records): Promise<Row[]> {
       const ids = new Set(records.map(({ id }) => id));
-      for (const id of answers.keys()) if (!ids.has(id) && !store.leases.own.has(id)) answers.delete(id);
       const rows = await pending();
       await reconcile(store, records, rows);
       const unrecorded = new Set(rows.map(({ messageId }) => messageId).filter((id) => !ids.has(id)));

@@ -1,14 +1,15 @@
 // Copies to the records what has become of their messages, so that pages without the engine know it too.
+import { recordWith } from "../database.js";
 import type { Row } from "../host.js";
-import { isFailed, laneOf, type Listed, type RequestRecord } from "../record.js";
-import { recordWith, type RequestStore } from "../store.js";
+import { isFailed, isRelayed, laneOf, type Listed, type RequestRecord } from "../record.js";
+import type { RequestStore } from "../store.js";
 
 /** `pending` must have been read after `records`: a relayed request that it lacks is then finished. */
 export async function reconcile(store: RequestStore, records: Listed[], pending: Row[]): Promise<void> {
   const rows = new Map(pending.map((row) => [row.messageId, row]));
   const finished = new Map<string, undefined>();
   const changed = new Map<string, Partial<RequestRecord>>();
-  for (const record of records.filter(({ phase }) => phase === "relayed")) {
+  for (const record of records.filter(isRelayed)) {
     const row = rows.get(record.id);
     if (row === undefined) finished.set(record.id, undefined);
     else if (row.state !== "failed" && isFailed(record)) changed.set(record.id, retried(record));
@@ -21,6 +22,7 @@ export async function reconcile(store: RequestStore, records: Listed[], pending:
 /** The changes to the record of a request that has failed. */
 export const failed = ({ headers, lastError, mayBeApplied }: Row): Partial<RequestRecord> => ({
   lane: undefined,
+  answer: undefined,
   failure: headers,
   lastError,
   mayBeApplied,
@@ -35,7 +37,7 @@ export async function change(
   changes: Map<string, Partial<RequestRecord> | undefined>,
 ): Promise<void> {
   if (changes.size === 0) return;
-  await store.write("relaxed", (stores) =>
+  await store.write("relaxed", [...changes.keys()], (stores) =>
     Promise.all(
       [...changes].map(async ([id, fields]): Promise<void> => {
         const record = await recordWith(stores, id);
@@ -45,8 +47,4 @@ export async function change(
       }),
     ),
   );
-  store.known = store.known.flatMap((record) => {
-    const fields = changes.get(record.id);
-    return fields ? { ...record, ...fields } : changes.has(record.id) ? [] : record;
-  });
 }

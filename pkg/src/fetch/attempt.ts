@@ -1,8 +1,9 @@
-// The direct attempt: the one request that the calling tab sends without the engine. `http/` builds it and judges its answer.
+// One attempt without the engine, direct or early. `http/` builds it and judges its answer.
+import { Blocked, type Exchange, mayBeBlocked, unlessBlocked } from "../http/blocked.js";
 import { forBridge, goesNative } from "../http/capacitor.js";
 import { announced, fetchAsOwn } from "../http/own-attempts.js";
 import { addHeaders, type Init, initOf, mayForbidKey, neverLeft, send, Unanswered } from "../http/send.js";
-import { timeLimit } from "../http/settings.js";
+import { headersToSend, timeLimit } from "../http/settings.js";
 import type { Call } from "../http/target.js";
 import { judgeDirect } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
@@ -11,30 +12,25 @@ import { shown } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { within } from "../util/waiting.js";
-import type { Answer } from "./host.js";
 import { type RequestRecord, sizeOf } from "./record.js";
 import { failureText, type Settings } from "./settings.js";
 
-/** One call of `fetch` that matches. */
-export interface Write {
+/** A request that this page sends. */
+export interface Outgoing {
   readonly id: string;
-  readonly key: string | null;
   readonly request: Request;
   /** A copy of the caller's. A replacement for `fetch` may have fields of its own. */
   readonly init: RequestInit;
   readonly settings: Settings;
   /** Aborts when the page is left. */
   readonly left: AbortSignal;
-  /** Ends the direct attempt. */
+  /** Ends the attempt. */
   readonly abort: AbortController;
-  storedIn?: "database" | "journal";
-  /** The direct attempt, once it has begun. */
-  running?: Promise<Attempted>;
 }
 
 export interface Attempted {
-  answer?: Answer;
-  /** The answer is for the caller. */
+  answer?: { response: Response; call: Call };
+  /** The answer is one that a waiting caller gets. */
   isFinal?: boolean;
   /** What plain `fetch` would have rejected with. */
   error?: unknown;
@@ -55,7 +51,7 @@ export function responseOf({ answer, error }: Attempted): Response {
  * The stored body lets a server which compares the attempts of a key find the same bytes. Without one, the Request itself goes.
  */
 async function withCall<T>(
-  write: Write,
+  write: Outgoing,
   stored: StoredRequest | undefined,
   work: (call: Call) => Promise<T>,
 ): Promise<T> {
@@ -68,7 +64,8 @@ async function withCall<T>(
     keepalive,
     headers: new Headers(request.headers),
   };
-  const given = settings.fixedHeaders ? new Headers([...settings.fixedHeaders]) : await settings.headers(url, request);
+  const fixed = !settings.checkUser && settings.fixedHeaders;
+  const given = fixed ? new Headers([...fixed]) : await headersToSend(settings, url, request);
   if (init.headers.has("authorization")) {
     if (!given.has("authorization"))
       report("`headers` has no Authorization header", url, "If this request is queued, it is sent without one.");
@@ -81,7 +78,7 @@ async function withCall<T>(
 }
 
 /** For a request that could not be stored: it has no time limit, and the caller gets whatever `fetch` gives. */
-export function sendOnce(write: Write, stored: StoredRequest | undefined, closed: AbortSignal): Promise<Response> {
+export function sendOnce(write: Outgoing, stored: StoredRequest | undefined, closed: AbortSignal): Promise<Response> {
   const { signal } = write.request;
   const sending = withCall(write, stored, ({ input, init }) => {
     closed.throwIfAborted();
@@ -91,31 +88,44 @@ export function sendOnce(write: Write, stored: StoredRequest | undefined, closed
   return unlessAborted(sending, signal);
 }
 
-/** Never rejects. `maySend` is asked at the last moment, because the page may have been frozen since the request was stored. */
+/**
+ * Never rejects. `maySend` is asked at the last moment, because the page may have been frozen since the lease began.
+ * `past` is the record from before an early attempt.
+ */
 export async function attempt(
-  write: Write,
+  write: Outgoing,
   stored: StoredRequest | undefined,
   maySend: () => boolean,
+  past?: RequestRecord,
 ): Promise<Attempted> {
   const { settings, abort } = write;
   const limit = timeLimit(settings, stored ? sizeOf(stored) : 0);
   let isSent = false;
-  const exchange = async (call: Call): Promise<Attempted> => {
+  const exchange: Exchange<Attempted> = async (call, check) => {
     if (abort.signal.aborted || !maySend()) return UNSENT;
     isSent = true;
+    const response = await send(call, settings, abort.signal);
+    check?.(response);
+    return answered(response, call);
+  };
+  const run = async (call: Call): Promise<Attempted> => {
     const wasOffline = isOffline();
     try {
-      return await answered(await send(call, settings, abort.signal), call);
+      const isSuspect = past && mayBeBlocked(past.mayBeApplied, past.lastError);
+      return await (isSuspect ? unlessBlocked(call, settings, exchange) : exchange(call));
     } catch (error) {
       abort.signal.throwIfAborted();
       const [lastError, cause] = [shown(error).message, error instanceof Unanswered ? error.cause : error];
+      if (error instanceof Blocked)
+        return { changes: { mayBeApplied: true, lastError, answer: { error: lastError, isBlocked: true } } };
       if (mayForbidKey(call)) report("A request to another origin was queued", cause, lastError);
       return { error: cause, changes: { mayBeApplied: !neverLeft(error, wasOffline), lastError } };
     }
   };
   try {
-    return await within(limit, unlessAborted(withCall(write, stored, exchange), abort.signal));
+    return await within(limit, unlessAborted(withCall(write, stored, run), abort.signal));
   } catch (error) {
+    if (abort.signal.aborted) return { error, changes: { mayBeApplied: isSent } };
     abort.abort(error);
     const lastError = isSent
       ? `The answer took longer than \`timeout\`, ${limit} ms.`
@@ -131,9 +141,9 @@ async function answered(response: Response, call: Call): Promise<Attempted> {
   // Any refusal may ask for a pause, because the request is queued if the answer is late. Another tab may then send it.
   const retryAfter =
     value === null || status < 400 ? undefined : { value, date: headers.get("date") ?? "", at: Date.now() };
-  const lastError = isFinal && !retryAfter ? null : `The server answered ${status}.`;
+  const lastError = `The server answered ${status}${retryAfter ? ", and asked for a pause" : ""}.`;
   return {
-    answer: { response, sent: new Headers(call.init.headers) },
+    answer: { response, call },
     isFinal,
     error: rejection && new TypeError(rejection),
     changes: { mayBeApplied: effect === "possible", lastError, retryAfter },

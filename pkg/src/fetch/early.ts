@@ -1,0 +1,131 @@
+// Early attempts: until the engine is ready, the page sends the oldest queued request of each key under a lease.
+import { MOST_AT_ONCE } from "../http/gates.js";
+import { timeLimit } from "../http/settings.js";
+import { uuid } from "../util/uuid.js";
+import { doubled } from "../util/waiting.js";
+import { attempt, type Outgoing } from "./attempt.js";
+import { conclude, isForEngine } from "./conclude.js";
+import type { EngineLoader } from "./engine-loader.js";
+import { type Host, SIGNED_OUT } from "./host.js";
+import { isLive, leaseLength } from "./leases.js";
+import { isBacklog, isLeased, type Listed, pauseLeft, sizeOf } from "./record.js";
+
+/** Milliseconds from one attempt to the next. The wait doubles up to the longest. */
+const FIRST_WAIT = 1_000;
+const LONGEST_WAIT = 10_000;
+
+const originOf = ({ request }: Listed): string => new URL(request.url).origin;
+
+export class EarlyAttempts {
+  readonly #host: Host;
+  readonly #loader: EngineLoader;
+  readonly #running = new Set<string>();
+  /** What `endWaits` has asked of the next list. */
+  #toEnd: { pauses?: boolean } | undefined;
+  /** The waits and the pauses that were ended, each by the instant at which it began. */
+  #endedWaits = new Set<number | undefined>();
+  #endedPauses = new Set<number | undefined>();
+  /** After a failure of the storage, no attempt begins before this time by `performance.now()`. */
+  #resumeAt = 0;
+
+  constructor(host: Host, loader: EngineLoader) {
+    this.#host = host;
+    this.#loader = loader;
+  }
+
+  /** `pauses`: also those that servers have asked for. */
+  endWaits(pauses?: boolean): void {
+    this.#toEnd = pauses ? { pauses } : (this.#toEnd ?? {});
+  }
+
+  /** Whether no early attempt will send the request soon. */
+  readonly needsEngine = (record: Listed): boolean =>
+    isBacklog(record) &&
+    (isForEngine(this.#host.settings) ||
+      (!isLeased(record) && (!isSendable(record) || this.#pauseLeft(record) > LONGEST_WAIT)));
+
+  /** Takes all the records, begins the attempts that are due, and returns whether there are any. */
+  start(records: Listed[]): boolean {
+    const { settings, closed, left } = this.#host;
+    if (this.#toEnd) this.#endedWaits = new Set(records.map(({ lease, triedAt }) => lease?.since ?? triedAt));
+    if (this.#toEnd?.pauses) this.#endedPauses = new Set(records.map(({ retryAfter }) => retryAfter?.at));
+    this.#toEnd = undefined;
+    if (this.#loader.engine || isForEngine(settings) || closed.aborted || left.aborted) return false;
+    const due = performance.now() < this.#resumeAt ? [] : this.#due(records);
+    for (const record of due) void this.#run(record);
+    return due.length > 0;
+  }
+
+  #due(records: Listed[]): Listed[] {
+    const paused = new Set(records.filter((record) => this.#pauseLeft(record) > 0).map(originOf));
+    const firstOfLane = new Map<string | undefined, Listed>();
+    for (const record of records) if (!firstOfLane.has(record.lane)) firstOfLane.set(record.lane, record);
+    const free = [...firstOfLane.values()].filter(
+      (record) => isSendable(record) && !this.#running.has(record.id) && !paused.has(originOf(record)),
+    );
+    const isWaiting = ({ tries = 0, triedAt = 0 }: Listed): boolean =>
+      !this.#endedWaits.has(triedAt) && Math.abs(Date.now() - triedAt) < doubled(FIRST_WAIT, tries, LONGEST_WAIT);
+    // A failed attempt keeps its place while it waits, so an outage costs few requests however many keys there are.
+    const taken = this.#running.size + free.filter((record) => record.tries && isWaiting(record)).length;
+    return free
+      .filter((record) => !isWaiting(record))
+      .sort((one, other) => (one.tries ?? 0) - (other.tries ?? 0))
+      .slice(0, Math.max(0, MOST_AT_ONCE - taken));
+  }
+
+  #pauseLeft(record: Listed): number {
+    return this.#endedPauses.has(record.retryAfter?.at) ? 0 : pauseLeft(record);
+  }
+
+  async #run(record: Listed): Promise<void> {
+    const { store, closed } = this.#host;
+    const abort = new AbortController();
+    const over = new AbortController();
+    closed.addEventListener("abort", () => abort.abort(), { signal: over.signal });
+    this.#running.add(record.id);
+    const isStuck = await this.#attempt(record, abort, over.signal).catch((): boolean => {
+      this.#resumeAt = performance.now() + FIRST_WAIT;
+      return true;
+    });
+    this.#running.delete(record.id);
+    abort.abort();
+    over.abort();
+    if (closed.aborted) return store.disconnect();
+    // The download begins only now, so that it does not get the link first when that returns.
+    if (isStuck) this.#loader.loadIfDue();
+    store.cache.notify();
+    this.start(await store.list().catch(() => []));
+  }
+
+  /** Resolves with whether the request has failed repeatedly. */
+  async #attempt(seen: Listed, abort: AbortController, over: AbortSignal): Promise<boolean> {
+    const { store, left, settings } = this.#host;
+    const [leaseId, tries] = [uuid(), (seen.tries ?? 0) + 1];
+    const [stored = seen.request, hasLock] = await Promise.all([
+      store.requestOf(seen),
+      store.leases.hold(leaseId, left, over),
+    ]);
+    const ms = leaseLength(timeLimit(settings, sizeOf(stored)), hasLock);
+    const [lease, began] = [{ id: leaseId, since: Date.now(), ms, hasLock, queuedAt: 0 }, performance.now()];
+    const past = await store.claim(seen, { lease, tries, mayBeApplied: true, retryAfter: undefined });
+    if (past === undefined) return false;
+
+    const checkUser = async (): Promise<void> => {
+      if (await store.isSignedOut()) throw new Error(SIGNED_OUT);
+    };
+    const { url, method, headers } = stored;
+    const request = new Request(url, { method, headers });
+    const outgoing: Outgoing = { id: seen.id, request, init: {}, settings: { ...settings, checkUser }, left, abort };
+    const attempted = await attempt(outgoing, stored, () => !left.aborted && isLive(lease, began), past);
+    const leased = { ...past, lease, tries };
+    const conclusion = await conclude(outgoing, leased, attempted, past.mayBeApplied);
+    await store.update(leased, conclusion);
+    return tries > 1 && !conclusion.isDone;
+  }
+
+  get isRunning(): boolean {
+    return this.#running.size > 0;
+  }
+}
+
+const isSendable = ({ phase, answer }: Listed): boolean => phase === "queued" && answer === undefined;
