@@ -25,18 +25,21 @@ export async function timed(work) {
  * One line of the table. Each of `sides`, by name, is { before?(round), work(round), after?(round) }: only `work` is timed, and `after`
  * throws when the work was not done. `operations` is how many one round holds. The ratio is that of `ours` to the fastest of `rivals`.
  * `addedTo` names a side whose work is part of all others. Their times are then what they add to it in the same round.
+ * With `apart`, one side's `after` ends before the next side's `before` begins. That is for sides that work in the background.
  */
-export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours = OURS, rivals, addedTo }, tell = () => {}) {
+export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours = OURS, rivals, addedTo, apart = false }, tell = () => {}) {
   const names = Object.keys(sides);
   const times = Object.fromEntries(names.map((name) => [name, []]));
   for (let round = 0; round < rounds + warmUp; round += 1) {
     const order = names.map((_, index) => names[(index + round) % names.length]);
-    for (const name of order) await sides[name].before?.(round);
-    for (const name of order) {
-      const ms = await timed(() => sides[name].work(round));
-      if (round >= warmUp) times[name].push(ms);
+    for (const group of apart ? order.map((name) => [name]) : [order]) {
+      for (const name of group) await sides[name].before?.(round);
+      for (const name of group) {
+        const ms = await timed(() => sides[name].work(round));
+        if (round >= warmUp) times[name].push(ms);
+      }
+      for (const name of group) await sides[name].after?.(round);
     }
-    for (const name of order) await sides[name].after?.(round);
     tell(round + 1, rounds + warmUp);
   }
   for (const name of names) {

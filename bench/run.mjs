@@ -44,7 +44,8 @@ async function bench(name, server, { quick, line, largest }) {
   const browser = await launch(name, { protocolTimeout: LIMIT, networkEnabled: false });
   try {
     const version = await browser.version();
-    const page = await openPage(browser, new URL("bench.html", server.url).href);
+    // The browser logs each request that fails while fetch-link.mjs has cut the link.
+    const page = await openPage(browser, new URL("bench.html", server.url).href, { allow: [/^console: Failed to load resource: net::.*\/bench-link\//] });
     await page.waitForFunction("Boolean(globalThis.bench)");
     const lines = await page.evaluate("bench.lines");
     const known = lines.map(({ id }) => id);

@@ -2,6 +2,7 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { ROOT } from "../tests/js/support/paths.mjs";
+import { handleLink } from "./first-visit/link-server.mjs";
 import { handleFirstVisit } from "./first-visit/server.mjs";
 
 const { build } = createRequire(join(ROOT, "pkg/package.json"))("esbuild");
@@ -24,8 +25,27 @@ async function bundle(contents) {
   return outputFiles[0].text;
 }
 
+/** @type {number[]} */
+const arrivals = [];
+
+/** A POST records its `n`, and is answered after `wait` milliseconds. A GET takes what was recorded. */
+function handleArrival({ method, url }, response) {
+  const answer = (value) => response.writeHead(200, { "Content-Type": "application/json", "Cache-Control": "no-store" }).end(JSON.stringify(value));
+  if (method === "GET") return void answer(arrivals.splice(0));
+  const query = new URLSearchParams(url.split("?")[1]);
+  const wait = Number(query.get("wait"));
+  arrivals.push(Number(query.get("n")));
+  if (wait > 0) setTimeout(answer, wait, {});
+  else answer({});
+}
+
 /** A `handle` for `serve`. */
-export function handleBench({ url }, response) {
+export function handleBench(request, response) {
+  const { url } = request;
+  if (url.startsWith("/bench-arrivals")) {
+    handleArrival(request, response);
+    return true;
+  }
   if (url === "/bench-accept") {
     response.writeHead(200, { "Content-Type": "application/json" }).end("{}");
     return true;
@@ -34,7 +54,7 @@ export function handleBench({ url }, response) {
     setTimeout(() => response.writeHead(200, { "Content-Type": "application/json" }).end("{}"), WAITS.get(url));
     return true;
   }
-  if (!PEERS.has(url)) return handleFirstVisit(url, response);
+  if (!PEERS.has(url)) return handleFirstVisit(url, response) || handleLink(request, response);
   if (!bundles.has(url)) bundles.set(url, bundle(PEERS.get(url)));
   bundles.get(url).then(
     (code) => response.writeHead(200, { "Content-Type": "text/javascript", "Cache-Control": "no-store" }).end(code),

@@ -1,6 +1,7 @@
 /** Serves the pages of this folder as gzipped production bundles. The slow link is made here, because only Chromium's driver can throttle. */
+import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
-import { basename, join } from "node:path";
+import { basename, extname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import { ROOT } from "../../tests/js/support/paths.mjs";
@@ -13,8 +14,9 @@ const PREFIX = "/bench-first-visit/";
 /** 400 kbit/s. */
 const BYTES_PER_MS = 50;
 /** Milliseconds before each answer, so that a chain of imports has its cost. */
-const ROUND_TRIP = 150;
+export const ROUND_TRIP = 150;
 const PACKET = 1_460;
+const TYPES = { ".html": "text/html", ".js": "text/javascript", ".wasm": "application/wasm" };
 
 /** @type {Promise<Map<string, Buffer>> | undefined} */
 let built;
@@ -25,7 +27,7 @@ let freeAt = 0;
 async function buildPages() {
   const files = new Map();
   // In one build, the pages would get a common chunk.
-  for (const page of ["pocket-broker", "dexie"]) {
+  for (const page of ["pocket-broker", "dexie", "link"]) {
     const { outputFiles } = await build({
       entryPoints: [join(ROOT, `bench/first-visit/${page}.mjs`)],
       nodePaths: [join(ROOT, "tests/js/node_modules")],
@@ -43,18 +45,25 @@ async function buildPages() {
       gzipSync(`<!doctype html><meta charset="utf-8"><script type="module" src="${page}.js"></script>`),
     );
   }
+  // The entry names these with `new URL`. Vite and webpack emit such files, but esbuild does not.
+  for (const path of ["pkg/dist/fetch-spare.js", "pkg/wasm/pocket_broker_bg.wasm"])
+    files.set(basename(path), gzipSync(await readFile(join(ROOT, path)), { level: 9 }));
   return files;
 }
 
-/** @param {string} name @param {ServerResponse} response @returns {Promise<void>} */
-async function sendSlowly(name, response) {
+/**
+ * @param {string} name
+ * @param {ServerResponse} response
+ * @param {{ isDown: boolean, bytes: number }} [link] counts the bytes sent, and breaks the download when it goes down
+ * @returns {Promise<void>}
+ */
+export async function sendSlowly(name, response, link = { isDown: false, bytes: 0 }) {
   built ??= buildPages();
   const bytes = (await built).get(name);
   if (bytes === undefined) return void response.writeHead(404).end();
   await pause(ROUND_TRIP);
-  const type = name.endsWith(".html") ? "text/html" : "text/javascript";
   response.writeHead(200, {
-    "Content-Type": type,
+    "Content-Type": TYPES[extname(name)],
     "Content-Encoding": "gzip",
     "Content-Length": bytes.length,
     "Cache-Control": "no-store",
@@ -65,6 +74,8 @@ async function sendSlowly(name, response) {
     const packet = bytes.subarray(at, at + PACKET);
     freeAt += packet.length / BYTES_PER_MS;
     await pause(Math.max(0, freeAt - performance.now()));
+    if (link.isDown) return void response.destroy();
+    link.bytes += packet.length;
     response.write(packet);
   }
   response.end();
