@@ -5,7 +5,7 @@ import { resultOf } from "../util/indexed-db.js";
 import { sleep } from "../util/waiting.js";
 import { type Database, entryOf, recordWith, type Stores } from "./database.js";
 import { leaseIdOf, type Leases } from "./leases.js";
-import { type Entry, isCallerWaiting, type Listed, type Phase, type RequestRecord } from "./record.js";
+import { type Entry, isBacklog, isCallerWaiting, type Listed, type Phase, type RequestRecord } from "./record.js";
 
 /** Milliseconds between reads while waiting for another tab. One that dies sends no notification. */
 export const POLL = 1_000;
@@ -28,7 +28,8 @@ export class RecordCache {
   readonly #outdated = new Set<string>();
   /** The connection of the last read. With any other, changes may have been missed, and everything is read. */
   #source: IDBDatabase | undefined;
-  #isReading = false;
+  /** During a read, the ids of the listed records that it reads again. */
+  #reading: Set<string> | undefined;
   #mustVerify = false;
   /** By id, the records that this page has added and not removed, until they are read. */
   readonly #unlisted = new Map<string, RequestRecord>();
@@ -65,7 +66,12 @@ export class RecordCache {
 
   /** Whether `get` has every change to the record that this page has heard of. */
   isCurrent(id: string): boolean {
-    return this.#source !== undefined && !this.#isReading && this.#listed.has(id) && !this.#outdated.has(id);
+    return this.#source !== undefined && this.#listed.has(id) && !this.#outdated.has(id) && !this.#reading?.has(id);
+  }
+
+  /** Whether a new request of the lane is sure to be queued. */
+  hasBacklog(lane: string): boolean {
+    return this.records.some((record) => record.lane === lane && isBacklog(record) && this.isCurrent(record.id));
   }
 
   /** Makes the next read count the records, in case a notification was lost. */
@@ -76,7 +82,7 @@ export class RecordCache {
   /** All records, oldest first. */
   readonly read: () => Promise<Listed[]> = coalesced(async (): Promise<Listed[]> => {
     const added = [...this.#unlisted.keys()];
-    this.#isReading = true;
+    this.#reading ??= new Set();
     for (let isComplete = false; !isComplete; ) {
       await this.#database.transact("readonly", (stores) => this.#readChanges(stores));
       if (this.#database.isDeleted) this.#entries.clear();
@@ -85,7 +91,7 @@ export class RecordCache {
       for (const { id } of ended) this.#outdated.add(id);
       isComplete = ended.length === 0;
     }
-    this.#isReading = false;
+    this.#reading = undefined;
     for (const id of added) this.#unlisted.delete(id);
     if (this.#entries.size + this.#unlisted.size === 0) this.#unstored.clear();
     this.#listed = this.#withPhases();
@@ -96,11 +102,13 @@ export class RecordCache {
     const { requests, done } = stores;
     const entries = this.#entries;
     if (this.#source !== requests.transaction.db) {
+      this.#reading = new Set(this.#listed.keys());
       entries.clear();
       this.#last = 0;
     }
     this.#source = this.#channel && requests.transaction.db;
     const ids = [...this.#outdated].filter((id) => entries.has(id));
+    for (const id of ids) this.#reading?.add(id);
     const counting = this.#mustVerify && entries.size > 0 && resultOf(requests.count());
     this.#outdated.clear();
     this.#mustVerify = false;
@@ -149,8 +157,12 @@ export class RecordCache {
     this.#unlisted.set(record.id, record);
   }
 
+  /** This page has deleted them, so they need not be read again. */
   noteRemoved(records: RequestRecord[]): void {
-    for (const { id } of records) this.#unlisted.delete(id);
+    for (const { id } of records) {
+      this.#unlisted.delete(id);
+      this.#entries.delete(id);
+    }
   }
 
   noteUnstored(record: RequestRecord, changes: Partial<RequestRecord>): void {
@@ -171,7 +183,7 @@ export class RecordCache {
   }
 
   #note([ids, unstored]: Notification): void {
-    for (const id of ids) if (this.#isReading || this.#entries.has(id)) this.#outdated.add(id);
+    for (const id of ids) if (this.#reading || this.#entries.has(id)) this.#outdated.add(id);
     if (unstored) this.#unstored.set(...unstored);
   }
 
@@ -180,7 +192,7 @@ export class RecordCache {
     this.#changed.abort(0);
     this.#changed = new AbortController();
     // The usual online write is never listed, and its removal needs no read.
-    if (this.#isReading || this.#entries.size > 0) this.#onChange();
+    if (this.#reading || this.#listed.size > 0) this.#onChange();
   }
 
   /** Resolves at the next change, or when it is time to read anyway. */

@@ -1,8 +1,12 @@
 // A call as a stored request. Reading a body back from a Request takes about as long as a commit, which a closing page does not have.
-import { LARGE, withBodyOf, withoutBody } from "../http/to-stored-request.js";
+import { LARGE, withBodyOf, withBytes, withoutBody } from "../http/to-stored-request.js";
+import { peek } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
 import { safely } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
+
+/** A body of up to so many bytes is read in one go. */
+const SHORT = 65_536;
 
 export interface Capture {
   /** A copy that needed no reading, if the kind of body allows one. */
@@ -22,7 +26,11 @@ export function capture(request: Request, input: RequestInfo | URL, init: Reques
   const copy = request.keepalive ? copyOf(given, head) : undefined;
   return {
     now: copy === undefined ? undefined : withBody(copy),
-    read: () => withBodyOf(request, head),
+    read: async (): Promise<StoredRequest> => {
+      // `withBodyOf` makes a Blob, which takes calls to another process. Firefox has no stream of a Request.
+      const start = request.body && (await peek(request, SHORT).catch(() => undefined));
+      return start?.isWhole ? withBytes(head, start.bytes.buffer) : withBodyOf(request, head);
+    },
   };
 }
 

@@ -23,8 +23,8 @@ const SHORT_LIST = 10;
 /** Milliseconds from `pagehide` within which Firefox interrupts a closing tab. */
 const INTERRUPTION = 30;
 
-/** Milliseconds between two reads of a list. A backlog takes longer than that to send, so its end shows at once. */
-const paceOf = (records: number): number => Math.min(records, 200 + records / 4);
+/** Milliseconds between two reads of a long list. Each one makes new rows for `unsent`. */
+const paceOf = (records: number): number => 250 + records / 4;
 
 /** Firefox ends the script that is running, once, when it closes a site's last tab. Better this loop than a listener that saves. */
 function awaitInterruption({ isTrusted, persisted }: PageTransitionEvent): void {
@@ -65,7 +65,6 @@ export class Coordinator implements Host {
     return this.#page.signal;
   }
 
-  /** Reads what has changed, and acts on it. Never rejects. */
   readonly refresh: () => Promise<void> = coalesced(() =>
     outsideAngular(async (): Promise<void> => {
       const { store, unsent, loader, closed } = this;

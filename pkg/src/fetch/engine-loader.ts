@@ -22,7 +22,7 @@ export class EngineLoader {
   }
 
   load(): Promise<Engine> {
-    this.#loading ??= this.#start().finally(this.#host.refreshSoon);
+    this.#loading ??= this.#start().finally(() => void this.#host.refresh());
     return this.#loading;
   }
 
@@ -40,7 +40,7 @@ export class EngineLoader {
       const engine = await this.#open(this.#host);
       engine.broker.addEventListener("close", (): void => {
         this.#backOff();
-        this.#host.refreshSoon();
+        void this.#host.refresh();
       });
       [this.engine, this.error] = [engine, undefined];
       this.endWait();

@@ -23,7 +23,9 @@ export interface Host {
   readonly left: AbortSignal;
   /** `isUsed`: the application reads the list, and so learns of failed requests. */
   readonly unsent: { readonly isUsed: boolean };
-  /** Reads what has changed, and acts on it. With a long list, that may wait for more changes. */
+  /** Reads what has changed, and acts on it. Never rejects. */
+  readonly refresh: () => Promise<void>;
+  /** The same, but with a long list it may wait for more changes. */
   readonly refreshSoon: () => void;
   /** A caller is about to get "queued". `record` has the whole request. */
   queued(record: RequestRecord): void;

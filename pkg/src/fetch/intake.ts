@@ -127,7 +127,8 @@ export class Intake {
   async #store(write: Write, { now, read }: Capture, place: Place, over: AbortSignal): Promise<Stored> {
     const { id, key, request, settings, left } = write;
     const { store } = this.#host;
-    const locked = !left.aborted && store.leases.hold(id, left, over);
+    const isBehind = store.cache.hasBacklog(laneOf(key));
+    const locked = !isBehind && !left.aborted && store.leases.hold(id, left, over);
     const beginWait = (): [number, Promise<void>] => [Date.now() + settings.wait, sleep(settings.wait, over)];
     let [queuedAt, waited] = beginWait();
     const readInTime = async (): Promise<StoredRequest> => {
@@ -150,8 +151,9 @@ export class Intake {
     stopIfJournaled();
     const limit = timeLimit(settings, sizeOf(stored));
     let leasedAt = 0;
-    const leaseFor = (mayWait: boolean): Lease => {
+    const leaseFor = (mayWait: boolean): Lease | undefined => {
       stopIfJournaled();
+      if (isBehind) return undefined;
       leasedAt = performance.now();
       const ms = leaseLength(limit, hasLock, mayWait ? settings.wait : 0);
       return { since: Date.now(), ms: left.aborted ? 0 : ms, hasLock, queuedAt };

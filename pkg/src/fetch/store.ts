@@ -112,8 +112,10 @@ export class RequestStore {
         // Other tabs do the same, so the journal is read when this transaction has its turn.
         await resultOf(stores.state.count());
         const all = journal.list();
+        // Its page may have sent it.
         for (const { order: _, ...record } of all)
-          if (!(await recordWith(stores, record.id))) await insert(stores, record, () => undefined);
+          if (!(await recordWith(stores, record.id)))
+            await insert(stores, { ...record, mayBeApplied: true }, () => undefined);
         return all;
       });
       for (const { id } of records ?? []) journal.remove(id);
@@ -212,13 +214,13 @@ export class RequestStore {
   }
 }
 
-/** `isFirst`: its lane has no earlier request. */
+/** `isFirst`: it has a lease, and its lane has no earlier request. */
 export interface Added {
   record: RequestRecord;
   isFirst: boolean;
 }
 
-/** Gives a request's lease. `mayWait`: an earlier direct attempt of its lane may come first. */
+/** Gives a request's lease, if it is to have one. `mayWait`: an earlier direct attempt of its lane may come first. */
 type LeaseFor = (mayWait: boolean) => Lease | undefined;
 
 interface Batch {
@@ -235,27 +237,25 @@ function expire(done: IDBObjectStore): void {
   done.delete(IDBKeyRange.upperBound([Date.now() - KEEP_OUTCOMES]));
 }
 
-async function insert({ requests, unrelayed }: Stores, given: NewRecord, leaseFor: LeaseFor): Promise<Added> {
+async function insert(
+  { requests, unrelayed }: Stores,
+  given: NewRecord & { mayBeApplied?: boolean },
+  leaseFor: LeaseFor,
+): Promise<Added> {
+  const lease = leaseFor(false);
+  const draft = { mayBeApplied: lease !== undefined, ...given, ...listable(given.request), lease, lastError: null };
   // The lane is usually empty, so the writes do not wait for the read.
-  const draft = {
-    ...given,
-    ...listable(given.request),
-    lease: leaseFor(false),
-    mayBeApplied: true,
-    lastError: null,
-  };
   const [first, order] = await Promise.all([
-    resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
+    lease && resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
     resultOf(requests.add(draft)),
-    unrelayed.add(draft.isLarge ? given.request.body : null, given.id),
-    unrelayed.add(null, queuedMark(given.id)),
+    unrelayed.put(draft.isLarge ? given.request.body : null, given.id),
+    unrelayed.put(null, queuedMark(given.id)),
   ]);
   const record: RequestRecord = { ...draft, order: order as number };
-  // A request from the journal has no lease, and its page may have sent it.
-  if (first !== undefined && record.lease) {
+  if (first !== undefined) {
     record.lease = isCallerWaiting(first) ? leaseFor(true) : undefined;
     record.mayBeApplied = record.lease !== undefined;
     requests.put(record);
   }
-  return { record, isFirst: first === undefined };
+  return { record, isFirst: lease !== undefined && first === undefined };
 }

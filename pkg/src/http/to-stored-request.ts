@@ -42,7 +42,6 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
 }
 
 export async function withBodyOf(request: Request, stored: StoredRequest): Promise<StoredRequest> {
-  const { headers } = stored;
   // Both are cloned now, because the caller may use the request before this call resolves.
   const [whole, small] = [request.clone(), request.clone()];
   try {
@@ -52,14 +51,16 @@ export async function withBodyOf(request: Request, stored: StoredRequest): Promi
       await new Response(blob.slice(-1)).text();
       return { ...stored, body: blob };
     }
-    const bytes = await small.arrayBuffer();
-    return bytes.byteLength
-      ? { ...stored, body: TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : bytes }
-      : stored;
+    return withBytes(stored, await small.arrayBuffer());
   } catch (cause) {
     throw invalid("request", `can't be read (${cause}). If its body holds a File, that may have changed or gone`);
   }
 }
+
+export const withBytes = (stored: StoredRequest, bytes: ArrayBuffer): StoredRequest =>
+  bytes.byteLength
+    ? { ...stored, body: TEXT.test(stored.headers["content-type"] ?? "") ? asText(bytes) : bytes }
+    : stored;
 
 export function withoutBody(request: Request): StoredRequest {
   const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));

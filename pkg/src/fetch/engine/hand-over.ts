@@ -37,12 +37,15 @@ export class HandOver {
     const failed = new Set([...this.problems].filter(([, { until }]) => until > performance.now()).map(([id]) => id));
     const { store } = this.#host;
     let limit = BATCH;
+    let last: number | undefined;
     while (!this.#host.closed.aborted) {
       // The records must be read after this revision was confirmed.
       const revision = this.#revision;
       const records = await store.list();
       if (store.cache.hasDone) await moveOutcomes(store, this.#hook);
-      const batch = nextBatch(records, failed).slice(0, limit);
+      // Later requests wait for the next run, where they share a batch.
+      last ??= records.at(-1)?.order ?? 0;
+      const batch = nextBatch(records, failed, last).slice(0, limit);
       if (batch.length === 0) break;
       await this.#relay(revision, batch).catch((error: unknown): void => {
         // One request may be the cause, so each gets a try of its own.
@@ -122,10 +125,10 @@ export class HandOver {
 }
 
 /** The oldest requests that wait for no other. A large one goes alone, so that a lack of room for it holds up only its key. */
-function nextBatch(records: Listed[], failed: ReadonlySet<string>): Listed[] {
+function nextBatch(records: Listed[], failed: ReadonlySet<string>, last: number): Listed[] {
   const blocked = new Set<string | null>();
   const ready = records.filter((record): boolean => {
-    if (record.phase === "relayed") return false;
+    if (record.phase === "relayed" || record.order > last) return false;
     if (isLeased(record) || failed.has(record.id)) blocked.add(record.key);
     return !blocked.has(record.key);
   });

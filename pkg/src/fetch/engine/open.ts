@@ -25,13 +25,21 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
   await moveOutcomes(store, hook);
   const pending = coalesced(hook.pendingReader<StoredRequest>(QUEUE));
   const handOver = new HandOver(host, broker, hook, pending);
-  const activation = broker.activate(QUEUE, sender(host, broker, handOver, pending), {
+  /** The messages of the last read that had not failed, without those that this page has begun since. */
+  let waiting = new Set<string>();
+  const handler = sender(host, broker, handOver, pending, (id) => waiting.delete(id));
+  const activation = broker.activate(QUEUE, handler, {
     maxReaders: MOST_AT_ONCE,
     signal: closed,
   });
   // The host opens another broker when this one has closed.
   activation.done.finally(() => broker.close()).catch(() => {});
-  broker.addEventListener("changed", ({ detail }) => detail.queues.includes(QUEUE) && host.refreshSoon());
+  broker.addEventListener("changed", ({ detail }): void => {
+    if (!detail.queues.includes(QUEUE)) return;
+    // The end of a backlog is stored at once, so that the next write gets a direct attempt.
+    if (waiting.size === 0) void host.refresh();
+    else host.refreshSoon();
+  });
   broker.addEventListener("message-failed", ({ detail: { next, error } }): void => {
     if (next === "error-queue" && !host.unsent.isUsed)
       report(
@@ -61,6 +69,9 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
     async reconcile(records): Promise<Row[]> {
       const ids = new Set(records.map(({ id }) => id));
       const rows = await pending();
+      waiting = new Set(
+        rows.filter(({ state, running }) => state !== "failed" && !running).map(({ messageId }) => messageId),
+      );
       await reconcile(store, records, rows);
       const unrecorded = new Set(rows.map(({ messageId }) => messageId).filter((id) => !ids.has(id)));
       // If this fails, the next read repeats it, and the sender checks for a cancel itself.

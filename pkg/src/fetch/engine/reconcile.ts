@@ -1,4 +1,5 @@
 // Copies to the records what has become of their messages, so that pages without the engine know it too.
+import { resultOf } from "../../util/indexed-db.js";
 import { recordWith } from "../database.js";
 import type { Row } from "../host.js";
 import { isFailed, isRelayed, laneOf, type Listed, type RequestRecord } from "../record.js";
@@ -7,16 +8,16 @@ import type { RequestStore } from "../store.js";
 /** `pending` must have been read after `records`: a relayed request that it lacks is then finished. */
 export async function reconcile(store: RequestStore, records: Listed[], pending: Row[]): Promise<void> {
   const rows = new Map(pending.map((row) => [row.messageId, row]));
-  const finished = new Map<string, undefined>();
+  const finished: Listed[] = [];
   const changed = new Map<string, Partial<RequestRecord>>();
   for (const record of records.filter(isRelayed)) {
     const row = rows.get(record.id);
-    if (row === undefined) finished.set(record.id, undefined);
+    if (row === undefined) finished.push(record);
     else if (row.state !== "failed" && isFailed(record)) changed.set(record.id, retried(record));
     else if (row.state === "failed" && !isFailed(record)) changed.set(record.id, failed(row));
   }
   // The deletes commit apart, because they need no room. The next read repeats what fails.
-  await Promise.allSettled([change(store, finished), change(store, changed)]);
+  await Promise.allSettled([remove(store, finished), change(store, changed)]);
 }
 
 /** The changes to the record of a request that has failed. */
@@ -31,20 +32,42 @@ export const failed = ({ headers, lastError, mayBeApplied }: Row): Partial<Reque
 /** The changes to the record of a failed request that is sent again. */
 export const retried = ({ key }: RequestRecord): Partial<RequestRecord> => ({ lane: laneOf(key), lastError: null });
 
-/** Changes records by id, and deletes those without a change. The broker has the truth, so a power failure may undo this. */
-export async function change(
-  store: RequestStore,
-  changes: Map<string, Partial<RequestRecord> | undefined>,
-): Promise<void> {
+/** Changes records by id. The broker has the truth, so a power failure may undo this. */
+export async function change(store: RequestStore, changes: Map<string, Partial<RequestRecord>>): Promise<void> {
   if (changes.size === 0) return;
   await store.write("relaxed", [...changes.keys()], (stores) =>
     Promise.all(
       [...changes].map(async ([id, fields]): Promise<void> => {
         const record = await recordWith(stores, id);
-        if (record === undefined) return;
-        if (fields === undefined) stores.requests.delete(record.order);
-        else stores.requests.put({ ...record, ...fields });
+        if (record !== undefined) stores.requests.put({ ...record, ...fields });
       }),
     ),
   );
+}
+
+async function remove(store: RequestStore, records: Listed[]): Promise<void> {
+  if (records.length === 0) return;
+  const ids = records.map(({ id }) => id);
+  await store.write("relaxed", ids, ({ requests }) =>
+    Promise.all(
+      runsOf(records).map(async ([first, last]): Promise<void> => {
+        const range = IDBKeyRange.bound(first, last);
+        const found = await resultOf<RequestRecord | undefined>(requests.get(range));
+        // After `deleteBroker`, other requests may have these keys.
+        if (found !== undefined && ids.includes(found.id)) requests.delete(range);
+      }),
+    ),
+  );
+  store.cache.noteRemoved(records);
+}
+
+/** The first and last of each run of consecutive keys. */
+function runsOf(records: Listed[]): [number, number][] {
+  const runs: [number, number][] = [];
+  for (const { order } of records) {
+    const run = runs.at(-1);
+    if (run?.[1] === order - 1) run[1] = order;
+    else runs.push([order, order]);
+  }
+  return runs;
 }

@@ -17,6 +17,7 @@ export function sender(
   broker: Broker,
   handOver: HandOver,
   pending: () => Promise<Row[]>,
+  onAttempt: (id: string) => void,
 ): Handler<StoredRequest> {
   const { store } = host;
   /** The ids of requests whose answers are judged but may still be stored, as on a full disk. */
@@ -46,6 +47,7 @@ export function sender(
   };
 
   const beforeAttempt: BeforeAttempt = async ({ messageId: id, headers }) => {
+    onAttempt(id);
     const obstacle = await obstacleTo(id).catch((error: unknown) => shown(error).message);
     if (obstacle !== undefined) throw new RetryLater(POLL, obstacle);
     const answer = store.cache.get(id)?.answer;
