@@ -28,13 +28,11 @@ const WRITES = 40;
 /** Milliseconds after which a line gives up waiting. */
 const PATIENCE = 120_000;
 
-/** @param {number} n @param {number} [wait] @returns {Request} */
-const write = (n, wait = 0) =>
-  new Request(`${ENDPOINT}?n=${n}&wait=${wait}`, {
-    method: "POST",
-    headers: { "Content-Type": "application/json" },
-    body: JSON.stringify(body(n)),
-  });
+/** @param {number} n @param {number} [wait] @returns {[string, RequestInit]} */
+const write = (n, wait = 0) => [
+  `${ENDPOINT}?n=${n}&wait=${wait}`,
+  { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body(n)) },
+];
 
 /** @returns {Promise<number[]>} the `n` of each write that the server has received since the last call */
 const takeArrivals = async () => (await fetch(ENDPOINT)).json();
@@ -57,7 +55,7 @@ function ours({ size, wait, keyEach }) {
   let unsent;
   let isUp = false;
   /** @type {Backlog["push"]} */
-  const push = async (n) => check(isQueued(await offline.fetch(write(n, wait))), true, "that the write is queued");
+  const push = async (n) => check(isQueued(await offline.fetch(...write(n, wait))), true, "that the write is queued");
   /** @param {number} count @returns {Promise<void>} */
   const settledAt = (count) =>
     until(
@@ -106,7 +104,7 @@ function workbox({ size, wait }) {
   /** @type {Queue} */
   let queue;
   /** @type {Backlog["push"]} */
-  const push = (n) => queue.pushRequest({ request: write(n, wait) });
+  const push = (n) => queue.pushRequest({ request: new Request(...write(n, wait)) });
   return {
     push,
     async open() {

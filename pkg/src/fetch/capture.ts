@@ -1,12 +1,11 @@
 // A call as a stored request. Reading a body back from a Request takes about as long as a commit, which a closing page does not have.
 import { LARGE, withBodyOf, withBytes, withoutBody } from "../http/to-stored-request.js";
-import { peek } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
 import { safely } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
 
-/** A body of up to so many bytes is read in one go. */
-const SHORT = 65_536;
+/** The types that HTTP clients give to a body that they have built in memory. */
+const BUILT = /^application\/(json|x-www-form-urlencoded)/;
 
 export interface Capture {
   /** A copy that needed no reading, if the kind of body allows one. */
@@ -27,9 +26,15 @@ export function capture(request: Request, input: RequestInfo | URL, init: Reques
   return {
     now: copy === undefined ? undefined : withBody(copy),
     read: async (): Promise<StoredRequest> => {
-      // `withBodyOf` makes a Blob, which takes calls to another process. Firefox has no stream of a Request.
-      const start = request.body && (await peek(request, SHORT).catch(() => undefined));
-      return start?.isWhole ? withBytes(head, start.bytes.buffer) : withBodyOf(request, head);
+      // `withBodyOf` makes a Blob, which keeps a file out of memory but takes calls to another process.
+      const isBuilt = given === undefined && BUILT.test(head.headers["content-type"] ?? "");
+      const bytes =
+        isBuilt &&
+        (await request
+          .clone()
+          .arrayBuffer()
+          .catch(() => undefined));
+      return bytes && bytes.byteLength < LARGE ? withBytes(head, bytes) : withBodyOf(request, head);
     },
   };
 }

@@ -243,8 +243,8 @@ async function actionResultOf({ response }: Arrived, { method, contentType }: As
 }
 
 /** `readUpTo` on a copy. */
-export const peek = async (message: Request | Response, most: number, isLenient?: boolean): Promise<Content> =>
-  readUpTo({ response: message.clone() as Response, cut: (): void => {} }, most, isLenient);
+export const peek = async (response: Response, most: number, isLenient?: boolean): Promise<Content> =>
+  readUpTo({ response: response.clone(), cut: (): void => {} }, most, isLenient);
 
 /** Only the browser can give a Response its real `url`. Other code has to cover that property. */
 const isFromBrowser = (response: Response): boolean =>
