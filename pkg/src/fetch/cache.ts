@@ -71,7 +71,9 @@ export class RecordCache {
 
   /** Whether a new request of the lane is sure to be queued. */
   hasBacklog(lane: string): boolean {
-    return this.records.some((record) => record.lane === lane && isBacklog(record) && this.isCurrent(record.id));
+    for (const [id, record] of this.#listed)
+      if (record.lane === lane && isBacklog(record) && this.isCurrent(id)) return true;
+    return false;
   }
 
   /** Makes the next read count the records, in case a notification was lost. */

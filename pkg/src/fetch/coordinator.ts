@@ -78,11 +78,15 @@ export class Coordinator implements Host {
     }),
   );
 
-  readonly refreshSoon: () => void = coalesced(async (): Promise<void> => {
-    await this.refresh();
+  readonly refreshSoon: () => void = coalesced(() => this.refresh().then(this.#pace));
+
+  /** For a request that `unsent` has already, and that has just failed or waits behind others. */
+  readonly #refreshLater = coalesced(() => this.#pace().then(this.refreshSoon));
+
+  readonly #pace = async (): Promise<void> => {
     const { length } = this.store.cache.records;
     if (length > SHORT_LIST) await outsideAngular(() => sleep(paceOf(length), this.closed));
-  });
+  };
 
   readonly #recheck = (): void => {
     this.store.cache.verify();
@@ -108,7 +112,7 @@ export class Coordinator implements Host {
 
   queued(record: RequestRecord): void {
     this.unsent.add(record);
-    this.refreshSoon();
+    void this.#refreshLater();
     this.requestSync();
   }
 

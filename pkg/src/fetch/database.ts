@@ -32,6 +32,11 @@ export interface Stores {
   done: IDBObjectStore;
 }
 
+/** Commits without waiting for the results of the last requests. WebKit keeps the database locked if a worker ends after that. */
+export function commit({ state }: Stores): void {
+  if ("document" in globalThis) state.transaction.commit?.();
+}
+
 export const queuedMark = (id: string): string => `${id} queued`;
 
 export const marksOf = (id: string): IDBKeyRange => IDBKeyRange.bound(id, queuedMark(id));

@@ -4,7 +4,7 @@ import type { StoredRequest } from "../types/http.js";
 import { fetchDatabase } from "../util/fetch-hooks.js";
 import { resultOf } from "../util/indexed-db.js";
 import { RecordCache } from "./cache.js";
-import { Database, entryOf, marksOf, queuedMark, recordWith, type Stores } from "./database.js";
+import { commit, Database, entryOf, marksOf, queuedMark, recordWith, type Stores } from "./database.js";
 import { Journal } from "./journal.js";
 import { Leases } from "./leases.js";
 import {
@@ -51,12 +51,13 @@ export class RequestStore {
     if (isServiceWorker()) return;
     this.#isInUse = !isClosed;
     await this.database
-      .transact(isClosed ? "strict" : "relaxed", async ({ state, done }): Promise<void> => {
+      .transact(isClosed ? "strict" : "relaxed", async (stores): Promise<void> => {
+        const { state, done } = stores;
         expire(done);
         if (isClosed) state.put(true, "closed");
         else state.delete("closed");
-        // A sign-out usually leaves the page next. WebKit keeps the database locked if a worker ends after this call.
-        if ("document" in globalThis) state.transaction.commit?.();
+        // A sign-out usually leaves the page next.
+        commit(stores);
       })
       .catch(() => {});
   }
@@ -201,6 +202,7 @@ export class RequestStore {
     const committed = await this.database.transact(durability, async (stores): Promise<T> => {
       const result = await work(stores);
       this.cache.announce(ids);
+      commit(stores);
       return result;
     });
     this.cache.notify();
