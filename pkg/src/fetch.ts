@@ -1,5 +1,5 @@
 /**
- * A drop-in `fetch` whose writes survive being offline. It loads the engine only when a request has to be queued.
+ * A drop-in `fetch` whose writes survive being offline. It loads the engine only when a queued request needs it.
  *
  * This entry does not import the main one, so its errors are not instances of that `BrokerError` class. Read `error.code`.
  *

@@ -141,7 +141,7 @@ async function answered(response: Response, call: Call): Promise<Attempted> {
   // Any refusal may ask for a pause, because the request is queued if the answer is late. Another tab may then send it.
   const retryAfter =
     value === null || status < 400 ? undefined : { value, date: headers.get("date") ?? "", at: Date.now() };
-  const lastError = `The server answered ${status}${retryAfter ? ", and asked for a pause" : ""}.`;
+  const lastError = `The server answered ${status}.${retryAfter ? " It has asked for a pause." : ""}`;
   return {
     answer: { response, call },
     isFinal,

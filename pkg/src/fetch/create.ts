@@ -64,6 +64,8 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
       whileOpen(async () => {
         const filter = readFilter(given ?? {});
         if (!loader.engine && !(await store.list()).some(isBacklog)) return 0;
+        host.early.endWaits();
+        void host.refresh();
         return (await loader.load()).retry(filter).finally(host.refresh);
       }),
     cancel: (given): Promise<number> => whileOpen(() => cancel(host, readFilter(given)).finally(host.refresh)),

@@ -76,7 +76,7 @@ export class RequestStore {
     // Small requests of a burst share a commit. A large one has its own, because there may be no room for it.
     const batch = (isLarge ? undefined : this.#batch) ?? this.#beginBatch(size);
     this.#batch = isLarge ? undefined : batch;
-    const index = batch.inserts.push((stores) => insert(stores, given, leaseFor)) - 1;
+    const index = batch.inserts.push((stores) => insert(stores, given, leaseFor, batch.inserts.length === 1)) - 1;
     return batch.committed.then((all): Added => {
       const added = all?.[index] as Added;
       this.cache.noteAdded(added.record);
@@ -239,20 +239,25 @@ function expire(done: IDBObjectStore): void {
   done.delete(IDBKeyRange.upperBound([Date.now() - KEEP_OUTCOMES]));
 }
 
+/** `isAlone`: the transaction writes nothing after it. */
 async function insert(
-  { requests, unrelayed }: Stores,
+  stores: Stores,
   given: NewRecord & { mayBeApplied?: boolean },
   leaseFor: LeaseFor,
+  isAlone = false,
 ): Promise<Added> {
+  const { requests, unrelayed } = stores;
   const lease = leaseFor(false);
   const draft = { mayBeApplied: lease !== undefined, ...given, ...listable(given.request), lease, lastError: null };
   // The lane is usually empty, so the writes do not wait for the read.
-  const [first, order] = await Promise.all([
+  const results = Promise.all([
     lease && resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
     resultOf(requests.add(draft)),
     unrelayed.put(draft.isLarge ? given.request.body : null, given.id),
     unrelayed.put(null, queuedMark(given.id)),
   ]);
+  if (isAlone && !lease) commit(stores);
+  const [first, order] = await results;
   const record: RequestRecord = { ...draft, order: order as number };
   if (first !== undefined) {
     record.lease = isCallerWaiting(first) ? leaseFor(true) : undefined;

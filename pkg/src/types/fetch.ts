@@ -16,7 +16,7 @@ export interface OfflineFetchOptions
   match: string | ((request: Request) => boolean);
   /** Requests with the same key are sent in call order, and others concurrently. Default: all have the same key. */
   key?(request: Request): Key;
-  /** A call without an answer after so many milliseconds resolves as queued. Default: 5 000. */
+  /** A call without an answer after so many milliseconds resolves as queued. Default: 5 000. The default of `timeout` is never less. */
   wait?: number;
   /** The URL of the engine's .wasm file. Default: the package's own copy. */
   wasm?: string | URL;
@@ -30,7 +30,7 @@ export interface OfflineFetch {
    * Errors: those of `fetch`, InvalidArgument, Closed, VersionTooNew; a storage error if earlier requests of its key are unsent.
    */
   fetch: typeof fetch;
-  /** The queued requests of all tabs, including failed ones. It has no value while they can't all be listed. */
+  /** The queued requests of all tabs, including failed ones. Without the engine, a large request may lack its body. */
   unsent: Live<PendingMessage<StoredRequest>[]>;
   /**
    * Sends failed and retrying requests now, and resolves with their number. A failed one goes to the end of its key.
