@@ -189,10 +189,15 @@ export class RecordCache {
     if (unstored) this.#unstored.set(...unstored);
   }
 
-  /** Wakes those in this page that wait for a change. */
-  notify(): void {
+  /** Ends each `nextChange`. */
+  wake(): void {
     this.#changed.abort(0);
     this.#changed = new AbortController();
+  }
+
+  /** Tells this page of a change. */
+  notify(): void {
+    this.wake();
     // The usual online write is never listed, and its removal needs no read.
     if (this.#reading || this.#listed.size > 0) this.#onChange();
   }

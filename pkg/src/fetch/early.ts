@@ -14,6 +14,8 @@ import { isBacklog, isLeased, type Listed, pauseLeft, sizeOf } from "./record.js
 const FIRST_WAIT = 1_000;
 const LONGEST_WAIT = 10_000;
 
+const isSendable = ({ phase, answer }: Listed): boolean => phase === "queued" && answer === undefined;
+const lastAttemptOf = ({ id, tries }: Listed): string => id + tries;
 const originOf = ({ request }: Listed): string => new URL(request.url).origin;
 
 export class EarlyAttempts {
@@ -22,9 +24,9 @@ export class EarlyAttempts {
   readonly #running = new Set<string>();
   /** What `endWaits` has asked of the next list. */
   #toEnd: { pauses?: boolean } | undefined;
-  /** The waits and the pauses that were ended, each by the instant at which it began. */
-  #endedWaits = new Set<number | undefined>();
-  #endedPauses = new Set<number | undefined>();
+  /** The waits and the pauses that were ended, by `lastAttemptOf`. */
+  #endedWaits = new Set<string>();
+  #endedPauses = new Set<string>();
   /** After a failure of the storage, no attempt begins before this time by `performance.now()`. */
   #resumeAt = 0;
 
@@ -47,8 +49,9 @@ export class EarlyAttempts {
   /** Takes all the records, begins the attempts that are due, and returns whether there are any. */
   start(records: Listed[]): boolean {
     const { settings, closed, left } = this.#host;
-    if (this.#toEnd) this.#endedWaits = new Set(records.map(({ lease, triedAt }) => lease?.since ?? triedAt));
-    if (this.#toEnd?.pauses) this.#endedPauses = new Set(records.map(({ retryAfter }) => retryAfter?.at));
+    if (this.#toEnd) this.#endedWaits = new Set(records.map(lastAttemptOf));
+    if (this.#toEnd?.pauses)
+      this.#endedPauses = new Set(records.filter(({ retryAfter }) => retryAfter).map(lastAttemptOf));
     this.#toEnd = undefined;
     if (this.#loader.engine || isForEngine(settings) || closed.aborted || left.aborted) return false;
     const due = performance.now() < this.#resumeAt ? [] : this.#due(records);
@@ -63,8 +66,9 @@ export class EarlyAttempts {
     const free = [...firstOfLane.values()].filter(
       (record) => isSendable(record) && !this.#running.has(record.id) && !paused.has(originOf(record)),
     );
-    const isWaiting = ({ tries = 0, triedAt = 0 }: Listed): boolean =>
-      !this.#endedWaits.has(triedAt) && Math.abs(Date.now() - triedAt) < doubled(FIRST_WAIT, tries, LONGEST_WAIT);
+    const isWaiting = (record: Listed): boolean =>
+      !this.#endedWaits.has(lastAttemptOf(record)) &&
+      Math.abs(Date.now() - (record.triedAt ?? 0)) < doubled(FIRST_WAIT, record.tries ?? 0, LONGEST_WAIT);
     // A failed attempt keeps its place while it waits, so an outage costs few requests however many keys there are.
     const taken = this.#running.size + free.filter((record) => record.tries && isWaiting(record)).length;
     return free
@@ -74,7 +78,7 @@ export class EarlyAttempts {
   }
 
   #pauseLeft(record: Listed): number {
-    return this.#endedPauses.has(record.retryAfter?.at) ? 0 : pauseLeft(record);
+    return record.retryAfter && this.#endedPauses.has(lastAttemptOf(record)) ? 0 : pauseLeft(record);
   }
 
   async #run(record: Listed): Promise<void> {
@@ -127,5 +131,3 @@ export class EarlyAttempts {
     return this.#running.size > 0;
   }
 }
-
-const isSendable = ({ phase, answer }: Listed): boolean => phase === "queued" && answer === undefined;

@@ -84,6 +84,8 @@ export class Intake {
       clearTimeout(slow);
       this.#unsettled.delete(id);
       store.leases.own.delete(id);
+      // `flush` waits for the calls of its page.
+      store.cache.wake();
       over.abort(0);
       if (closed.aborted) store.disconnect();
     }

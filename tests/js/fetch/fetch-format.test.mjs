@@ -4,13 +4,14 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { inPage, withPages } from "../fixtures/harness.mjs";
 import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
 
-const FORMAT = 2;
+const FORMAT = 3;
 
 const save = withFetch(async (h, f, pb) => {
   const { dump } = await import("/fixtures/database.mjs");
   f.logs();
   let key = "a";
   const { offline, direct, post, next, shows } = f.open({ name: "saved", key: () => key });
+  await offline.broker();
   await direct("failed");
   (await next()).answer(422);
   await shows(([row]) => row.state === "failed");
@@ -29,17 +30,61 @@ const save = withFetch(async (h, f, pb) => {
   return JSON.stringify(await pb.encodeBody([await dump("saved"), await dump("pocket-broker:fetch:saved")]));
 });
 
+const saveEarly = withFetch(async (_, f, pb) => {
+  const { dump } = await import("/fixtures/database.mjs");
+  const { offline, direct, post, next, shows } = f.open({ name: "saved", ...f.NO_ENGINE });
+  await direct("done");
+  for (const body of ["refused", "queued"]) await post(body);
+  for (const status of [201, 422]) (await next()).answer(status);
+  await shows(([row]) => /422/.test(row.lastError));
+  await offline.close();
+  return JSON.stringify(await pb.encodeBody(await dump("pocket-broker:fetch:saved")));
+});
+
+async function fixtureOf(page, name, make) {
+  const fixture = new URL(`../fixtures/schemas/${name}.json.gz`, import.meta.url);
+  if (process.env.SAVE_SCHEMA && make && !existsSync(fixture)) {
+    writeFileSync(fixture, gzipSync(await page.step(make)));
+    await page.cleanUp();
+    await page.reload();
+  }
+  return gunzipSync(readFileSync(fixture)).toString();
+}
+
+withPages("the stored answers of format 3 are judged, and one that is done lasts a day", 1, async ([page]) =>
+  page.run(
+    withFetch(async (h, f, pb, saved) => {
+      const { restore } = await import("/fixtures/database.mjs");
+      const entry = await pb.decodeBody(JSON.parse(saved));
+      const [[, { at }]] = entry.stores.done.records;
+      let now;
+      h.patch(Date, "now", () => () => now);
+      for (const [hours, early] of [
+        [23, ["201 to done"]],
+        [25, []],
+      ]) {
+        now = at + hours * 3_600_000;
+        const name = h.name();
+        await restore(entry, `pocket-broker:fetch:${name}`);
+        const { offline, shows } = f.open({ name, fetch: async (_, { body }) => new Response(body) });
+        await shows((rows) => rows.length === 1);
+        const outcomes = await (await offline.broker()).outcomes("requests").toArray();
+        h.equal(
+          outcomes.map(({ state, result }) => result?.body ?? state),
+          [...early, "failed", "queued"],
+        );
+      }
+    }),
+    await fixtureOf(page, "fetch-3-answers", saveEarly),
+  ),
+);
+
 for (let format = 1; format <= FORMAT; format += 1)
   withPages(
     `requests of format ${format} in every phase are sent once, with their keys and in order`,
     1,
     async ([page]) => {
-      const fixture = new URL(`../fixtures/schemas/fetch-${format}.json.gz`, import.meta.url);
-      if (process.env.SAVE_SCHEMA && format === FORMAT && !existsSync(fixture)) {
-        writeFileSync(fixture, gzipSync(await page.step(save)));
-        await page.cleanUp();
-        await page.reload();
-      }
+      const fixture = await fixtureOf(page, `fetch-${format}`, format === FORMAT && save);
       await page.run(
         withFetch(async (h, f, pb, saved) => {
           const { restore } = await import("/fixtures/database.mjs");
@@ -70,7 +115,7 @@ for (let format = 1; format <= FORMAT; format += 1)
             ["failed", "relayed", "large".padEnd(10_000), "paused", "direct"],
           );
         }),
-        gunzipSync(readFileSync(fixture)).toString(),
+        fixture,
       );
     },
   );

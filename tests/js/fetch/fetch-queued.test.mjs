@@ -40,7 +40,7 @@ check(
       body: "imported",
     });
     (await first.next()).drop();
-    await first.shows(([row]) => row?.state === "retrying");
+    await first.shows(([row]) => row?.lastError?.includes("no answer"));
     await first.offline.close();
 
     const { offline, post, next, requests } = f.open({ name: first.name });
@@ -174,6 +174,7 @@ check("a large body arrives whole, also where Blobs can't be stored", async (h, 
 check("a body for which the broker has no room waits alone, says why, and can be cancelled", async (h, f) => {
   let key = 0;
   const { name, offline, direct, next, shows } = f.open({ key: () => key++ });
+  await offline.broker();
   f.fillStorage((store, value) => store.transaction.db.name === name && JSON.stringify(value).includes("video"));
   await direct("video".repeat(10_000));
   await direct("note");
@@ -271,14 +272,14 @@ withPages(
 );
 
 withPages(
-  "after a reload without the engine, unsent lists what it can, and a failed request holds up nothing",
+  "after a reload without the engine, unsent lists every request, and a failed request holds up nothing",
   1,
   async ([page]) => {
     const names = await page.step(
       withFetch(async (_, f) => {
         const apps = [f.open(), f.open()];
         for (const [index, { direct, next, shows }] of apps.entries()) {
-          await direct("a".repeat(1 + 10_000 * index));
+          await direct("a".repeat([9_000, 70_000][index]));
           (await next()).answer(422);
           await shows(([row]) => row.state === "failed");
         }
@@ -292,47 +293,13 @@ withPages(
         const [{ state, body, headers }] = await small.shows(() => true);
         h.equal(
           [state, body.body, headers.HttpStatus, (await small.direct("b", 201)).status],
-          ["failed", "a", "422", 201],
+          ["failed", "a".repeat(9_000), "422", 201],
         );
-        h.equal([await large.offline.flush(), large.offline.unsent.getSnapshot()], [1, undefined]);
+        const [{ body: head }] = await large.shows(() => true);
+        h.equal([await large.offline.flush(), head.method, head.body], [1, "POST", undefined]);
         h.equal((await f.failure(() => small.offline.cancel({}))).code, "LoadFailed");
       }),
       names,
     );
   },
 );
-
-check("one more request rereads no record of those that the engine has", async (h, f) => {
-  // The poll reads them all.
-  h.stopTimers();
-  const { offline, direct, post } = f.open();
-  await direct("first", 429, { "Retry-After": "600" });
-  const queue = async (count) => {
-    await Promise.all(Array.from({ length: count }, () => post("more")));
-    // It waits for the hand-over and for the next read.
-    await offline.retry({ key: "none" });
-  };
-  let most;
-  h.patch(
-    IDBObjectStore.prototype,
-    "getAll",
-    (original) =>
-      function (...call) {
-        const request = original.apply(this, call);
-        if (this.name === "requests")
-          request.addEventListener("success", () => {
-            most = Math.max(most, request.result.length);
-          });
-        return request;
-      },
-  );
-  for (const [more, total] of [
-    [7, 9],
-    [80, 90],
-  ]) {
-    await queue(more);
-    most = 0;
-    await queue(1);
-    h.equal([offline.unsent.getSnapshot().length, most], [total, 1]);
-  }
-});

@@ -1,0 +1,149 @@
+// `pocket-broker/fetch` before its engine is ready. The simulation has the races between tabs.
+import { inPage } from "../fixtures/harness.mjs";
+import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
+
+const check = (title, body) => inPage(title, withFetch(body));
+
+// These come first, because a page keeps the engine once it has loaded.
+check("a backlog goes at `online`, at a start and on flush, in order and without a download", async (h, f) => {
+  const timers = h.stopTimers({ now: Date.now() });
+  for (const cause of ["online", "start", "flush"]) {
+    let app = f.open();
+    await app.shows(() => true);
+    const ids = [f.idOf(await app.direct("a")), f.idOf(await app.post("b".repeat(70_000)))];
+    await timers.advance(0);
+    h.equal(app.requests.length, 1);
+    if (cause === "online") dispatchEvent(new Event("online"));
+    if (cause === "start") app = await app.offline.close().then(() => f.open({ name: app.name }));
+    const flushed = cause === "flush" && app.offline.flush();
+    for (const [index, length] of [1, 70_000].entries()) {
+      const { key, body, answer } = await app.next();
+      h.equal([key, body.length], [ids[index], length]);
+      answer(201);
+    }
+    await app.shows((rows) => rows.length === 0);
+    h.equal([await (flushed || app.offline.flush()), (await app.direct("c", 200)).status], [0, 200]);
+  }
+  h.ok(!performance.getEntriesByType("resource").some(({ name }) => /fetch-(engine|spare)|\.wasm/.test(name)));
+});
+
+check("the wait doubles, and only flush ends a Retry-After", async (h, f) => {
+  const now = Date.now();
+  const timers = h.stopTimers({ now });
+  const seconds = [];
+  const fetch = async () => {
+    const pause = { 4: "9", 5: new Date(now + 600_000).toUTCString() }[seconds.push((Date.now() - now) / 1_000)];
+    return new Response(null, { status: seconds.length > 5 ? 201 : 503, headers: pause && { "Retry-After": pause } });
+  };
+  const { offline, post, shows } = f.open({ ...f.NO_ENGINE, fetch });
+  await f.failure(offline.broker);
+  h.patch(globalThis, "fetch", () => () => Promise.reject(new TypeError("Failed to fetch")));
+  await post("a");
+  for (const ms of [8_000, 20_000, 1_000]) {
+    await timers.advance(ms);
+    dispatchEvent(new Event("online"));
+  }
+  await shows(([row]) => /503.*pause.*engine can't load/.test(row.lastError));
+  h.equal([await offline.flush(), seconds], [0, [0, 1, 3, 7, 16, 29]]);
+});
+
+check("an outage costs four attempts at a time, and each key gets its turn", async (h, f) => {
+  h.stopTimers({ now: Date.now() });
+  const sent = [];
+  const fetch = async (_, { body }) => new Response(sent.push(body), { status: 503 });
+  const { offline, post, shows } = f.open({ ...f.NO_ENGINE, fetch, key: () => sent.length });
+  await shows(() => true);
+  for (const body of "abcdefgh") await post(body);
+  for (const expected of ["abcd", "efgh"]) {
+    sent.length = 0;
+    h.equal([await offline.flush(), sent.sort().join("")], [8, expected]);
+  }
+});
+
+check("an answer that is not done holds its key for the engine, and so do the callbacks", async (h, f) => {
+  for (const [options, answer, expected] of [
+    [{}, [422], "aa"],
+    [{}, [500], "aa"],
+    [{}, [200, { "HX-Redirect": "/login" }], "aa"],
+    [{}, [200, { "Content-Type": "text/html" }, "<p>Log in to the Wi-Fi"], "aa"],
+    [{}, [200, { "Content-Type": "text/html" }, "OK"], "aab"],
+    [{ maxServerFailures: 1 }, [503], "aa"],
+    [{ request() {} }, [201], "a"],
+    [{ onResponse() {} }, [201], "a"],
+  ]) {
+    const [sent, [status, headers, text]] = [[], answer];
+    const fetch = async (_, { body }) =>
+      new Response(text, sent.push(body) > 1 ? { status, headers } : { status: 503 });
+    const { offline, post } = f.open({ ...f.NO_ENGINE, ...options, fetch });
+    await Promise.all(["a", "b"].map((body) => post(body, { headers: { Accept: "application/json" } })));
+    await offline.flush();
+    h.equal([await offline.flush(), sent.join("")], [expected === "aab" ? 0 : 2, expected]);
+  }
+});
+
+check("`timeout` follows a larger `wait`, unless it is given", async (h, f) => {
+  const timers = h.stopTimers({ now: Date.now() });
+  for (const [timeout, expected] of [
+    [undefined, 45_000],
+    [2_000, 2_000],
+  ]) {
+    const { offline, post, next } = f.open({ wait: 45_000, timeout });
+    const call = post("a");
+    const { request } = await next();
+    h.equal(await timers.advanceUntil(() => request.signal.aborted), expected);
+    h.ok(f.isQueued(await call));
+    await offline.close();
+  }
+});
+
+check("another page judges the stored answers to late and early attempts, and repeats none", async (h, f) => {
+  const first = f.open({ ...f.NO_ENGINE, wait: 0, key: () => "note" });
+  const ids = [];
+  for (const body of "abc") ids.push(f.idOf(await first.post(body)));
+  for (const status of [201, 204, 422]) (await first.next()).answer(status, { ETag: '"1"' });
+  await first.shows(([row]) => /422/.test(row.lastError));
+  await first.offline.close();
+
+  const { offline, requests, shows } = f.open({ name: first.name });
+  const [row] = await shows(([{ state }]) => state === "failed");
+  const outcomes = await (await offline.broker()).outcomes("requests", { key: "note" }).toArray();
+  h.equal(
+    outcomes.map(({ messageId, result }) => [ids.indexOf(messageId), result]),
+    [
+      [0, { status: 201, location: null, etag: '"1"', body: "201 to a" }],
+      [1, { status: 204, location: null, etag: '"1"', body: "" }],
+      [2, undefined],
+    ],
+  );
+  h.equal([row.headers.HttpBody, row.mayBeApplied, requests], ["422 to c", false, []]);
+});
+
+check("onResponse gets the whole stored answer once, and the retry reaches the server", async (h, f) => {
+  const seen = [];
+  const answers = [Promise.withResolvers(), { promise: new Response("saved") }];
+  const [late] = answers;
+  const { offline, post } = f.open({
+    wait: 0,
+    fetch: async () => answers.shift().promise,
+    onResponse: async (response) => void seen.push(response.status, (await response.text()).length),
+  });
+  await post("a");
+  late.resolve(new Response("x".repeat(100_000), { status: 401 }));
+  await h.until(async () => (await offline.flush()) === 0);
+  h.equal(seen, [401, 100_000, 200, 5]);
+});
+
+check("an answer that breaks off is asked for again only with an idempotency key", async (h, f) => {
+  for (const [idempotencyKey, expected] of [
+    [undefined, "whole"],
+    [false, null],
+  ]) {
+    const cut = new ReadableStream({ pull: (stream) => stream.error(new TypeError("network error")) });
+    const headers = { "Content-Type": "application/json" };
+    const answers = [new Response(null, { status: 503 }), new Response(cut, { headers }), new Response("whole")];
+    const { offline, post } = f.open({ idempotencyKey, fetch: async () => answers.shift() });
+    const id = f.idOf(await post("a"));
+    await h.until(async () => (await offline.flush()) === 0);
+    h.equal((await (await offline.broker()).outcome("requests", id, { timeout: 0 })).result.body, expected);
+  }
+});
