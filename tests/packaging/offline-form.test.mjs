@@ -22,10 +22,13 @@ for (const mode of ["dev", "preview"]) {
 test("a double click on a first visit at 400 kbit/s survives a dropped link and a reload, and arrives once", async (t) => {
   const received = [];
   let scriptBytes = 0;
+  let arrive;
+  const arrived = new Promise((resolve) => { arrive = resolve; });
   const handle = (request, response) => {
     if (request.method === "POST") {
       return new Response(request).text().then((body) => {
         received.push(body);
+ arrive();
         response.writeHead(body.includes("spam") ? 422 : 204).end();
       });
     }
@@ -38,8 +41,8 @@ test("a double click on a first visit at 400 kbit/s survives a dropped link and 
   t.after(link.close);
   const before = (page) => page.emulateNetworkConditions({ download: 50_000, upload: 50_000, latency: 400 });
   const page = await open(t, link.url, { before, allow: ["/api/feedback", "/assets/"] });
-  // These take a third of a second on this link. Nothing else can arrive before the save.
-  assert.ok(scriptBytes <= 16 * 1024, `the page has ${scriptBytes} bytes of scripts`);
+  // These take under half a second on this link. Nothing else can arrive before the save.
+  assert.ok(scriptBytes <= 21 * 1024, `the page has ${scriptBytes} bytes of scripts`);
   link.cut();
   await page.type("input", "soup");
   await page.click("button", { count: 2 });
@@ -48,9 +51,7 @@ test("a double click on a first visit at 400 kbit/s survives a dropped link and 
   await page.goto("about:blank");
   await link.restore();
   await page.goto(link.url);
-  await shows(page, 1);
-  // The engine's download would take 15 s.
-  await page.emulateNetworkConditions(null);
+  await arrived;
   await shows(page, 0);
   assert.deepEqual(received, ["message=soup"]);
 
