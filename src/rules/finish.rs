@@ -40,13 +40,6 @@ pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[
     Ok(())
 }
 
-/// Stores the outcome of a message that was never enqueued, and so has no dependents.
-pub(crate) fn done_elsewhere(work: &mut UnitOfWork<'_>, message: &MessageRef, result: &Body) -> Outcome<()> {
-    work.catalog.queue(&message.queue)?;
-    outcomes::set(work, message, Some(OutcomeState::Done { result: result.value.value(), packing: result.packing }));
-    Ok(())
-}
-
 /// Notes unread rows of a lane as cancelled. The caller removes them afterwards.
 pub(crate) fn cancelled(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> Outcome<()> {
     let Some(side) = lane.side(ROLE).filter(|_| !work.is_dry_run()) else { return Ok(()) };

@@ -30,9 +30,12 @@ const RARE = [1007, 2194, 2418, 2430, 3632, 7382, 7943, 9652, 9850, 10727, 12995
  * The same for the offline fetch: a tab that hangs before its mark, a clock that is set back during a lease, a cancel during a hand-over,
  * a "queued" that can't be stored, two senders without a lock, a call that can't read the store, a late 409 with `Retry-After`,
  * updates that only a broadcast carries or that the engine has overtaken, a cancel of an attempt that has lost its lease,
- * a `flush` whose hand-over ends after its `timeout`.
+ * a `flush` whose hand-over ends after its `timeout`, an early attempt that loses or wins its race with a hand-over,
+ * a write or a done answer whose commit times out behind a tab that hangs. 114, 417, 431, 959, 1361 and 1630 have no known rare case.
  */
-const RARE_FETCH = [114, 163, 417, 431, 442, 959, 1361, 1630, 5892, 8460, 11153, 12559];
+const RARE_FETCH = [
+  114, 163, 417, 431, 442, 455, 497, 785, 959, 1163, 1361, 1408, 1472, 1630, 2453, 5892, 8460, 11153, 12559,
+];
 /** A thread ends after so many seeds, because the heap keeps some of each run. */
 const PER_THREAD = 200;
 

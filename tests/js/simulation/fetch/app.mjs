@@ -38,6 +38,7 @@ export class App {
       },
     });
     watchUnsent(world, this);
+    if (world.chance.odds(world.settings.eagerShare)) this.offline.broker().catch(() => {});
   }
 
   /** @returns {boolean} */

@@ -59,8 +59,27 @@ export const hasJumped = ({ jumps }, since) => jumps.some((at) => at >= since);
 /** @type {(attempt: Attempt) => boolean} Only that attempt has the caller's `Authorization`. */
 export const isDirect = ({ init }) => new Headers(init.headers).get("authorization") === "caller";
 
+/** @type {(attempt: Attempt) => boolean} Whether it is direct or early. The engine does not pass `keepalive`. */
+export const hasLease = ({ init }) => "keepalive" in init;
+
+/** @type {(world: FetchWorld, attempt: Attempt) => number} The earliest start of its lease. A tab may be held up between that and the sending. */
+export const leasedAt = ({ spans }, attempt) => {
+  if (isDirect(attempt)) return attempt.change.madeAt;
+  let at = attempt.beganAt - BRIEFLY;
+  for (const { kind, beganAt, endedAt } of spans.toReversed())
+    if (kind === "frozen" && endedAt >= at) at = Math.min(at, beganAt - BRIEFLY);
+  return at;
+};
+
+/** @type {(world: FetchWorld) => number} The default of `timeout`. */
+export const timeoutOf = ({ settings }) => Math.max(30_000, settings.wait);
+
+/** @type {(world: FetchWorld, writes: Write[]) => number} */
+export const transferTime = ({ settings }, writes) =>
+  writes.reduce((sum, { bytes }) => sum + bytes / settings.bytesPerMs + settings.roundTrip, 0);
+
 /** @type {(world: FetchWorld, attempt: Attempt) => boolean} Whether the engine began it on full storage. */
-const beganFull = ({ fullUntil }, attempt) => !isDirect(attempt) && fullUntil >= attempt.beganAt - BRIEFLY;
+const beganFull = ({ fullUntil }, attempt) => !hasLease(attempt) && fullUntil >= attempt.beganAt - BRIEFLY;
 
 /** @type {(world: FetchWorld, attempt: Attempt) => boolean} Without Web Locks the engine stores its lock, and goes on if there is no room. */
 export const mayLackLock = (world, attempt) => !world.settings.hasLocks && beganFull(world, attempt);

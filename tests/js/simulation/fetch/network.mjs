@@ -11,7 +11,7 @@ const download = async (world, tab) => {
   await new Promise((resolve) => tab.after(world.settings.downloadTime, resolve));
   // The browser's cache serves all but the first download.
   const isReachable = world.network.isUp || world.apps.some(({ hasEngine }) => hasEngine);
-  app.hasEngine = isReachable && app.getsEngine && !world.isEngineMissing;
+  app.hasEngine = isReachable && app.getsEngine && !world.isEngineMissing && !world.isEngineWithheld;
   if (!app.hasEngine) throw new TypeError("Failed to fetch");
   world.log(`${tab.name} has loaded the engine`);
   return new Response("\0asm");

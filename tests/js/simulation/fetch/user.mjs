@@ -16,7 +16,7 @@ const ABORTED = Object.assign(new Error("The user has left."), {
 export const save = async (world, app, signal) => {
   const { chance, clock, changes, settings } = world;
   const { tab, offline } = app;
-  const [name, key, bytes] = [`r${changes.length + 1}`, chance.pick(settings.keys), chance.pick([100, 100, 20_000])];
+  const [name, key, bytes] = [`r${changes.length + 1}`, chance.pick(settings.keys), chance.pick(settings.sizes)];
   const [url, method, body] = [`https://app.test/${name}`, "POST", name.padEnd(bytes)];
   const write = new Write({ name, url, method, bytes, body, tab, madeAt: clock.now, options: { key } });
   changes.push(write);
@@ -40,6 +40,15 @@ export const save = async (world, app, signal) => {
     noteStored(world, write);
   }
   checkResult(world, app, write, value);
+};
+
+/** @type {(world: FetchWorld) => Promise<void>} The link dies, the user saves a backlog, and the link returns. */
+export const saveOffline = async (world) => {
+  const { chance, clock, network, settings } = world;
+  network.set({ isUp: false, seemsOnline: false });
+  await Promise.all(Array.from({ length: settings.backlog }, async () => save(world, await world.someApp())));
+  await clock.sleep(chance.pick([100, 2_000, 9_000]));
+  network.set({ isUp: true, seemsOnline: true });
 };
 
 /** @type {(world: FetchWorld, app: App, verb: "retry" | "cancel", filter: {messageId?: string, key?: string}) => Promise<void>} */

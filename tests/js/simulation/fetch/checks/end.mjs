@@ -1,23 +1,20 @@
 // What must hold once the faults have ended.
+import { isDeepStrictEqual } from "node:util";
 import { SOON, startOf } from "../../checks/soon.mjs";
-import { describe } from "../../ledger.mjs";
-import { BRIEFLY, isOwed, mayLackMark } from "../ledger.mjs";
+import { describe, isSuccess, mayBeCancelled } from "../../ledger.mjs";
+import { contentOf } from "../../server.mjs";
+import { BRIEFLY, hasJumped, isOwed, mayLackMark, transferTime } from "../ledger.mjs";
 
+/** @import { App } from "../app.mjs" */
 /** @import { FetchWorld } from "../world.mjs" */
 
 /** @type {(world: FetchWorld) => Promise<boolean>} Waits, without a call, until all tabs list only failed requests. Returns false if that takes too long. */
 export const settle = async (world) => {
   const { clock, changes, settings, activeApps, violate } = world;
-  const transfer = changes
-    .filter(isOwed)
-    .reduce((sum, { bytes }) => sum + bytes / settings.bytesPerMs + settings.roundTrip, 0);
-  const deadline = startOf(world) + SOON + transfer;
-  // Without the engine, there is no value while a large request is failed.
-  const isSettled = ({ rows, getsEngine }) =>
-    rows === undefined
-      ? !getsEngine
-      : rows.every(({ state }) => state === "failed") &&
-        changes.filter(isOwed).every(({ url }) => rows.some(({ body }) => body.url === url));
+  const deadline = startOf(world) + SOON + transferTime(world, changes.filter(isOwed));
+  const isSettled = ({ rows }) =>
+    rows?.every(({ state }) => state === "failed") &&
+    changes.filter(isOwed).every(({ url }) => rows.some(({ body }) => body.url === url));
   // An attempt that another tab has taken over is no longer listed, but `flush` counts it.
   const isSending = () =>
     changes.some(({ attempts }) => attempts.some(({ endedAt = Infinity }) => endedAt > clock.now - BRIEFLY));
@@ -56,4 +53,21 @@ export const checkEnd = (world, flushed) => {
     if (call.count > stopped.length)
       violate("cancel: counted but sent", `it counted ${call.count} of ${matching.map(describe)}`);
   }
+};
+
+/** @type {(world: FetchWorld, app: App) => Promise<void>} Each queued request that was done has its response as its outcome. */
+export const checkOutcomes = async (world, { offline }) => {
+  const broker = await offline.broker();
+  const check = async (write) => {
+    const { url, messageId, attempts, madeAt } = write;
+    const done = attempts.find(isSuccess);
+    if (write.result !== "queued" || done === undefined) return;
+    const outcome = await broker.outcome("requests", messageId, { timeout: 10_000 }).catch(() => {});
+    // An outcome is kept for a day by the device's clock.
+    if (outcome === undefined && hasJumped(world, madeAt)) return;
+    if (outcome?.state !== "done" && mayBeCancelled(write)) return;
+    if (!isDeepStrictEqual(outcome?.result, contentOf(url, done.answer)))
+      world.violate(`outcome: ${outcome ? "wrong" : "missing"}`, `${describe(write)} has ${JSON.stringify(outcome)}`);
+  };
+  await Promise.all(world.changes.map(check));
 };

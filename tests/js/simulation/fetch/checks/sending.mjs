@@ -1,16 +1,19 @@
 // What must hold whenever a request is sent. The server itself reports a request that it applies twice, or out of order.
 import { checkVerdicts } from "../../checks/verdicts.mjs";
-import { describe, mayBeCancelled, mayHaveFailed } from "../../ledger.mjs";
+import { describe, isSuccess, mayBeCancelled, mayHaveFailed } from "../../ledger.mjs";
 import {
   BRIEFLY,
   hadBadStorage,
   hasJumped,
+  hasLease,
   isBefore,
   isDirect,
   isOwed,
+  leasedAt,
   mayLackLock,
   mayLackMark,
   noteStored,
+  timeoutOf,
   was,
   wasBlocked,
   wasFree,
@@ -20,16 +23,14 @@ import {
 /** @import { Write } from "../ledger.mjs" */
 /** @import { FetchWorld } from "../world.mjs" */
 
-/** The default of `timeout`. */
-const TIMEOUT = 30_000;
-
 /** @type {(world: FetchWorld, attempt: Attempt) => boolean} Whether it runs, and no other tab may have taken it over. */
 const isExclusive = (world, attempt) => {
   const { end, tab, beganAt, change } = attempt;
   if (end !== undefined || change.isUnstored) return false;
-  const since = isDirect(attempt) ? change.madeAt : beganAt - BRIEFLY;
+  const since = hasLease(attempt) ? leasedAt(world, attempt) : beganAt - BRIEFLY;
   return (
-    !hasJumped(world, since) && (wasFree(world, tab, since) || (isDirect(attempt) && world.clock.now < since + TIMEOUT))
+    !hasJumped(world, since) &&
+    (wasFree(world, tab, since) || (hasLease(attempt) && world.clock.now < since + timeoutOf(world)))
   );
 };
 
@@ -46,23 +47,26 @@ const isUnknown = (world, { tab, madeAt }, other) =>
   (other.storedAt >= madeAt ||
     wasBlocked(world, was(world, "frozen", madeAt, tab) ? madeAt : world.clock.now - BRIEFLY));
 
-/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Whether a direct attempt's lease may have ended before its answer came. */
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Whether its lease may have ended before its answer came. */
 const mayBeTakenOver = (world, attempt) =>
-  isDirect(attempt) && (hasJumped(world, attempt.change.madeAt) || attempt.endedAt > attempt.change.madeAt + TIMEOUT);
+  hasLease(attempt) &&
+  (hasJumped(world, leasedAt(world, attempt)) ||
+    (!wasFree(world, attempt.tab, leasedAt(world, attempt)) &&
+      attempt.endedAt > leasedAt(world, attempt) + timeoutOf(world)));
+
+/** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether no fault has kept its answer from the sender. */
+const isKnown = (world, attempt, sender) => {
+  const { endedAt, tab } = attempt;
+  const isStored = tab.closedAt > endedAt + BRIEFLY && !hadBadStorage(world, endedAt);
+  return (sender === tab || isStored) && !mayBeTakenOver(world, attempt) && wasFree(world, tab, endedAt);
+};
 
 /** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether its `Retry-After` binds the sender now. */
 const isPausing = (world, attempt, sender) => {
-  const { answer, endedAt, tab } = attempt;
+  const { answer, endedAt } = attempt;
   if (![429, 503].includes(answer?.status) || !(world.clock.now < endedAt + 1_000 * answer.retryAfter - 1))
     return false;
-  const isStored = tab.closedAt > endedAt + BRIEFLY && !hadBadStorage(world, endedAt);
-  return (
-    (sender === tab || isStored) &&
-    !mayBeTakenOver(world, attempt) &&
-    wasFree(world, tab, endedAt) &&
-    !was(world, "hurrying", endedAt) &&
-    !hasJumped(world, endedAt)
-  );
+  return isKnown(world, attempt, sender) && !was(world, "hurrying", endedAt) && !hasJumped(world, endedAt);
 };
 
 /** @type {(world: FetchWorld, attempt: Attempt) => void} */
@@ -79,6 +83,10 @@ export const checkSending = (world, attempt) => {
   if (result === "answered" || result === "rejected") violate(`once: sent though ${result}`);
   if (write.isFlushed) violate("flush: sent after 0");
   if (isDirect(attempt) && attempts.length > 0) violate("direct: not the first attempt");
+  if (attempts.some((earlier) => hasLease(earlier) && isSuccess(earlier) && isKnown(world, earlier, tab)))
+    violate("once: sent though done");
+  const isEarly = !isDirect(attempt) && (hasLease(attempt) || !world.apps.find((app) => app.tab === tab).hasEngine);
+  if (isEarly && world.settings.throwsOnFailure) violate("early: despite onResponse");
   checkVerdicts(world, attempt);
   if (attempts.some((earlier) => isPausing(world, earlier, tab))) violate("Retry-After: sent early");
 
@@ -86,10 +94,17 @@ export const checkSending = (world, attempt) => {
     if (write.unknown.includes(other)) continue;
     const running = other.attempts.find((each) => isExclusive(world, each) && !isDoubled(world, each, attempt));
     if (running)
-      violate(other === write && isDirect(running) ? "direct: another sender" : "order: two at a time", other);
+      violate(other === write && hasLease(running) ? "lease: another sender" : "order: two at a time", other);
     if (isBefore(world, other, write) && isOwed(other) && !mayHaveFailed(world, other))
       violate("order: too early", other);
     if (isBefore(world, write, other) && other.attempts.length > 0 && !mayHaveFailed(world, write))
       violate("order: too late", other);
   }
+};
+
+/** @type {(world: FetchWorld, attempt: Attempt) => void} */
+export const checkTimeLimit = (world, { end, tab, change, beganAt, endedAt }) => {
+  const [took, since] = [endedAt - beganAt, beganAt - BRIEFLY];
+  if (end === "timeout" && took < timeoutOf(world) - BRIEFLY && wasFree(world, tab, since) && !hasJumped(world, since))
+    world.violate("timeout: too soon", `${tab.name} gives up ${describe(change)} after ${Math.round(took)} ms`);
 };

@@ -10,6 +10,10 @@ import { BRIEFLY, isOwed, noteStored, was, wasFree } from "../ledger.mjs";
 
 /** After so many milliseconds, a request counts as not advancing. */
 const STANDSTILL = 20_000;
+/** Milliseconds until a read that has failed is repeated. */
+const REREAD = 5_000;
+/** Only the engine keeps a text of so many characters, once it has the request. */
+const LONG_TEXT = 65_536;
 
 /** @type {(world: FetchWorld, tab: Tab, write: Write) => boolean} Whether only a missed broadcast said that its caller got "queued" early. */
 const hasMissed = (world, tab, { madeAt }) =>
@@ -20,7 +24,11 @@ const hasMissed = (world, tab, { madeAt }) =>
 
 /** @type {(world: FetchWorld, app: App) => void} */
 export const checkList = (world, { tab, rows }) => {
-  if (rows === undefined) return;
+  if (rows === undefined) {
+    if (tab.openedAt < world.clock.now - BRIEFLY && wasFree(world, tab, world.clock.now - REREAD - BRIEFLY))
+      world.violate("unsent: no value", tab.name);
+    return;
+  }
   const since = world.clock.now - BRIEFLY;
   for (const write of world.changes) {
     const violate = (rule) => world.violate(rule, `${describe(write)} in ${tab.name}`);
@@ -36,6 +44,8 @@ export const checkList = (world, { tab, rows }) => {
     if (second !== undefined) violate("unsent: listed twice");
     if (row.messageId !== write.messageId || row.key !== write.options.key || row.body.headers.authorization)
       violate("unsent: wrong row");
+    const mayLackBody = write.bytes >= LONG_TEXT && world.apps.some(({ hasEngine }) => hasEngine);
+    if (row.body.body === undefined ? !mayLackBody : row.body.body !== write.body) violate("unsent: wrong body");
     if (row.state === "failed" && !mayHaveFailed(world, write)) violate("soon: failed without cause");
   }
 };
@@ -64,7 +74,11 @@ export const watchUnsent = (world, app) => {
     const hasFreeReader =
       !app.rows?.some(({ running }) => running) &&
       world.apps.every((other) => wasFree(world, other.tab, clock.now - STANDSTILL));
-    const isSilent = (row) => !saysWhy(app, row) || (hasFreeReader && /waits for a tab/.test(row.lastError));
+    // No row shows a direct attempt whose caller waits, or a second attempt of a request that has failed meanwhile.
+    const isKeyBusy = ({ key }) =>
+      world.changes.some(({ options, attempts }) => options.key === key && attempts.some(({ end }) => !end));
+    const isSilent = (row) =>
+      !saysWhy(app, row) || (hasFreeReader && !isKeyBusy(row) && /waits for a tab/.test(row.lastError));
     const silent = app.rows?.filter(isSilent).map(({ body }) => changeAt(body.url)) ?? [];
     silentSince = new Map(
       silent
