@@ -3,10 +3,10 @@
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::{Body, Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result};
 use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::{Extent, Page, QueryResult, View};
-use crate::model::{Limits, MessageOutcome, MessageRef, PendingFilter, QueueOptions};
+use crate::model::{Limits, MessageOutcome, MessageRef, OutcomeState, PendingFilter, QueueOptions};
 use crate::runtime::call::Call;
 use crate::runtime::wait_for::wait_for;
 use crate::verbs::receive::check_timeout;
@@ -23,16 +23,22 @@ impl Broker {
         self.call(Call::Verb(Verb::AlterQueue(queue.into(), QueueOptions::default(), limits)), None).await.map(drop)
     }
 
-    /// Stores the outcome of a message that was handled without being enqueued, if the queue keeps outcomes. A second
-    /// call with the same id replaces it.
+    /// Stores the outcome of a message that has ended without being enqueued, if the queue keeps outcomes. A second
+    /// call with the same id replaces it. `Failed` does not expire until then.
     ///
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
-    pub async fn record_done(&self, queue: &str, key: Option<&str>, message_id: &str, result: Body) -> Result<()> {
+    pub async fn record_outcome(
+        &self,
+        queue: &str,
+        key: Option<&str>,
+        message_id: &str,
+        state: OutcomeState,
+    ) -> Result<()> {
         let id = Uuid::try_parse(message_id)
             .map_err(|_| Error::invalid_argument("messageId", "is not the id of a message"))?;
         let message = MessageRef { queue: queue.into(), key: key.map(Into::into), id };
-        self.call(Call::Verb(Verb::RecordDone(message, result)), None).await.map(drop)
+        self.call(Call::Verb(Verb::RecordOutcome(message, state)), None).await.map(drop)
     }
 
     /// The outcomes of a queue, oldest first. With a key or an id, the cost does not depend on other messages.

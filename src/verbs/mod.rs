@@ -54,7 +54,8 @@ use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Result};
 use crate::model::{
-    Definitions, Dependency, Finally, Limits, Loss, MessageRef, QueueOptions, Recovered, Rows, ServiceChange,
+    Definitions, Dependency, Finally, Limits, Loss, MessageRef, OutcomeState, QueueOptions, Recovered, Rows,
+    ServiceChange,
 };
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
@@ -67,7 +68,7 @@ use crate::rules::removal::Marks;
 use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
 use crate::rules::resume::Resume;
 use crate::rules::turn::SetWaiting;
-use crate::rules::{change_log, finish, replaced};
+use crate::rules::{change_log, finish, outcomes, replaced};
 use crate::store::StoreName;
 use crate::verbs::custom_store::{Step, StepResult};
 use crate::verbs::enqueue::Enqueued;
@@ -93,8 +94,8 @@ pub(crate) enum Verb {
     GetConversationGroup(Rc<str>, Option<f64>),
     /// Removes the rows that a transaction received.
     Consume(Vec<Consume>, Results),
-    /// Stores the outcome of a message that was handled before it reached its queue.
-    RecordDone(MessageRef, Body),
+    /// Stores the outcome of a message that has ended before it reached its queue.
+    RecordOutcome(MessageRef, OutcomeState),
     BeginTimer(BeginTimer),
     End(End),
     Move(Move),
@@ -259,7 +260,7 @@ impl Verb {
                 }
                 Ok(Answer::Done)
             }
-            Self::RecordDone(message, result) => finish::done_elsewhere(work, message, result).map(|()| Answer::Done),
+            Self::RecordOutcome(message, state) => outcomes::record(work, message, state).map(|()| Answer::Done),
             Self::BeginTimer(timer) => timer.run(work).map(|()| Answer::Done),
             Self::End(end) => end.run(work).map(Answer::Ended),
             Self::Move(moved) => moved.run(work).map(Answer::Moved),

@@ -11,8 +11,9 @@ use super::error::{checked, promise, to_js};
 use super::settings::{given, size_limit};
 use super::transaction::RawTransaction;
 use super::{BrowserBroker, input, output};
+use crate::base::Value;
 use crate::features::views::{Extent, QueryResult, View};
-use crate::model::Thrown;
+use crate::model::{OutcomeState, Thrown};
 use crate::runtime::core::Core;
 use crate::verbs::Verb;
 use crate::web::convert::{read, read_or_default, write};
@@ -175,14 +176,25 @@ impl RawBroker {
         })
     }
 
-    /// Stores the outcome of a request that the fetch entry has sent. `result` is plain data.
-    #[wasm_bindgen(js_name = recordDone)]
-    pub fn record_done(&self, queue: String, key: Option<String>, message_id: String, result: JsValue) -> Promise {
+    /// Stores the outcome of a request that has ended in the fetch entry. `result` is plain data, or undefined for one
+    /// that was cancelled.
+    #[wasm_bindgen(js_name = recordOutcome)]
+    pub fn record_outcome(
+        &self,
+        queue: String,
+        key: Option<String>,
+        id: String,
+        result: JsValue,
+        may_be_applied: bool,
+    ) -> Promise {
         let member = Rc::clone(&self.member);
-        promise(async move {
-            member.record_done(&queue, key.as_deref(), &message_id, input::body(result, 0, 0.0)).await?;
-            Ok(JsValue::UNDEFINED)
-        })
+        let state = match result.is_undefined() {
+            true => OutcomeState::Cancelled { may_be_applied },
+            false => OutcomeState::Done { result: Value(result), packing: 0 },
+        };
+        promise(
+            async move { member.record_outcome(&queue, key.as_deref(), &id, state).await.map(|()| JsValue::UNDEFINED) },
+        )
     }
 
     /// Whether a queue has `keepOutcomes`, by the cached definitions.

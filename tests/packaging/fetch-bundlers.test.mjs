@@ -61,7 +61,8 @@ test("Vite 8: if the engine's chunk stalls, and then its spare script, the third
   const page = await visit();
   const scripts = () => site.downloads.filter(isEngineScript).length;
   site.stalls = (file) => isEngineScript(file) && scripts() <= 2;
-  site.answer = () => (site.writes.length === 1 ? [503] : [201]);
+  // Only the engine retries after a 500.
+  site.answer = () => [[503, 500][site.writes.length - 1] ?? 201];
   assert.equal(await page.evaluate('save("milk")'), "queued");
   await site.until(() => scripts() === 3);
   await assertArrivesOnce(site, page);

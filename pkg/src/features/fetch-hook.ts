@@ -24,9 +24,9 @@ export function fetchHook(core: Core, views: Pick<Views, "pending">): FetchHook 
     },
     pause: (queue, origin, until): Promise<void> =>
       openRaw(core).pauseDestination(queue, origin, until).catch(rethrowOf(core)),
-    recordDone: (queue, key, messageId, result): Promise<void> =>
+    recordOutcome: (queue, { id, key, result, mayBeApplied = true }): Promise<void> =>
       openRaw(core)
-        .recordDone(queue, key ?? undefined, messageId, result)
+        .recordOutcome(queue, key ?? undefined, id, result, mayBeApplied)
         .catch(rethrowOf(core)),
     pendingReader<B>(queue: string): () => Promise<PendingMessage<B>[]> {
       const reader = listReaders.get(views.pending(queue)) as ListReader;

@@ -49,9 +49,9 @@ export async function runCall(
   };
   /** Returns false if the request is lost. After the end of the lease, a missing one has been sent by another tab. */
   const update = async (changes: Partial<RequestRecord>): Promise<boolean> =>
-    lease === undefined || (await store.update(record, { changes })) || (!holds() && !store.database.isDeleted);
+    lease === undefined || (await store.update(record, changes)) || (!holds() && !store.database.isDeleted);
   const remove = async (durability?: IDBTransactionDurability): Promise<boolean> =>
-    (await store.remove([record], durability).catch(() => 0)) > 0;
+    (await store.remove([record], durability).catch(() => [])).length > 0;
   const rejectIfAborted = async (): Promise<void> => {
     // A request that can't be removed will be sent, so its caller gets "queued".
     if (signal.aborted && (await remove())) throw signal.reason;
@@ -79,7 +79,7 @@ export async function runCall(
     return respond(responseOf(attempted));
   }
   // A request that could not be removed is queued despite its answer. If the caller saw a refusal, it might submit it a second time.
-  const { changes } = await conclude(write, record, attempted.isFinal ? attempted : { changes: attempted.changes });
+  const changes = await conclude(write, record, attempted.isFinal ? attempted : { changes: attempted.changes });
   if (!(await update(changes))) {
     signal.throwIfAborted();
     if (response === undefined)

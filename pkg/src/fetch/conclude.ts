@@ -6,7 +6,7 @@ import { askedBy, isDone, peek } from "../http/verdict.js";
 import { within } from "../util/waiting.js";
 import type { Attempted, Outgoing } from "./attempt.js";
 import { GRACE, timeLeft } from "./leases.js";
-import type { Conclusion, RequestRecord } from "./record.js";
+import type { RequestRecord } from "./record.js";
 import type { Settings } from "./settings.js";
 
 /** The callbacks need the engine's transaction. Only the engine checks for CapacitorHttp's limits, and there it is a local file. */
@@ -19,17 +19,17 @@ export async function conclude(
   { lease, tries, request }: RequestRecord,
   attempted: Attempted,
   isRepeated = false,
-): Promise<Conclusion> {
+): Promise<Partial<RequestRecord>> {
   const { answer, isFinal } = attempted;
   const { lastError, mayBeApplied, retryAfter } = attempted.changes;
   const changes = { ...attempted.changes, lease: undefined, mayBeApplied: mayBeApplied || isRepeated };
-  if (!lease || !lastError) return { changes };
+  if (!lease || !lastError) return changes;
   changes.triedAt = lease.since;
   // Only the engine counts failures.
   const isCounted = settings.maxServerFailures !== undefined;
   if (!answer && isCounted && tries && mayBeApplied) changes.answer ??= { error: lastError };
   // A stored `Retry-After` holds for every tab. `replay` would begin that pause a second time.
-  if (!answer || retryAfter || !(isFinal || isCounted || isForEngine(settings))) return { changes };
+  if (!answer || retryAfter || !(isFinal || isCounted || isForEngine(settings))) return changes;
 
   const inTime = <T>(reading: Promise<T>): Promise<T | undefined> =>
     within(Math.max(timeLeft(lease), GRACE) - GRACE / 2, reading).catch(() => undefined);
@@ -37,13 +37,12 @@ export async function conclude(
   const arrived = { response, cut(): void {} };
   const known = { isRepeated, wantsNoAnswer: request.mode === "no-cors", refusedFor: 0 };
   const asked = await inTime(askedBy(call, arrived, settings.isFetchGiven, known));
-  if (!asked) return { changes };
+  if (!asked) return changes;
   const [content, isAccepted] = await Promise.all([
     inTime(peek(response, settings.onResponse ? Infinity : MAX_BODY_BYTES + 1)),
     !isForEngine(settings) && inTime(isDone(arrived, asked)),
   ]);
   // As in `replay`, a key makes it safe to ask again for a body that has broken off.
-  if (isAccepted && !content && asked.hasKey && response.ok) return { changes };
-  changes.answer = toStoredResponse(response, content?.bytes, asked);
-  return { changes, isDone: isAccepted === true };
+  if (isAccepted && !content && asked.hasKey && response.ok) return changes;
+  return { ...changes, answer: toStoredResponse(response, content?.bytes, asked), isDone: isAccepted === true };
 }

@@ -71,8 +71,9 @@ export class Coordinator implements Host {
       clearTimeout(this.#poll);
       if (closed.aborted) return;
       await unsent.update(() => this.#read());
-      const { records } = store.cache;
-      if (closed.aborted || (records.length === 0 && unsent.live.error === undefined)) return;
+      const { records, hasDone } = store.cache;
+      const hasWork = records.length > 0 || (hasDone && loader.engine) || unsent.live.error !== undefined;
+      if (closed.aborted || !hasWork) return;
       const isSlow = records.every((record) => loader.engine && isRelayed(record));
       this.#poll = setTimeout(this.#recheck, isSlow ? SLOW_POLL : POLL);
     }),

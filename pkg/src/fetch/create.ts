@@ -12,7 +12,7 @@ import { type OpenEngine, QUEUE, type Row } from "./host.js";
 import { Intake } from "./intake.js";
 import { liveValue } from "./live-value.js";
 import { matchingRequest } from "./match.js";
-import { awaitsEngine, isBacklog, isRelayed, type Listed } from "./record.js";
+import { awaitsEngine, isRelayed, type Listed } from "./record.js";
 import { readFilter, readSettings, type Settings } from "./settings.js";
 
 const FLUSH_TIMEOUT = 10_000;
@@ -60,14 +60,7 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
         else outsideAngular(() => intake.write(request, call, resolve)).catch(reject);
       }),
     unsent: host.unsent.live,
-    retry: (given): Promise<number> =>
-      whileOpen(async () => {
-        const filter = readFilter(given ?? {});
-        if (!loader.engine && !(await store.list()).some(isBacklog)) return 0;
-        host.early.endWaits();
-        void host.refresh();
-        return (await loader.load()).retry(filter).finally(host.refresh);
-      }),
+    retry: (given): Promise<number> => whileOpen(() => retry(host, readFilter(given ?? {})).finally(host.refresh)),
     cancel: (given): Promise<number> => whileOpen(() => cancel(host, readFilter(given)).finally(host.refresh)),
     flush: (given): Promise<number> => whileOpen(() => flush(host, checkOptions(given, { timeout: MILLISECONDS }))),
     broker: (): Promise<Broker> => whileOpen(async () => (await loader.load()).broker),
@@ -84,13 +77,26 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
   };
 }
 
+const isSelected = ({ id, key }: Listed, filter: PendingFilter): boolean =>
+  id === (filter.messageId ?? id) && key === (filter.key ?? key);
+
+async function retry({ store, loader, early, refresh }: Coordinator, filter: PendingFilter): Promise<number> {
+  let count = 0;
+  if (!loader.engine) {
+    const selected = (await store.list()).filter((record) => isSelected(record, filter));
+    if ((filter.state ?? "retrying") === "retrying")
+      count = selected.filter((record) => record.triedAt && early.canSend(record)).length;
+    if (count > 0) early.endWaits(true);
+    await refresh();
+    if (!selected.some(early.needsEngine)) return count;
+  }
+  return count + (await (await loader.load()).retry(filter));
+}
+
 async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Promise<number> {
   const matching = async (isInPhase: (record: Listed) => boolean): Promise<Listed[]> =>
-    (await store.list()).filter(
-      (record) =>
-        isInPhase(record) && record.id === (filter.messageId ?? record.id) && record.key === (filter.key ?? record.key),
-    );
-  let removed = (filter.state ?? "ready") === "ready" ? await store.remove(await matching(awaitsEngine)) : 0;
+    (await store.list()).filter((record) => isInPhase(record) && isSelected(record, filter));
+  let removed = (filter.state ?? "ready") === "ready" ? await store.cancel(await matching(awaitsEngine)) : 0;
   try {
     if (!loader.engine && (await matching(isRelayed)).length === 0) return removed;
     const engine = await loader.load();

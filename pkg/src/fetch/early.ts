@@ -14,7 +14,8 @@ import { isBacklog, isLeased, type Listed, pauseLeft, sizeOf } from "./record.js
 const FIRST_WAIT = 1_000;
 const LONGEST_WAIT = 10_000;
 
-const isSendable = ({ phase, answer }: Listed): boolean => phase === "queued" && answer === undefined;
+const isSendable = ({ phase, answer, isDone = false }: Listed): boolean =>
+  phase === "queued" && (isDone || answer === undefined);
 const lastAttemptOf = ({ id, tries }: Listed): string => id + tries;
 const originOf = ({ request }: Listed): string => new URL(request.url).origin;
 
@@ -24,8 +25,9 @@ export class EarlyAttempts {
   readonly #running = new Set<string>();
   /** What `endWaits` has asked of the next list. */
   #toEnd: { pauses?: boolean } | undefined;
-  /** The waits and the pauses that were ended, by `lastAttemptOf`. */
-  #endedWaits = new Set<string>();
+  /** By `lastAttemptOf`, when this page first saw it by `performance.now()`, because tests stop `Date`. -Infinity ends its wait. */
+  #seenAt = new Map<string, number>();
+  /** The attempts whose pauses were ended. */
   #endedPauses = new Set<string>();
   /** After a failure of the storage, no attempt begins before this time by `performance.now()`. */
   #resumeAt = 0;
@@ -40,6 +42,10 @@ export class EarlyAttempts {
     this.#toEnd = pauses ? { pauses } : (this.#toEnd ?? {});
   }
 
+  canSend(record: Listed): boolean {
+    return isSendable(record) && !isForEngine(this.#host.settings);
+  }
+
   /** Whether no early attempt will send the request soon. */
   readonly needsEngine = (record: Listed): boolean =>
     isBacklog(record) &&
@@ -49,7 +55,9 @@ export class EarlyAttempts {
   /** Takes all the records, begins the attempts that are due, and returns whether there are any. */
   start(records: Listed[]): boolean {
     const { settings, closed, left } = this.#host;
-    if (this.#toEnd) this.#endedWaits = new Set(records.map(lastAttemptOf));
+    const seenAt = (id: string): number => (this.#toEnd ? -Infinity : (this.#seenAt.get(id) ?? performance.now()));
+    const tried = records.filter(({ triedAt, lease }) => triedAt ?? lease).map(lastAttemptOf);
+    this.#seenAt = new Map(tried.map((id) => [id, seenAt(id)]));
     if (this.#toEnd?.pauses)
       this.#endedPauses = new Set(records.filter(({ retryAfter }) => retryAfter).map(lastAttemptOf));
     this.#toEnd = undefined;
@@ -66,15 +74,18 @@ export class EarlyAttempts {
     const free = [...firstOfLane.values()].filter(
       (record) => isSendable(record) && !this.#running.has(record.id) && !paused.has(originOf(record)),
     );
-    const isWaiting = (record: Listed): boolean =>
-      !this.#endedWaits.has(lastAttemptOf(record)) &&
-      Math.abs(Date.now() - (record.triedAt ?? 0)) < doubled(FIRST_WAIT, record.tries ?? 0, LONGEST_WAIT);
     // A failed attempt keeps its place while it waits, so an outage costs few requests however many keys there are.
-    const taken = this.#running.size + free.filter((record) => record.tries && isWaiting(record)).length;
+    const taken = this.#running.size + free.filter((record) => record.tries && this.#isWaiting(record)).length;
     return free
-      .filter((record) => !isWaiting(record))
+      .filter((record) => !this.#isWaiting(record))
       .sort((one, other) => (one.tries ?? 0) - (other.tries ?? 0))
       .slice(0, Math.max(0, MOST_AT_ONCE - taken));
+  }
+
+  #isWaiting(record: Listed): boolean {
+    const { tries = 0, triedAt = 0 } = record;
+    const seenFor = performance.now() - (this.#seenAt.get(lastAttemptOf(record)) ?? 0);
+    return Math.max(seenFor, Math.abs(Date.now() - triedAt)) < doubled(FIRST_WAIT, tries, LONGEST_WAIT);
   }
 
   #pauseLeft(record: Listed): number {
@@ -104,6 +115,7 @@ export class EarlyAttempts {
   /** Resolves with whether the request has failed repeatedly. */
   async #attempt(seen: Listed, abort: AbortController, over: AbortSignal): Promise<boolean> {
     const { store, left, settings } = this.#host;
+    if (seen.isDone) return store.finish(seen).then(() => false);
     const [leaseId, tries] = [uuid(), (seen.tries ?? 0) + 1];
     const [stored = seen.request, hasLock] = await Promise.all([
       store.requestOf(seen),

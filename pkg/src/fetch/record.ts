@@ -41,6 +41,8 @@ export interface RequestRecord {
   triedAt?: number;
   /** For the engine to judge. */
   answer?: StoredAnswer | undefined;
+  /** The table of `replay` calls `answer` done. */
+  isDone?: boolean;
   mayBeApplied: boolean;
   lastError: string | null;
   /** The headers `Retry-After` and `Date` of the last answer, and when it came. */
@@ -51,16 +53,12 @@ export interface RequestRecord {
 
 export type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
 
-/** What an attempt has shown. `isDone`: the table of `replay` says so of `changes.answer`. */
-export interface Conclusion {
-  changes: Partial<RequestRecord>;
-  isDone?: boolean;
-}
-
-/** What is left of a request that was done without the engine, until the engine stores its outcome. */
+/** What is left of a request that was done or cancelled without the engine, until the engine stores its outcome. */
 export interface Done extends Pick<RequestRecord, "order" | "id" | "key"> {
   at: number;
-  answer: StoredResponse;
+  /** A cancelled one has `mayBeApplied` instead. */
+  answer?: StoredResponse;
+  mayBeApplied?: boolean;
 }
 
 /** How far the hand-over to the engine has come. */

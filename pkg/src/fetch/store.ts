@@ -8,7 +8,6 @@ import { commit, Database, entryOf, marksOf, queuedMark, recordWith, type Stores
 import { Journal } from "./journal.js";
 import { Leases } from "./leases.js";
 import {
-  type Conclusion,
   type Entry,
   isCallerWaiting,
   isFailed,
@@ -76,7 +75,7 @@ export class RequestStore {
     // Small requests of a burst share a commit. A large one has its own, because there may be no room for it.
     const batch = (isLarge ? undefined : this.#batch) ?? this.#beginBatch(size);
     this.#batch = isLarge ? undefined : batch;
-    const index = batch.inserts.push((stores) => insert(stores, given, leaseFor, batch.inserts.length === 1)) - 1;
+    const index = batch.inserts.push((stores) => insert(stores, given, leaseFor)) - 1;
     return batch.committed.then((all): Added => {
       const added = all?.[index] as Added;
       this.cache.noteAdded(added.record);
@@ -137,13 +136,11 @@ export class RequestStore {
   }
 
   /** Stores what an attempt has shown. Returns false if the request is gone, or has had a newer lease. */
-  update(leased: RequestRecord, { changes, isDone }: Conclusion): Promise<boolean> {
+  update(leased: RequestRecord, changes: Partial<RequestRecord>): Promise<boolean> {
     return this.edit("strict", [leased], ({ record, stage }, stores) => {
-      if (!isDone || stage !== "queued") return isFailed(record) || stores.requests.put({ ...record, ...changes });
-      const { order, id, key } = record;
-      expire(stores.done);
-      stores.done.put({ order, id, key, at: Date.now(), answer: changes.answer });
-      return erase(stores, record);
+      if (!changes.isDone || stage !== "queued")
+        return isFailed(record) || stores.requests.put({ ...record, ...changes });
+      return finish(stores, { ...record, ...changes });
     }).then(
       ({ length }) => length > 0,
       (): boolean => {
@@ -153,14 +150,33 @@ export class RequestStore {
     );
   }
 
-  /** Removes those of the requests that the engine does not have, and returns their number. They will not be sent again. */
-  async remove(records: RequestRecord[], durability: IDBTransactionDurability = "strict"): Promise<number> {
+  /** For a request that is done, if `update` has failed to store that. */
+  async finish(done: RequestRecord): Promise<void> {
+    await this.edit("strict", [done], ({ stage }, stores) => stage === "queued" && finish(stores, done));
+  }
+
+  /** Removes those of the requests that the engine does not have, and returns them. They will not be sent again. */
+  async remove(records: RequestRecord[], durability: IDBTransactionDurability = "strict"): Promise<RequestRecord[]> {
     const removed = await this.edit(
       durability,
       records,
       ({ record, stage }, stores) => stage !== "relayed" && erase(stores, record),
     );
     this.cache.noteRemoved(removed);
+    return removed;
+  }
+
+  /** Returns how many it has removed. Their outcomes commit apart, because only those need room. */
+  async cancel(records: RequestRecord[]): Promise<number> {
+    const removed = records.length > 0 ? await this.remove(records) : [];
+    if (removed.length === 0) return 0;
+    await this.write("relaxed", [], ({ done }) =>
+      Promise.all(
+        removed.map(({ order, id, key, mayBeApplied }) =>
+          resultOf(done.put({ order, id, key, mayBeApplied, at: Date.now() })),
+        ),
+      ),
+    ).catch(() => {});
     return removed.length;
   }
 
@@ -235,29 +251,34 @@ function erase({ requests, unrelayed }: Stores, { id, order }: RequestRecord): I
   return requests.delete(order);
 }
 
+/** Replaces the record of a request that is done by its `Done`. */
+function finish(stores: Stores, record: RequestRecord): IDBRequest {
+  const { order, id, key, answer } = record;
+  expire(stores.done);
+  stores.done.put({ order, id, key, at: Date.now(), answer });
+  return erase(stores, record);
+}
+
 function expire(done: IDBObjectStore): void {
   done.delete(IDBKeyRange.upperBound([Date.now() - KEEP_OUTCOMES]));
 }
 
-/** `isAlone`: the transaction writes nothing after it. */
+/** It must not call `commit`: the time limit could then not abort it, and a call that has failed would be stored later. */
 async function insert(
   stores: Stores,
   given: NewRecord & { mayBeApplied?: boolean },
   leaseFor: LeaseFor,
-  isAlone = false,
 ): Promise<Added> {
   const { requests, unrelayed } = stores;
   const lease = leaseFor(false);
   const draft = { mayBeApplied: lease !== undefined, ...given, ...listable(given.request), lease, lastError: null };
   // The lane is usually empty, so the writes do not wait for the read.
-  const results = Promise.all([
+  const [first, order] = await Promise.all([
     lease && resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
     resultOf(requests.add(draft)),
     unrelayed.put(draft.isLarge ? given.request.body : null, given.id),
     unrelayed.put(null, queuedMark(given.id)),
   ]);
-  if (isAlone && !lease) commit(stores);
-  const [first, order] = await results;
   const record: RequestRecord = { ...draft, order: order as number };
   if (first !== undefined) {
     record.lease = isCallerWaiting(first) ? leaseFor(true) : undefined;

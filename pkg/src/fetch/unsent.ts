@@ -56,10 +56,13 @@ export class Unsent {
       for (const record of records.filter((each) => isBacklog(each) && !(pending && each.phase === "relayed"))) {
         const { id } = record;
         // A request whose body is unreadable, or only in the engine, is listed without it.
-        const request =
-          this.#requests.get(id) ?? (await this.#store.requestOf(record).catch(() => {})) ?? record.request;
-        requests.set(id, request);
-        others.push({ ...record, request });
+        const request = this.#requests.get(id) ?? (await this.#store.requestOf(record).catch(() => record.request));
+        // It may have been sent or cancelled since the read.
+        if (!request && record.phase !== "relayed" && !(await this.#store.list()).some((each) => each.id === id))
+          continue;
+        // A read that has failed is repeated.
+        if (request !== record.request) requests.set(id, request ?? record.request);
+        others.push({ ...record, request: request ?? record.request });
       }
       this.#requests = requests;
       this.#publish(joined(pending ?? [], [...others, ...this.#added], problemOf));
@@ -112,7 +115,9 @@ function rowOf(record: Listed, blockedBy: string | null, problem?: string): Row 
     timeToLive: null,
   };
   if (isFailed(record)) return { ...row, state: "failed", attempts: 1, blockedBy: null, mayBeApplied, lastError };
-  const reasons = [lastError, problem].filter(Boolean).join(" ");
+  const reasons = [lastError, problem ?? (record.answer && "The engine decides what follows, once it has loaded.")]
+    .filter(Boolean)
+    .join(" ");
   return {
     ...row,
     state: "ready",

@@ -18,6 +18,14 @@ export interface LastBatch {
   readonly ids: readonly string[];
 }
 
+/** How a request has ended that the engine never had. Without a result, it was cancelled. */
+export interface EarlyOutcome {
+  id: string;
+  key: string | null;
+  result?: ReplayResult;
+  mayBeApplied?: boolean;
+}
+
 /** What the entry needs of a broker beyond its public API. */
 export interface FetchHook {
   lastBatch(): Promise<LastBatch>;
@@ -25,8 +33,7 @@ export interface FetchHook {
   relay(revision: number, entries: { key: number; staged: Staged }[]): Promise<LastBatch>;
   /** Stores a `Retry-After` pause, which ends at `until` in epoch milliseconds. */
   pause(queue: string, origin: string, until: number): Promise<void>;
-  /** Stores the outcome of a request that the entry has sent itself. */
-  recordDone(queue: string, key: string | null, messageId: string, result: ReplayResult): Promise<void>;
+  recordOutcome(queue: string, outcome: EarlyOutcome): Promise<void>;
   /** A function that lists the pending messages as of one commit, and reads only what has changed since its last call. */
   pendingReader<B>(queue: string): () => Promise<PendingMessage<B>[]>;
 }

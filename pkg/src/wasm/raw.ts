@@ -272,7 +272,7 @@ export interface RawBroker extends RawVerbs {
   /** The same, and failed messages of these queues wait no longer either. */
   resumeQueues(queues: readonly string[]): Promise<void>;
   resumeConversations(handles: readonly string[]): Promise<void>;
-  recordDone(queue: string, key: string | undefined, messageId: string, result: unknown): Promise<void>;
+  recordOutcome(queue: string, key: string | undefined, messageId: string, result: unknown, mayBeApplied: boolean): Promise<void>;
   pauseDestination(queue: string, destination: string, until: number): Promise<void>;
   endOutage(queue: string, destination: string): Promise<void>;
   resumeTransmission(): Promise<void>;

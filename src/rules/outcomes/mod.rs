@@ -31,6 +31,13 @@ pub(crate) fn set(work: &mut UnitOfWork<'_>, message: &MessageRef, state: Option
     }
 }
 
+/// [`set`] for a message that was never enqueued, and so has no dependents.
+pub(crate) fn record(work: &mut UnitOfWork<'_>, message: &MessageRef, state: &OutcomeState) -> Outcome<()> {
+    work.catalog.queue(&message.queue)?;
+    set(work, message, Some(state.clone()));
+    Ok(())
+}
+
 /// [`set`] for an unread row.
 pub(crate) fn set_for_row(
     work: &mut UnitOfWork<'_>,

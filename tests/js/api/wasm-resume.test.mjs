@@ -73,7 +73,7 @@ inFreshPage("the offline fetch does not back off while each download gets furthe
   const urls = h.watchFetch(async (_, _url, init) => cutAfter(0.1, init));
   let now = 0;
   h.patch(performance, "now", () => () => now);
-  const { offline, direct } = open();
+  const { offline, direct } = open({ onResponse() {} });
   for (let tries = 0; tries < 6; tries += 1) await offline.broker().catch(() => {});
   h.equal(urls.length, 6);
   now += 1_000;

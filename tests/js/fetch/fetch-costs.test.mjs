@@ -5,7 +5,7 @@ import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
 inPage(
   "each step reads a few records, with 15 requests and with 150",
   withFetch(async (h, f) => {
-    const timers = h.stopTimers({ now: Date.now() });
+    const timers = f.stopTime();
     const counts = f.countStorage();
     const atMost = async (limit, step, work) => {
       await timers.advance(1_000);

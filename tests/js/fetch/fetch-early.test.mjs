@@ -5,31 +5,35 @@ import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
 const check = (title, body) => inPage(title, withFetch(body));
 
 // These come first, because a page keeps the engine once it has loaded.
-check("a backlog goes at `online`, at a start and on flush, in order and without a download", async (h, f) => {
-  const timers = h.stopTimers({ now: Date.now() });
-  for (const cause of ["online", "start", "flush"]) {
-    let app = f.open();
-    await app.shows(() => true);
-    const ids = [f.idOf(await app.direct("a")), f.idOf(await app.post("b".repeat(70_000)))];
-    await timers.advance(0);
-    h.equal(app.requests.length, 1);
-    if (cause === "online") dispatchEvent(new Event("online"));
-    if (cause === "start") app = await app.offline.close().then(() => f.open({ name: app.name }));
-    const flushed = cause === "flush" && app.offline.flush();
-    for (const [index, length] of [1, 70_000].entries()) {
-      const { key, body, answer } = await app.next();
-      h.equal([key, body.length], [ids[index], length]);
-      answer(201);
+check(
+  "a backlog goes at `online`, at a start, on retry and on flush, in order and without a download",
+  async (h, f) => {
+    const timers = f.stopTime();
+    for (const cause of ["online", "start", "retry", "flush"]) {
+      let app = f.open();
+      await app.shows(() => true);
+      const ids = [f.idOf(await app.direct("a")), f.idOf(await app.post("b".repeat(70_000)))];
+      await timers.advance(0);
+      h.equal(app.requests.length, 1);
+      if (cause === "online") dispatchEvent(new Event("online"));
+      if (cause === "start") app = await app.offline.close().then(() => f.open({ name: app.name }));
+      if (cause === "retry") h.equal([await app.offline.retry({ key: "other" }), await app.offline.retry()], [0, 1]);
+      const flushed = cause === "flush" && app.offline.flush();
+      for (const [index, length] of [1, 70_000].entries()) {
+        const { key, body, answer } = await app.next();
+        h.equal([key, body.length], [ids[index], length]);
+        answer(201);
+      }
+      await app.shows((rows) => rows.length === 0);
+      h.equal([await (flushed || app.offline.flush()), (await app.direct("c", 200)).status], [0, 200]);
     }
-    await app.shows((rows) => rows.length === 0);
-    h.equal([await (flushed || app.offline.flush()), (await app.direct("c", 200)).status], [0, 200]);
-  }
-  h.ok(!performance.getEntriesByType("resource").some(({ name }) => /fetch-(engine|spare)|\.wasm/.test(name)));
-});
+    h.ok(!performance.getEntriesByType("resource").some(({ name }) => /fetch-(engine|spare)|\.wasm/.test(name)));
+  },
+);
 
-check("the wait doubles, and only flush ends a Retry-After", async (h, f) => {
+check("the wait doubles, and flush ends a Retry-After, but `online` does not", async (h, f) => {
+  const timers = f.stopTime();
   const now = Date.now();
-  const timers = h.stopTimers({ now });
   const seconds = [];
   const fetch = async () => {
     const pause = { 4: "9", 5: new Date(now + 600_000).toUTCString() }[seconds.push((Date.now() - now) / 1_000)];
@@ -48,7 +52,7 @@ check("the wait doubles, and only flush ends a Retry-After", async (h, f) => {
 });
 
 check("an outage costs four attempts at a time, and each key gets its turn", async (h, f) => {
-  h.stopTimers({ now: Date.now() });
+  f.stopTime();
   const sent = [];
   const fetch = async (_, { body }) => new Response(sent.push(body), { status: 503 });
   const { offline, post, shows } = f.open({ ...f.NO_ENGINE, fetch, key: () => sent.length });
@@ -82,7 +86,7 @@ check("an answer that is not done holds its key for the engine, and so do the ca
 });
 
 check("`timeout` follows a larger `wait`, unless it is given", async (h, f) => {
-  const timers = h.stopTimers({ now: Date.now() });
+  const timers = f.stopTime();
   for (const [timeout, expected] of [
     [undefined, 45_000],
     [2_000, 2_000],
@@ -118,6 +122,18 @@ check("another page judges the stored answers to late and early attempts, and re
   h.equal([row.headers.HttpBody, row.mayBeApplied, requests], ["422 to c", false, []]);
 });
 
+check("a request that is cancelled without the engine has that outcome", async (h, f) => {
+  const { offline, direct, post } = f.open();
+  await direct("a", 503, { "Retry-After": "9" });
+  await post("b");
+  h.equal(await offline.cancel({}), 2);
+  const outcomes = await (await offline.broker()).outcomes("requests").toArray();
+  h.equal(
+    outcomes.map(({ state, mayBeApplied }) => `${state} ${mayBeApplied}`),
+    ["cancelled true", "cancelled false"],
+  );
+});
+
 check("onResponse gets the whole stored answer once, and the retry reaches the server", async (h, f) => {
   const seen = [];
   const answers = [Promise.withResolvers(), { promise: new Response("saved") }];
@@ -146,4 +162,29 @@ check("an answer that breaks off is asked for again only with an idempotency key
     await h.until(async () => (await offline.flush()) === 0);
     h.equal((await (await offline.broker()).outcome("requests", id, { timeout: 0 })).result.body, expected);
   }
+});
+
+check("the waits end although `Date` stands still", async (h, f) => {
+  const now = Date.now();
+  h.patch(Date, "now", () => () => now);
+  const { direct, next, shows } = f.open();
+  await shows(() => true);
+  await direct("a");
+  h.equal((await next()).body, "a");
+});
+
+check("an outcome for which the broker has no room is stored when it has", async (h, f) => {
+  const timers = f.stopTime();
+  const { name, offline, direct } = f.open();
+  const id = f.idOf(await direct("a", 503, { "Retry-After": "9" }));
+  await offline.cancel({});
+  const free = f.fillStorage(
+    (store, value) => store.transaction.db.name === name && JSON.stringify(value).includes(id),
+  );
+  const outcomes = (await offline.broker()).outcomes("requests");
+  await timers.advance(1_000);
+  h.equal(await outcomes.toArray(), []);
+  free();
+  await timers.advance(6_000);
+  h.equal((await outcomes.first()).messageId, id);
 });

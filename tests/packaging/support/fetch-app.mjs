@@ -42,6 +42,12 @@ export async function assertSurvivesCut(site, page, engine) {
   site.answer = answer;
   await network.restore();
   await assertArrivesOnce(site, page);
+  // An early attempt may have sent it, so this shows that the engine loads too.
+  const { result } = await page.evaluate(
+    async (id) => (await globalThis.offline.broker()).outcome("requests", id),
+    writes[0].key,
+  );
+  assert.equal(result.status, 201);
 }
 
 export async function assertArrivesOnce(site, page) {

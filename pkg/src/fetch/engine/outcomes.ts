@@ -1,8 +1,7 @@
-// Gives the broker the outcomes of the requests that were done without it.
+// Gives the broker the outcomes of the requests that were done or cancelled without it.
 import { readResult, withoutBody } from "../../http/result.js";
 import { fromStoredResponse } from "../../http/stored-answer.js";
-import type { ReplayResult } from "../../types/http.js";
-import type { FetchHook } from "../../util/fetch-hooks.js";
+import type { EarlyOutcome, FetchHook } from "../../util/fetch-hooks.js";
 import { resultOf } from "../../util/indexed-db.js";
 import { QUEUE } from "../host.js";
 import type { Done } from "../record.js";
@@ -17,7 +16,7 @@ export async function moveOutcomes({ database }: RequestStore, hook: FetchHook):
       const batch = await database.transact("readonly", ({ done }) => resultOf<Done[]>(done.getAll(null, BATCH)));
       if (!batch?.length) return;
       const outcomes = await Promise.all(batch.map(withResult));
-      await Promise.all(outcomes.map(({ key, id, result }) => hook.recordDone(QUEUE, key, id, result)));
+      await Promise.all(outcomes.map((outcome) => hook.recordOutcome(QUEUE, outcome)));
       await database.transact("relaxed", async ({ done }): Promise<void> => {
         for (const { at, order } of batch) done.delete([at, order]);
       });
@@ -27,7 +26,8 @@ export async function moveOutcomes({ database }: RequestStore, hook: FetchHook):
   }
 }
 
-async function withResult(done: Done): Promise<Done & { result: ReplayResult }> {
+async function withResult(done: Done): Promise<EarlyOutcome> {
+  if (done.answer === undefined) return done;
   const arrived = fromStoredResponse(done.answer);
   return { ...done, result: await readResult(arrived).catch(() => withoutBody(arrived.response)) };
 }
