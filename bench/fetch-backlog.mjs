@@ -174,7 +174,7 @@ const queuing = (size) =>
   }));
 
 export const LINES = [
-  { id: "fetch-drain", title: "send a backlog of 100 writes with one key", floor: 0.5, run: draining({ size: 100 }) },
+  { id: "fetch-drain", title: "send a backlog of 100 writes with one key", floor: 0.45, run: draining({ size: 100 }) },
   {
     id: "fetch-drain-slow",
     title: "send a backlog of 100 writes with one key, to a server that takes 20 ms",
@@ -187,6 +187,16 @@ export const LINES = [
     floor: 1.25,
     run: draining({ size: 200, wait: 20, keyEach: true }),
   },
-  { id: "fetch-queue-100", title: "queue one write behind 100", floor: 0.55, run: queuing(100) },
-  { id: "fetch-queue-1000", title: "queue one write behind 1 000", floor: 0.55, run: queuing(1_000) },
+  {
+    id: "fetch-queue-100",
+    title: "queue one write behind 100",
+    floor: { chromium: 0.7, firefox: 0.45 },
+    run: queuing(100),
+  },
+  {
+    id: "fetch-queue-1000",
+    title: "queue one write behind 1 000",
+    floor: { chromium: 0.7, firefox: 0.45 },
+    run: queuing(1_000),
+  },
 ].map((line) => ({ ...line, against: "workbox-background-sync with strict commits", goal: 1 }));

@@ -111,7 +111,7 @@ export class RecordCache {
     this.#source = this.#channel && requests.transaction.db;
     const ids = [...this.#outdated].filter((id) => entries.has(id));
     for (const id of ids) this.#reading?.add(id);
-    const counting = this.#mustVerify && entries.size > 0 && resultOf(requests.count());
+    const counting = this.#mustVerify && resultOf(requests.count());
     this.#outdated.clear();
     this.#mustVerify = false;
     const [count, firstDone, added, changed] = await Promise.all([

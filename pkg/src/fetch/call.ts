@@ -33,7 +33,7 @@ export async function runCall(
   respond: (response: Response) => void,
 ): Promise<void> {
   const { store } = host;
-  const { id, abort, left } = write;
+  const { id, abort, left, settings } = write;
   const { signal } = write.request;
   const { record, stored, waited, leasedAt } = added;
   const { lease } = record;
@@ -65,7 +65,7 @@ export async function runCall(
     const late = { lease: { ...lease, queuedAt: 0 } };
     if ((await Promise.race([running, waited])) === undefined && (await update(late)) && !signal.aborted) {
       respondQueued(late);
-      await store.update(record, await conclude(write, record, await running));
+      await store.update(record, await conclude(settings, record, await running));
       return abort.abort();
     }
     attempted = await running;
@@ -79,7 +79,7 @@ export async function runCall(
     return respond(responseOf(attempted));
   }
   // A request that could not be removed is queued despite its answer. If the caller saw a refusal, it might submit it a second time.
-  const changes = await conclude(write, record, attempted.isFinal ? attempted : { changes: attempted.changes });
+  const changes = await conclude(settings, record, attempted.isFinal ? attempted : { changes: attempted.changes });
   if (!(await update(changes))) {
     signal.throwIfAborted();
     if (response === undefined)

@@ -4,7 +4,7 @@ import { MAX_BODY_BYTES } from "../http/result.js";
 import { toStoredResponse } from "../http/stored-answer.js";
 import { askedBy, isDone, peek } from "../http/verdict.js";
 import { within } from "../util/waiting.js";
-import type { Attempted, Outgoing } from "./attempt.js";
+import type { Attempted } from "./attempt.js";
 import { GRACE, timeLeft } from "./leases.js";
 import type { RequestRecord } from "./record.js";
 import type { Settings } from "./settings.js";
@@ -15,7 +15,7 @@ export const isForEngine = ({ request, onResponse }: Settings): boolean =>
 
 /** Never rejects, and leaves the response unread. `isRepeated`: an earlier attempt may have been applied. */
 export async function conclude(
-  { settings }: Outgoing,
+  settings: Settings,
   { lease, tries, request }: RequestRecord,
   attempted: Attempted,
   isRepeated = false,

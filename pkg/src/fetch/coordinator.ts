@@ -1,6 +1,5 @@
 // Keeps one offline fetch going: after each change it reads the requests, has them sent early or by the engine, and updates `unsent`.
 import type { SyncManager } from "../service-worker/register.js";
-import type { Broker } from "../types/broker.js";
 import { unlessAborted } from "../util/abort.js";
 import { coalesced } from "../util/coalesce.js";
 import { safely, shown } from "../util/errors.js";
@@ -20,11 +19,11 @@ import { type Found, Unsent } from "./unsent.js";
 const SLOW_POLL = 5_000;
 /** The changes to a longer list share a read. */
 const SHORT_LIST = 10;
+/** Its reads are so many milliseconds apart, and one more for every few records. */
+const PACE = 250;
+const RECORDS_PER_MS = 4;
 /** Milliseconds from `pagehide` within which Firefox interrupts a closing tab. */
 const INTERRUPTION = 30;
-
-/** Milliseconds between two reads of a long list. Each one makes new rows for `unsent`. */
-const paceOf = (records: number): number => 250 + records / 4;
 
 /** Firefox ends the script that is running, once, when it closes a site's last tab. Better this loop than a listener that saves. */
 function awaitInterruption({ isTrusted, persisted }: PageTransitionEvent): void {
@@ -84,9 +83,10 @@ export class Coordinator implements Host {
   /** For a request that `unsent` has already, and that has just failed or waits behind others. */
   readonly #refreshLater = coalesced(() => this.#pace().then(this.refreshSoon));
 
+  /** The pause between two reads of a long list. Each one makes new rows for `unsent`. */
   readonly #pace = async (): Promise<void> => {
     const { length } = this.store.cache.records;
-    if (length > SHORT_LIST) await outsideAngular(() => sleep(paceOf(length), this.closed));
+    if (length > SHORT_LIST) await outsideAngular(() => sleep(PACE + length / RECORDS_PER_MS, this.closed));
   };
 
   readonly #recheck = (): void => {
@@ -117,14 +117,15 @@ export class Coordinator implements Host {
     this.requestSync();
   }
 
-  async sendAll(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<Listed[]> {
+  async sendAll(signal: AbortSignal, keepsPauses?: boolean): Promise<Listed[]> {
+    this.early.endWaits(!keepsPauses);
     // Whatever stops the sending, the records say what is left.
-    await unlessAborted(this.#untilIdle(signal, endWaits), signal).catch(() => {});
+    await unlessAborted(this.#untilIdle(signal, keepsPauses), signal).catch(() => {});
     this.store.cache.verify();
     return this.store.list();
   }
 
-  async #untilIdle(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<void> {
+  async #untilIdle(signal: AbortSignal, keepsPauses?: boolean): Promise<void> {
     const { store, loader, early } = this;
     for (let hasBegun = false; !signal.aborted && !this.closed.aborted; ) {
       const changed = store.cache.nextChange();
@@ -135,12 +136,7 @@ export class Coordinator implements Host {
         hasBegun = true;
         await loader
           .load()
-          // A stored answer may begin a wait, so it is judged first.
-          .then(async (engine): Promise<void> => {
-            await (records.some(({ answer }) => answer) ? engine.idle() : engine.handOver());
-            // After the signal, `endWaits` could end a pause that the server has asked for since.
-            if (!signal.aborted) await endWaits(engine.broker);
-          })
+          .then((engine) => engine.endWaits(signal, keepsPauses))
           .catch(() => {});
       }
       const isIdle = (await loader.engine?.idle()) ?? true;

@@ -8,11 +8,11 @@ import { check, checkOptions, MILLISECONDS, NAME } from "../util/rules.js";
 import { sleep } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
 import { Coordinator } from "./coordinator.js";
-import { type OpenEngine, QUEUE, type Row } from "./host.js";
+import type { OpenEngine, Row } from "./host.js";
 import { Intake } from "./intake.js";
 import { liveValue } from "./live-value.js";
 import { matchingRequest } from "./match.js";
-import { awaitsEngine, isRelayed, type Listed } from "./record.js";
+import { awaitsEngine, isRelayed, isSelected, type Listed } from "./record.js";
 import { readFilter, readSettings, type Settings } from "./settings.js";
 
 const FLUSH_TIMEOUT = 10_000;
@@ -77,9 +77,6 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
   };
 }
 
-const isSelected = ({ id, key }: Listed, filter: PendingFilter): boolean =>
-  id === (filter.messageId ?? id) && key === (filter.key ?? key);
-
 async function retry({ store, loader, early, refresh }: Coordinator, filter: PendingFilter): Promise<number> {
   let count = 0;
   if (!loader.engine) {
@@ -95,16 +92,11 @@ async function retry({ store, loader, early, refresh }: Coordinator, filter: Pen
 
 async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Promise<number> {
   const matching = async (isInPhase: (record: Listed) => boolean): Promise<Listed[]> =>
-    (await store.list()).filter((record) => isInPhase(record) && isSelected(record, filter));
-  let removed = (filter.state ?? "ready") === "ready" ? await store.cancel(await matching(awaitsEngine)) : 0;
+    (await store.list()).filter((record) => isSelected(record, filter) && isInPhase(record));
+  const removed = (filter.state ?? "ready") === "ready" ? await store.cancel(await matching(awaitsEngine)) : 0;
   try {
     if (!loader.engine && (await matching(isRelayed)).length === 0) return removed;
-    const engine = await loader.load();
-    if (removed === 0) return await engine.cancel(filter);
-    // A hand-over under way may still enqueue the removed ones. The last goes first, so that none gets its turn meanwhile.
-    for (const { id, key } of (await matching(isRelayed)).reverse())
-      removed += await engine.cancel({ ...filter, ...(key !== null && { key }), messageId: id });
-    return removed;
+    return removed + (await (await loader.load()).cancel(filter, removed > 0));
   } catch (error) {
     // A rejection would say that nothing was removed. The others stay in `unsent`, with the reason.
     if (removed === 0) throw error;
@@ -116,10 +108,7 @@ async function flush(host: Coordinator, { timeout = FLUSH_TIMEOUT }: { timeout?:
   const over = new AbortController();
   const end = (): void => over.abort();
   void sleep(timeout, over.signal).then(end);
-  host.early.endWaits(true);
-  const records = await host
-    .sendAll(over.signal, (broker) => broker.retryNow(QUEUE, { state: "retrying" }))
-    .finally(end);
+  const records = await host.sendAll(over.signal).finally(end);
   // A call counts from its start, while its body is still being read.
   return new Set([
     ...[...records, ...host.store.journal.list()].map(({ id }) => id),

@@ -7,7 +7,7 @@ import type { Entry, RequestRecord } from "./record.js";
 
 /** The database's version. A build refuses a higher one. */
 const FORMAT = 3;
-const STORES = ["requests", "unrelayed", "state", "done"];
+const STORES: (keyof Stores)[] = ["requests", "unrelayed", "state", "done"];
 /** Milliseconds after which a browser that does not answer counts as failed. */
 const TIME_LIMIT = 10_000;
 /** The slowest disk that the time limit allows for. */
@@ -83,12 +83,8 @@ export class Database {
         transaction = begin(await this.#connect());
       }
       this.#running.add(transaction);
-      const result = work({
-        requests: transaction.objectStore("requests"),
-        unrelayed: transaction.objectStore("unrelayed"),
-        state: transaction.objectStore("state"),
-        done: transaction.objectStore("done"),
-      });
+      const stores = STORES.map((name) => [name, transaction?.objectStore(name)]);
+      const result = work(Object.fromEntries(stores));
       const committed = Promise.all([result, completion(transaction)]);
       // In a page that was frozen, the timer may fire before the events of a transaction that has committed.
       return (await within(TIME_LIMIT + bytes / BYTES_PER_MS, committed).catch(() => within(TIME_LIMIT, committed)))[0];

@@ -14,8 +14,7 @@ import { isBacklog, isLeased, type Listed, pauseLeft, sizeOf } from "./record.js
 const FIRST_WAIT = 1_000;
 const LONGEST_WAIT = 10_000;
 
-const isSendable = ({ phase, answer, isDone = false }: Listed): boolean =>
-  phase === "queued" && (isDone || answer === undefined);
+const isSendable = ({ phase, answer, isDone }: Listed): boolean => phase === "queued" && (isDone || !answer);
 const lastAttemptOf = ({ id, tries }: Listed): string => id + tries;
 const originOf = ({ request }: Listed): string => new URL(request.url).origin;
 
@@ -24,7 +23,7 @@ export class EarlyAttempts {
   readonly #loader: EngineLoader;
   readonly #running = new Set<string>();
   /** What `endWaits` has asked of the next list. */
-  #toEnd: { pauses?: boolean } | undefined;
+  #toEnd: "waits" | "pauses" | undefined;
   /** By `lastAttemptOf`, when this page first saw it by `performance.now()`, because tests stop `Date`. -Infinity ends its wait. */
   #seenAt = new Map<string, number>();
   /** The attempts whose pauses were ended. */
@@ -39,7 +38,11 @@ export class EarlyAttempts {
 
   /** `pauses`: also those that servers have asked for. */
   endWaits(pauses?: boolean): void {
-    this.#toEnd = pauses ? { pauses } : (this.#toEnd ?? {});
+    this.#toEnd = pauses ? "pauses" : (this.#toEnd ?? "waits");
+  }
+
+  get isRunning(): boolean {
+    return this.#running.size > 0;
   }
 
   canSend(record: Listed): boolean {
@@ -56,9 +59,8 @@ export class EarlyAttempts {
   start(records: Listed[]): boolean {
     const { settings, closed, left } = this.#host;
     const seenAt = (id: string): number => (this.#toEnd ? -Infinity : (this.#seenAt.get(id) ?? performance.now()));
-    const tried = records.filter(({ triedAt, lease }) => triedAt ?? lease).map(lastAttemptOf);
-    this.#seenAt = new Map(tried.map((id) => [id, seenAt(id)]));
-    if (this.#toEnd?.pauses)
+    this.#seenAt = new Map(records.map(lastAttemptOf).map((id) => [id, seenAt(id)]));
+    if (this.#toEnd === "pauses")
       this.#endedPauses = new Set(records.filter(({ retryAfter }) => retryAfter).map(lastAttemptOf));
     this.#toEnd = undefined;
     if (this.#loader.engine || isForEngine(settings) || closed.aborted || left.aborted) return false;
@@ -89,7 +91,7 @@ export class EarlyAttempts {
   }
 
   #pauseLeft(record: Listed): number {
-    return record.retryAfter && this.#endedPauses.has(lastAttemptOf(record)) ? 0 : pauseLeft(record);
+    return this.#endedPauses.has(lastAttemptOf(record)) ? 0 : pauseLeft(record);
   }
 
   async #run(record: Listed): Promise<void> {
@@ -134,12 +136,8 @@ export class EarlyAttempts {
     const outgoing: Outgoing = { id: seen.id, request, init: {}, settings: { ...settings, checkUser }, left, abort };
     const attempted = await attempt(outgoing, stored, () => !left.aborted && isLive(lease, began), past);
     const leased = { ...past, lease, tries };
-    const conclusion = await conclude(outgoing, leased, attempted, past.mayBeApplied);
+    const conclusion = await conclude(settings, leased, attempted, past.mayBeApplied);
     await store.update(leased, conclusion);
     return tries > 1 && !conclusion.isDone;
-  }
-
-  get isRunning(): boolean {
-    return this.#running.size > 0;
   }
 }

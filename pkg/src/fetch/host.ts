@@ -31,8 +31,8 @@ export interface Host {
   queued(record: RequestRecord): void;
   /** Asks for an event for `handleSync`. Where the browser refuses, open pages do the work. */
   requestSync(): void;
-  /** Calls `endWaits`, sends until nothing more can go or the signal aborts, and returns the records that are left. */
-  sendAll(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<Listed[]>;
+  /** Ends the engine's waits, sends until nothing more can go or the signal aborts, and returns the records that are left. */
+  sendAll(signal: AbortSignal, keepsPauses?: boolean): Promise<Listed[]>;
 }
 
 export interface Engine {
@@ -45,8 +45,11 @@ export interface Engine {
   problemOf(id: string): string | undefined;
   /** Waits until this page has nothing to send, and returns whether that is so for every tab. */
   idle(): Promise<boolean>;
+  /** Makes the waiting requests go now. `keepsPauses`: not those for which a server has asked to wait. */
+  endWaits(signal: AbortSignal, keepsPauses?: boolean): Promise<void>;
   retry(filter: PendingFilter): Promise<number>;
-  cancel(filter: PendingFilter): Promise<number>;
+  /** `hasRemoved`: the same call has removed queued requests. */
+  cancel(filter: PendingFilter, hasRemoved: boolean): Promise<number>;
 }
 
 /** `wasm`: the URL of the package's own file, if the engine's script can't know it. */

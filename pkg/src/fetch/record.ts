@@ -2,6 +2,7 @@
 import { retryAfter } from "../http/answer.js";
 import type { StoredAnswer, StoredResponse } from "../http/stored-answer.js";
 import type { StoredRequest } from "../types/http.js";
+import type { PendingFilter } from "../types/pending.js";
 
 /** A body of so many bytes gets commits of its own, because there may be no room for it. */
 export const LARGE_BODY = 8_192;
@@ -86,6 +87,9 @@ export const awaitsEngine = ({ phase }: Listed): boolean => phase === "queued" |
 export const isRelayed = ({ phase }: Listed): boolean => phase === "relayed";
 
 export const isBacklog = ({ phase }: Listed): boolean => phase !== "direct";
+
+export const isSelected = ({ id, key }: RequestRecord, filter: PendingFilter): boolean =>
+  id === (filter.messageId ?? id) && key === (filter.key ?? key);
 
 export const isFailed = ({ lane }: RequestRecord): boolean => lane === undefined;
 

@@ -168,7 +168,7 @@ export class RequestStore {
 
   /** Returns how many it has removed. Their outcomes commit apart, because only those need room. */
   async cancel(records: RequestRecord[]): Promise<number> {
-    const removed = records.length > 0 ? await this.remove(records) : [];
+    const removed = await this.remove(records);
     if (removed.length === 0) return 0;
     await this.write("relaxed", [], ({ done }) =>
       Promise.all(

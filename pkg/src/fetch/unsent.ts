@@ -115,7 +115,7 @@ function rowOf(record: Listed, blockedBy: string | null, problem?: string): Row 
     timeToLive: null,
   };
   if (isFailed(record)) return { ...row, state: "failed", attempts: 1, blockedBy: null, mayBeApplied, lastError };
-  const reasons = [lastError, problem ?? (record.answer && "The engine decides what follows, once it has loaded.")]
+  const reasons = [lastError, problem ?? (record.answer && "It waits for the engine to load.")]
     .filter(Boolean)
     .join(" ");
   return {

@@ -7,7 +7,7 @@ import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../uti
 import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
-import { isFailed, KEEP_OUTCOMES } from "../record.js";
+import { isFailed, isRelayed, isSelected, KEEP_OUTCOMES } from "../record.js";
 import { adopt, isRequest } from "./adopt.js";
 import { HandOver } from "./hand-over.js";
 import { moveOutcomes } from "./outcomes.js";
@@ -50,7 +50,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
   });
 
   const sendBacklog: SendBacklog = async (signal) =>
-    (await host.sendAll(signal, () => syncHookOf(broker)?.resume())).filter((record) => !isFailed(record)).length;
+    (await host.sendAll(signal, true)).filter((record) => !isFailed(record)).length;
   Reflect.set(broker, SEND_BACKLOG, sendBacklog);
 
   /** A message without a record was cancelled during its hand-over, or the application has enqueued it. */
@@ -83,14 +83,32 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
       await activation.idle();
       return !canAnyGo(await pending());
     },
+    async endWaits(signal, keepsPauses): Promise<void> {
+      await handOver.run();
+      // A stored answer may begin a wait, so it is judged first.
+      if (store.cache.records.some(({ answer }) => answer)) await activation.idle();
+      // After the signal, this could end a pause that the server has asked for since.
+      if (signal.aborted) return;
+      await (keepsPauses ? syncHookOf(broker)?.resume() : broker.retryNow(QUEUE, { state: "retrying" }));
+    },
     async retry(filter): Promise<number> {
       await handOver.run();
       return broker.retryNow(QUEUE, filter);
     },
-    async cancel(filter): Promise<number> {
+    async cancel(filter, hasRemoved): Promise<number> {
       // Otherwise it could count a message that was cancelled earlier, during its hand-over.
       await handOver.confirmLast();
-      return broker.cancel(QUEUE, filter);
+      if (!hasRemoved) return broker.cancel(QUEUE, filter);
+      // A hand-over under way may still enqueue the removed ones. The last goes first, so that none gets its turn meanwhile.
+      const relayed = (await store.list()).filter((record) => isRelayed(record) && isSelected(record, filter));
+      let count = 0;
+      try {
+        for (const { id, key } of relayed.reverse())
+          count += await broker.cancel(QUEUE, { ...filter, ...(key !== null && { key }), messageId: id });
+      } catch {
+        // The others stay in `unsent`.
+      }
+      return count;
     },
   };
 }
