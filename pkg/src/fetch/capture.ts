@@ -4,9 +4,6 @@ import type { StoredRequest } from "../types/http.js";
 import { safely } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
 
-/** The types that HTTP clients give to a body that they have built in memory. */
-const BUILT = /^application\/(json|x-www-form-urlencoded)/;
-
 export interface Capture {
   /** A copy that needed no reading, if the kind of body allows one. */
   readonly now: StoredRequest | undefined;
@@ -27,7 +24,8 @@ export function capture(request: Request, input: RequestInfo | URL, init: Reques
     now: copy === undefined ? undefined : withBody(copy),
     read: async (): Promise<StoredRequest> => {
       // `withBodyOf` makes a Blob, which keeps a file out of memory but takes calls to another process.
-      const isBuilt = given === undefined && BUILT.test(head.headers["content-type"] ?? "");
+      // A Request with JSON is usually one that an HTTP client has built in memory.
+      const isBuilt = given === undefined && head.headers["content-type"]?.includes("json");
       const bytes =
         isBuilt &&
         (await request
