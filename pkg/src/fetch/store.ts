@@ -276,8 +276,9 @@ async function insert(
   const [first, order] = await Promise.all([
     lease && resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
     resultOf(requests.add(draft)),
-    unrelayed.put(draft.isLarge ? given.request.body : null, given.id),
     unrelayed.put(null, queuedMark(given.id)),
+    // It is last and awaited, because the transaction otherwise hangs where WebKit refuses a Blob.
+    resultOf(unrelayed.put(draft.isLarge ? given.request.body : null, given.id)),
   ]);
   const record: RequestRecord = { ...draft, order: order as number };
   if (first !== undefined) {
