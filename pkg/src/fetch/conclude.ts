@@ -9,7 +9,10 @@ import { GRACE, timeLeft } from "./leases.js";
 import type { RequestRecord } from "./record.js";
 import type { Settings } from "./settings.js";
 
-/** The callbacks need the engine's transaction. Only the engine checks for CapacitorHttp's limits, and there it is a local file. */
+/**
+ * Whether only the engine may retry and judge. `request` and `onResponse` need its transaction. With CapacitorHttp, only
+ * the engine checks the limits of native requests, and it needs no download.
+ */
 export const isForEngine = ({ request, onResponse }: Settings): boolean =>
   Boolean(request || onResponse) || hasCapacitorHttp();
 

@@ -22,8 +22,8 @@ export interface Stores {
   /** Each `RequestRecord`, with the indexes "id" and "lane". */
   requests: IDBObjectStore;
   /**
-   * A request's stage is the number of its marks here, so each step of a hand-over is a delete, which needs no room.
-   * Its id is a key until it is relayed, with the body that its record lacks, or null. `queuedMark` is one until it is offered.
+   * A queued request has two keys here, its *marks*: `queuedMark` until it is offered, and its id until it is relayed.
+   * So each step of a hand-over is a delete, which needs no room. The value under the id is a large body, or null.
    */
   unrelayed: IDBObjectStore;
   /** It has the key "closed" from a page's `close` until a page uses the name again. */

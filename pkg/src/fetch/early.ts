@@ -24,7 +24,10 @@ export class EarlyAttempts {
   readonly #running = new Set<string>();
   /** What `endWaits` has asked of the next list. */
   #toEnd: "waits" | "pauses" | undefined;
-  /** By `lastAttemptOf`, when this page first saw it by `performance.now()`, because tests stop `Date`. -Infinity ends its wait. */
+  /**
+   * When this page first saw each attempt, by `performance.now()`, because an application's tests may stop `Date`.
+   * -Infinity ends the wait after that attempt.
+   */
   #seenAt = new Map<string, number>();
   /** The attempts whose pauses were ended. */
   #endedPauses = new Set<string>();
@@ -76,7 +79,7 @@ export class EarlyAttempts {
     const free = [...firstOfLane.values()].filter(
       (record) => isSendable(record) && !this.#running.has(record.id) && !paused.has(originOf(record)),
     );
-    // A failed attempt keeps its place while it waits, so an outage costs few requests however many keys there are.
+    // A failed attempt counts toward the limit during its wait, so an outage costs few requests however many keys there are.
     const taken = this.#running.size + free.filter((record) => record.tries && this.#isWaiting(record)).length;
     return free
       .filter((record) => !this.#isWaiting(record))

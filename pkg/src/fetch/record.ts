@@ -36,7 +36,7 @@ export interface RequestRecord {
   /** `request` lacks its body. */
   isLarge: boolean;
   lease?: Lease | undefined;
-  /** How many early attempts have begun. So each lease has another value. */
+  /** How many early attempts have begun. A tab compares it to learn whether another has taken a lease since. */
   tries?: number;
   /** When the lease of the last attempt began. */
   triedAt?: number;

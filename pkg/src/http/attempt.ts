@@ -29,7 +29,7 @@ const RETRY_ALONE = 1_000;
 export interface Job<T> {
   readonly messageId: string;
   readonly call: Call;
-  /** With it, nothing is sent. */
+  /** A stored answer, which is judged instead of sending the request. */
   readonly earlier?: EarlierAnswer | undefined;
   readonly onResponse: ((response: Response) => unknown) | undefined;
   /** An attempt that the broker's history lacks may have taken effect. */
