@@ -1,4 +1,4 @@
-// What a page downloads: the entries `pocket-broker/fetch` and `pocket-broker/outbox`, and the engine, which is the main entry with its WebAssembly.
+// What a page downloads: the entries `fetch`, `forms`, `unsent` and `outbox`, and the engine, which is the main entry with its WebAssembly.
 // It fails if one exceeds its limit after gzip. The limits only catch accidents: a commit that needs more raises them and says why.
 // It also fails if the WebAssembly is too large for Workbox.
 import { execFileSync } from "node:child_process";
@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 import { isQuick } from "../tests/js/support/quick.mjs";
 
-const LIMITS = { fetch: 21 * 1024, outbox: 4 * 1024, engine: 720 * 1024 };
+const LIMITS = { fetch: 21 * 1024, forms: 16 * 1024, unsent: 5 * 1024, outbox: 4 * 1024, engine: 720 * 1024 };
 /** Workbox does not precache a larger file by default, and an application would then not work offline. Never raise it. */
 const PRECACHED = 2 * 1024 * 1024;
 
@@ -43,7 +43,7 @@ function measure(files) {
 }
 
 const [wasm, script] = [measure([join(pkg, "wasm/pocket_broker_bg.wasm")]), measure(reach(entry(".")))];
-const sizes = { fetch: measure(reach(entry("./fetch"))), outbox: measure(reach(entry("./outbox"))), engine: wasm.map((bytes, index) => bytes + script[index]), "  WebAssembly": wasm, "  JavaScript": script, inline: measure(reach(entry("./inline"))) };
+const sizes = { fetch: measure(reach(entry("./fetch"))), forms: measure(reach(entry("./forms"))), unsent: measure(reach(entry("./unsent"))), outbox: measure(reach(entry("./outbox"))), engine: wasm.map((bytes, index) => bytes + script[index]), "  WebAssembly": wasm, "  JavaScript": script, inline: measure(reach(entry("./inline"))) };
 
 const kib = (bytes) => (bytes / 1024).toFixed(bytes < 10_240 ? 2 : 1);
 const line = (name, cells) => console.log(name.padEnd(16) + cells.map((cell) => cell.padStart(10)).join(""));

@@ -31,6 +31,12 @@ const optionalWellFormed = {
   setup: ({ onLoad }) => onLoad({ filter: /devalue.src.utils\.js$/ }, ({ path }) => ({ contents: readFileSync(path, "utf8").replace("str.isWellFormed()", "str.isWellFormed?.()") })),
 };
 
+/** HTML's named characters are 17 KiB after gzip. htmlparser2 gets XML's five instead, and src/forms/html.ts decodes the others. */
+const fewEntities = {
+  name: "few-entities",
+  setup: ({ onLoad }) => onLoad({ filter: /decode-data-html\.js$/ }, () => ({ contents: 'export { xmlDecodeTree as htmlDecodeTree } from "./decode-data-xml.js";', resolveDir: "node_modules/entities/dist/generated" })),
+};
+
 /** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
 const inspector = (api) => ({ entryPoints: ["src/inspector.ts"], plugins: [apiFrom(api), defaultLocale], loader: { ".css": "text" } });
 
@@ -76,6 +82,7 @@ const ENTRIES = {
   "fetch-core": { entryPoints: ["src/entries/fetch-core.ts"], inject: [] },
   "fetch-engine": { entryPoints: ["src/entries/fetch-engine.ts"], ...beside() },
   "fetch-spare": { entryPoints: ["src/entries/fetch-engine.ts"] },
+  forms: { inject: [] },
   http: beside(),
   inspector: inspector("./index.js"),
   "inspector-inline": inspector("./inline.js"),
@@ -85,6 +92,7 @@ const ENTRIES = {
   react: beside("react"),
   "service-worker": beside(),
   testing: beside(),
+  unsent: { inject: [] },
 };
 
 const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) => build({
@@ -99,11 +107,11 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   logLevel: "warning",
   metafile: true,
   ...options,
-  plugins: [trapGuard, optionalWellFormed, ...options.plugins ?? []],
+  plugins: [trapGuard, optionalWellFormed, fewEntities, ...options.plugins ?? []],
 })));
 
 // Every page downloads these files, and terser takes another 3 % off their gzip. `reduce_funcs` would create functions in hot loops.
-for (const file of ["dist/shared.js", "dist/outbox.js", "dist/fetch-core.js"]) {
+for (const file of ["dist/shared.js", "dist/outbox.js", "dist/fetch-core.js", "dist/forms.js", "dist/unsent.js"]) {
   const compress = { passes: 2, hoist_funs: true, unsafe_arrows: true, lhs_constants: false, reduce_funcs: file !== "dist/shared.js" };
   const { code } = await minify(readFileSync(file, "utf8"), { module: true, ecma: 2022, compress });
   writeFileSync(file, code);

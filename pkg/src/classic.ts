@@ -1,6 +1,7 @@
 /**
  * The package as a classic script, for `<script src>` and `importScripts`. It defines the global `PocketBroker`, with the exports of
- * `pocket-broker`, `pocket-broker/fetch`, `pocket-broker/http`, `pocket-broker/outbox` and `pocket-broker/service-worker`.
+ * `pocket-broker`, `pocket-broker/fetch`, `pocket-broker/forms`, `pocket-broker/http`, `pocket-broker/outbox` and `pocket-broker/service-worker`.
+ * In a page, it also defines `<pocket-unsent>`.
  *
  * A page that loads it as `…/dist/classic.js` finds the .wasm file in the package. Otherwise the file is expected beside the page or the
  * worker's own script, unless `init` or `openBroker` is given its URL.
@@ -11,6 +12,8 @@ import { wasmIsAt } from "./wasm/load.js";
 
 export * from "./index.js";
 export { createOfflineFetch, isQueued } from "./fetch.js";
+export { forms, pageUser } from "./forms.js";
+export { PocketUnsent } from "./unsent.js";
 export * from "./http.js";
 export { openOutbox, stage, stageCancel } from "./outbox.js";
 export * from "./service-worker.js";

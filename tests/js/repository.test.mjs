@@ -83,7 +83,20 @@ const LAYERS = [
   ["client"],
   ["features"],
   ["broker", "checked", "index", "open"],
-  ["classic", "entries", "fetch", "http", "inspector", "nats", "outbox", "react", "service-worker", "testing"],
+  [
+    "classic",
+    "entries",
+    "fetch",
+    "forms",
+    "http",
+    "inspector",
+    "nats",
+    "outbox",
+    "react",
+    "service-worker",
+    "testing",
+    "unsent",
+  ],
 ];
 const MAX_LOOSE_FILES = 15;
 

@@ -1,8 +1,9 @@
 // One call whose request is stored: it waits for its turn, makes the direct attempt, then removes or queues the request.
 import { KEY_HEADER } from "../http/key.js";
-import { queuedResponse } from "../http/queued.js";
+import { markedQueued, queuedResponse } from "../http/queued.js";
 import type { StoredRequest } from "../types/http.js";
 import { BrokerError } from "../util/errors.js";
+import { report } from "../util/unheard.js";
 import { type Attempted, attempt, type Outgoing, responseOf, UNSENT } from "./attempt.js";
 import { conclude } from "./conclude.js";
 import type { Host } from "./host.js";
@@ -13,39 +14,47 @@ import type { Added } from "./store.js";
 /** One call of `fetch` that matches. */
 export interface Write extends Outgoing {
   readonly key: string | null;
+  /** Its abort removes the request. It is the caller's, except with `keepAborted`. */
+  readonly signal: AbortSignal;
   storedIn?: "database" | "journal";
   /** The direct attempt, once it has begun. */
   running?: Promise<Attempted>;
 }
 
-/** `waited` resolves when the option `wait` is over. `leasedAt` is by `performance.now()`. */
+/** `waited` resolves when the option `wait` is over, or a caller with `keepAborted` has left. `leasedAt` is by `performance.now()`. */
 export interface Stored extends Added {
   stored: StoredRequest;
   waited: Promise<void>;
   leasedAt: number;
 }
 
+export type Respond = (response: Response | Promise<Response>) => void;
+
+/** What the caller of a queued request gets. Never rejects. */
+export async function answerQueued({ id, request, settings }: Write): Promise<Response> {
+  try {
+    if (settings.queuedResponse && !request.signal.aborted)
+      return markedQueued(await settings.queuedResponse(request.clone(), id), id);
+  } catch (error) {
+    report("`queuedResponse` must return a Response", error, "The request is queued.");
+  }
+  return queuedResponse(id);
+}
+
 /** Calls `respond` or rejects, and resolves when the lease is no longer needed. That may be long after `respond`. */
-export async function runCall(
-  host: Host,
-  write: Write,
-  added: Stored,
-  respond: (response: Response) => void,
-): Promise<void> {
+export async function runCall(host: Host, write: Write, added: Stored, respond: Respond): Promise<void> {
   const { store } = host;
-  const { id, abort, left, settings } = write;
-  const { signal } = write.request;
+  const { abort, left, settings, signal, request } = write;
   const { record, stored, waited, leasedAt } = added;
   const { lease } = record;
   const holds = (): boolean => lease !== undefined && !left.aborted && isLive(lease, leasedAt);
-  const onAbort = (): void => abort.abort(signal.reason);
-  // The listener stays after a direct answer, whose body the caller may abort.
+  const onAbort = (): void => abort.abort(request.signal.reason);
   signal.addEventListener("abort", onAbort);
 
   const respondQueued = (changes: Partial<RequestRecord>): void => {
     signal.removeEventListener("abort", onAbort);
     host.queued({ ...record, ...changes, request: stored });
-    respond(queuedResponse(id));
+    respond(answerQueued(write));
   };
   /** Returns false if the request is lost. After the end of the lease, a missing one has been sent by another tab. */
   const update = async (changes: Partial<RequestRecord>): Promise<boolean> =>
@@ -76,6 +85,9 @@ export async function runCall(
   const isRepeatable = response?.ok && new Headers(attempted.answer?.call.init.headers).has(KEY_HEADER);
   if (response && attempted.isFinal && (await remove(isRepeatable ? "relaxed" : "strict"))) {
     signal.throwIfAborted();
+    // The caller may abort the body.
+    request.signal.addEventListener("abort", onAbort);
+    settings.forms?.onAnswer(stored, response);
     return respond(responseOf(attempted));
   }
   // A request that could not be removed is queued despite its answer. If the caller saw a refusal, it might submit it a second time.

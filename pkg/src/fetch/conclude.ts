@@ -1,4 +1,6 @@
 // What is stored after an attempt whose answer no caller gets.
+import { text } from "../http/answer.js";
+import { hintAtForms } from "../http/form-hint.js";
 import { hasCapacitorHttp } from "../http/capacitor.js";
 import { MAX_BODY_BYTES } from "../http/result.js";
 import { toStoredResponse } from "../http/stored-answer.js";
@@ -47,5 +49,6 @@ export async function conclude(
   ]);
   // As in `replay`, a key makes it safe to ask again for a body that has broken off.
   if (isAccepted && !content && asked.hasKey && response.ok) return changes;
+  if (isAccepted && content) void hintAtForms(request, text(content));
   return { ...changes, answer: toStoredResponse(response, content?.bytes, asked), isDone: isAccepted === true };
 }

@@ -4,6 +4,7 @@ import type { Broker } from "../types/broker.js";
 import type { OfflineFetch } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
 import { BrokerError } from "../util/errors.js";
+import { FORMS, type FormsHook } from "../util/forms-hook.js";
 import { check, checkOptions, MILLISECONDS, NAME } from "../util/rules.js";
 import { sleep } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
@@ -43,7 +44,7 @@ export function create(name: string, given: unknown, open: OpenEngine): OfflineF
   return api;
 }
 
-function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
+function apiOf(host: Coordinator, closing: AbortController): OfflineFetch & { [FORMS]: unknown } {
   const { store, loader, closed } = host;
   const intake = new Intake(host);
   const whileOpen = async <T>(work: () => Promise<T>): Promise<T> => {
@@ -53,12 +54,16 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
   return {
     fetch: (...call): Promise<Response> =>
       new Promise((resolve, reject): void => {
-        const { plainFetch, globalFetch, matches } = host.settings;
+        const { plainFetch, globalFetch, matches, keepAborted } = host.settings;
         const isAttempt = isMarked(call[1]);
         const request = isAttempt ? undefined : matchingRequest(matches, call[0], call[1]);
+        if (keepAborted) request?.signal.addEventListener("abort", () => reject(request.signal.reason));
         if (request === undefined) resolve((isAttempt ? globalFetch : plainFetch)(...call));
         else outsideAngular(() => intake.write(request, call, resolve)).catch(reject);
       }),
+    get [FORMS](): FormsHook | undefined {
+      return host.settings.forms;
+    },
     unsent: host.unsent.live,
     retry: (given): Promise<number> => whileOpen(() => retry(host, readFilter(given ?? {})).finally(host.refresh)),
     cancel: (given): Promise<number> => whileOpen(() => cancel(host, readFilter(given)).finally(host.refresh)),

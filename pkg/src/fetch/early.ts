@@ -1,12 +1,13 @@
 // Early attempts: until the engine is ready, the page sends the oldest queued request of each key under a lease.
 import { MOST_AT_ONCE } from "../http/gates.js";
 import { timeLimit } from "../http/settings.js";
+import { SIGNED_OUT } from "../util/forms-hook.js";
 import { uuid } from "../util/uuid.js";
 import { doubled } from "../util/waiting.js";
 import { attempt, type Outgoing } from "./attempt.js";
 import { conclude, isForEngine } from "./conclude.js";
 import type { EngineLoader } from "./engine-loader.js";
-import { type Host, SIGNED_OUT } from "./host.js";
+import type { Host } from "./host.js";
 import { isLive, leaseLength } from "./leases.js";
 import { isBacklog, isLeased, type Listed, pauseLeft, sizeOf } from "./record.js";
 

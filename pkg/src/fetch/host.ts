@@ -8,8 +8,6 @@ import type { RequestStore } from "./store.js";
 
 export const QUEUE = "requests";
 
-export const SIGNED_OUT = "it waits for its user to sign in";
-
 export type Row = PendingMessage<StoredRequest>;
 
 /** The state of one offline fetch. */

@@ -1,7 +1,6 @@
 // The first half of a call: the request is read and stored, in call order within its key.
 import { KEY_HEADER } from "../http/key.js";
 import { isAnnounced, isServiceWorker, mayBeAnnounced } from "../http/own-attempts.js";
-import { queuedResponse } from "../http/queued.js";
 import { timeLimit } from "../http/settings.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
@@ -12,7 +11,7 @@ import { uuid } from "../util/uuid.js";
 import { sleep, within } from "../util/waiting.js";
 import { attempt, responseOf, sendOnce, UNSENT } from "./attempt.js";
 import { POLL } from "./cache.js";
-import { runCall, type Stored, type Write } from "./call.js";
+import { answerQueued, type Respond, runCall, type Stored, type Write } from "./call.js";
 import { type Capture, capture, hasStream } from "./capture.js";
 import { recordWith } from "./database.js";
 import type { Host } from "./host.js";
@@ -51,12 +50,22 @@ export class Intake {
   }
 
   /** Calls `resolve` or rejects. */
-  async write(request: Request, call: Parameters<typeof fetch>, resolve: (response: Response) => void): Promise<void> {
+  async write(request: Request, call: Parameters<typeof fetch>, resolve: Respond): Promise<void> {
     const { settings, store, closed, left } = this.#host;
     request.signal.throwIfAborted();
     const [id, key, over] = [uuid(), keyOf(settings, request), new AbortController()];
-    const write: Write = { id, key, request, init: { ...call[1] }, settings, left, abort: new AbortController() };
-    const respond = (response: Response): void => {
+    const { signal } = settings.keepAborted ? new AbortController() : request;
+    const write: Write = {
+      id,
+      key,
+      request,
+      signal,
+      init: { ...call[1] },
+      settings,
+      left,
+      abort: new AbortController(),
+    };
+    const respond: Respond = (response): void => {
       this.#unsettled.delete(id);
       resolve(response);
     };
@@ -77,7 +86,7 @@ export class Intake {
       await storing.then(
         (stored) => runCall(this.#host, write, stored, respond),
         async (error: unknown) =>
-          respond(write.storedIn ? queuedResponse(id) : await this.#sendUnstored(write, captured, error)),
+          respond(write.storedIn ? answerQueued(write) : await this.#sendUnstored(write, captured, error)),
       );
     } finally {
       place.release();
@@ -131,7 +140,10 @@ export class Intake {
     const { store } = this.#host;
     const isBehind = store.cache.hasBacklog(laneOf(key));
     const locked = !isBehind && !left.aborted && store.leases.hold(id, left, over);
-    const beginWait = (): [number, Promise<void>] => [Date.now() + settings.wait, sleep(settings.wait, over)];
+    const beginWait = (): [number, Promise<void>] => [
+      Date.now() + settings.wait,
+      unlessAborted(sleep(settings.wait, over), settings.keepAborted ? request.signal : over).catch(() => {}),
+    ];
     let [queuedAt, waited] = beginWait();
     const readInTime = async (): Promise<StoredRequest> => {
       const later = read();
@@ -144,7 +156,7 @@ export class Intake {
       [queuedAt, waited] = beginWait();
       return later;
     };
-    const [stored, hasLock] = await unlessAborted(Promise.all([readInTime(), locked, place.earlier]), request.signal);
+    const [stored, hasLock] = await unlessAborted(Promise.all([readInTime(), locked, place.earlier]), write.signal);
 
     // Another page may have sent it from the journal while this one was in the back/forward cache.
     const stopIfJournaled = (): void => {
@@ -182,7 +194,7 @@ export class Intake {
     const lane = laneOf(key);
     // When the page returns, the lease is over, and Firefox would never settle the attempt.
     if (request.keepalive) globalThis.addEventListener("pageshow", () => write.abort.abort(), { signal: over });
-    if (!this.#unsettled.has(id) || request.signal.aborted) return;
+    if (!this.#unsettled.has(id) || write.signal.aborted) return;
     const isFirst = [...store.journal.list(), ...this.#unsettled.values()].find((other) => other.key === key) === write;
     if (!write.storedIn && now && store.journal.add({ id, key, lane, request: now })) write.storedIn = "journal";
 

@@ -3,6 +3,7 @@ import { type ReplaySettings, replaySettings, toHeaders } from "../http/settings
 import type { OfflineFetchOptions } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
 import { invalid, safely, withName } from "../util/errors.js";
+import { FORMS, type FormsHook } from "../util/forms-hook.js";
 import {
   asText,
   check,
@@ -13,6 +14,7 @@ import {
   KEY,
   MILLISECONDS,
   type Rule,
+  urlText,
 } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
 import { outsideAngular } from "../util/zones.js";
@@ -22,7 +24,6 @@ import { passThrough, warningOfMisses } from "./pass-through.js";
 const WAIT = 5_000;
 
 const [isFunction] = FUNCTION;
-const urlText = (value: unknown): unknown => (tagOf(value) === "URL" ? String(value) : value);
 
 const MATCH: Rule = [
   (value) => isFunction(value) || (isText(value) && isPrefix(value as string)),
@@ -51,6 +52,8 @@ const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
     (value) => typeof value === "number" && value === Math.floor(value) && value > 0,
     "a whole number from 1 on",
   ],
+  queuedResponse: FUNCTION,
+  keepAborted: [(value) => typeof value === "boolean", "true or false"],
   fetch: FUNCTION,
   wasm: [(value) => isText(value) && value !== "", "the URL of the .wasm file", urlText],
 };
@@ -63,11 +66,12 @@ const FILTER: Record<keyof PendingFilter, Rule> = {
   ],
 };
 
-export interface Settings extends ReplaySettings {
+export interface Settings
+  extends ReplaySettings,
+    Pick<OfflineFetchOptions, "key" | "wasm" | "queuedResponse" | "keepAborted"> {
   readonly matches: Matcher;
-  readonly key: OfflineFetchOptions["key"];
   readonly wait: number;
-  readonly wasm: string | URL | undefined;
+  readonly forms: FormsHook | undefined;
   readonly hasHeaders: boolean;
   readonly failureText: typeof failureText;
   /** For calls that are passed through. */
@@ -87,21 +91,22 @@ export function failureText(cause: unknown): string {
 export function readSettings(given: unknown, globalFetch: typeof fetch): Settings {
   const read: Partial<OfflineFetchOptions> = checkOptions(given, OPTIONS);
   const match = check(read.match, "match", MATCH) as OfflineFetchOptions["match"];
-  const { key, wait = WAIT, wasm, fetch: send = globalFetch } = read;
+  const { wait = WAIT, fetch: send = globalFetch } = read;
   // `replay` recognises Capacitor's unpatched `fetch` by its identity.
   const isUnpatched = send === Reflect.get(globalThis, "CapacitorWebFetch");
+  const [matches, forms] = [matcherOf(match), (given as { [FORMS]?: FormsHook })[FORMS]];
   const ofReplay = replaySettings(read);
   return {
+    ...read,
     ...ofReplay,
     timeout: read.timeout ?? Math.max(ofReplay.timeout, wait),
     fetch: isUnpatched ? send : (...call) => outsideAngular(() => send(...call)),
     plainFetch: warningOfMisses(passThrough(read.fetch, globalFetch)),
     globalFetch,
     failureText,
-    matches: matcherOf(match),
-    key,
+    matches: (url, request) => !forms?.excludes(url) && matches(url, request),
     wait,
-    wasm,
+    forms,
     hasHeaders: "headers" in read,
   };
 }

@@ -2,6 +2,7 @@
 import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Retry } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
+import { DECISION } from "../util/forms-hook.js";
 import { copyOf, drain, isForbidden, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
 import { Blocked, type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
 import { fetchWithin, limited, textOf, TimedOut, tookLonger, uploadOf } from "./call.js";
@@ -114,7 +115,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
       const decision = own ?? (await decide(arrived, asked));
       if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
-      const value = await turn.read(arrived, orElse, asked);
+      const value = await turn.read(arrived, orElse, decision.isFinal ? { ...asked, hasKey: false } : asked);
       drain(arrived);
       return done(value);
     };
@@ -186,10 +187,10 @@ async function conclude<T>(
   wasOffline: boolean,
 ): Promise<AttemptResult<T>> {
   const { status, headers } = arrived.response;
-  const effect = effectOf(arrived, asked, decision.verdict === "retry");
+  const effect = decision.isUnapplied ? "refused" : effectOf(arrived, asked, decision.verdict === "retry");
   const fail = async (
     health: Evidence["health"],
-    { description, note }: { description?: string; note?: string },
+    { description, note, body: reasons }: { description?: string; note?: string; body?: string },
   ): Promise<AttemptResult<T>> => {
     const { description: quoted, body } = await readRefusal(arrived);
     const reason = description ?? sentences(quoted, redirectNote(arrived, asked), note);
@@ -205,7 +206,7 @@ async function conclude<T>(
       reason,
       effect,
       health,
-      headers: { HttpStatus: String(status), HttpBody: body, ...keyHeaders },
+      headers: { HttpStatus: String(status), HttpBody: reasons ?? body, ...keyHeaders },
     };
   };
   if (decision.verdict === "fail") return fail("up", decision);
@@ -217,7 +218,7 @@ async function conclude<T>(
   const now = turn.context.now();
   return {
     kind: "retry",
-    reason: sentences(decision.reason, redirectNote(arrived, asked)),
+    reason: sentences(decision.reason, decision.isUnapplied ? undefined : redirectNote(arrived, asked)),
     after,
     effect,
     isServerFailure,
@@ -282,8 +283,11 @@ async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Ask
   if (foreign !== undefined || onResponse === undefined) return foreign;
   const { response } = arrived;
   const place = headerRedirectOf(response, targetOf(call).url);
-  const verdict = await onResponse(copyOf(response, asked.isRedirected || place !== undefined, place));
+  const copy = copyOf(response, asked.isRedirected || place !== undefined, place);
+  const verdict = await onResponse(copy);
   if (verdict === undefined || verdict === null) return undefined;
+  const detailed: Decision | undefined = Reflect.get(copy, DECISION);
+  if (detailed?.verdict === verdict) return detailed;
   if (verdict === "done") return { verdict };
   if (verdict === "fail") return { verdict, note: '`onResponse` returned "fail".' };
   if (verdict === "retry")

@@ -40,7 +40,7 @@ export async function withBoundary(
 }
 
 /** The offset after each occurrence of the boundary. */
-async function endsOf(boundary: string, body: Blob, signal: AbortSignal): Promise<number[]> {
+export async function endsOf(boundary: string, body: Blob, signal?: AbortSignal): Promise<number[]> {
   const delimiter = new TextEncoder().encode(`\r\n--${boundary}`);
   const ends: number[] = [];
   let offset = 0;
@@ -49,7 +49,7 @@ async function endsOf(boundary: string, body: Blob, signal: AbortSignal): Promis
   for (const reader = inOneBuffer(body.stream()).getReader(); ; ) {
     const { done, value: chunk } = await reader.read();
     if (done) return ends;
-    signal.throwIfAborted();
+    signal?.throwIfAborted();
     for (let at = 0; at < chunk.length; at++) {
       if (matched === 0) at = chunk.indexOf(CR, at);
       if (at < 0) break;

@@ -2,6 +2,7 @@
 import { describe, flag, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
 import { checked } from "../checked.js";
 import { invalid, shown } from "../util/errors.js";
+import { FORMS } from "../util/forms-hook.js";
 import { tagOf } from "../util/tag.js";
 import { replaySettings, requestSettings, toHeaders, type ReplaySettings, type RequestSettings } from "./settings.js";
 import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
@@ -47,6 +48,8 @@ export function replayOptions(given: ReplayOptions | undefined): ReplaySettings 
     const read = options(given, "options", {
       ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>>,
       maxServerFailures: (value: unknown, argument: string) => (value === Infinity ? value : whole(value, argument, 1)), progress: flag,
+      // `forms` returns these too. Here no caller waits for an answer.
+      ...(FORMS in Object(given) && { queuedResponse: readFunction, keepAborted: flag }) as object,
     });
     return replaySettings(read);
   });

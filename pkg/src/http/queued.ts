@@ -8,12 +8,19 @@ export function queuedResponse(messageId: string): Response {
   return new Response(JSON.stringify({ queued: true, messageId }), { status: 202, statusText: "Accepted", headers });
 }
 
+/** A copy of the application's response that `isQueued` recognises. */
+export function markedQueued(response: Response, messageId: string): Response {
+  const copy = new Response(response.clone().body, response);
+  copy.headers.set(HEADER, messageId);
+  return copy;
+}
+
 /** Whether a request was stored to be sent later. It takes a Response, a response of axios, or the parsed JSON body. */
 export function isQueued(value: unknown): boolean {
   return (
     safely((): boolean => {
       const { status, headers, queued, messageId } = value as Response & Record<string, unknown>;
-      if (status === 202) return Boolean(headers.get?.(HEADER) ?? Reflect.get(headers, HEADER));
+      if (status && headers) return Boolean(headers.get?.(HEADER) ?? Reflect.get(headers, HEADER));
       return queued === true && typeof messageId === "string";
     }) ?? false
   );

@@ -8,6 +8,7 @@ import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
 import { addHeaders, initOf } from "./send.js";
 import { forCapacitor } from "./capacitor-limits.js";
+import { hintAtForms } from "./form-hint.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions } from "./options.js";
 import { headersToSend, type ReplaySettings } from "./settings.js";
@@ -129,7 +130,9 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
       if (context.replayed === undefined) return { copy };
       // Without a key, asking again for the body would apply the request twice.
       if (!response.ok || !hasKey) orElse({ copy, result: withoutBody(response) });
-      return { copy, result: await readResult(arrived) };
+      const result = await readResult(arrived);
+      if (!onResponse && typeof result.body === "string") void hintAtForms(message.body, result.body);
+      return { copy, result };
     },
     // Servers answer a known key with the response that they saved for it.
     keyHeaders: (keepsKey) => (keepsKey || message.headers["HttpKeepKey"] ? {} : { HttpRetryKey: newKey() }),

@@ -22,12 +22,22 @@ const UNAVAILABLE = [408, 429, 502, 503, 504, 511, 520, 521, 522, 523, 524, 525,
 /** With these, a server tells htmx, Remix or Next.js to go to another page. */
 const REDIRECT_HEADERS = ["hx-redirect", "hx-location", "x-remix-redirect", "x-action-redirect"];
 
-export type Decision =
-  | { readonly verdict: "done" }
+export type Decision = {
+  /** The answer shows that the request was not applied, whatever its status is. */
+  readonly isUnapplied?: boolean;
+} /** `isFinal`: the request is not repeated for a body that breaks off. */ & (
+  | { readonly verdict: "done"; readonly isFinal?: boolean }
   /** `isRefusal`: the retries end after an hour. */
   | { readonly verdict: "retry"; readonly reason: string; readonly isRefusal?: boolean }
-  /** `description` replaces the status and the start of the body; `note` follows them. `isRefusal`: that hour is over. */
-  | { readonly verdict: "fail"; readonly description?: string; readonly note?: string; readonly isRefusal?: boolean };
+  /** `description` replaces the status and the start of the body; `note` follows them. `body` is stored in place of the answer's. `isRefusal`: that hour is over. */
+  | {
+      readonly verdict: "fail";
+      readonly description?: string;
+      readonly note?: string;
+      readonly body?: string;
+      readonly isRefusal?: boolean;
+    }
+);
 
 /** What the table needs to know about the request. It is stored as a part of `StoredResponse`. */
 export interface Asked {
@@ -119,7 +129,10 @@ const redirectHeaderOf = (headers: Headers): string | undefined =>
   /url\s*=\s*["']?([^"']+)/i.exec(headers.get("refresh") ?? "")?.[1];
 
 /** Where the headers of a 2xx send the user, if anywhere. */
-export function headerRedirectOf({ ok, headers, url }: Response, sentTo?: string): string | undefined {
+export function headerRedirectOf(
+  { ok, headers, url }: Pick<Response, "ok" | "headers" | "url">,
+  sentTo?: string,
+): string | undefined {
   const value = redirectHeaderOf(headers);
   if (!ok || !value) return undefined;
   // `HX-Location` may be JSON, and Next.js appends how to change the history.

@@ -18,6 +18,13 @@ export interface OfflineFetchOptions
   key?(request: Request): Key;
   /** A call without an answer after so many milliseconds resolves as queued. Default: 5 000. The default of `timeout` is never less. */
   wait?: number;
+  /**
+   * What the caller gets for a queued request, in place of the 202. `isQueued` is true for it, and `request` has its body.
+   * If it throws, the request stays queued, and the caller gets the 202.
+   */
+  queuedResponse?(request: Request, messageId: string): Response | Promise<Response>;
+  /** An abort rejects the call, but the request stays stored and is sent. Default: false. */
+  keepAborted?: boolean;
   /** The URL of the engine's .wasm file. Default: the package's own copy. */
   wasm?: string | URL;
 }

@@ -12,6 +12,7 @@ export type Rule = readonly [
 export const isText = (value: unknown): boolean => typeof value === "string";
 export const isObject = (value: unknown): boolean => tagOf(value) === "Object";
 export const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);
+export const urlText = (value: unknown): unknown => (tagOf(value) === "URL" ? String(value) : value);
 
 export const NAME: Rule = [
   (value) => isText(value) && /^.{1,128}$/su.test(value as string),

@@ -32,6 +32,11 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
     maxReaders: MOST_AT_ONCE,
     signal: closed,
   });
+  // A server-rendered site loads a page after each sign-in, for which forms may be waiting.
+  if (host.settings.forms && globalThis.document)
+    await syncHookOf(broker)
+      ?.resume()
+      .catch(() => {});
   // The host opens another broker when this one has closed.
   activation.done.finally(() => broker.close()).catch(() => {});
   broker.addEventListener("changed", ({ detail }): void => {

@@ -1,0 +1,54 @@
+/**
+ * For servers that answer forms with pages, such as Django, Flask, Rails and Laravel.
+ *
+ * This entry does not import the main one, so its errors are not instances of that `BrokerError` class. Read `error.code`.
+ *
+ * @packageDocumentation
+ */
+import { decideForm } from "./forms/answer.js";
+import { hookFor } from "./forms/hook.js";
+import { answerQueued } from "./forms/queued.js";
+import { readSite } from "./forms/site.js";
+import { submissionOf } from "./forms/submission.js";
+import { withTokens } from "./forms/tokens.js";
+import { type Visit, visit } from "./forms/visit.js";
+import type { FormHandling, FormsOptions } from "./types/forms.js";
+import { DECISION, FORMS } from "./util/forms-hook.js";
+import { within } from "./util/waiting.js";
+
+export { pageUser } from "./forms/page-user.js";
+export type { FormHandling, FormsOptions } from "./types/forms.js";
+
+/** Milliseconds for loading a page after an answer. An attempt that reaches its own time limit would be repeated. */
+const REVISIT = 5_000;
+
+/**
+ * Returns options for `createOfflineFetch`. Before each attempt of a queued form, they load the form's page, check its user
+ * and take its CSRF token. A redirect then counts as saved, and the same form again as refused.
+ *
+ * Errors: InvalidArgument.
+ */
+export function forms(options?: FormsOptions): FormHandling {
+  const site = readSite(options);
+  /** By the message of an attempt. */
+  const visits = new WeakMap<object, Visit>();
+  const handling: FormHandling = {
+    keepAborted: true,
+    queuedResponse: (request, messageId) => answerQueued(site, request, messageId),
+    async request(request, message) {
+      const sent = await submissionOf(message.body);
+      const before = await visit(site, sent, request.signal);
+      visits.set(message, before);
+      return withTokens(request, sent, before.html);
+    },
+    async onResponse(response, message, { signal }) {
+      const sent = await submissionOf(message.body);
+      const revisit = (): Promise<Visit | undefined> =>
+        within(REVISIT, visit(site, sent, signal)).catch(() => undefined);
+      const decision = await decideForm(response, { site, sent, before: visits.get(message), revisit });
+      Reflect.set(response, DECISION, decision);
+      return decision?.verdict;
+    },
+  };
+  return Object.assign(handling, { [FORMS]: hookFor(site) });
+}

@@ -1,0 +1,69 @@
+// Before each attempt, the form's page says who is signed in, and has the current CSRF token.
+import { retryAfter } from "../http/answer.js";
+import { mayBeIntercepted } from "../http/own-attempts.js";
+import { SIGNED_OUT } from "../util/forms-hook.js";
+import { isOffline } from "../util/retry-later.js";
+import { uuid } from "../util/uuid.js";
+import { type Html, readHtml, USER_TAG } from "./html.js";
+import { isSignIn, type Site } from "./site.js";
+import { isSamePath, type Submission } from "./submission.js";
+import { hasToken } from "./tokens.js";
+
+export interface Visit {
+  readonly html: Html;
+  /** The form's page no longer exists, and `html` is of another one. */
+  readonly isGone: boolean;
+}
+
+// The engine knows its errors by name. Their classes would bring the main entry into this one.
+const later = (why: string, after?: number): Error =>
+  Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after });
+const never = (why: string): Error => Object.assign(new Error(why), { name: "UnrecoverableError" });
+
+/** Throws if the form must not be sent now. */
+export async function visit(site: Site, sent: Submission, signal: AbortSignal): Promise<Visit> {
+  const own = await load(site, sent, sent.page, signal);
+  const isGone = own.status === 404 || own.status === 410;
+  // An error page seldom has the site's layout.
+  let { html } = own.status < 400 ? own : await load(site, sent, site.afterQueued ?? "/", signal);
+  const user = own.html.user ?? html.user;
+  const isUser = site.user === undefined || site.user === (user ?? "");
+  if (!isUser && user !== undefined) throw later(SIGNED_OUT);
+  const lacksToken = hasToken(sent) && html.tokens.length === 0;
+  if (own.status === 500 && (!isUser || lacksToken)) throw later("the form's page answered 500");
+  if (!isUser && isGone) throw never("The form's page no longer exists.");
+  if (!isUser) throw later(`${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
+  // A form that a script has loaded into its page usually came from its own action.
+  if (lacksToken && !isSamePath(sent.page, sent.request.url))
+    ({ html } = await load(site, sent, sent.request.url, signal));
+  return { html, isGone };
+}
+
+async function load(
+  site: Site,
+  { page, request }: Submission,
+  address: string,
+  signal: AbortSignal,
+): Promise<{ status: number; html: Html }> {
+  const url = new URL(address, page);
+  // A service worker's cache ignores "no-store", and its copy may be of the last user.
+  if (mayBeIntercepted()) url.search += `${url.search && "&"}_=${uuid()}`;
+  const credentials = request.credentials ?? "same-origin";
+  const get = (redirect: RequestRedirect): Promise<Response> =>
+    fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, redirect, signal });
+  const unreachable = (): never => {
+    throw later("the form's page can't be reached");
+  };
+
+  const response = await get("follow").catch(async (): Promise<Response> => {
+    // A redirect to a sign-in on another site looks like a network error.
+    if (isOffline() || (await get("manual").catch(unreachable)).type !== "opaqueredirect") return unreachable();
+    throw later(SIGNED_OUT);
+  });
+  const { status, redirected, headers } = response;
+  const text = await response.text().catch(unreachable);
+  if (status === 401 || (redirected && isSignIn(site, response.url, page))) throw later(SIGNED_OUT);
+  if (status > 501 || status === 408 || status === 429)
+    throw later(`the form's page answered ${status}`, retryAfter(headers));
+  return { status, html: readHtml(text) };
+}

@@ -1,0 +1,16 @@
+import type { OfflineFetchOptions } from "./fetch.js";
+
+/** Options of `forms`. A relative URL resolves against the form's page. */
+export interface FormsOptions {
+  /** The URL of the sign-in page. A form that leads there waits for its user. Default: a path such as /login or /users/sign_in. */
+  signIn?: string | URL | null | undefined;
+  /** A queued form is sent only while its page has this value in `<meta name="pocket-broker-user">`. Default: no check. */
+  user?: string | number | null | undefined;
+  /** Where a navigation, a boosted form or Turbo goes when its form is queued. Default: the form's page. */
+  afterQueued?: string | URL | null | undefined;
+}
+
+/** What `forms` returns. Spread it into the options of `createOfflineFetch` or `replay`. */
+export type FormHandling = Required<
+  Pick<OfflineFetchOptions, "request" | "onResponse" | "queuedResponse" | "keepAborted">
+>;
