@@ -34,7 +34,7 @@ const optionalWellFormed = {
 /** HTML's named characters are 17 KiB after gzip. htmlparser2 gets XML's five instead, and src/forms/html.ts decodes the others. */
 const fewEntities = {
   name: "few-entities",
-  setup: ({ onLoad }) => onLoad({ filter: /decode-data-html\.js$/ }, () => ({ contents: 'export { xmlDecodeTree as htmlDecodeTree } from "./decode-data-xml.js";', resolveDir: resolve("node_modules/entities/dist/generated") })),
+  setup: ({ onLoad }) => onLoad({ filter: /pkg.node_modules.entities.+decode-data-html\.js$/ }, () => ({ contents: 'export { xmlDecodeTree as htmlDecodeTree } from "./decode-data-xml.js";' })),
 };
 
 /** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
