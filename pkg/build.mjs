@@ -31,7 +31,7 @@ const optionalWellFormed = {
   setup: ({ onLoad }) => onLoad({ filter: /devalue.src.utils\.js$/ }, ({ path }) => ({ contents: readFileSync(path, "utf8").replace("str.isWellFormed()", "str.isWellFormed?.()") })),
 };
 
-/** HTML's named characters are 17 KiB after gzip. htmlparser2 gets XML's five instead, and src/forms/html.ts decodes the others. */
+/** HTML's named characters would almost double `pocket-broker/forms`. htmlparser2 gets XML's five instead, and src/forms/html.ts decodes the others. */
 const fewEntities = {
   name: "few-entities",
   setup: ({ onLoad }) => onLoad({ filter: /pkg.node_modules.entities.+decode-data-html\.js$/ }, () => ({ contents: 'export { xmlDecodeTree as htmlDecodeTree } from "./decode-data-xml.js";' })),

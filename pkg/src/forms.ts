@@ -5,7 +5,7 @@
  *
  * @packageDocumentation
  */
-import { decideForm } from "./forms/answer.js";
+import { decideForm, PATIENCE } from "./forms/answer.js";
 import { hookFor } from "./forms/hook.js";
 import { answerQueued } from "./forms/queued.js";
 import { readSite } from "./forms/site.js";
@@ -18,9 +18,6 @@ import { within } from "./util/waiting.js";
 
 export { pageUser } from "./forms/page-user.js";
 export type { FormHandling, FormsOptions } from "./types/forms.js";
-
-/** Milliseconds for loading a page after an answer. An attempt that reaches its own time limit would be repeated. */
-const REVISIT = 5_000;
 
 /**
  * Returns options for `createOfflineFetch`. Before each attempt of a queued form, they load the form's page, check its user
@@ -44,7 +41,7 @@ export function forms(options?: FormsOptions): FormHandling {
     async onResponse(response, message, { signal }) {
       const sent = await submissionOf(message.body);
       const revisit = (): Promise<Visit | undefined> =>
-        within(REVISIT, visit(site, sent, signal)).catch(() => undefined);
+        within(PATIENCE, visit(site, sent, signal)).catch(() => undefined);
       const decision = await decideForm(response, { site, sent, before: visits.get(message), revisit });
       Reflect.set(response, DECISION, decision);
       return decision?.verdict;

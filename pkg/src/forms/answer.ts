@@ -3,6 +3,7 @@ import { isForbidden } from "../http/answer.js";
 import { type Decision, headerRedirectOf } from "../http/verdict.js";
 import { safely } from "../util/errors.js";
 import { REFUSED, SIGNED_OUT } from "../util/forms-hook.js";
+import { within } from "../util/waiting.js";
 import { collapsed, type Html, type Message, readHtml } from "./html.js";
 import { isSignIn, type Site } from "./site.js";
 import { echoesIn, formIn, hasFields, isForLaravel, isSamePath, type Submission } from "./submission.js";
@@ -19,6 +20,9 @@ export interface Context {
 
 /** In characters. */
 const LONGEST_REASON = 500;
+
+/** Milliseconds for reading a page after a redirect. An attempt that reaches its own time limit would be repeated. */
+export const PATIENCE = 5_000;
 
 const DONE: Decision = { verdict: "done", isFinal: true };
 
@@ -77,13 +81,15 @@ async function afterRedirect(response: Response, context: Context): Promise<Deci
   if (decision !== DONE) return decision;
   // After a 307 or 308, this is the answer to the form itself.
   if (!ok) return inDoubt(`The server redirected to ${url}, which answered ${status}`);
-  if (![sent.page, sent.request.url].some((own) => isSamePath(url, own))) return DONE;
-
-  // Some servers refuse a form by redirecting back to it, and show the errors or the input there once.
-  const html = await response.text().then(readHtml, () => undefined);
-  if (html && newsIn(html, context, "error").length > 0) return refused(reasonsIn(html, context), false);
+  const html = await within(PATIENCE, response.text()).then(readHtml, () => undefined);
+  const isBack = [sent.page, sent.request.url].some((own) => isSamePath(url, own));
+  // Some servers refuse a form by redirecting to it, and show the errors or the input there once.
+  if (html && (isBack || formIn(html, sent)) && newsIn(html, context, "error").length > 0)
+    return refused(reasonsIn(html, context), false);
+  if (!isBack) return DONE;
   const doubt = inDoubt("The server redirected back to the form");
-  if (!html) return doubt;
+  // A redirect that only adds a slash has dropped the form.
+  if (!html || (url === `${sent.request.url}/` && url !== sent.page && formIn(html, sent))) return doubt;
   if (!before) return isForLaravel(sent) && formIn(html, sent) ? doubt : DONE;
   const unchanged = echoesIn(before.html, sent);
   if (echoesIn(html, sent) <= unchanged) return DONE;

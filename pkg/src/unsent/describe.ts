@@ -47,7 +47,7 @@ export function reasonOf({ headers: { HttpBody: body, HttpStatus: status }, last
   // A callback has failed the request, in its own words.
   if (body === undefined) return String(lastError).replace(/^\w+Error: /, "");
   const lines = valuesOf(body)?.map(([name, value]) =>
-    `${name}: ${value}`.replace(/^((errors?|message|detail|title)\b[.:] ?|: )+/, ""),
+    `${name}: ${value}`.replace(/^((errors?|message|detail)\b[.:] ?|: )+/, ""),
   );
   // `lastError` quotes any answer but a page.
   const text = lines?.join("\n") ?? (lastError?.includes(body.trim().slice(0, 50)) ? body : safely(() => textIn(body)));

@@ -303,3 +303,57 @@ withPages(
     );
   },
 );
+
+check("queuedResponse replaces the 202, unless it fails", async (h, f) => {
+  const logged = f.logs();
+  const answers = {
+    a: (id) => new Response(id, { status: 201 }),
+    b: () => Response.redirect(location.href, 303),
+    c: () => Promise.reject(new Error("A mistake")),
+    d: () => ({}),
+  };
+  const { direct, post, shows } = f.open({ queuedResponse: async (request, id) => answers[await request.text()](id) });
+  const responses = [await direct("a"), await post("b"), await post("c"), await post("d")];
+  const rows = await shows((all) => all.length === 4);
+  h.equal(
+    [responses.map(({ status }) => status), responses.every(f.isQueued), await responses[0].text(), logged.length],
+    [[201, 303, 202, 202], true, rows[0].messageId, 2],
+  );
+});
+
+check("with keepAborted, an abort rejects the call, and its request is sent once and judged", async (h, f) => {
+  const { offline, post, next, shows, requests } = f.open({ keepAborted: true });
+  const abort = new AbortController();
+  const { signal } = abort;
+  const calls = [post("running", { signal })];
+  const running = await next();
+  calls.push(post(new Blob(["unstored"]), { signal }));
+  abort.abort("left");
+  calls.push(post("too late", { signal }));
+  h.equal(await Promise.all(calls.map((call) => f.failure(() => call))), ["left", "left", "left"]);
+  await shows((rows) => rows.length === 2);
+  running.answer(422);
+  (await next()).answer(201);
+  await shows((rows) => rows.length === 1 && rows[0].state === "failed");
+  h.equal([await offline.flush(), requests.map(({ body }) => body)], [1, ["running", "unstored"]]);
+});
+
+check("a queued form that gets its own form back is done, and one warning names forms", async (h, f) => {
+  const warnings = [];
+  h.patch(console, "warn", () => (text) => warnings.push(/`forms`/.test(text)));
+  let page;
+  const { offline, post } = f.open({
+    fetch: async () =>
+      Object.defineProperty(new Response(page, { status: page ? 200 : 503 }), "redirected", { value: false }),
+  });
+  const warningsAfter = async (field) => {
+    page = undefined;
+    await post(new URLSearchParams("_token=1&note[title]=a"));
+    page = `<form><input name="_token"><input name="${field}"></form>`;
+    while ((await offline.flush()) > 0);
+    return warnings.splice(0);
+  };
+  h.equal([await warningsAfter("search"), await warningsAfter("note[title]")], [[], [true]]);
+  await offline.broker();
+  h.equal(await warningsAfter("note[title]"), []);
+});

@@ -15,6 +15,8 @@ const NOT_IN_WEBKIT = [
   // These need navigations that webkit.mjs does not wait for, and compare with the other two browsers' `fetch`.
   "fetch-parity",
   "fetch-worker",
+  "forms",
+  "unsent-element",
   // Its MiniBrowser can't be given a small quota.
   "quota-entries",
   "quota-recovery",

@@ -1,0 +1,134 @@
+// The tables of docs/forms.md. tests/integrations has the real servers and libraries.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { untilUnsent } from "../fixtures/fetch-site.mjs";
+import { form, formSite, layout, redirect } from "../fixtures/form-site.mjs";
+
+const ERROR = '<ul class="errorlist"><li>No &lt;b&gt; or caf&eacute;.</li></ul>';
+const REASON = "Title: No <b> or café.";
+const json = (value) => ({ body: JSON.stringify(value), headers: { "Content-Type": "application/json" } });
+
+function resultOf([row]) {
+  if (!row) return "done";
+  if (row.state !== "failed") return /waits for its user/.test(row.lastError) ? "waits for its user" : "retried";
+  return row.mayBeApplied ? "in doubt" : `refused: ${row.reason}`;
+}
+
+async function resultWith(site, routes) {
+  await site.page.evaluate("offline.cancel({})");
+  Object.assign(site, { routes, writes: [] });
+  await site.queue();
+  return resultOf(await site.flush());
+}
+
+test("the answer to a queued form", async (t) => {
+  const site = await formSite(t);
+  const stream = { "Content-Type": "text/vnd.turbo-stream.html" };
+  /** The form's page, which is `html` for so many loads after the write. */
+  const afterWrite = (html, loads) => ({ "GET /new": () => layout(site.writes[0] && loads-- > 0 ? html : form()) });
+  for (const [name, answer, expected, routes] of [
+    ["a redirect", redirect("/notes/5"), "done"],
+    ["a redirect whose page breaks off", redirect("/"), "done", { "GET /": { isCut: true } }],
+    ["a redirect to the sign-in", redirect("/enter?next=/new"), "waits for its user"],
+    ["a redirect to a similar path", redirect("/enterprise"), "done"],
+    ["HX-Redirect", { headers: { "HX-Redirect": "/" } }, "done"],
+    ["HX-Location to the sign-in", { headers: { "HX-Location": '{"path":"/enter/"}' } }, "waits for its user"],
+    ["a redirect to an error", redirect("/"), "in doubt", { "GET /": { status: 500 } }],
+    ["a 307 to a refusal", redirect("/v2", 307), "in doubt", { "POST /v2": layout(form(ERROR, "Milk")) }],
+    ["a redirect that adds a slash", redirect("/save/", 301), "in doubt", { "GET /save/": layout(form()) }],
+    ["a redirect back", redirect("/new"), "done"],
+    ["a redirect back to the saved input", redirect("/new"), "done", afterWrite(form("", "Milk"), 2)],
+    ["a redirect back to input that shows once", redirect("/new"), "in doubt", afterWrite(form("", "Milk"), 1)],
+    ["a redirect back to errors", redirect("/new"), "in doubt", afterWrite(form(ERROR), 1)],
+    ["the same form", layout(form(ERROR, "Milk")), `refused: ${REASON}`],
+    [
+      "the same form after a long head",
+      layout(`<!--${" ".repeat(99_000)}-->${form("<i>Taken</i>")}`),
+      "refused: Taken",
+    ],
+    ["the inside of the form", "<input name=title><i>Taken</i>", "refused: Taken"],
+    ["the same form with 422", { status: 422, body: layout(form(ERROR)) }, `refused: ${REASON}`],
+    ["an empty form beside the input", `<li>Milk</li>${form()}`, "in doubt"],
+    ["the same in a Turbo Stream", { headers: stream, body: `<template><li>Milk</li>${form()}</template>` }, "done"],
+    ["a page with other forms", layout('<form action="/save"><input name=q></form><!-- <form> -->'), "done"],
+    ["the new record's form", form("", "Milk").replace("/save", "/notes/5"), "done"],
+    ["an empty answer", "", "done"],
+    ["only an error", ERROR, "in doubt"],
+    ["a sign-in form", layout("<form method=post><input name=p type=password></form>"), "in doubt"],
+    ["a page that breaks off", { isCut: true }, "in doubt"],
+    ["JSON", json({ id: 5 }), "done"],
+    ["SvelteKit's failure", json({ type: "failure", status: 400, data: '[{},"Milk","Taken"]' }), "refused: Taken"],
+    ["500", { status: 500 }, "retried"],
+  ]) {
+    await t.test(`${name}: ${expected}`, async () => {
+      assert.equal(await resultWith(site, { "POST /save": answer, ...routes }), expected);
+      if (!/waits|retried/.test(expected)) assert.equal(site.writes.filter(({ url }) => url === "/save").length, 1);
+    });
+  }
+});
+
+test("the form's page before an attempt", async (t) => {
+  const site = await formSite(t);
+  const gone = { status: 404 };
+  for (const [name, page, expected, routes] of [
+    ["leads to the sign-in", redirect("/enter/"), "waits for its user"],
+    ["is another user's", layout(form(), "bob"), "waits for its user"],
+    ["names no user", form(), "waits for its user"],
+    ["is unavailable", { status: 503 }, "retried"],
+    ["is gone", gone, "done"],
+    ["is gone for another user", gone, "waits for its user", { "GET /": layout("", "bob") }],
+    ["is gone, and no page names a user", gone, "refused: undefined", { "GET /": gone }],
+  ]) {
+    await t.test(`${name}: ${expected}`, async () => {
+      const result = await resultWith(site, { "GET /new": page, ...routes });
+      assert.deepEqual([result, site.writes.length], [expected, Number(expected === "done")]);
+    });
+  }
+
+  await t.test("gives its token to fields, headers and the query, and nothing else changes", async () => {
+    site.routes = {};
+    const sent = async (type, body) => {
+      const bytes = `new Uint8Array([${[...Buffer.from(body, "latin1")]}])`;
+      await site.queue(
+        `{ body: ${bytes}, headers: { "Content-Type": "${type}", "X-CSRFToken": "old" } }`,
+        "/save?_csrf=old",
+      );
+      await site.flush();
+      const { url, headers, body: received } = site.writes.pop();
+      assert.deepEqual([url, headers["x-csrftoken"]], ["/save?_csrf=n%2Bw", "n+w"]);
+      return received;
+    };
+    const pairs = (token) => `title=old%20%E9&_csrf=${token}&api_token=old`;
+    const text = (token) => `{"title": 12345678901234567890, "_csrf": "${token}"}`;
+    const part = (name, value) => `--b\r\nContent-Disposition: form-data; name=${name}\r\n\r\n${value}\r\n`;
+    const parts = (token) =>
+      `${part('"title"; filename="\xc3\xa9"', "\xff\0\r\n\r\nold\n")}${part('"_csrf"', token)}${part('"x"', "")}--b--\r\n`;
+    assert.equal(await sent("application/x-www-form-urlencoded", pairs("old")), pairs("n%2Bw"));
+    assert.equal(await sent("application/json", text("old")), text("n+w"));
+    assert.equal(await sent("multipart/form-data; boundary=b", parts("old")), parts("n+w"));
+  });
+
+  await t.test("a sign-in is never queued, and a bad option is named", async () => {
+    site.isBusy = true;
+    assert.equal(await site.page.evaluate('offline.fetch("/enter/", { method: "POST" }).then((r) => r.status)'), 429);
+    for (const [name, value] of Object.entries({ signIn: 5, user: {}, afterQueued: "javascript:0", login: "/" })) {
+      const call = `try { PocketBroker.forms(${JSON.stringify({ [name]: value })}) } catch (e) { [e.code, e.details.argument] }`;
+      assert.deepEqual(await site.page.evaluate(call), ["InvalidArgument", name]);
+    }
+  });
+});
+
+test("a worker's copy of the page is no evidence of its user, and a late redirect none of a save", async (t) => {
+  const site = await formSite(t, { wait: 300 });
+  await site.addWorker();
+  await site.page.evaluate('caches.open("pages").then((cache) => cache.add("/new"))');
+  assert.equal(await resultWith(site, { "GET /new": layout(form(), "bob") }), "waits for its user");
+  site.routes = {};
+  assert.deepEqual([await site.flush(), site.writes.length], [[], 1]);
+
+  const queued = site.submit("Late");
+  site.routes = { "POST /save": () => queued.then(() => redirect("/enter/")) };
+  await queued;
+  await untilUnsent(site.page, ([row]) => row?.state === "failed" && row.mayBeApplied);
+  assert.deepEqual([await site.page.evaluate("location.pathname"), site.writes.length], ["/new", 2]);
+});
