@@ -8,6 +8,7 @@
 import { decideForm, PATIENCE } from "./forms/answer.js";
 import { hookFor } from "./forms/hook.js";
 import { answerQueued } from "./forms/queued.js";
+import { hasReceipt } from "./forms/receipts.js";
 import { readSite } from "./forms/site.js";
 import { submissionOf } from "./forms/submission.js";
 import { withTokens } from "./forms/tokens.js";
@@ -33,6 +34,9 @@ export function forms(options?: FormsOptions): FormHandling {
     keepAborted: true,
     queuedResponse: (request, messageId) => answerQueued(site, request, messageId),
     async request(request, message) {
+      // A sender that saw the answer has judged it better than the worker could.
+      const wasJudged = "HttpStatus" in message.headers || message.lastError?.includes("onResponse");
+      if (!wasJudged && (await hasReceipt(request))) return "done";
       const sent = await submissionOf(message.body);
       const before = await visit(site, sent, request.signal);
       visits.set(message, before);

@@ -78,7 +78,7 @@ export class Intake {
       if (mayBeAnnounced(isGlobal) && (await this.#mustPass(request, isGlobal).catch(() => false))) {
         const { globalFetch } = settings;
         place.release();
-        return respond(await globalFetch(request));
+        return respond(await (settings.forms?.pass(request, globalFetch) ?? globalFetch(request)));
       }
       this.#admit(write);
       const storing = this.#store(write, captured, place, over.signal).finally(place.release);

@@ -83,18 +83,19 @@ async function afterRedirect(response: Response, context: Context): Promise<Deci
   if (!ok) return inDoubt(`The server redirected to ${url}, which answered ${status}`);
   const html = await within(PATIENCE, response.text()).then(readHtml, () => undefined);
   const isBack = [sent.page, sent.request.url].some((own) => isSamePath(url, own));
+  const showsInput = (page: Html): boolean =>
+    before !== undefined && echoesIn(page, sent) > echoesIn(before.html, sent);
   // Some servers refuse a form by redirecting to it, and show the errors or the input there once.
   if (html && (isBack || formIn(html, sent)) && newsIn(html, context, "error").length > 0)
-    return refused(reasonsIn(html, context), false);
+    return refused(reasonsIn(html, context), showsInput(html));
   if (!isBack) return DONE;
   const doubt = inDoubt("The server redirected back to the form");
   // A redirect that only adds a slash has dropped the form.
   if (!html || (url === `${sent.request.url}/` && url !== sent.page && formIn(html, sent))) return doubt;
   if (!before) return isForLaravel(sent) && formIn(html, sent) ? doubt : DONE;
-  const unchanged = echoesIn(before.html, sent);
-  if (echoesIn(html, sent) <= unchanged) return DONE;
+  if (!showsInput(html)) return DONE;
   const after = await revisit?.();
-  return after && echoesIn(after.html, sent) > unchanged ? DONE : doubt;
+  return after && showsInput(after.html) ? DONE : doubt;
 }
 
 /** For the JSON of a SvelteKit action. Its `data` is a JSON array of all the values that the action has returned. */

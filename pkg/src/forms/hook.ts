@@ -1,25 +1,33 @@
-// What `forms` does about online submissions: it stores no sign-in, and tells `<pocket-unsent>` when a form is saved.
+// What `forms` does outside the attempts of its own engine.
 import { copyOf, withFields } from "../http/answer.js";
+import { isServiceWorker } from "../http/own-attempts.js";
 import type { StoredRequest } from "../types/http.js";
 import { type FormsHook, SAVED_FORMS } from "../util/forms-hook.js";
 import { decideForm } from "./answer.js";
-import { isForm, isSecret } from "./fields.js";
+import { fieldsOf, isForm, isSecret } from "./fields.js";
+import { sendWithReceipt } from "./receipts.js";
 import { isSignIn, type Site } from "./site.js";
 import { isSamePath, submissionOf } from "./submission.js";
 
 export function hookFor(site: Site): FormsHook {
+  const isSaved = async (request: StoredRequest, response: Response): Promise<boolean> => {
+    if (!response.ok) return false;
+    const decision = await decideForm(response, { site, sent: await submissionOf(request) });
+    return (decision?.verdict ?? "done") === "done";
+  };
   const announce = async (request: StoredRequest, response: Response): Promise<void> => {
-    const sent = await submissionOf(request);
-    if (((await decideForm(response, { site, sent }))?.verdict ?? "done") !== "done") return;
+    if (!(await isSaved(request, response))) return;
+    const fields = await fieldsOf(request);
     const channel = new BroadcastChannel(SAVED_FORMS);
-    channel.postMessage([request.url, sent.fields.filter(([name]) => !isSecret(name))]);
+    channel.postMessage([request.url, fields.filter(([name]) => !isSecret(name))]);
     channel.close();
   };
   return {
     excludes: (url): boolean => isSignIn(site, url, url),
+    pass: (request, send) => (isServiceWorker() ? sendWithReceipt(request, send, isSaved) : send(request)),
     onAnswer(request, response): void {
       // If this fails, a refused form stays listed although it was corrected.
-      if (response.ok && isForm(request)) announce(request, copyOf(response)).catch(() => {});
+      if (isForm(request)) announce(request, copyOf(response)).catch(() => {});
     },
     async showsSaved(request): Promise<boolean> {
       const [timing] = performance.getEntriesByType("navigation") as PerformanceNavigationTiming[];
@@ -27,8 +35,7 @@ export function hookFor(site: Site): FormsHook {
       if (timing?.type !== "navigate" || timing.responseStatus >= 400) return false;
       if (!redirected && !isSamePath(url, request.url)) return false;
       const page = new Response(document.documentElement.outerHTML, { headers: { "content-type": "text/html" } });
-      const sent = await submissionOf(request);
-      return (await decideForm(withFields(page, { url, redirected }), { site, sent }))?.verdict === "done";
+      return isSaved(request, withFields(page, { url, redirected }));
     },
   };
 }

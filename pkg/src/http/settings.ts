@@ -4,7 +4,7 @@ import { shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
 import { outsideAngular } from "../util/zones.js";
 
-const TIMEOUT = 30_000;
+export const TIMEOUT = 30_000;
 /** The slowest upload that the default time limit allows for, in bytes per second. */
 const SLOW_LINK = 10_000;
 

@@ -51,24 +51,42 @@ export async function followFix(offline: OfflineFetch, rows: [Row, Field[]][]): 
   if (hasBegun) return;
   hasBegun = true;
 
+  const formNow = (): HTMLFormElement | undefined => formFor(row, fields);
   const isAnswer = Math.abs(performance.timeOrigin - at) < AT_ONCE;
-  if (isAnswer && (await (offline as { [FORMS]?: FormsHook })[FORMS]?.showsSaved(row.body))) return finish();
-  const form = formFor(row, fields);
+  if (!sent && location.href !== pageOf(row.body)) return;
   // The user has gone elsewhere, and a later form is no correction.
-  if (!form || !(sent ? isAnswer : location.href === pageOf(row.body))) return sent && update();
-  if (!sent) fill(form, fields);
-
-  const noteSubmit = (event: Event): void => {
-    const now = formFor(row, fields);
-    const control = (event.target as Element).closest("a[href],form");
-    if (correction?.id !== id || correction.isDone || !control) return;
-    if (control.matches("a")) update();
-    if (control === now) update({ id, sent: textsOf(new FormData(now)).map(String), at: Date.now() });
-  };
-  // htmx can send a form without a `submit` event.
-  for (const type of ["click", "submit"]) addEventListener(type, noteSubmit, true);
-  addEventListener("popstate", () => update());
+  if (sent && !(isAnswer && formNow())) update();
+  if (!sent) whenFound(formNow, (form) => correction && fill(form, fields));
+  watchSubmits(formNow);
   new BroadcastChannel(SAVED_FORMS).onmessage = ({ data }): unknown => isCorrection(data[0], data[1]) && finish();
+  if (isAnswer && (await (offline as { [FORMS]?: FormsHook })[FORMS]?.showsSaved(row.body))) finish();
+}
+
+/** A script may add the form later, as when the user opens a dialog. */
+function whenFound(find: () => HTMLFormElement | undefined, use: (form: HTMLFormElement) => void): void {
+  const look = (): void => {
+    const form = find();
+    if (!form) return;
+    observer.disconnect();
+    use(form);
+  };
+  const observer = new MutationObserver(look);
+  observer.observe(document, { childList: true, subtree: true });
+  look();
+}
+
+function watchSubmits(formNow: () => HTMLFormElement | undefined): void {
+  const note = ({ target, eventPhase, defaultPrevented }: Event): void => {
+    const [form, used] = [formNow(), (target as Element).closest("a[href]:not([href^='#']),form")];
+    if (!correction || correction.isDone) return;
+    const at = eventPhase === Event.BUBBLING_PHASE && !defaultPrevented ? Date.now() : 0;
+    if (used === form) update({ id: correction.id, sent: textsOf(new FormData(form)).map(String), at });
+    else if ((form || correction.sent) && used?.matches("a")) update();
+  };
+  // htmx can send a form without a `submit` event. Only at its end does that event show whether the browser will navigate.
+  for (const type of ["click", "submit"]) addEventListener(type, note, true);
+  addEventListener("submit", note);
+  addEventListener("popstate", () => update());
 }
 
 /** Of the forms with its fields, the one that has the most, the same action and the same hidden values. */

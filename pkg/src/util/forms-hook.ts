@@ -4,6 +4,8 @@ import type { StoredRequest } from "../types/http.js";
 export interface FormsHook {
   /** Whether a write to this URL must never be stored. */
   excludes(url: string): boolean;
+  /** Sends a request that an offline fetch does not store, because it is another sender's attempt. */
+  pass(request: Request, send: typeof fetch): Promise<Response>;
   /** A caller is about to get this answer. Leaves its body unread. */
   onAnswer(request: StoredRequest, response: Response): void;
   /** Whether this document, which is the answer to a navigation with that form, shows that it was saved. */

@@ -34,7 +34,7 @@ test("the answer to a queued form", async (t) => {
     ["HX-Redirect", { headers: { "HX-Redirect": "/" } }, "done"],
     ["HX-Location to the sign-in", { headers: { "HX-Location": '{"path":"/enter/"}' } }, "waits for its user"],
     ["a redirect to an error", redirect("/"), "in doubt", { "GET /": { status: 500 } }],
-    ["a 307 to a refusal", redirect("/v2", 307), "in doubt", { "POST /v2": layout(form(ERROR, "Milk")) }],
+    ["a 307 to a refusal", redirect("/v2", 307), `refused: ${REASON}`, { "POST /v2": layout(form(ERROR, "Milk")) }],
     ["a redirect that adds a slash", redirect("/save/", 301), "in doubt", { "GET /save/": layout(form()) }],
     ["a redirect back", redirect("/new"), "done"],
     ["a redirect back to the saved input", redirect("/new"), "done", afterWrite(form("", "Milk"), 2)],
@@ -131,4 +131,16 @@ test("a worker's copy of the page is no evidence of its user, and a late redirec
   await queued;
   await untilUnsent(site.page, ([row]) => row?.state === "failed" && row.mayBeApplied);
   assert.deepEqual([await site.page.evaluate("location.pathname"), site.writes.length], ["/new", 2]);
+});
+
+test("under a worker, a form whose page is left during its attempt arrives once", async (t) => {
+  const site = await formSite(t);
+  await site.addWorker();
+  await new Promise((resolve, reject) => {
+    const leave = () => site.navigate('location.href = "/other"').then(resolve);
+    site.routes = { "POST /save": () => (site.writes[1] ? redirect("/") : leave().then(() => redirect("/"))) };
+    site.queue().catch(reject);
+  });
+  await untilUnsent(site.page, (rows) => rows.length === 0);
+  assert.equal(site.writes.length, 1);
 });

@@ -94,6 +94,7 @@ test("Fix", async (t) => {
   await t.test("keeps it after a second refusal, and discards it when a navigation saves", async () => {
     await fix();
     await site.submit("Bad!!");
+    await shows(page, "refused");
     assert.equal((await site.flush()).length, 1);
     await site.submit("Good");
     await gone();
