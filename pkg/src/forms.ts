@@ -7,7 +7,7 @@
  */
 import { decideForm, PATIENCE } from "./forms/answer.js";
 import { hookFor } from "./forms/hook.js";
-import { answerQueued } from "./forms/queued.js";
+import { answerQueued, followCachedRedirect } from "./forms/queued.js";
 import { hasReceipt } from "./forms/receipts.js";
 import { readSite } from "./forms/site.js";
 import { submissionOf } from "./forms/submission.js";
@@ -28,6 +28,7 @@ export type { FormHandling, FormsOptions } from "./types/forms.js";
  */
 export function forms(options?: FormsOptions): FormHandling {
   const site = readSite(options);
+  globalThis.document?.addEventListener("turbo:before-fetch-response", followCachedRedirect);
   /** By the message of an attempt. */
   const visits = new WeakMap<object, Visit>();
   const handling: FormHandling = {

@@ -1,9 +1,10 @@
 // What a server's answer means for a form. Without a decision here, the table in http/verdict.ts holds.
 import { isForbidden } from "../http/answer.js";
-import { type Decision, headerRedirectOf } from "../http/verdict.js";
+import { type Decision, headerRedirectOf, wantsOnlyJson } from "../http/verdict.js";
 import { safely } from "../util/errors.js";
 import { REFUSED, SIGNED_OUT } from "../util/forms-hook.js";
 import { within } from "../util/waiting.js";
+import { isForm } from "./fields.js";
 import { collapsed, type Html, type Message, readHtml } from "./html.js";
 import { isSignIn, type Site } from "./site.js";
 import { echoesIn, formIn, hasFields, isForLaravel, isSamePath, type Submission } from "./submission.js";
@@ -55,6 +56,8 @@ export async function decideForm(response: Response, context: Context): Promise<
   const type = headers.get("content-type") ?? "html";
   if (!type.includes("html")) return undefined;
   if (!ok) return refused(reasonsIn(readHtml(text), context));
+  // The table takes this page for a captive portal's.
+  if (!isForm(context.sent.request) && wantsOnlyJson(context.sent.request.headers["accept"] ?? "")) return undefined;
   // SvelteKit shows the form after a success too, and gives a refusal its status.
   return headers.has("x-sveltekit-page") ? DONE : afterPage(readHtml(text), type.includes("turbo-stream"), context);
 }

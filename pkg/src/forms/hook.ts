@@ -13,7 +13,7 @@ export function hookFor(site: Site): FormsHook {
   const isSaved = async (request: StoredRequest, response: Response): Promise<boolean> => {
     if (!response.ok) return false;
     const decision = await decideForm(response, { site, sent: await submissionOf(request) });
-    return (decision?.verdict ?? "done") === "done";
+    return decision ? decision.verdict === "done" : isForm(request);
   };
   const announce = async (request: StoredRequest, response: Response): Promise<void> => {
     if (!(await isSaved(request, response))) return;

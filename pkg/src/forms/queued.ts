@@ -4,6 +4,7 @@ import { queuedResponse } from "../http/queued.js";
 import { withoutBody } from "../http/to-stored-request.js";
 import { pageOf } from "./fields.js";
 import type { Site } from "./site.js";
+import { isSamePath } from "./submission.js";
 
 export function answerQueued({ afterQueued = "" }: Site, request: Request, messageId: string): Response {
   const { headers, mode } = request;
@@ -17,7 +18,22 @@ export function answerQueued({ afterQueued = "" }: Site, request: Request, messa
   // A request with a key may be another sender's attempt, which would take a followed redirect for the server's.
   if ((mode !== "navigate" && !isTurbo) || headers.has(KEY_HEADER)) return queuedResponse(messageId);
   // The browser follows only a service worker's redirect.
-  const turbo: { visit(url: string): void } | undefined = Reflect.get(globalThis, "Turbo");
-  if (turbo) setTimeout(() => turbo.visit(next));
+  if (globalThis.document) visitWithTurbo(next);
   return Response.redirect(next, 303);
+}
+
+/** A page from a worker's cache does not say that a redirect led to it, and Turbo refuses a form's 200 without one. */
+export function followCachedRedirect(event: Event): void {
+  const { status, redirected, url, headers }: Response = (event as CustomEvent).detail.fetchResponse.response;
+  const form = event.target;
+  if (!(form instanceof HTMLFormElement) || form.method !== "post" || form.querySelector("[formaction]")) return;
+  const isPage = status === 200 && headers.get("content-type")?.startsWith("text/html");
+  if (!isPage || redirected || !url || isSamePath(url, form.getAttribute("action") ?? "", form.baseURI)) return;
+  event.preventDefault();
+  visitWithTurbo(url);
+}
+
+function visitWithTurbo(url: string): void {
+  // A visit would abort the submission that is just ending.
+  setTimeout(() => Reflect.get(globalThis, "Turbo")?.visit(url));
 }

@@ -160,7 +160,7 @@ async function doubtAbout(arrived: Arrived, asked: Asked): Promise<Doubt | undef
   if (redirectHeaderOf(headers) && ![201, 202].includes(status)) return "header";
   const isProof = [201, 202, 204].includes(status);
   if (asked.isRedirected && !isProof) return "redirected";
-  if (names(asked.accept, "json") && !names(asked.accept, "html") && (await isWebPage(arrived))) return "page";
+  if (wantsOnlyJson(asked.accept) && (await isWebPage(arrived))) return "page";
   return isProof ? undefined : ((await actionResultOf(arrived, asked)) ?? hidden);
 }
 
@@ -303,6 +303,8 @@ export function redirectNote({ response }: Arrived, asked: Asked): string | unde
 function ambiguous(description: string): Decision {
   return { verdict: "fail", description };
 }
+
+export const wantsOnlyJson = (accept: string): boolean => names(accept, "json") && !names(accept, "html");
 
 /** Whether an Accept header names a format, and not merely through a wildcard. */
 function names(accept: string, format: string): boolean {

@@ -1,7 +1,7 @@
 /** The states of a row of `<pocket-unsent>`. "behind" is any other wait, as for an earlier change. */
 export type UnsentState = "offline" | "behind" | "sending" | "signIn" | "forbidden" | "failing" | "refused" | "unsure";
 
-/** The words of `<pocket-unsent>`. docs/forms.md lists the defaults. */
+/** The words of `<pocket-unsent>`. docs/unsent.md lists the defaults. */
 export type UnsentTexts = Record<
   UnsentState | "heading" | "earlier" | "deletion" | "fix" | "retry" | "discard" | "confirm" | "error",
   string
