@@ -31,12 +31,6 @@ const optionalWellFormed = {
   setup: ({ onLoad }) => onLoad({ filter: /devalue.src.utils\.js$/ }, ({ path }) => ({ contents: readFileSync(path, "utf8").replace("str.isWellFormed()", "str.isWellFormed?.()") })),
 };
 
-/** HTML's named characters would almost double `pocket-broker/forms`. htmlparser2 gets XML's five instead, and src/forms/html.ts decodes the others. */
-const fewEntities = {
-  name: "few-entities",
-  setup: ({ onLoad }) => onLoad({ filter: /pkg.node_modules.entities.+decode-data-html\.js$/ }, () => ({ contents: 'export { xmlDecodeTree as htmlDecodeTree } from "./decode-data-xml.js";' })),
-};
-
 /** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
 const inspector = (api) => ({ entryPoints: ["src/inspector.ts"], plugins: [apiFrom(api), defaultLocale], loader: { ".css": "text" } });
 
@@ -82,7 +76,7 @@ const ENTRIES = {
   "fetch-core": { entryPoints: ["src/entries/fetch-core.ts"], inject: [] },
   "fetch-engine": { entryPoints: ["src/entries/fetch-engine.ts"], ...beside() },
   "fetch-spare": { entryPoints: ["src/entries/fetch-engine.ts"] },
-  forms: { inject: [] },
+  forms: { entryPoints: ["src/forms/forms.ts"], inject: [] },
   http: beside(),
   inspector: inspector("./index.js"),
   "inspector-inline": inspector("./inline.js"),
@@ -92,7 +86,7 @@ const ENTRIES = {
   react: beside("react"),
   "service-worker": beside(),
   testing: beside(),
-  unsent: { inject: [] },
+  unsent: { entryPoints: ["src/unsent/unsent.ts"], inject: [] },
 };
 
 const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) => build({
@@ -107,7 +101,7 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   logLevel: "warning",
   metafile: true,
   ...options,
-  plugins: [trapGuard, optionalWellFormed, fewEntities, ...options.plugins ?? []],
+  plugins: [trapGuard, optionalWellFormed, ...options.plugins ?? []],
 })));
 
 // Every page downloads these files, and terser takes another 3 % off their gzip. `reduce_funcs` would create functions in hot loops.

@@ -12,8 +12,8 @@ import { wasmIsAt } from "./wasm/load.js";
 
 export * from "./index.js";
 export { createOfflineFetch, isQueued } from "./fetch.js";
-export { forms, pageUser } from "./forms.js";
-export { PocketUnsent } from "./unsent.js";
+export { forms, pageUser } from "./forms/forms.js";
+export { PocketUnsent } from "./unsent/unsent.js";
 export * from "./http.js";
 export { openOutbox, stage, stageCancel } from "./outbox.js";
 export * from "./service-worker.js";

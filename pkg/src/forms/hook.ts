@@ -34,7 +34,9 @@ export function hookFor(site: Site): FormsHook {
       const [url, redirected] = [location.href, Boolean(timing?.redirectCount)];
       if (timing?.type !== "navigate" || timing.responseStatus >= 400) return false;
       if (!redirected && !isSamePath(url, request.url)) return false;
-      const page = new Response(document.documentElement.outerHTML, { headers: { "content-type": "text/html" } });
+      const page = new Response(new XMLSerializer().serializeToString(document), {
+        headers: { "content-type": "text/html" },
+      });
       return isSaved(request, withFields(page, { url, redirected }));
     },
   };

@@ -1,6 +1,5 @@
-// What a server's HTML says: its forms, tokens and messages. A worker has no DOMParser, so htmlparser2 reads it.
+// What a server's HTML says: its forms, tokens and messages. The browser's parser is missing in a worker.
 import { parseDocument } from "htmlparser2";
-import { safely } from "../util/errors.js";
 import { type Field, isToken, valuesOf } from "./fields.js";
 
 /** An element has a `name`, and text has `data`. */
@@ -60,7 +59,7 @@ const textOf = (nodes: Node[]): string =>
   collapsed(nodes.map(({ type, data }) => (type === "text" ? data : "")).join(" "));
 
 export function readHtml(source: string): Html {
-  const nodes = descendants(parseDocument(source.replace(/&(?!lt;|gt;|amp;|quot;|apos;)\w+;/gi, characterOf)));
+  const nodes = descendants(parseDocument(source));
   const metas = named(nodes, "meta").map((meta): [string, string] => [
     attribute(meta, "name"),
     attribute(meta, "content"),
@@ -78,12 +77,6 @@ export function readHtml(source: string): Html {
     messages: messagesOf(nodes),
   };
 }
-
-/** The build leaves out the parser's table of named characters, which is most of its size. Servers escape text without them. */
-const characterOf = (entity: string): string =>
-  entity === "&nbsp;"
-    ? " "
-    : (safely(() => new DOMParser().parseFromString(entity, "text/html").body.textContent) ?? entity);
 
 const attributesLike = ({ attribs = {} }: Node, pattern: RegExp): string[] =>
   Object.entries(attribs).flatMap(([name, value]) => (pattern.test(name) ? [value] : []));

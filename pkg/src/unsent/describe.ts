@@ -54,8 +54,12 @@ export function reasonOf({ headers: { HttpBody: body, HttpStatus: status }, last
   return clipped(text?.trim() || (status === "200" ? "" : `HTTP ${status}`), 500);
 }
 
-function textIn(html: string): string {
-  const { body } = new DOMParser().parseFromString(html, "text/html");
-  for (const code of body.querySelectorAll("script,style")) code.remove();
-  return body.textContent.replace(/\s+/g, " ");
-}
+const CHARACTERS: Record<string, string> = { lt: "<", gt: ">", amp: "&", quot: '"', nbsp: " " };
+
+/** Only the start of a page is stored, so it may end within a tag. */
+const textIn = (html: string): string =>
+  html
+    .replace(/(<(head|script|style)\b.*?(<\/\2>|$)|<[^>]*>?|\s)+/gis, " ")
+    .replace(/&(#?)(\w+);/g, (entity, isNumber, name) =>
+      isNumber ? String.fromCodePoint(Number(`0${name}`)) : (CHARACTERS[name] ?? entity),
+    );

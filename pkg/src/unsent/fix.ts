@@ -96,7 +96,7 @@ function formFor({ body }: Row, fields: Field[]): HTMLFormElement | undefined {
       const control = form.elements.namedItem(name) as HTMLInputElement | null;
       return Number(control && (control.type !== "hidden" || control.value === text));
     });
-    const action = form.outerHTML.includes(`${new URL(body.url).pathname}"`) || form.action === body.url;
+    const action = new URL(form.getAttribute("hx-post") ?? form.action, form.baseURI).href === body.url;
     return found.reduce((sum, one) => sum + one, Number(action));
   };
   return [...document.forms].filter(scoreOf).sort((one, other) => scoreOf(other) - scoreOf(one))[0];

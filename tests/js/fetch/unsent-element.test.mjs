@@ -24,7 +24,7 @@ test("a row follows its request through each state, and shows no secret and no m
     [{ status: 403 }, "forbidden"],
     [layout(form("<i>&lt;img src=x&gt;</i>")), "refused", "<img src=x>"],
     [{ status: 422, headers: json, body: '{"errors":{"title":["<i>taken"]}}' }, "refused", "title: <i>taken"],
-    [{ status: 404, body: "<h1>Gone</h1><script>1</script>" }, "refused", "Gone"],
+    [{ status: 404, body: "<h1>It&#x27;s &lt;gone</h1><script>1" }, "refused", "It's <gone"],
     [{ status: 500 }, "failing"],
     [{ isCut: true }, "unsure"],
   ]) {

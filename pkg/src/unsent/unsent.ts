@@ -3,15 +3,15 @@
  *
  * @packageDocumentation
  */
-import type { OfflineFetch } from "./types/fetch.js";
-import type { StoredRequest } from "./types/http.js";
-import type { PendingMessage } from "./types/pending.js";
-import type { UnsentTexts } from "./types/unsent.js";
-import { type Properties, viewIn } from "./unsent/view.js";
-import { invalid } from "./util/errors.js";
-import { TEXTS } from "./unsent/texts.js";
+import type { OfflineFetch } from "../types/fetch.js";
+import type { StoredRequest } from "../types/http.js";
+import type { PendingMessage } from "../types/pending.js";
+import type { UnsentTexts } from "../types/unsent.js";
+import { type Properties, viewIn } from "./view.js";
+import { invalid } from "../util/errors.js";
+import { TEXTS } from "./texts.js";
 
-export type { UnsentState, UnsentTexts } from "./types/unsent.js";
+export type { UnsentState, UnsentTexts } from "../types/unsent.js";
 
 const TAG = "pocket-unsent";
 

@@ -5,20 +5,20 @@
  *
  * @packageDocumentation
  */
-import { decideForm, PATIENCE } from "./forms/answer.js";
-import { hookFor } from "./forms/hook.js";
-import { answerQueued, followCachedRedirect } from "./forms/queued.js";
-import { hasReceipt } from "./forms/receipts.js";
-import { readSite } from "./forms/site.js";
-import { submissionOf } from "./forms/submission.js";
-import { withTokens } from "./forms/tokens.js";
-import { type Visit, visit } from "./forms/visit.js";
-import type { FormHandling, FormsOptions } from "./types/forms.js";
-import { DECISION, FORMS } from "./util/forms-hook.js";
-import { within } from "./util/waiting.js";
+import { decideForm, PATIENCE } from "./answer.js";
+import { hookFor } from "./hook.js";
+import { answerQueued, followCachedRedirect } from "./queued.js";
+import { hasReceipt } from "./receipts.js";
+import { readSite } from "./site.js";
+import { submissionOf } from "./submission.js";
+import { withTokens } from "./tokens.js";
+import { type Visit, visit } from "./visit.js";
+import type { FormHandling, FormsOptions } from "../types/forms.js";
+import { DECISION, FORMS } from "../util/forms-hook.js";
+import { within } from "../util/waiting.js";
 
-export { pageUser } from "./forms/page-user.js";
-export type { FormHandling, FormsOptions } from "./types/forms.js";
+export { pageUser } from "./page-user.js";
+export type { FormHandling, FormsOptions } from "../types/forms.js";
 
 /**
  * Returns options for `createOfflineFetch`. Before each attempt of a queued form, they load the form's page, check its user
