@@ -1,6 +1,6 @@
 // The generated references: TypeDoc as pages of the site, and rustdoc as a site of its own below /rust/.
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { basename, join, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { Application } from "typedoc";
 import { CONTENT, OUTPUT, ROOT } from "./content.mjs";
 
@@ -9,7 +9,7 @@ const { exports } = JSON.parse(readFileSync(join(ROOT, "pkg/package.json"), "utf
 /** The package's entries that have types of their own. The classic script only repeats others. */
 export const ENTRIES = Object.entries(exports)
   .filter(([path, { types }]) => path === "." || (types && types !== exports["."].types && path !== "./classic"))
-  .map(([path, { types }]) => ({ name: path.replace(".", "pocket-broker"), module: basename(types, ".d.ts") }));
+  .map(([path, { types }]) => ({ name: path.replace(".", "pocket-broker"), module: types.slice("./dist/".length, -".d.ts".length) }));
 
 /** Writes a page for each export. A {@link} that leads nowhere is an error. */
 export async function writeTypeDoc() {

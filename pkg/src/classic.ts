@@ -8,15 +8,18 @@
  *
  * @packageDocumentation
  */
+import { defineElement } from "./unsent/element.js";
 import { wasmIsAt } from "./wasm/load.js";
 
 export * from "./index.js";
 export { createOfflineFetch, isQueued } from "./fetch.js";
 export { forms, pageUser } from "./forms/forms.js";
-export { PocketUnsent } from "./unsent/unsent.js";
 export * from "./http.js";
 export { openOutbox, stage, stageCancel } from "./outbox.js";
 export * from "./service-worker.js";
+
+// Its class is not exported, because a worker's types have no HTMLElement.
+defineElement();
 
 // Only a page tells a script its own URL, and only during the script's first run.
 const script = typeof HTMLScriptElement === "undefined" ? undefined : (document.currentScript as HTMLScriptElement | null)?.src;

@@ -7,6 +7,7 @@ import { is, type Equal } from "./exact";
 import type * as C from "./contract";
 import type * as P from "pocket-broker";
 import type * as F from "pocket-broker/fetch";
+import type * as Forms from "pocket-broker/forms";
 import type * as H from "pocket-broker/http";
 import type * as O from "pocket-broker/outbox";
 import type * as W from "pocket-broker/service-worker";
@@ -178,7 +179,7 @@ is<Same<W.HandleSyncOptions, NonNullable<Parameters<typeof C.handleSync>[1]>>>()
 is<Mutual<ReturnType<typeof W.handleSync>, ReturnType<typeof C.handleSync>>>();
 is<Mutual<Parameters<typeof W.registerBackgroundSync>[2], Parameters<typeof C.registerBackgroundSync>[2]>>();
 is<Mutual<ReturnType<typeof W.registerBackgroundSync>, ReturnType<typeof C.registerBackgroundSync>>>();
-is<Equal<keyof typeof X, keyof typeof P | keyof typeof F | keyof typeof H | keyof typeof O | keyof typeof W>>();
+is<Equal<keyof typeof X, keyof typeof P | keyof typeof F | keyof typeof Forms | keyof typeof H | keyof typeof O | keyof typeof W>>();
 
 // ── functions and constants ──
 

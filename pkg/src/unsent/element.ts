@@ -1,0 +1,80 @@
+// The custom element and its properties.
+import type { OfflineFetch } from "../types/fetch.js";
+import type { StoredRequest } from "../types/http.js";
+import type { PendingMessage } from "../types/pending.js";
+import type { UnsentTexts } from "../types/unsent.js";
+import { type Properties, viewIn } from "./view.js";
+import { invalid } from "../util/errors.js";
+import { TEXTS } from "./texts.js";
+
+const TAG = "pocket-unsent";
+
+const RULES: Record<keyof Properties, [test: (value: object) => unknown, expected: string]> = {
+  offline: [(value) => (value as OfflineFetch).unsent, "from createOfflineFetch"],
+  label: [(value) => typeof value === "function", "a function"],
+  texts: [
+    (value) =>
+      typeof value === "object" &&
+      Object.entries(value).every(([name, text]) => name in TEXTS && typeof text === "string"),
+    `an object with strings for any of ${Object.keys(TEXTS).join(", ")}`,
+  ],
+};
+
+/** By element id, the properties that were set last. When htmx or Turbo replaces the body, no script sets those of the new element. */
+const latest = new Map<string, Properties>();
+
+// A server that renders the app has no HTMLElement.
+const Base: typeof HTMLElement = globalThis.HTMLElement ?? Object;
+
+/** The element `<pocket-unsent>`. Setting a property to a wrong value throws InvalidArgument. */
+export class PocketUnsent extends Base {
+  /** Whose unsent requests it shows. */
+  declare offline: OfflineFetch | null | undefined;
+  /** Names a row. Default, also if it returns nothing: the first values of the form or the JSON. */
+  declare label: ((row: PendingMessage<StoredRequest>) => string | undefined) | null | undefined;
+  /** Replaces any of its words. */
+  declare texts: Partial<UnsentTexts> | null | undefined;
+  readonly #own: Properties = {};
+  readonly #show = viewIn(this.attachShadow({ mode: "open" }));
+
+  constructor() {
+    super();
+    for (const name of Object.keys(RULES) as (keyof Properties)[]) {
+      // A script may have set it before the element was defined.
+      const [early, [test, expected]] = [this[name], RULES[name]];
+      const set = (value: object | null): void => {
+        if (value != null && !test(value)) throw invalid(name, `must be ${expected}`);
+        Reflect.set(this.#own, name, value);
+        this.connectedCallback();
+      };
+      Object.defineProperty(this, name, { get: () => this.#properties[name], set });
+      if (early) set(early);
+    }
+  }
+
+  get #properties(): Properties {
+    return "offline" in this.#own ? this.#own : { ...latest.get(this.id), ...this.#own };
+  }
+
+  /** Called by the browser. */
+  connectedCallback(): void {
+    if (!this.isConnected) return;
+    latest.set(this.id, this.#properties);
+    this.#show(this.#properties);
+  }
+
+  /** Called by the browser. */
+  disconnectedCallback(): void {
+    this.#show({});
+  }
+}
+
+declare global {
+  interface HTMLElementTagNameMap {
+    "pocket-unsent": PocketUnsent;
+  }
+}
+
+export function defineElement(): void {
+  if (globalThis.customElements && !customElements.get(TAG)) customElements.define(TAG, PocketUnsent);
+}
