@@ -1,125 +1,142 @@
-// The snippets of docs/your-server.md (fixtures/your-server) and examples/offline-form, against real SvelteKit, Rails and Laravel servers.
+// `forms()` and examples/offline-form against real servers. Each has the same site:
+// - /login signs ann or bob in.
+// - /notes/new has a form with a message and a photo. The message "spam" is refused. The message "stay" is saved, and
+//   the form's page is shown again. Any other is saved, with a redirect to /thanks.
+// - /saved returns and forgets the notes, each as [user, message, the photo in hex].
 import assert from "node:assert/strict";
-import { readFile, writeFile } from "node:fs/promises";
-import { join } from "node:path";
 import { test } from "node:test";
-import { shows } from "../packaging/support/offline-form.mjs";
-import { built, ENTRIES, LIMIT, openClient, visit } from "./support/backends.mjs";
+import { LIMIT, openClient, openFormClient } from "./support/backends.mjs";
 import { copy, project, run, start } from "./support/project.mjs";
 
 const sveltekit = await project("fixtures/sveltekit-actions");
 await run(sveltekit, "vite build");
-const backends = await copy("fixtures/backends");
-const SERVERS = {
-  SvelteKit: [sveltekit, "vite preview --host 127.0.0.1 --port 0"],
-  Rails: [backends, "ruby rails_app.rb"],
-  Laravel: [backends, "php -S 127.0.0.1:0 laravel_app.php"],
-};
 
-async function startServer(t, name) {
-  const { url } = await start(t, ...SERVERS[name]);
+const DJANGO = { command: "python django_app.py" };
+const SVELTEKIT = { folder: sveltekit, command: "vite preview --host 127.0.0.1 --port 0" };
+/** "more spam" is refused in a second way: by Rails with 422, and by Laravel with `back()->withErrors()`. */
+const SERVERS = {
+  Django: DJANGO,
+  "Django, with replay": { ...DJANGO, entry: "replay" },
+  "Flask-WTF": { command: "python flask_app.py" },
+  Rails: { command: "ruby rails_app.rb", invalid: ["spam", "more spam"] },
+  Laravel: { command: "php -S 127.0.0.1:0 laravel_app.php", invalid: ["spam", "more spam"] },
+  SvelteKit: SVELTEKIT,
+  "SvelteKit, with the headers of use:enhance": {
+    ...SVELTEKIT,
+    headers: { Accept: "application/json", "X-SvelteKit-Action": "true" },
+  },
+  Express: { command: "node express-app.mjs" },
+};
+const NAVIGATION = { Accept: "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8" };
+/** Every byte, and then line breaks and the start of a multipart boundary. */
+const PHOTO = [...Array(256).keys(), ...Buffer.from("\r\n--\n\r")];
+
+async function startServer(t, { folder, command }) {
+  const { url } = await start(t, folder ?? (await copy("fixtures/backends")), command);
   return { url, saved: async () => (await fetch(`${url}saved`)).json() };
 }
 
-const FORM = { "Content-Type": "application/x-www-form-urlencoded" };
-/** Its Rails token is from a session that has ended. */
-const form = (message) => [
-  "/notes",
-  { method: "POST", headers: FORM, body: `authenticity_token=stale&message=${message}` },
-];
-const signIn = (page) => page.evaluate(() => fetch("/login", { method: "POST", body: new FormData() }));
 const expire = async (page) => page.browserContext().deleteCookie(...(await page.browserContext().cookies()));
 
-for (const [name, options] of [
-  ["SvelteKit", "sveltekit"],
-  ["Rails", "csrf"],
-  ["Laravel", "csrf"],
-]) {
-  for (const entry of ENTRIES) {
-    test(
-      `${name}, ${entry}: queued forms wait for the next sign-in, then the valid ones are saved and an invalid one fails`,
-      LIMIT,
-      async (t) => {
-        const server = await startServer(t, name);
-        const client = await openClient(t, server.url, entry, options, "/notes");
-        await signIn(client.page);
-        await client.send(...form("online"));
-        await client.settled();
+/** Starts a new session in another tab, which is online even if `page` is not. */
+async function signIn(page, user = "ann") {
+  await expire(page);
+  const tab = await page.browserContext().newPage();
+  await tab.goto(new URL("/login", page.url()).href);
+  const fillIn = (form, name) => {
+    form.username.value = name;
+    if (form.password) form.password.value = "secret";
+    form.submit();
+  };
+  await Promise.all([tab.waitForNavigation(), tab.$eval("main form", fillIn, user)]);
+  await tab.close();
+}
 
-        await client.queue(["one", "spam", "stay"].map(form), () => expire(client.page));
-        await client.retrying(/401/);
-        assert.deepEqual(await server.saved(), ["online"]);
-        await signIn(client.page);
-        const failed = await client.settled();
-        assert.deepEqual([await server.saved(), failed.map(({ status }) => status)], [["one", "stay"], ["422"]]);
-      },
-    );
-  }
+/** Runs in the page. Only a form with a photo is sent as multipart, so that both encodings are tested. */
+async function submit(form, { message, photo, headers }) {
+  form.querySelector("[name*=message]").value = message;
+  const fields = new FormData(form);
+  const { name } = form.querySelector("[type=file]");
+  if (photo) fields.set(name, new File([Uint8Array.from(photo)], "photo.jpg"));
+  else fields.delete(name);
+  const body = photo ? fields : new URLSearchParams(fields);
+  await globalThis.offline.send(form.action, { method: "POST", headers, body });
+}
 
-  test(
-    `${name}: a direct attempt gets 401 when signed out, 422 when invalid and 201 when saved, and a read is left alone`,
-    LIMIT,
-    async (t) => {
-      const server = await startServer(t, name);
-      const { page, send } = await openClient(t, server.url, "fetch", options, "/notes");
-      assert.deepEqual(
-        [await send(...form("one")), await send(name === "SvelteKit" ? "/notes" : "/notes/new")],
-        [401, 200],
-      );
-      await signIn(page);
-      assert.deepEqual(
-        [await send(...form("spam")), await send(...form("two")), await server.saved()],
-        [422, 201, ["two"]],
-      );
-    },
-  );
+const unsent = (page) =>
+  page.evaluate(async () => {
+    for await (const rows of globalThis.offline.unsent) return rows;
+  });
+
+for (const [name, { entry = "fetch", headers = NAVIGATION, invalid = ["spam"], ...site }] of Object.entries(SERVERS)) {
+  test(name, async (t) => {
+    const server = await startServer(t, site);
+
+    /** Ann submits the form offline. `meanwhile(page)` runs before she is online again. */
+    async function queue(t, note, meanwhile) {
+      await server.saved();
+      const client = await openFormClient(t, server.url, entry, "/notes/new", signIn);
+      await client.page.setOfflineMode(true);
+      await client.page.$eval("main form", submit, { ...note, headers });
+      await client.until((rows) => rows.length === 1);
+      await meanwhile?.(client.page);
+      await client.page.setOfflineMode(false);
+      return client;
+    }
+
+    for (const [what, message] of [
+      ["a valid form is saved once", "thé & 1+1"],
+      ["a form that is saved and shown again is done", "stay"],
+    ]) {
+      await t.test(what, LIMIT, async (t) => {
+        const client = await queue(t, { message });
+        assert.deepEqual([await client.settled(), await server.saved()], [[], [["ann", message, ""]]]);
+      });
+    }
+
+    for (const message of invalid) {
+      await t.test(`the invalid form "${message}" fails with the server's reason`, LIMIT, async (t) => {
+        const client = await queue(t, { message });
+        assert.equal((await client.settled()).length, 1);
+        const [row] = await unsent(client.page);
+        assert.match(row.headers.HttpBody, /^[^<{]*That looks like spam\.[^<}]*$/);
+        assert.deepEqual([row.mayBeApplied, await server.saved()], [false, []]);
+      });
+    }
+
+    await t.test("a file keeps its bytes when the token is replaced", LIMIT, async (t) => {
+      const client = await queue(t, { message: "photo", photo: PHOTO }, signIn);
+      assert.deepEqual(await client.settled(), []);
+      assert.deepEqual(await server.saved(), [["ann", "photo", Buffer.from(PHOTO).toString("hex")]]);
+    });
+
+    for (const [what, meanwhile] of [
+      ["the session has expired", expire],
+      ["another user has signed in", (page) => signIn(page, "bob")],
+    ]) {
+      await t.test(`when ${what}, nothing is sent until the form's user is back`, LIMIT, async (t) => {
+        const client = await queue(t, { message: "later" }, meanwhile);
+        await client.retrying(/waits for its user/);
+        assert.equal(client.link.writes.filter(({ url }) => url.startsWith("/notes")).length, 0);
+        await signIn(client.page);
+        assert.deepEqual([await client.settled(), await server.saved()], [[], [["ann", "later", ""]]]);
+      });
+    }
+  });
 }
 
 test("SvelteKit without options: a form whose action fails or redirects stays in the list", LIMIT, async (t) => {
-  const server = await startServer(t, "SvelteKit");
+  const server = await startServer(t, SVELTEKIT);
   const client = await openClient(t, server.url, "replay", undefined, "/notes");
-  await client.send(...form("signed+out"));
+  const headers = { "Content-Type": "application/x-www-form-urlencoded" };
+  const send = (message) => client.send("/notes/new?/create", { method: "POST", headers, body: `message=${message}` });
+  await send("signed+out");
   await client.until((rows) => rows[0]?.state === "failed");
   await signIn(client.page);
-  for (const message of ["stay", "spam"]) await client.send(...form(message));
+  for (const message of ["stay", "spam"]) await send(message);
   await client.until((rows) => rows.filter(({ state }) => state === "failed").length === 2);
   const [redirected, refused] = await client.rows();
   assert.match(redirected.lastError, /"\/login".+may or may not have been applied/);
   assert.match(refused.lastError, /"status":422.+has failed/);
-  assert.deepEqual(await server.saved(), ["stay"]);
-});
-
-test("SvelteKit: the example form keeps what the server has not saved, online and offline", LIMIT, async (t) => {
-  const server = await startServer(t, "SvelteKit");
-  const source = await copy("../../examples/offline-form");
-  const html = join(source, "index.html");
-  await writeFile(html, (await readFile(html, "utf8")).replace("/api/feedback", "/notes"));
-  const { link, page } = await visit(t, server.url, await built(source));
-  /** Resolves with what the field and the error say once the call has ended. */
-  const submit = async (message) => {
-    await page.evaluate((text) => {
-      const [form] = document.forms;
-      form.error.value = "";
-      form.message.value = text;
-      form.requestSubmit();
-    }, message);
-    await page.waitForFunction(() => !document.forms[0].inert);
-    return page.evaluate(() => [document.forms[0].message.value, document.forms[0].error.value]);
-  };
-
-  assert.deepEqual(await submit("stay"), ["stay", `Check at ${link.url}login whether that was saved.`]);
-  await signIn(page);
-  assert.deepEqual(await submit("spam"), ["spam", "That was not saved. Please check it and try again."]);
-  assert.deepEqual(await submit("stay"), ["", ""]);
-
-  link.isDown = true;
-  assert.deepEqual(await submit("stay later"), ["", ""]);
-  await shows(page, 1);
-  await expire(page);
-  link.isDown = false;
-  await page.waitForFunction(() => document.querySelector("output").value === "1 unsent, of which 1 failed", {
-    timeout: 60_000,
-  });
-  assert.deepEqual(await server.saved(), ["stay"]);
-  page.check();
+  assert.deepEqual(await server.saved(), [["ann", "stay", ""]]);
 });

@@ -81,10 +81,27 @@ export async function visit(t, backend, dist) {
 
 let building;
 
+async function visitClient(t, backend) {
+  building ??= built("fixtures/your-server");
+  return visit(t, backend, await building);
+}
+
 /** Opens fixtures/your-server, where `entry` sends with the options of the file `server`. */
 export async function openClient(t, backend, entry, server, match) {
-  building ??= built("fixtures/your-server");
-  const { link, page } = await visit(t, backend, await building);
+  return startClient(await visitClient(t, backend), entry, server, match);
+}
+
+/** Like `openClient`, but on the back end's own page at `path`, with `forms()`. `prepare(page)` runs before that page opens. */
+export async function openFormClient(t, backend, entry, path, prepare) {
+  const { link, page } = await visitClient(t, backend);
+  const script = await page.$eval("script", ({ src }) => src);
+  await prepare(page);
+  await page.goto(new URL(path, link.url).href);
+  await page.addScriptTag({ url: script, type: "module" });
+  return startClient({ link, page }, entry, "forms", "/notes");
+}
+
+async function startClient({ link, page }, entry, server, match) {
   await page.evaluate((...given) => globalThis.use(...given), entry, server, match);
   await page.evaluate("offline.unsent.subscribe(() => {})");
   const until = (holds) => untilUnsent(page, holds).finally(page.check);
