@@ -41,7 +41,6 @@ async function serveApp(t, dist) {
         html.replace("</form>", `<input type="hidden" name="_csrf" value="${generateToken(request)}"></form>`),
       ),
     )
-    .get("/csrf-token", (request, response) => response.type("text").send(generateToken(request)))
     .post("/api/feedback", signedIn, csrfSynchronisedProtection, (request, response) => {
       saved.push(request.body.message);
       response.redirect(303, "/thanks");
@@ -143,7 +142,7 @@ test("with the options of docs/replay.md, a submission waits for the next sign-i
   await submit(page, "two");
   await submit(page, "three");
   await page.waitForFunction(
-    async () => (await globalThis.broker.select("outbox").first())?.lastError?.includes("/login"),
+    async () => (await globalThis.broker.select("outbox").first())?.lastError?.includes("waits for its user"),
     { polling: 50 },
   );
   assert.deepEqual(saved, ["one"]);
@@ -153,6 +152,7 @@ test("with the options of docs/replay.md, a submission waits for the next sign-i
 
   await page.evaluate(async () => {
     const body = new FormData();
+    body.set("_csrf", "stale");
     body.set("file", new Blob([Uint8Array.of(0, 255)]));
     await globalThis.broker.enqueue(
       "outbox",
