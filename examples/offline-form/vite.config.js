@@ -4,7 +4,8 @@ function api(server) {
     try {
       const form = await new Response(request, { headers: request.headers }).formData();
       console.log(`received ${request.headers["idempotency-key"]}: ${form.get("message")}`);
-      response.writeHead(204).end();
+      if (form.get("message") === "spam") response.writeHead(422, { "Content-Type": "text/plain" }).end("That looks like spam.");
+      else response.writeHead(204).end();
     } catch (error) {
       next(error);
     }

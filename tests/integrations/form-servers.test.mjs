@@ -4,8 +4,11 @@
 //   the form's page is shown again. Any other is saved, with a redirect to /thanks.
 // - /saved returns and forgets the notes, each as [user, message, the photo in hex].
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
-import { LIMIT, openClient, openFormClient } from "./support/backends.mjs";
+import { edit } from "../packaging/support/note-app.mjs";
+import { shows } from "../packaging/support/offline-form.mjs";
+import { built, LIMIT, moveTo, openClient, openFormClient, visit } from "./support/backends.mjs";
 import { copy, project, run, start } from "./support/project.mjs";
 
 const sveltekit = await project("fixtures/sveltekit-actions");
@@ -75,7 +78,7 @@ for (const [name, { entry = "fetch", headers = NAVIGATION, invalid = ["spam"], .
     /** Ann submits the form offline. `meanwhile(page)` runs before she is online again. */
     async function queue(t, note, meanwhile) {
       await server.saved();
-      const client = await openFormClient(t, server.url, entry, "/notes/new", signIn);
+      const client = await openFormClient(t, server.url, entry, signIn);
       await client.page.setOfflineMode(true);
       await client.page.$eval("main form", submit, { ...note, headers });
       await client.until((rows) => rows.length === 1);
@@ -139,4 +142,38 @@ test("SvelteKit without options: a form whose action fails or redirects stays in
   assert.match(redirected.lastError, /"\/login".+may or may not have been applied/);
   assert.match(refused.lastError, /"status":422.+has failed/);
   assert.deepEqual(await server.saved(), [["ann", "stay", ""]]);
+});
+
+test("the example shows Django's refusal and its sign-in page, and queues the form of a page that it shows", LIMIT, async (t) => {
+  const server = await startServer(t, DJANGO);
+  const source = await copy("../../examples/offline-form");
+  await edit(join(source, "src/main.ts"), "/api/feedback", "/notes/new");
+  const { page } = await visit(t, server.url, await built(source));
+  await signIn(page);
+  await moveTo(page, "/notes/new");
+  const send = async (message) => {
+    await page.locator("form:not([inert]) [name=message]").fill(message);
+    await page.keyboard.press("Enter");
+  };
+
+  await send("spam");
+  await page.waitForSelector(".errorlist");
+  assert.equal(await page.$eval("[name=message]", ({ value }) => value), "spam");
+  await send("stay");
+  await page.waitForSelector(".errorlist", { hidden: true });
+  assert.deepEqual(await server.saved(), [["ann", "stay", ""]]);
+
+  await page.setOfflineMode(true);
+  for (const message of ["spam", "later"]) await send(message);
+  await shows(page, 2);
+  await page.setOfflineMode(false);
+  await shows(page, 1);
+  await page.waitForSelector("pocket-unsent >>> [data-state=refused]");
+
+  const cookies = await page.browserContext().cookies();
+  await page.browserContext().deleteCookie(cookies.find(({ name }) => name === "sessionid"));
+  await send("signed out");
+  await page.waitForSelector("[name=password]");
+  assert.deepEqual([new URL(page.url()).pathname, await server.saved()], ["/login", [["ann", "later", ""]]]);
+  page.check();
 });

@@ -1,22 +1,21 @@
 import { createOfflineFetch } from "pocket-broker/fetch";
+import { forms } from "pocket-broker/forms";
+import "pocket-broker/unsent";
 
-const form = document.querySelector("form")!;
-const offline = createOfflineFetch("feedback", { match: form.action });
+const offline = createOfflineFetch("feedback", { match: "/api/feedback", ...forms() });
+document.querySelector("pocket-unsent")!.offline = offline;
 
-form.addEventListener("submit", async (event) => {
+addEventListener("submit", async (event) => {
+  const form = event.target as HTMLFormElement;
+  if (form.id !== "feedback") return;
   event.preventDefault();
   if (form.inert) return; // a double click submits once
   form.inert = true;
   const body = new URLSearchParams([...new FormData(form)] as string[][]); // with files: the FormData itself
-  const headers = { Accept: "text/html, */*" }; // without this, SvelteKit answers 200 to an invalid form
-  const response = await offline.fetch(form.action, { method: "POST", headers, body }).catch(console.error);
+  const response = await offline.fetch(form.action, { method: "POST", headers: { Accept: "text/html, */*" }, body }).catch(console.error);
   form.inert = false;
   form.querySelector("input")?.focus();
-  if (response?.redirected) form.error.value = `Check at ${response.url} whether that was saved.`; // it may be a sign-in page
-  else if (response?.ok) form.reset(); // the server has it, or it is queued
-  else form.error.value = "That was not saved. Please check it and try again.";
-});
-
-offline.unsent.subscribe((all) => {
-  if (all) document.querySelector("output")!.value = `${all.length} unsent, of which ${all.filter(({ state }) => state === "failed").length} failed`;
+  if (!response?.headers.get("Content-Type")?.includes("html")) return response?.ok ? form.reset() : alert("That was not saved.");
+  history.replaceState(null, "", response.url); // only the server's page says whether it was saved
+  document.body = new DOMParser().parseFromString(await response.text(), "text/html").body;
 });

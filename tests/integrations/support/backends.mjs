@@ -91,13 +91,18 @@ export async function openClient(t, backend, entry, server, match) {
   return startClient(await visitClient(t, backend), entry, server, match);
 }
 
-/** Like `openClient`, but on the back end's own page at `path`, with `forms()`. `prepare(page)` runs before that page opens. */
-export async function openFormClient(t, backend, entry, path, prepare) {
-  const { link, page } = await visitClient(t, backend);
+/** Goes from the application to the back end's own page at `path`, and runs the application's script there. */
+export async function moveTo(page, path) {
   const script = await page.$eval("script", ({ src }) => src);
-  await prepare(page);
-  await page.goto(new URL(path, link.url).href);
+  await page.goto(new URL(path, page.url()).href);
   await page.addScriptTag({ url: script, type: "module" });
+}
+
+/** Like `openClient`, but with `forms()` on the back end's page /notes/new. `signIn(page)` runs first. */
+export async function openFormClient(t, backend, entry, signIn) {
+  const { link, page } = await visitClient(t, backend);
+  await signIn(page);
+  await moveTo(page, "/notes/new");
   return startClient({ link, page }, entry, "forms", "/notes");
 }
 

@@ -3,11 +3,16 @@ import assert from "node:assert/strict";
 import { open } from "./browser.mjs";
 import { start, VITE } from "./project.mjs";
 
+/** The released examples, which `make test-released` runs with this file, have their count in an `<output>`. */
 export const shows = (page, count) =>
   page
     .waitForFunction(
-      (count) => Number.parseInt(document.querySelector("output").value, 10) === count,
-      { polling: "mutation", timeout: 60_000 },
+      (count) => {
+        const output = document.querySelector("output");
+        const rows = document.querySelector("pocket-unsent")?.shadowRoot?.querySelectorAll("[part~=row]");
+        return (output ? Number.parseInt(output.value, 10) : rows?.length) === count;
+      },
+      { timeout: 60_000 },
       count,
     )
     .finally(page.check);
