@@ -41,6 +41,7 @@ async function serveApp(t, dist) {
         html.replace("</form>", `<input type="hidden" name="_csrf" value="${generateToken(request)}"></form>`),
       ),
     )
+    .get("/csrf-token", (request, response) => response.type("text").send(generateToken(request)))
     .post("/api/feedback", signedIn, csrfSynchronisedProtection, (request, response) => {
       saved.push(request.body.message);
       response.redirect(303, "/thanks");
@@ -129,9 +130,10 @@ test("a submission made while the engine loads is stored, not sent by the browse
   assert.deepEqual([saved, await failures(page)], [["early"], [["early", "thanks"]]]);
 });
 
-test("with the options of docs/replay.md, a submission waits for the next sign-in and then goes through", async (t) => {
+for (const [fixture, reason] of [["replay-forms.js", "waits for its user"], ["replay-own-options.js", "/login"]]) {
+test(`with ${fixture}, a submission waits for the next sign-in and then goes through`, async (t) => {
   const dist = await build(async (folder) => {
-    await copyFile(join(ROOT, "tests/js/fixtures/replay-forms.js"), join(folder, "replay-forms.js"));
+    await copyFile(join(ROOT, "tests/js/fixtures", fixture), join(folder, "replay-forms.js"));
     await edit(join(folder, "main.js"), "replay())", "sendForms)");
     await edit(join(folder, "main.js"), /^import/m, 'import { sendForms } from "./replay-forms.js";\n$&');
   });
@@ -142,8 +144,8 @@ test("with the options of docs/replay.md, a submission waits for the next sign-i
   await submit(page, "two");
   await submit(page, "three");
   await page.waitForFunction(
-    async () => (await globalThis.broker.select("outbox").first())?.lastError?.includes("waits for its user"),
-    { polling: 50 },
+    async (text) => (await globalThis.broker.select("outbox").first())?.lastError?.includes(text),
+    { polling: 50 }, reason,
   );
   assert.deepEqual(saved, ["one"]);
   await signIn();
@@ -162,3 +164,4 @@ test("with the options of docs/replay.md, a submission waits for the next sign-i
   await emptied(page);
   assert.deepEqual(saved.at(-1), [true, 0, 255], "a form with a file");
 });
+}
