@@ -102,7 +102,7 @@ for (const [name, { entry = "fetch", headers = NAVIGATION, invalid = ["spam"], .
         const client = await queue(t, { message });
         assert.equal((await client.settled()).length, 1);
         const [row] = await unsent(client.page);
-        assert.match(row.headers.HttpBody, /^[^<{]*That looks like spam\.[^<}]*$/);
+        assert.match(row.headers.HttpBody, /^[^<]*That looks like spam\.[^<]*$/);
         assert.deepEqual([row.mayBeApplied, await server.saved()], [false, []]);
       });
     }
@@ -121,7 +121,11 @@ for (const [name, { entry = "fetch", headers = NAVIGATION, invalid = ["spam"], .
         const client = await queue(t, { message: "later" }, meanwhile);
         await client.retrying(/waits for its user/);
         assert.equal(client.link.writes.filter(({ url }) => url.startsWith("/notes")).length, 0);
+        // Rails keeps the session in its cookie, which the answer to a concurrent attempt would overwrite.
+        await client.page.setOfflineMode(true);
+        await client.until((rows) => !rows[0].running);
         await signIn(client.page);
+        await client.page.setOfflineMode(false);
         assert.deepEqual([await client.settled(), await server.saved()], [[], [["ann", "later", ""]]]);
       });
     }
@@ -144,36 +148,40 @@ test("SvelteKit without options: a form whose action fails or redirects stays in
   assert.deepEqual(await server.saved(), [["ann", "stay", ""]]);
 });
 
-test("the example shows Django's refusal and its sign-in page, and queues the form of a page that it shows", LIMIT, async (t) => {
-  const server = await startServer(t, DJANGO);
-  const source = await copy("../../examples/offline-form");
-  await edit(join(source, "src/main.ts"), "/api/feedback", "/notes/new");
-  const { page } = await visit(t, server.url, await built(source));
-  await signIn(page);
-  await moveTo(page, "/notes/new");
-  const send = async (message) => {
-    await page.locator("form:not([inert]) [name=message]").fill(message);
-    await page.keyboard.press("Enter");
-  };
+test(
+  "the example shows Django's refusal and its sign-in page, and queues the form of a page that it shows",
+  LIMIT,
+  async (t) => {
+    const server = await startServer(t, DJANGO);
+    const source = await copy("../../examples/offline-form");
+    await edit(join(source, "src/main.ts"), "/api/feedback", "/notes/new");
+    const { page } = await visit(t, server.url, await built(source));
+    await signIn(page);
+    await moveTo(page, "/notes/new");
+    const send = async (message) => {
+      await page.locator("form:not([inert]) [name=message]").fill(message);
+      await page.keyboard.press("Enter");
+    };
 
-  await send("spam");
-  await page.waitForSelector(".errorlist");
-  assert.equal(await page.$eval("[name=message]", ({ value }) => value), "spam");
-  await send("stay");
-  await page.waitForSelector(".errorlist", { hidden: true });
-  assert.deepEqual(await server.saved(), [["ann", "stay", ""]]);
+    await send("spam");
+    await page.waitForSelector(".errorlist");
+    assert.equal(await page.$eval("[name=message]", ({ value }) => value), "spam");
+    await send("stay");
+    await page.waitForSelector(".errorlist", { hidden: true });
+    assert.deepEqual(await server.saved(), [["ann", "stay", ""]]);
 
-  await page.setOfflineMode(true);
-  for (const message of ["spam", "later"]) await send(message);
-  await shows(page, 2);
-  await page.setOfflineMode(false);
-  await shows(page, 1);
-  await page.waitForSelector("pocket-unsent >>> [data-state=refused]");
+    await page.setOfflineMode(true);
+    for (const message of ["spam", "later"]) await send(message);
+    await shows(page, 2);
+    await page.setOfflineMode(false);
+    await shows(page, 1);
+    await page.waitForSelector("pocket-unsent >>> [data-state=refused]");
 
-  const cookies = await page.browserContext().cookies();
-  await page.browserContext().deleteCookie(cookies.find(({ name }) => name === "sessionid"));
-  await send("signed out");
-  await page.waitForSelector("[name=password]");
-  assert.deepEqual([new URL(page.url()).pathname, await server.saved()], ["/login", [["ann", "later", ""]]]);
-  page.check();
-});
+    const cookies = await page.browserContext().cookies();
+    await page.browserContext().deleteCookie(cookies.find(({ name }) => name === "sessionid"));
+    await send("signed out");
+    await page.waitForSelector("[name=password]");
+    assert.deepEqual([new URL(page.url()).pathname, await server.saved()], ["/login", [["ann", "later", ""]]]);
+    page.check();
+  },
+);

@@ -130,38 +130,42 @@ test("a submission made while the engine loads is stored, not sent by the browse
   assert.deepEqual([saved, await failures(page)], [["early"], [["early", "thanks"]]]);
 });
 
-for (const [fixture, reason] of [["replay-forms.js", "waits for its user"], ["replay-own-options.js", "/login"]]) {
-test(`with ${fixture}, a submission waits for the next sign-in and then goes through`, async (t) => {
-  const dist = await build(async (folder) => {
-    await copyFile(join(ROOT, "tests/js/fixtures", fixture), join(folder, "replay-forms.js"));
-    await edit(join(folder, "main.js"), "replay())", "sendForms)");
-    await edit(join(folder, "main.js"), /^import/m, 'import { sendForms } from "./replay-forms.js";\n$&');
-  });
-  const { page, saved, signIn, expire } = await serveApp(t, dist);
-  await submit(page, "one");
-  await emptied(page);
-  await expire();
-  await submit(page, "two");
-  await submit(page, "three");
-  await page.waitForFunction(
-    async (text) => (await globalThis.broker.select("outbox").first())?.lastError?.includes(text),
-    { polling: 50 }, reason,
-  );
-  assert.deepEqual(saved, ["one"]);
-  await signIn();
-  await emptied(page);
-  assert.deepEqual([saved, await failures(page)], [["one", "two", "three"], []]);
-
-  await page.evaluate(async () => {
-    const body = new FormData();
-    body.set("_csrf", "stale");
-    body.set("file", new Blob([Uint8Array.of(0, 255)]));
-    await globalThis.broker.enqueue(
-      "outbox",
-      await globalThis.toStoredRequest(new Request("/upload", { method: "POST", body })),
+for (const [fixture, reason] of [
+  ["replay-forms.js", "waits for its user"],
+  ["replay-own-options.js", "/login"],
+]) {
+  test(`with ${fixture}, a submission waits for the next sign-in and then goes through`, async (t) => {
+    const dist = await build(async (folder) => {
+      await copyFile(join(ROOT, "tests/js/fixtures", fixture), join(folder, "replay-forms.js"));
+      await edit(join(folder, "main.js"), "replay())", "sendForms)");
+      await edit(join(folder, "main.js"), /^import/m, 'import { sendForms } from "./replay-forms.js";\n$&');
+    });
+    const { page, saved, signIn, expire } = await serveApp(t, dist);
+    await submit(page, "one");
+    await emptied(page);
+    await expire();
+    await submit(page, "two");
+    await submit(page, "three");
+    await page.waitForFunction(
+      async (text) => (await globalThis.broker.select("outbox").first())?.lastError?.includes(text),
+      { polling: 50 },
+      reason,
     );
+    assert.deepEqual(saved, ["one"]);
+    await signIn();
+    await emptied(page);
+    assert.deepEqual([saved, await failures(page)], [["one", "two", "three"], []]);
+
+    await page.evaluate(async () => {
+      const body = new FormData();
+      body.set("_csrf", "stale");
+      body.set("file", new Blob([Uint8Array.of(0, 255)]));
+      await globalThis.broker.enqueue(
+        "outbox",
+        await globalThis.toStoredRequest(new Request("/upload", { method: "POST", body })),
+      );
+    });
+    await emptied(page);
+    assert.deepEqual(saved.at(-1), [true, 0, 255], "a form with a file");
   });
-  await emptied(page);
-  assert.deepEqual(saved.at(-1), [true, 0, 255], "a form with a file");
-});
 }
