@@ -162,7 +162,7 @@ for (const [fixture, reason] of [
       body.set("file", new Blob([Uint8Array.of(0, 255)]));
       await globalThis.broker.enqueue(
         "outbox",
-        await globalThis.toStoredRequest(new Request("/upload", { method: "POST", body })),
+        await globalThis.toStoredRequest(new Request("/upload", { method: "POST", body, referrer: location.href })),
       );
     });
     await emptied(page);
