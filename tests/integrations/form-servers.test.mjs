@@ -1,4 +1,4 @@
-// `forms()` and examples/offline-form against real servers. Each has the same site:
+// fixtures/your-server/forms.js and examples/offline-form against real servers. Each has the same site:
 // - /login signs ann or bob in.
 // - /notes/new has a form with a message and a photo. The message "spam" is refused. The message "stay" is saved, and
 //   the form's page is shown again. Any other is saved, with a redirect to /thanks.
