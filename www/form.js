@@ -1,13 +1,14 @@
 // @ts-check
-// An order form that works offline. An application imports these two functions from "pocket-broker/fetch".
+// An order form that works offline. An application imports from "pocket-broker/fetch" and "pocket-broker/unsent".
 import { createOfflineFetch, isQueued } from "../pkg/dist/fetch.js";
-import { byId, el, keyed, setText } from "./dom.js";
+import "../pkg/dist/unsent.js";
+import { byId, setText } from "./dom.js";
 import { connectSwitches, showServer } from "./form-board.js";
-
-/** @typedef {import("../pkg/dist/fetch.js").PendingMessage<import("../pkg/dist/fetch.js").StoredRequest>} Unsent */
 
 const ORDERS = "/form/orders";
 const offline = createOfflineFetch("pocket-broker-form", { match: ORDERS });
+// This server remembers idempotency keys, so a refusal also proves that no earlier try was saved.
+Object.assign(byId("unsent"), { offline, texts: { heading: "Unsent orders", refused: "Refused.", earlier: "" } });
 
 /** @type {HTMLInputElement} */
 const input = byId("dish");
@@ -16,12 +17,6 @@ const input = byId("dish");
 function say(text, { isProblem = false } = {}) {
   setText(byId("outcome"), text);
   byId("outcome").classList.toggle("problem", isProblem);
-}
-
-/** The user reads `text`, because an error's own message is written for developers. @param {string} text @param {unknown} error @returns {void} */
-function report(text, error) {
-  console.warn(error);
-  say(text, { isProblem: true });
 }
 
 /** Only this server's 422 has a body that is meant for users. @param {number} status @param {string} [body] @returns {string} */
@@ -42,67 +37,24 @@ async function place(dish) {
   void showServer();
 }
 
-/** @param {string} label @param {string} dish @param {() => Promise<number>} act @returns {HTMLButtonElement} */
-function action(label, dish, act) {
-  const button = el("button", { type: "button", class: "small", "aria-label": `${label} ${dish}` }, label);
-  button.addEventListener("click", () => {
-    say("");
-    act().catch((error) => report(`${label} did not work. Try again.`, error));
-  });
-  return button;
-}
-
-/** @param {Unsent} request @returns {HTMLLIElement} */
-function rowFor({ messageId, state, headers, body: request }) {
-  const { dish } = JSON.parse(String(request.body));
-  if (state !== "failed") return el("li", {}, el("strong", {}, dish), el("span", { class: "chip" }, "waiting"));
-  return el(
-    "li",
-    {},
-    el("strong", {}, dish),
-    el("span", { class: "chip problem" }, "refused"),
-    el("p", { class: "hint" }, reasonFor(Number(headers.HttpStatus), headers.HttpBody)),
-    el(
-      "p",
-      { class: "actions" },
-      action("Retry", dish, () => offline.retry({ messageId })),
-      action("Discard", dish, () => offline.cancel({ messageId })),
-    ),
-  );
-}
-
 byId("order-form").addEventListener("submit", async (event) => {
   event.preventDefault();
   // One order at a time. Unlike `disabled`, `readOnly` keeps the focus.
   if (input.readOnly) return;
   input.readOnly = true;
-  await place(input.value).catch((error) => report("The order could not be sent or saved. Try again.", error));
+  await place(input.value).catch((error) => {
+    // An error's own message is written for developers.
+    console.warn(error);
+    say("The order could not be sent or saved. Try again.", { isProblem: true });
+  });
   input.readOnly = false;
 });
 
-// The second click of a double click would submit the emptied form, or discard the row that has moved up.
-byId("browser").addEventListener(
-  "click",
-  (event) => {
-    if (event.detail < 2) return;
-    event.preventDefault();
-    event.stopPropagation();
-  },
-  { capture: true },
-);
+// The second click of a double click would submit the emptied form.
+byId("place").addEventListener("click", (event) => event.detail > 1 && event.preventDefault());
 
 offline.unsent.subscribe((requests) => {
-  keyed(byId("unsent"), requests ?? [], {
-    key: ({ messageId, state }) => `${messageId} ${state === "failed"}`,
-    create: rowFor,
-    update() {},
-    rest: byId("unsent-title"),
-  });
-  // No value means "not known", which is not the same as none.
-  setText(
-    byId("no-unsent"),
-    requests ? "None." : offline.unsent.error ? "This browser’s storage can’t be read." : "Loading…",
-  );
+  if (offline.unsent.error) say("This browser’s storage can’t be read.", { isProblem: true });
   byId("inspect").hidden = !requests?.length;
   if (requests?.length === 0 && byId("outcome").textContent?.startsWith("Saved")) say("");
   void showServer();

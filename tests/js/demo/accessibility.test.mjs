@@ -6,7 +6,7 @@ import { resize } from "../support/browsers.mjs";
 import { driver, inspect, inspectorTests, openShop, VIEWS } from "../support/inspector.mjs";
 import { pageTests, press, sticksOut, until } from "../support/on-page.mjs";
 import { orderServer } from "../support/orders.mjs";
-import { flip, lists, order } from "./form-driver.mjs";
+import { flip, listsUnsent, order } from "./form-driver.mjs";
 import { formServer } from "./form-server.mjs";
 
 const orders = orderServer({ pace: () => new Promise(() => {}) }); // a photo stays under way
@@ -129,7 +129,7 @@ describe("index.html", () => {
     await flip(page, "online", "open");
     await order(page, long, "Saved");
     await flip(page, "online");
-    await lists(page, "#unsent .chip", ["refused"]);
+    await listsUnsent(page, "reason", ["The kitchen is closed."]);
     await flip(page, "online");
     await order(page, "Soup", "Saved");
     for (const width of [1280, 360]) {

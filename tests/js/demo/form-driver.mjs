@@ -33,3 +33,15 @@ export async function order(page, dish, outcome) {
 /** Waits until these elements have these texts. @param {Page} page @param {string} selector @param {string[]} texts @returns {Promise<void>} */
 export const lists = (page, selector, texts) =>
   shows(() => page.$$eval(selector, (all) => all.map((each) => each.textContent)), texts);
+
+/** Waits until these parts of `<pocket-unsent>` have these texts. @param {Page} page @param {string} part @param {string[]} texts @returns {Promise<void>} */
+export const listsUnsent = (page, part, texts) =>
+  shows(
+    () =>
+      page.$eval(
+        "#unsent",
+        ({ shadowRoot }, name) => [...shadowRoot.querySelectorAll(`[part~=${name}]`)].map((each) => each.textContent),
+        part,
+      ),
+    texts,
+  );

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { beforeEach } from "node:test";
 import { alarms, isWebKit, MARKUP, pageTests, press } from "../support/on-page.mjs";
-import { fill, flip, lists, order } from "./form-driver.mjs";
+import { fill, flip, lists, listsUnsent, order } from "./form-driver.mjs";
 import { formServer } from "./form-server.mjs";
 
 let handle = formServer();
@@ -23,11 +23,11 @@ onPage("orders placed offline survive a reload, stay text and arrive in order", 
   await order(page, MARKUP, `Saved on this device: ${MARKUP}`);
   await page.reload();
   await opened(page);
-  await lists(page, "#unsent strong", ["Soup", MARKUP]);
+  await listsUnsent(page, "label", ["Soup", MARKUP]);
   assert.deepEqual(await alarms(page), []);
   await flip(page, "online");
   await lists(page, "#received strong", [MARKUP, "Soup"]);
-  await lists(page, "#unsent li", []);
+  await listsUnsent(page, "row", []);
 });
 
 onPage(
@@ -57,7 +57,8 @@ onPage("a direct refusal gives the reason and leaves the dish in the form", asyn
   await flip(page, "open");
   await order(page, "Soup", "Refused: The kitchen is closed.");
   assert.equal(await page.$eval("#dish", (input) => input.value), "Soup");
-  await lists(page, "#unsent li, #received li", []);
+  await listsUnsent(page, "row", []);
+  await lists(page, "#received li", []);
 });
 
 onPage("a queued order that is refused stays until Retry or Discard", async (page) => {
@@ -65,14 +66,17 @@ onPage("a queued order that is refused stays until Retry or Discard", async (pag
   await order(page, "Soup", "Saved");
   await order(page, "Tea", "Saved");
   await flip(page, "online");
-  await lists(page, "#unsent .hint", ["The kitchen is closed.", "The kitchen is closed."]);
+  await listsUnsent(page, "reason", ["The kitchen is closed.", "The kitchen is closed."]);
   await page.reload();
   await opened(page);
   await flip(page, "open");
-  await press(page, "[aria-label='Discard Soup']");
-  await lists(page, "#unsent strong", ["Tea"]);
-  await press(page, "[aria-label='Retry Tea']");
-  await lists(page, "#unsent li", []);
+  await page.$eval("#unsent", ({ shadowRoot }) => {
+    Object.assign(globalThis, { unsentRoot: shadowRoot, confirm: () => true });
+  });
+  await press(page, "[part~=discard]", { within: "unsentRoot" });
+  await listsUnsent(page, "label", ["Tea"]);
+  await press(page, "[part~=retry]", { within: "unsentRoot" });
+  await listsUnsent(page, "row", []);
   await lists(page, "#received strong", ["Tea"]);
 });
 
