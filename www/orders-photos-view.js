@@ -40,8 +40,9 @@ function whileSending({ progress }) {
 }
 
 /** @param {PendingPhoto} photo */
-function whileWaiting({ state, lastError }) {
-  if (state === "failed") return `Refused. ${lastError}`;
+function whileWaiting({ state, lastError, headers }) {
+  if (state === "failed")
+    return headers.HttpStatus ? `Refused. The server answered ${headers.HttpStatus}.` : "It could not be sent.";
   if (document.documentElement.dataset.network === "off") return "The network is off.";
   return lastError === null ? "Waits for its turn." : whyWaiting(lastError);
 }

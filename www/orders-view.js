@@ -22,7 +22,9 @@ export const tableOf = (handle) => tables.get(handle) ?? "A table";
 
 /** The broker's reason is for developers: a browser can't tell it why a request failed, so it lists every cause. This page knows. @param {string} status */
 export function whyWaiting(status) {
-  if (!/can't be reached|is offline/.test(status)) return status;
+  const code = /answered (\d{3})/.exec(status)?.[1];
+  if (code) return `The server can’t take it now (${code}).`;
+  if (!/can't be reached|is offline|took longer|broke off|are failing/.test(status)) return status && "Waits for its turn.";
   return document.documentElement.dataset.network === "off" ? "The network is off." : "The server did not answer.";
 }
 

@@ -18,11 +18,11 @@ export interface Status {
 }
 
 /** Django REST Framework answers `{ detail: "…" }` or `{ field: ["…"] }`. */
-function refusalOf({ headers, lastError }: PendingMessage): string {
+function refusalOf({ headers }: PendingMessage): string {
   try {
     return Object.values(JSON.parse(headers["HttpBody"])).flat().join(" ");
   } catch {
-    return lastError ?? "The server did not accept it.";
+    return "The server did not accept it.";
   }
 }
 
