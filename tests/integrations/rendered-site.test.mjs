@@ -193,7 +193,7 @@ for (const [name, client] of Object.entries(CLIENTS)) {
       fetch("/login", { method: "POST", body: new URLSearchParams("user=bob") }).then(Boolean),
     );
     await site.reconnect();
-    await site.lists("milk signIn", "tea waits");
+    await site.lists("milk signIn", "tea signIn");
     await site.go("/notes");
     await site.lists();
     await site.signOut();
