@@ -1,6 +1,7 @@
 // docs/recipes/server-rendered-site.md (fixtures/rendered-site), with plain forms, htmx, Turbo and jQuery.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { stopWorker } from "../js/fixtures/fetch-site.mjs";
 import { proxyTo } from "../js/fixtures/tcp-proxy.mjs";
@@ -13,7 +14,7 @@ const PACKAGE = `${await project()}/node_modules/pocket-broker`;
 const WASM = "/static/pocket-broker/pocket_broker_bg.wasm";
 const HX_POST = 'hx-post="/notes/new" hx-target="main"';
 const AJAX = `<script>jQuery(document).on("submit", "#note", function () {
-  jQuery.post(this.action, jQuery(this).serialize(), (html) => jQuery("main").html(html));
+  jQuery.post(this.action, jQuery(this).serialize(), (html, _, { status }) => status === 202 || jQuery("main").html(html));
   return false;
 })</script>`;
 /** `isInPlace`: the answer replaces a part of the page. */
@@ -136,7 +137,7 @@ async function visit(t, client = {}, routes = {}) {
       await reads(() => document.querySelector("[name=text]").value, text);
     },
   };
-  await site.prepared("", "/notes", "/notes/new");
+  await site.prepared("");
   return site;
 }
 
@@ -273,6 +274,7 @@ test("the first page and the page after a sign-in are kept with their assets, un
     for (const network of [site.network, cdn]) await network.restore();
   }
   await reloadsOffline("/login", "Sign in");
+  assert.equal(site.count("GET /notes"), 0);
   await site.signIn("ann");
   await reloadsOffline("/welcome", "Welcome ann");
   await site.signOut();
@@ -329,13 +331,17 @@ test("a stalled download of the engine delays neither the worker nor an online f
 });
 
 test("a form that keeps getting 500 does not hold up the next", async (t) => {
-  const site = await signedIn(t);
+  // Five failures take 15 s.
+  const script = await readFile(new URL("fixtures/rendered-site/static/offline.js", import.meta.url), "utf8");
+  const impatient = (_, response) => response.type("js").send(script.replace("Failures: 5", "Failures: 2"));
+  const site = await signedIn(t, {}, { "/static/offline.js": impatient });
   site.network.cut();
   for (const text of ["crash", "milk"]) {
     await site.openForm();
     await site.queue(text);
   }
-  await shows(() => site.reconnect().then(() => site.notes), ["ann: milk"]);
+  await site.reconnect();
+  await shows(() => site.notes, ["ann: milk"]);
 });
 
 test("a restarted worker sends with the cached engine after the last tab has closed", async (t) => {
