@@ -32,6 +32,8 @@ const inDoubt = (why: string): Decision => ({
   description: `${why}, so the form may or may not have been saved.`,
 });
 
+const mayBeSignIn = (url: string): Decision => inDoubt(`The server redirected to ${url}, and \`signIn\` is not set`);
+
 function refused(reasons: string[], isUnapplied = true): Decision {
   const body = [...[...new Set(reasons)].join("\n")].slice(0, LONGEST_REASON).join("");
   return { verdict: "fail", description: `${REFUSED}${body ? `: ${body}` : "."}`, body, isUnapplied };
@@ -73,7 +75,7 @@ async function afterHiddenRedirect({ site, sent, revisit }: Context): Promise<De
 /** For a redirect of which only the target is known. */
 function afterPlace(url: string, { site, sent }: Context): Decision {
   if (!isSignIn(site, url, sent.page)) return DONE;
-  if (site.signIn === undefined) return inDoubt(`The server redirected to ${url}, and \`signIn\` is not set`);
+  if (site.signIn === undefined) return mayBeSignIn(url);
   return { verdict: "retry", reason: `Not saved yet: ${SIGNED_OUT}.`, isUnapplied: true };
 }
 
@@ -91,6 +93,7 @@ async function afterRedirect(response: Response, context: Context): Promise<Deci
   // Some servers refuse a form by redirecting to it, and show the errors or the input there once.
   if (html && (isBack || formIn(html, sent)) && newsIn(html, context, "error").length > 0)
     return refused(reasonsIn(html, context), showsInput(html));
+  if (html && context.site.signIn === undefined && showsSignIn(html, context)) return mayBeSignIn(url);
   if (!isBack) return DONE;
   const doubt = inDoubt("The server redirected back to the form");
   // A redirect that only adds a slash has dropped the form.
@@ -140,10 +143,11 @@ function looksSaved(html: Html, context: Context): boolean {
   return isListed || newsIn(html, context, "success").length > 0;
 }
 
-function showsSignIn(html: Html, { before }: Context): boolean {
+/** A password field says nothing if the page had one beside the form. */
+function showsSignIn(html: Html, { before, sent }: Context): boolean {
   const asksForPassword = ({ forms }: Html): boolean =>
     forms.some(({ controls }) => controls.some(({ type }) => type === "password"));
-  return asksForPassword(html) && !(before && asksForPassword(before.html));
+  return asksForPassword(html) && !(before && asksForPassword(before.html) && formIn(before.html, sent));
 }
 
 /** The messages of a kind that the form's page did not have before. */

@@ -46,10 +46,11 @@ export function hasFields({ fields }: Submission, controls: Control[]): boolean 
   );
 }
 
-/** The same form in a page. A fragment's relative URLs are those of the form's page. */
+/** The same form in a page. htmx puts an answer into the form's page, whose URL is then the base. */
 export function formIn(html: Html, sent: Submission): Form | undefined {
-  const { url } = sent.request;
-  const isTarget = (action: string): boolean => [url, sent.page].some((base) => isSamePath(url, action, base));
+  const { url, headers } = sent.request;
+  const bases = headers["hx-request"] && !headers["hx-boosted"] ? [sent.page] : [url, sent.page];
+  const isTarget = (action: string): boolean => bases.some((base) => isSamePath(url, action, base));
   return html.forms.find(({ actions, controls }) => actions.some(isTarget) && hasFields(sent, controls));
 }
 

@@ -24,8 +24,8 @@ const never = (why: string): Error => Object.assign(new Error(why), { name: "Unr
 export async function visit(site: Site, sent: Submission, signal: AbortSignal): Promise<Visit> {
   const own = await load(site, sent, sent.page, signal);
   const isGone = own.status === 404 || own.status === 410;
-  // An error page seldom has the site's layout.
-  let { html } = own.status < 400 ? own : await load(site, sent, site.afterQueued ?? "/", signal);
+  // An error page seldom has the site's layout, and the referrer of a worker's own request is its script.
+  let { html } = own.isPage ? own : await load(site, sent, site.afterQueued ?? "/", signal);
   const user = own.html.user ?? html.user;
   const isUser = site.user === undefined || site.user === (user ?? "");
   if (!isUser && user !== undefined) throw later(SIGNED_OUT);
@@ -44,7 +44,7 @@ async function load(
   { page, request }: Submission,
   address: string,
   signal: AbortSignal,
-): Promise<{ status: number; html: Html }> {
+): Promise<{ status: number; isPage: boolean; html: Html }> {
   const url = new URL(address, page);
   // A service worker's cache ignores "no-store", and its copy may be of the last user.
   if (mayBeIntercepted()) url.search += `${url.search && "&"}_=${uuid()}`;
@@ -65,5 +65,5 @@ async function load(
   if (status === 401 || (redirected && isSignIn(site, response.url, page))) throw later(SIGNED_OUT);
   if (status > 501 || status === 408 || status === 429)
     throw later(`the form's page answered ${status}`, retryAfter(headers));
-  return { status, html: readHtml(text) };
+  return { status, isPage: response.ok && !headers.get("content-type")?.includes("script"), html: readHtml(text) };
 }

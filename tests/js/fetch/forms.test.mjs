@@ -6,6 +6,7 @@ import { form, formSite, layout, redirect } from "../fixtures/form-site.mjs";
 
 const ERROR = '<ul class="errorlist"><li>No &lt;b&gt; or caf&eacute;.</li></ul>';
 const REASON = "Title: No <b> or café.";
+const SIGN_IN = layout("<form method=post><input name=p type=password></form>");
 const json = (value) => ({ body: JSON.stringify(value), headers: { "Content-Type": "application/json" } });
 
 function resultOf([row]) {
@@ -54,7 +55,7 @@ test("the answer to a queued form", async (t) => {
     ["the new record's form", form("", "Milk").replace("/save", "/notes/5"), "done"],
     ["an empty answer", "", "done"],
     ["only an error", ERROR, "in doubt"],
-    ["a sign-in form", layout("<form method=post><input name=p type=password></form>"), "in doubt"],
+    ["a sign-in form", SIGN_IN, "in doubt", { "GET /new": SIGN_IN }],
     ["a page that breaks off", { isCut: true }, "in doubt"],
     ["JSON", json({ id: 5 }), "done"],
     ["SvelteKit's failure", json({ type: "failure", status: 400, data: '[{},"Milk","Taken"]' }), "refused: Taken"],
@@ -65,6 +66,19 @@ test("the answer to a queued form", async (t) => {
       if (!/waits|retried/.test(expected)) assert.equal(site.writes.filter(({ url }) => url === "/save").length, 1);
     });
   }
+
+  await t.test("a list with a form of checkboxes, after htmx has deleted a row: done", async () => {
+    await site.page.evaluate("offline.cancel({})");
+    site.routes = { "DELETE /notes/5": '<form><input type=checkbox name=id><a hx-delete="/notes/6"></a></form>' };
+    await site.queue('{ method: "DELETE", headers: { "HX-Request": "true" } }', "/notes/5");
+    assert.deepEqual(await site.flush(), []);
+  });
+
+  await t.test("without signIn, a redirect to what looks like one: in doubt", async () => {
+    await site.page.evaluate('void PocketBroker.createOfflineFetch("site", { match: "/", ...PocketBroker.forms() })');
+    for (const to of ["/users/sign_in", "/gate"])
+      assert.equal(await resultWith(site, { "POST /save": redirect(to), "GET /gate": SIGN_IN }), "in doubt");
+  });
 });
 
 test("the form's page before an attempt", async (t) => {
@@ -75,6 +89,7 @@ test("the form's page before an attempt", async (t) => {
     ["is another user's", layout(form(), "bob"), "waits for its user"],
     ["names no user", form(), "waits for its user"],
     ["is unavailable", { status: 503 }, "retried"],
+    ["is a worker's script", { headers: { "Content-Type": "text/javascript" } }, "done"],
     ["is gone", gone, "done"],
     ["is gone for another user", gone, "waits for its user", { "GET /": layout("", "bob") }],
     ["is gone, and no page names a user", gone, "refused: undefined", { "GET /": gone }],
