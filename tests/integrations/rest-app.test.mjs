@@ -79,6 +79,7 @@ function scenario(title, steps) {
       if (api.link === "losesAnswers" && method !== "GET") return response.destroy();
       const [status, json = {}, version] = answers.get(key);
       response.writeHead(status, { "Content-Type": "application/json", ...(version && { ETag: `"${version}"` }) });
+      if (api.link === "cutsBodies") return response.write("[", () => response.socket.end());
       return response.end(JSON.stringify(json));
     }
     const server = await serve({ handle });
@@ -170,6 +171,24 @@ for (const when of ["online", "offline", "before the refusal"])
       { id: 5, title: "grandchild", parent: 4 },
     ]);
   });
+
+scenario("a queued correction outlives the row of its refused create", async (tab, api) => {
+  const { json: task } = await tab.call("POST", "/tasks", { title: "", note: "kept" });
+  await tab.reconnect(1);
+  api.link = "down";
+  await tab.call("PATCH", `/tasks/${task.id}`, { title: "right" });
+  await tab.page.evaluate('offline.cancel({ state: "failed" })');
+  assert.deepEqual(titles(await tab.get("/tasks")), ["one", "two", "right"]);
+  await tab.reconnect();
+  assert.deepEqual(api.list("/tasks").slice(2), [{ id: 3, title: "right", note: "kept" }]);
+});
+
+scenario("if bodies break off, a read gets its copy, and an answered write is not queued", async (tab, api) => {
+  api.link = "cutsBodies";
+  assert.deepEqual(titles(await tab.get("/tasks")), ["one", "two"]);
+  await tab.call("POST", "/tasks", { title: "new" }).catch(() => {});
+  assert.deepEqual([await tab.page.evaluate("offline.flush()"), api.list("/tasks").length], [0, 3]);
+});
 
 scenario("a discarded or deleted create sends nothing that names it", async (tab, api) => {
   const create = async () => `/posts/${(await tab.call("POST", "/posts", { post: { title: "" } })).json.post.slug}`;
