@@ -3,6 +3,7 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import { BrokerError, safely, shown, withName } from "../util/errors.js";
 import { resultOf, completion } from "../util/indexed-db.js";
 import { within } from "../util/waiting.js";
+import { evictingStuckPages } from "./opening.js";
 import type { Entry, RequestRecord } from "./record.js";
 
 /** The database's version. A build refuses a higher one. */
@@ -137,7 +138,7 @@ export class Database {
       requests.createIndex("lane", "lane");
       opening.result.createObjectStore("unrelayed");
     };
-    const database = await resultOf(opening);
+    const database = await evictingStuckPages(resultOf(opening));
     database.onclose = database.onversionchange = (event: Partial<IDBVersionChangeEvent>): void => {
       this.isDeleted = event.newVersion === null;
       database.close();

@@ -98,6 +98,8 @@ async function afterRedirect(response: Response, context: Context): Promise<Deci
   const doubt = inDoubt("The server redirected back to the form");
   // A redirect that only adds a slash has dropped the form.
   if (!html || (url === `${sent.request.url}/` && url !== sent.page && formIn(html, sent))) return doubt;
+  // The page that deletes a record would be gone with the record.
+  if (url === sent.request.url && /\b(delete|remove|destroy)\b/i.test(new URL(url).pathname)) return doubt;
   if (!before) return isForLaravel(sent) && formIn(html, sent) ? doubt : DONE;
   if (!showsInput(html)) return DONE;
   const after = await revisit?.();

@@ -15,6 +15,9 @@ export interface Visit {
   readonly isGone: boolean;
 }
 
+/** Milliseconds between tries while the browser says that it is online. No event will tell that the link is back. */
+const RECONNECT = 5_000;
+
 // The engine knows its errors by name. Their classes would bring the main entry into this one.
 const later = (why: string, after?: number): Error =>
   Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after });
@@ -52,7 +55,7 @@ async function load(
   const get = (redirect: RequestRedirect): Promise<Response> =>
     fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, redirect, signal });
   const unreachable = (): never => {
-    throw later("the form's page can't be reached");
+    throw later("the form's page can't be reached", isOffline() ? undefined : RECONNECT);
   };
 
   const response = await get("follow").catch(async (): Promise<Response> => {

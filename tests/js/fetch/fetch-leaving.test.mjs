@@ -1,7 +1,7 @@
 // A write that is made as its page is left arrives or is stored, and passes no backlog. fetch-parity has the single write to a healthy server.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { origins, settle } from "../fixtures/fetch-origins.mjs";
+import { origins, settle, start } from "../fixtures/fetch-origins.mjs";
 
 const WAYS = {
   navigates: (page, site) => page.goto(`${site.own}/fixtures/empty.html`),
@@ -93,4 +93,20 @@ test("tabs that stay open send the writes of one that is left, once", async (t) 
   await site.until(() => site.received[1]);
   for (const page of pages) await settle(page);
   assert.deepEqual(site.bodies(), ["a", "b"]);
+});
+
+test("a page that is left while it creates its database does not block the next page", async (t) => {
+  const site = await origins(t);
+  const page = await site.open();
+  await Promise.all([
+    page.waitForNavigation(),
+    page.evaluate(async () => {
+      const { createOfflineFetch } = await import("/pkg/dist/fetch.js");
+      addEventListener("pagehide", () => createOfflineFetch("new", { match: "/api/" }));
+      setTimeout(() => location.assign("?next"));
+    }),
+  ]);
+  await start(page, {}, "new");
+  site.isDown = true;
+  assert.equal(await page.evaluate('post("kept")'), 202);
 });

@@ -74,6 +74,12 @@ test("the answer to a queued form", async (t) => {
     assert.deepEqual(await site.flush(), []);
   });
 
+  await t.test("a redirect from a delete to its own page: in doubt", async () => {
+    site.routes = { "POST /notes/5/delete": redirect("/notes/5/delete") };
+    await site.queue("{}", "/notes/5/delete");
+    assert.equal(resultOf(await site.flush()), "in doubt");
+  });
+
   await t.test("without signIn, a redirect to what looks like one: in doubt", async () => {
     await site.page.evaluate('void PocketBroker.createOfflineFetch("site", { match: "/", ...PocketBroker.forms() })');
     for (const to of ["/users/sign_in", "/gate"])

@@ -7,6 +7,7 @@ import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../uti
 import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
+import { evictingStuckPages } from "../opening.js";
 import { isFailed, isRelayed, isSelected, KEEP_OUTCOMES } from "../record.js";
 import { adopt, isRequest } from "./adopt.js";
 import { HandOver } from "./hand-over.js";
@@ -17,10 +18,8 @@ import { sender } from "./sender.js";
 export async function openEngine(host: Host, wasm: string | URL | undefined = host.settings.wasm): Promise<Engine> {
   const { name, store, closed } = host;
   await init(wasm);
-  const broker = await openBroker(name, {
-    definitions: { queues: { [QUEUE]: { keepOutcomes: KEEP_OUTCOMES } } },
-    signal: closed,
-  });
+  const definitions = { queues: { [QUEUE]: { keepOutcomes: KEEP_OUTCOMES } } };
+  const broker = await evictingStuckPages(openBroker(name, { definitions, signal: closed }));
   const hook: FetchHook = Reflect.get(broker, FETCH);
   await moveOutcomes(store, hook);
   const pending = coalesced(hook.pendingReader<StoredRequest>(QUEUE));
