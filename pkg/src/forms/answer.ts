@@ -23,7 +23,7 @@ export interface Context {
 const LONGEST_REASON = 500;
 
 /** Milliseconds for reading a page after a redirect. An attempt that reaches its own time limit would be repeated. */
-export const PATIENCE = 5_000;
+export const PAGE_TIMEOUT = 5_000;
 
 const DONE: Decision = { verdict: "done", isFinal: true };
 
@@ -45,7 +45,7 @@ export async function decideForm(response: Response, context: Context): Promise<
   if (response.type === "opaqueredirect") return afterHiddenRedirect(context);
   const place = headerRedirectOf({ ok: true, headers, url: response.url }, context.sent.request.url);
   if (place !== undefined && (ok || isSignIn(context.site, place, context.sent.page)))
-    return afterPlace(place, context);
+    return afterRedirectTo(place, context);
   if (redirected) return afterRedirect(response, context);
   // No later attempt would have a better token.
   if (context.before?.isGone && isForbidden(status)) return refused([]);
@@ -73,7 +73,7 @@ async function afterHiddenRedirect({ site, sent, revisit }: Context): Promise<De
 }
 
 /** For a redirect of which only the target is known. */
-function afterPlace(url: string, { site, sent }: Context): Decision {
+function afterRedirectTo(url: string, { site, sent }: Context): Decision {
   if (!isSignIn(site, url, sent.page)) return DONE;
   if (site.signIn === undefined) return mayBeSignIn(url);
   return { verdict: "retry", reason: `Not saved yet: ${SIGNED_OUT}.`, isUnapplied: true };
@@ -82,16 +82,16 @@ function afterPlace(url: string, { site, sent }: Context): Decision {
 async function afterRedirect(response: Response, context: Context): Promise<Decision> {
   const { url, ok, status } = response;
   const { sent, before, revisit } = context;
-  const decision = afterPlace(url, context);
+  const decision = afterRedirectTo(url, context);
   if (decision !== DONE) return decision;
   // After a 307 or 308, this is the answer to the form itself.
   if (!ok) return inDoubt(`The server redirected to ${url}, which answered ${status}`);
-  const html = await within(PATIENCE, response.text()).then(readHtml, () => undefined);
+  const html = await within(PAGE_TIMEOUT, response.text()).then(readHtml, () => undefined);
   const isBack = [sent.page, sent.request.url].some((own) => isSamePath(url, own));
   const showsInput = (page: Html): boolean =>
     before !== undefined && echoesIn(page, sent) > echoesIn(before.html, sent);
   // Some servers refuse a form by redirecting to it, and show the errors or the input there once.
-  if (html && (isBack || formIn(html, sent)) && newsIn(html, context, "error").length > 0)
+  if (html && (isBack || formIn(html, sent)) && newMessagesIn(html, context, "error").length > 0)
     return refused(reasonsIn(html, context), showsInput(html));
   if (html && context.site.signIn === undefined && showsSignIn(html, context)) return mayBeSignIn(url);
   if (!isBack) return DONE;
@@ -113,7 +113,7 @@ function afterAction(
 ): Decision | undefined {
   const { request, fields } = context.sent;
   if (type === "redirect" && typeof location === "string")
-    return afterPlace(safely(() => new URL(location, request.url).href) ?? location, context);
+    return afterRedirectTo(safely(() => new URL(location, request.url).href) ?? location, context);
   if (type !== "failure" || typeof status !== "number") return undefined;
   const values: unknown[] = [safely(() => JSON.parse(data as string))].flat();
   const isReason = (value: unknown): value is string =>
@@ -124,7 +124,7 @@ function afterAction(
 /** For HTML with status 200. */
 function afterPage(html: Html, isTurboStream: boolean, context: Context): Decision {
   const { sent, before } = context;
-  const hasErrors = newsIn(html, context, "error").length > 0;
+  const hasErrors = newMessagesIn(html, context, "error").length > 0;
   // htmx may replace only the inside of a form.
   const hasInside = html.isFragment && html.loose.length > 0 && hasFields(sent, html.loose);
   if (formIn(html, sent) || (hasInside && before && formIn(before.html, sent))) {
@@ -141,8 +141,8 @@ function afterPage(html: Html, isTurboStream: boolean, context: Context): Decisi
 function looksSaved(html: Html, context: Context): boolean {
   const { sent } = context;
   const isInput = ({ text }: Message): boolean => sent.fields.some(([, value]) => collapsed(String(value)) === text);
-  const isListed = echoesIn(html, sent) === 0 && newsIn(html, context).some(isInput);
-  return isListed || newsIn(html, context, "success").length > 0;
+  const isListed = echoesIn(html, sent) === 0 && newMessagesIn(html, context).some(isInput);
+  return isListed || newMessagesIn(html, context, "success").length > 0;
 }
 
 /** A password field says nothing if the page had one beside the form. */
@@ -153,14 +153,16 @@ function showsSignIn(html: Html, { before, sent }: Context): boolean {
 }
 
 /** The messages of a kind that the form's page did not have before. */
-function newsIn({ messages }: Html, { before }: Context, kind?: Message["kind"]): Message[] {
+function newMessagesIn({ messages }: Html, { before }: Context, kind?: Message["kind"]): Message[] {
   const old = new Set(before?.html.messages.map((message) => message.kind + message.text));
   return messages.filter((message) => message.kind === kind && !old.has(message.kind + message.text));
 }
 
 function reasonsIn(html: Html, context: Context): string[] {
   // Without an earlier page to compare, unmarked text would be the whole layout.
-  const unmarked = context.before || html.isFragment ? newsIn(html, context) : [];
-  const best = [newsIn(html, context, "error"), newsIn(html, context, "alert")].find((found) => found.length > 0);
+  const unmarked = context.before || html.isFragment ? newMessagesIn(html, context) : [];
+  const best = [newMessagesIn(html, context, "error"), newMessagesIn(html, context, "alert")].find(
+    (found) => found.length > 0,
+  );
   return (best ?? unmarked).map(({ label, text }) => (label && !text.includes(label) ? `${label}: ${text}` : text));
 }

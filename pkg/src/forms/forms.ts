@@ -5,7 +5,7 @@
  *
  * @packageDocumentation
  */
-import { decideForm, PATIENCE } from "./answer.js";
+import { decideForm, PAGE_TIMEOUT } from "./answer.js";
 import { hookFor } from "./hook.js";
 import { answerQueued, followCachedRedirect } from "./queued.js";
 import { hasReceipt } from "./receipts.js";
@@ -46,7 +46,7 @@ export function forms(options?: FormsOptions): FormHandling {
     async onResponse(response, message, { signal }) {
       const sent = await submissionOf(message.body);
       const revisit = (): Promise<Visit | undefined> =>
-        within(PATIENCE, visit(site, sent, signal)).catch(() => undefined);
+        within(PAGE_TIMEOUT, visit(site, sent, signal)).catch(() => undefined);
       const decision = await decideForm(response, { site, sent, before: visits.get(message), revisit });
       Reflect.set(response, DECISION, decision);
       return decision?.verdict;

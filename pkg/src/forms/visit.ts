@@ -1,4 +1,4 @@
-// Before each attempt, the form's page says who is signed in, and has the current CSRF token.
+// Before each attempt, the form's page names the signed-in user, and has the current CSRF token.
 import { retryAfter } from "../http/answer.js";
 import { mayBeIntercepted } from "../http/own-attempts.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
@@ -19,9 +19,9 @@ export interface Visit {
 const RECONNECT = 5_000;
 
 // The engine knows its errors by name. Their classes would bring the main entry into this one.
-const later = (why: string, after?: number): Error =>
+const retryLater = (why: string, after?: number): Error =>
   Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after });
-const never = (why: string): Error => Object.assign(new Error(why), { name: "UnrecoverableError" });
+const unrecoverable = (why: string): Error => Object.assign(new Error(why), { name: "UnrecoverableError" });
 
 /** Throws if the form must not be sent now. */
 export async function visit(site: Site, sent: Submission, signal: AbortSignal): Promise<Visit> {
@@ -31,11 +31,11 @@ export async function visit(site: Site, sent: Submission, signal: AbortSignal): 
   let { html } = own.isPage ? own : await load(site, sent, site.afterQueued ?? "/", signal);
   const user = own.html.user ?? html.user;
   const isUser = site.user === undefined || site.user === (user ?? "");
-  if (!isUser && user !== undefined) throw later(SIGNED_OUT);
+  if (!isUser && user !== undefined) throw retryLater(SIGNED_OUT);
   const lacksToken = hasToken(sent) && html.tokens.length === 0;
-  if (own.status === 500 && (!isUser || lacksToken)) throw later("the form's page answered 500");
-  if (!isUser && isGone) throw never("The form's page no longer exists.");
-  if (!isUser) throw later(`${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
+  if (own.status === 500 && (!isUser || lacksToken)) throw retryLater("the form's page answered 500");
+  if (!isUser && isGone) throw unrecoverable("The form's page no longer exists.");
+  if (!isUser) throw retryLater(`${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
   // A form that a script has loaded into its page usually came from its own action.
   if (lacksToken && !isSamePath(sent.page, sent.request.url))
     ({ html } = await load(site, sent, sent.request.url, signal));
@@ -55,18 +55,18 @@ async function load(
   const get = (redirect: RequestRedirect): Promise<Response> =>
     fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, redirect, signal });
   const unreachable = (): never => {
-    throw later("the form's page can't be reached", isOffline() ? undefined : RECONNECT);
+    throw retryLater("the form's page can't be reached", isOffline() ? undefined : RECONNECT);
   };
 
   const response = await get("follow").catch(async (): Promise<Response> => {
     // A redirect to a sign-in on another site looks like a network error.
     if (isOffline() || (await get("manual").catch(unreachable)).type !== "opaqueredirect") return unreachable();
-    throw later(SIGNED_OUT);
+    throw retryLater(SIGNED_OUT);
   });
   const { status, redirected, headers } = response;
   const text = await response.text().catch(unreachable);
-  if (status === 401 || (redirected && isSignIn(site, response.url, page))) throw later(SIGNED_OUT);
+  if (status === 401 || (redirected && isSignIn(site, response.url, page))) throw retryLater(SIGNED_OUT);
   if (status > 501 || status === 408 || status === 429)
-    throw later(`the form's page answered ${status}`, retryAfter(headers));
+    throw retryLater(`the form's page answered ${status}`, retryAfter(headers));
   return { status, isPage: response.ok && !headers.get("content-type")?.includes("script"), html: readHtml(text) };
 }
