@@ -11,6 +11,7 @@ import { toStoredRequest as store } from "./http/to-stored-request.js";
 import type { HttpTransportOptions, StoredRequest } from "./types/http.js";
 import type { Transport } from "./types/transmission.js";
 
+export { fetchBatch } from "./http/fetch-batch.js";
 export { replay } from "./http/replay.js";
 export type { HttpOptions, HttpTransportOptions, ReplayOptions, ReplayResult, StoredRequest, Verdict } from "./types/http.js";
 

@@ -31,6 +31,7 @@ mod delayed_store;
 mod enqueue;
 mod error;
 mod handle;
+mod handler;
 mod id;
 mod message;
 mod outcome;
@@ -57,6 +58,7 @@ pub use delayed_store::DelayedStore;
 pub use enqueue::Enqueue;
 pub use error::{ClientError, Result};
 pub use handle::Client;
+pub use handler::{HandlerError, HandlerOutput};
 pub use id::{ConversationHandle, MessageId};
 pub use message::{DialogEvent, Message, Row};
 pub use outcome::{Outcome, OutcomeState};
@@ -66,7 +68,7 @@ pub use receive::Receive;
 pub use service::{Service, ServiceBuilder};
 pub use transaction::Transaction;
 pub use watch::Watch;
-pub use worker::{Finally, HandlerError, HandlerOutput, Worker, WorkerBuilder};
+pub use worker::{Finally, Worker, WorkerBuilder};
 
 #[doc(inline)]
 pub use crate::base::error::ErrorCode;

@@ -7,12 +7,12 @@ use serde::de::DeserializeOwned;
 
 use super::connection::in_task;
 use super::error::Result;
+use super::handler::HandlerError;
 use super::id::ConversationHandle;
 use super::message::{DialogEvent, Message, read_event};
 use super::queue::Queue;
 use super::time::millis;
 use super::transaction::Transaction;
-use super::worker::HandlerError;
 use crate::model::{Recoverability, rows};
 use crate::verbs::ReceiveOptions;
 
@@ -71,7 +71,8 @@ impl<T> Receive<T> {
                 Ok(event) => return tx.commit().await.map(|()| Some(Message::new(&row, event))),
                 Err(error) => HandlerError::unreadable(error),
             };
-            let (engine, failure) = (Rc::clone(&tx.engine), error.failure(&row, &self.queue.name, &host.name));
+            let (engine, failure) =
+                (Rc::clone(&tx.engine), error.failure(row.message_id, &self.queue.name, &host.name));
             in_task(async move { engine.recover(failure, Recoverability::default()).await }).await?;
         }
     }

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use super::connection::Connection;
 use super::conversation::{BeginDialog, Conversation, select};
 use super::error::Result;
+use super::handler::HandlerError;
 use super::id::ConversationHandle;
 use super::message::{DialogEvent, Message, Row, read_event};
 use super::queue::Queue;
@@ -17,7 +18,7 @@ use super::receive::Receive;
 use super::scope::Scope;
 use super::time::millis;
 use super::transaction::Transaction;
-use super::worker::{HandlerError, Worker, WorkerBuilder};
+use super::worker::{Worker, WorkerBuilder};
 use crate::model::{Catalog, DEFAULT, Definitions, QueueOptions, SentBy, ServiceOptions, Validation};
 
 /// The options of a [`Service`]. They are stored, and one that is not given keeps its stored value.

@@ -1,10 +1,12 @@
 //! Changes that are committed together. `queue`, `service` and `conversation` add the methods for their types.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::SystemTime;
 
 use super::connection::{Connection, in_task};
 use super::error::Result;
+use super::handler::HandlerError;
 use super::id::MessageId;
 use super::scope::Scope;
 use super::time::instant;
@@ -31,11 +33,13 @@ use crate::runtime::transaction;
 pub struct Transaction {
     connection: Rc<Connection>,
     pub(super) engine: Rc<transaction::Transaction>,
+    /// The worker adds these to the commit, because it knows the retry policy.
+    pub(super) failures: RefCell<Vec<(MessageId, HandlerError)>>,
 }
 
 impl Transaction {
     pub(super) fn begin(connection: &Rc<Connection>) -> Result<Self> {
-        Ok(Self { connection: Rc::clone(connection), engine: connection.begin()? })
+        Ok(Self { connection: Rc::clone(connection), engine: connection.begin()?, failures: RefCell::default() })
     }
 
     /// [`Client::reschedule`](super::Client::reschedule) in this transaction.
@@ -48,6 +52,19 @@ impl Transaction {
     pub async fn cancel_delayed(&self, id: MessageId) -> Result<bool> {
         let engine = Rc::clone(&self.engine);
         in_task(async move { engine.cancel(&id.text()).await }).await
+    }
+
+    /// In a handler: fails one of its messages, as if a handler of that message alone had returned `error`. The others
+    /// are done in the same commit, except the later messages of its key or conversation, which come again after it. If
+    /// the handler returns an error itself, the call has no effect.
+    ///
+    /// # Errors
+    /// `InvalidArgument` if the handler did not get this message.
+    pub fn fail(&self, id: MessageId, error: impl Into<HandlerError>) -> Result<()> {
+        self.engine.held_up_by(&id.text())?;
+        let error = error.into();
+        self.failures.borrow_mut().push((id, error));
+        Ok(())
     }
 
     /// Commits all changes.

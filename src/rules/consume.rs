@@ -9,7 +9,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{EndpointId, Error, ErrorCode};
-use crate::model::{Class, EndpointRecord, Interval, System, message};
+use crate::model::{Class, Conversation, EndpointRecord, Interval, System, message};
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
@@ -78,6 +78,23 @@ impl Consume {
         self.system.first().map_or((Class::Received, self.from), |(_, number)| (Class::System, *number))
     }
 
+    /// The part for its row at `index`, whose message has this id.
+    pub(crate) fn one(&self, index: u64, id: Uuid) -> Self {
+        let system = usize::try_from(index).ok().and_then(|index| self.system.get(index)).copied();
+        let from = self.from + index.saturating_sub(message::count(self.system.len()));
+        let run = self.runs.iter().find(|run| system.is_none() && from <= run.last).copied();
+        let is_enqueued = self.is_lane && system.is_none_or(|(kind, _)| kind == System::Returned);
+        Self {
+            group: Rc::clone(&self.group),
+            from,
+            to: from + u64::from(system.is_none()),
+            system: system.into_iter().collect(),
+            ids: if is_enqueued { vec![id] } else { Vec::new() },
+            runs: run.into_iter().collect(),
+            ..*self
+        }
+    }
+
     /// Whether all of its rows are still unread.
     pub(crate) fn is_unread(&self, side: &EndpointRecord) -> bool {
         self.unread(side) == self.count()
@@ -89,11 +106,10 @@ impl Consume {
         side.count_between(self.from.max(side.cursor), self.to) + message::count(system.count())
     }
 
-    /// Moves the cursor. Fails if the endpoint has changed since the read, so no row is received twice.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    /// Its conversation. Fails if the endpoint has changed since the read, so no row is received twice.
+    pub(crate) fn unchanged(&self, work: &mut UnitOfWork<'_>) -> Outcome<Box<Conversation>> {
         let conversation = work.conversation(self.side.conversation)?;
-        let Some(mut conversation) = conversation.filter(|conversation| conversation.side(self.side.role).is_some())
-        else {
+        let Some(conversation) = conversation.filter(|conversation| conversation.side(self.side.role).is_some()) else {
             let ended = "A conversation that messages were received from was ended before the transaction committed. It was rolled back.";
             // A lane goes with its last message, so this is the same conflict as a moved cursor.
             let taken = "Another reader has received the messages meanwhile, or they were cancelled. The transaction was rolled back; run it again and it gets what is there now.";
@@ -104,12 +120,13 @@ impl Consume {
             return Err(work.at_commit(error).into());
         };
         let (handle, group) = (conversation.handle(self.side.role), conversation.group(self.side.role));
-        let Some(side) = conversation.side_mut(self.side.role).as_mut() else { return Ok(()) };
         // Rows behind a system row may be cancelled while it is handled, which moves the cursor.
-        let is_unchanged = group == self.group
-            && (side.cursor == self.from || self.from == self.to)
-            && side.fence == self.fence
-            && self.is_unread(side);
+        let is_unchanged = conversation.side(self.side.role).is_some_and(|side| {
+            group == self.group
+                && (side.cursor == self.from || self.from == self.to)
+                && side.fence == self.fence
+                && self.is_unread(side)
+        });
         if !is_unchanged {
             let error = Error::new(
                 ErrorCode::TransactionClosed,
@@ -119,6 +136,13 @@ impl Consume {
             );
             return Err(work.at_commit(error.with("handle", &*handle)).into());
         }
+        Ok(conversation)
+    }
+
+    /// Moves the cursor.
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        let mut conversation = self.unchanged(work)?;
+        let Some(side) = conversation.side_mut(self.side.role).as_mut() else { return Ok(()) };
         let service = side.service;
         let consumed = self.count();
         work.changes.counts.receives += consumed;

@@ -43,3 +43,4 @@ pub(crate) mod send;
 pub(crate) mod sweep;
 pub(crate) mod turn;
 pub(crate) mod upgrade;
+pub(crate) mod verdicts;

@@ -9,7 +9,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Instant, doubled};
+use crate::base::{Decoded, EndpointId, Instant, doubled};
 use crate::model::message::header_object;
 use crate::model::{
     Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, OutcomeState,
@@ -53,11 +53,20 @@ impl Recover {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Recovered> {
         let others = self.postponed_with_it(work)?;
         self.end_attempts(work)?;
-        let recovered = self.count(work, self.id, self.row, &self.failure.message_id)?;
+        let recovered = self.count(work, self.id, self.row, &self.failure.message_id, false)?;
         for (id, row, message_id) in others {
-            self.count(work, id, row, &message_id)?;
+            self.count(work, id, row, &message_id, false)?;
         }
         replaced::end_unmarked(work, &self.marks.sides).map(|()| recovered)
+    }
+
+    /// Counts the failure in a commit that finishes other rows. With `steps_aside`, the row leaves its lane in any case.
+    pub(crate) fn count_in_commit(&self, work: &mut UnitOfWork<'_>, steps_aside: bool) -> Outcome<Recovered> {
+        let recovered = self.count(work, self.id, self.row, &self.failure.message_id, steps_aside)?;
+        if let Some(now) = Decoded::parse(&recovered.handle).filter(|_| recovered.next == Next::Rollback) {
+            poison::count(work, now.side, Attempt::Refused)?;
+        }
+        Ok(recovered)
     }
 
     /// The other rows of a postponed batch that need a wait of their own: the first of each endpoint, and unordered ones.
@@ -100,6 +109,7 @@ impl Recover {
         id: EndpointId,
         row: (Class, u64),
         message_id: &Rc<str>,
+        steps_aside: bool,
     ) -> Outcome<Recovered> {
         let nothing = Recovered { attempts: 0, next: Next::Rollback, retry_at: None, handle: "".into() };
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(nothing) };
@@ -147,10 +157,11 @@ impl Recover {
             return Ok(nothing);
         }
         let mut moved = None;
-        if next == Next::ErrorQueue || (is_unordered && wait.is_some()) {
+        if next == Next::ErrorQueue || steps_aside || (is_unordered && wait.is_some()) {
             let unread = error_queue::Unread::read(work, id, row)?;
             if next == Next::ErrorQueue && !unread.may_be_moved(work, &self.failure.queue)? {
                 (next, wait) = (Next::Delayed, Some(LONGEST));
+                moved = steps_aside.then_some(unread);
             } else {
                 moved = Some(unread);
             }

@@ -40,7 +40,7 @@ pub(super) fn share(verb: &Verb) -> u32 {
         // The reserve had no room for this mark before, and what is left of it is for finishing the message.
         Verb::SetWaiting(waiting) if !waiting.is_marked => 0,
         Verb::Deliver(_) | Verb::BeginTimer(_) | Verb::SetGroupState(..) if verb.size() > 0.0 => 0,
-        Verb::All(verbs, _) if !verbs.iter().any(|verb| matches!(**verb, Verb::Consume(..))) => {
+        Verb::All(verbs, _) if !verbs.iter().any(|verb| matches!(**verb, Verb::Consume(..) | Verb::Verdicts(..))) => {
             verbs.iter().map(|verb| share(verb)).min().unwrap_or(BLOCKS)
         }
         _ => BLOCKS,

@@ -68,6 +68,7 @@ use crate::rules::removal::Marks;
 use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
 use crate::rules::resume::Resume;
 use crate::rules::turn::SetWaiting;
+use crate::rules::verdicts::Verdicts;
 use crate::rules::{change_log, finish, outcomes, replaced};
 use crate::store::StoreName;
 use crate::verbs::custom_store::{Step, StepResult};
@@ -94,6 +95,8 @@ pub(crate) enum Verb {
     GetConversationGroup(Rc<str>, Option<f64>),
     /// Removes the rows that a transaction received.
     Consume(Vec<Consume>, Results),
+    /// `Consume` for a batch of which some messages have failed.
+    Verdicts(Verdicts, Results),
     /// Stores the outcome of a message that has ended before it reached its queue.
     RecordOutcome(MessageRef, OutcomeState),
     BeginTimer(BeginTimer),
@@ -260,6 +263,7 @@ impl Verb {
                 }
                 Ok(Answer::Done)
             }
+            Self::Verdicts(verdicts, results) => verdicts.run(work, &results.borrow()).map(|()| Answer::Done),
             Self::RecordOutcome(message, state) => outcomes::record(work, message, state).map(|()| Answer::Done),
             Self::BeginTimer(timer) => timer.run(work).map(|()| Answer::Done),
             Self::End(end) => end.run(work).map(Answer::Ended),
@@ -361,6 +365,7 @@ impl Verb {
             Self::DropService(_) | Self::DropQueue(_) => false,
             Self::Attempts(.., attempt) => attempt.is_harmless(),
             Self::Recover(recover) => recover.policy.finally != Finally::Rollback,
+            Self::Verdicts(verdicts, _) => verdicts.failures().all(|one| one.policy.finally != Finally::Rollback),
             _ => true,
         }
     }

@@ -76,6 +76,11 @@ impl Verb {
             Self::Consume(consumes, _) => {
                 consumes.iter().for_each(|consume| prefetch_endpoint(context, reads, consume.side))
             }
+            Self::Verdicts(verdicts, _) => {
+                for item in &verdicts.items {
+                    prefetch_endpoint(context, reads, item.row.side);
+                }
+            }
             Self::Attempts(sides, ..) => sides.iter().for_each(|side| prefetch_endpoint(context, reads, *side)),
             Self::Deliver(deliver) => deliver.prefetch(&context.catalog(), reads),
             Self::All(verbs, _) => verbs.iter().for_each(|verb| verb.prefetch(context, reads)),

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use js_sys::{Function, Promise};
+use js_sys::{Array, Function, Promise};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
@@ -11,8 +11,8 @@ use super::error::{promise, to_js};
 use super::output::{self, RawRecovered};
 use super::{history, input, signal};
 use crate::base::{ErrorCode, Result};
-use crate::model::Rows;
 use crate::model::record::float;
+use crate::model::{Failure, Recoverability, Report, Rows};
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::{Answer, Verb};
@@ -164,13 +164,34 @@ impl RawTransaction {
     pub fn recover(&self, failure: JsValue, policy: JsValue) -> Promise {
         let transaction = Rc::clone(&self.transaction);
         promise(async move {
-            let read = || -> Result<_> {
-                Ok((input::failure(&failure)?, history::report(&failure, "failure")?, input::recoverability(&policy)?))
-            };
-            let (failure, report, (policy, holds)) = read().inspect_err(|_| transaction.rollback())?;
+            let (failure, report, (policy, holds)) =
+                read_failure(&failure, &policy).inspect_err(|_| transaction.rollback())?;
             let recovered = transaction.count_failure(failure, policy, report, holds).await?;
             write(&recovered.as_ref().map(RawRecovered::from))
         })
+    }
+
+    /// How many of the messages that follow one in its batch have to wait if it fails.
+    #[wasm_bindgen(js_name = heldUpBy)]
+    pub fn held_up_by(&self, message_id: &str) -> Result<usize, JsValue> {
+        self.transaction.held_up_by(message_id).map_err(|error| to_js(&error))
+    }
+
+    /// Makes the commit count a failure of one message.
+    #[wasm_bindgen(js_name = failMessage)]
+    pub fn fail_message(&self, failure: &JsValue, policy: &JsValue) -> Result<(), JsValue> {
+        let (failure, report, (policy, holds)) = read_failure(failure, policy).map_err(|error| to_js(&error))?;
+        self.transaction.fail_message(failure, policy, report, holds).map_err(|error| to_js(&error))
+    }
+
+    /// What follows the failures that the commit has counted.
+    #[wasm_bindgen(js_name = countedFailures)]
+    pub fn counted_failures(&self) -> Result<Array, JsValue> {
+        let all = Array::new();
+        for recovered in &self.transaction.counted_failures() {
+            all.push(&write(&Some(RawRecovered::from(recovered))).map_err(|error| to_js(&error))?);
+        }
+        Ok(all)
     }
 
     /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks or its messages.
@@ -184,6 +205,10 @@ impl RawTransaction {
     pub fn rollback(&self) {
         self.transaction.rollback();
     }
+}
+
+fn read_failure(failure: &JsValue, policy: &JsValue) -> Result<(Failure, Report, (Recoverability, bool))> {
+    Ok((input::failure(failure)?, history::report(failure, "failure")?, input::recoverability(policy)?))
 }
 
 fn received(rows: Vec<Rows>) -> Result<JsValue> {

@@ -23,6 +23,7 @@ mod replace_running;
 mod running;
 mod turn;
 mod upgrade;
+mod verdicts;
 
 use std::rc::Rc;
 

@@ -4,6 +4,7 @@ import { fromRaw } from "../util/errors.js";
 import type { Backoff, Backoffs, Cause } from "./backoff.js";
 import { fallbackMarks } from "./fallback-marks.js";
 import type { TurnWait } from "./turn.js";
+import { Verdicts } from "./verdicts.js";
 import { outageText, pauseText } from "./wait-reasons.js";
 import type { RawAssessment, RawHistory, RawPrecedents, RawReport } from "../wasm/raw.js";
 
@@ -22,6 +23,9 @@ export interface Earlier {
 export class Attempt implements AttemptContext {
   /** By message id, in the order of sending. */
   readonly results: Map<string, AttemptResult> = new Map();
+  readonly verdicts: Verdicts;
+  /** Of the last request that carried all the messages. */
+  batchResult: AttemptResult | undefined;
   /** When the time that `extend` asked for is over, by `performance.now()`. */
   deadline = 0;
   replayed: Map<string, unknown> | undefined;
@@ -46,6 +50,7 @@ export class Attempt implements AttemptContext {
     this.#backoffs = backoffs;
     this.#queue = queue;
     this.#ids = messages.map(({ messageId }) => messageId);
+    this.verdicts = new Verdicts(this.#ids);
     this.#earlier = earlier;
     this.#probed = [...backoffs.all.values()].filter(({ isDown }) => isDown);
     const pauses = earlier.history?.pauses ?? [];
@@ -105,6 +110,19 @@ export class Attempt implements AttemptContext {
     return result;
   }
 
+  async runBatch<T>(destination: string, send: () => Promise<AttemptResult<T>>): Promise<AttemptResult<T>> {
+    const noted = this.#note(this.#ids.at(-1) ?? "", "possible");
+    const result = this.#paused(destination) ?? (await send());
+    noted.effect = result.effect;
+    this.batchResult = result;
+    return result;
+  }
+
+  /** Whether the request for the batch may succeed with fewer messages. */
+  get needsSmallerBatch(): boolean {
+    return this.batchResult?.kind === "retry" && this.batchResult.isOwn === true;
+  }
+
   hasTimedOut(messageId: string): boolean {
     return this.#indexOf(messageId) === 0 && this.#earlier.precedents?.hasTimedOut === true;
   }
@@ -141,8 +159,8 @@ export class Attempt implements AttemptContext {
     this.#backoffs.fail(destination, messageId, cause, this.#probed.includes(this.#backoffs.of(destination)));
   }
 
-  /** What is stored with a failure. Empty if the handler or transport is not that of the HTTP entry. */
-  report(): RawReport & RawAssessment {
+  /** What is stored with the failure of a message, by default the last that was sent. Empty if the handler or transport is not that of the HTTP entry. */
+  report(messageId: string = [...this.results.keys()].at(-1) ?? ""): RawReport & RawAssessment {
     if (this.#effects.length === 0) return {};
     // Another tab may have taken the message over since it was sent.
     for (const id of this.results.keys()) this.#noteFallbackMark(id);
@@ -152,7 +170,7 @@ export class Attempt implements AttemptContext {
     );
     // A refused request counts as not sent, because a conversation takes each sent one as possibly applied.
     const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, applied), applied };
-    const [messageId = "", last] = [...this.results].at(-1) ?? [];
+    const last = this.results.get(messageId) ?? this.batchResult;
     if (last?.kind !== "retry") return { ...counts, headers: last?.kind === "fail" ? last.headers : undefined };
     const { isFirm, isDeferral = false, isServerFailure = false } = last;
     const refusedSince = last.effect === "unsent" ? this.#past(messageId).refusedSince : last.refusedSince;
@@ -168,9 +186,15 @@ export class Attempt implements AttemptContext {
 
   /** Why a destination must not be contacted now, if so. */
   #withhold(destination: string): Retry | undefined {
+    return (
+      this.#paused(destination) ??
+      (this.claim(destination) ? undefined : { ...WITHHELD, reason: outageText(destination) })
+    );
+  }
+
+  #paused(destination: string): Retry | undefined {
     const after = this.#backoffs.pauses.left(destination);
-    if (after > 0) return { ...WITHHELD, after, isFirm: true, reason: pauseText(destination) };
-    return this.claim(destination) ? undefined : { ...WITHHELD, reason: outageText(destination) };
+    return after > 0 ? { ...WITHHELD, after, isFirm: true, reason: pauseText(destination) } : undefined;
   }
 
   #past(messageId: string): Past {

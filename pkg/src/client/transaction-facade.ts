@@ -16,6 +16,7 @@ interface Unit {
   readonly attempt: AttemptContext | undefined;
   readonly received: Received[];
   progress(progress: unknown): void;
+  failMessage(message: unknown, error: unknown): void;
 }
 
 /** What `work` gets: the verbs, within the transaction, and the views. */
@@ -38,6 +39,8 @@ export class TransactionFacade implements Transaction {
 
   /** Bound, so that it can be passed as an upload's callback. */
   get progress(): (progress: Progress) => void { return (progress) => this.#unit.progress(progress); }
+
+  fail(message: unknown, error: unknown): void { this.#unit.failMessage(message, error); }
 
   beginDialog(options: BeginDialog): Promise<Conversation> { return this.#verbs.beginDialog(options); }
   send(to: ConversationRef, messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId>;

@@ -115,6 +115,14 @@ export class UnitOfWork {
     this.#progress.send();
   }
 
+  failMessage(message: unknown, error: unknown): void {
+    const raw = this.#openRaw();
+    if (this.attempt === undefined) throw invalid("message", "is not from a handler's batch: `tx.fail` works only in a handler of `activate` or `drain`");
+    this.attempt.verdicts.fail(raw, message, error);
+  }
+
+  countedFailures(): RawRecovered[] { return this.#raw.countedFailures(); }
+
   /** Stops it if one of its messages was cancelled. If the check fails, the commit is still refused. */
   checkReceived(): void {
     if (this.#state === "open") safely(() => this.#raw.checkReceived().catch(() => {}));

@@ -22,7 +22,7 @@ export class BacklogHealth {
   readonly #queue: string;
   readonly #backoffs: Backoffs;
   /** One for the whole activation: messages that failed together are then woken by one storage transaction. */
-  readonly #jitter = jitter();
+  readonly jitter: number = jitter();
 
   constructor(core: Core, queue: string, backoffs: Backoffs) {
     this.#core = core;
@@ -56,7 +56,9 @@ export class BacklogHealth {
       return EVERYWHERE;
     }
     this.noteUp(attempt, message);
-    return attempt.destinations.get(message.messageId) ?? NOWHERE;
+    return (
+      attempt.destinations.get(message.messageId) ?? (attempt.batchResult?.kind === "retry" ? EVERYWHERE : NOWHERE)
+    );
   }
 
   /** Returns the failure to store. */
@@ -73,10 +75,10 @@ export class BacklogHealth {
     // The back-off decides when a probe's message is tried again. A short wait of its own would only cost storage transactions.
     const waitsLong = isLasting && !isOldest && (backoff?.probes ?? 0) > 0;
     return {
-      ...(waitsLong && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }),
+      ...(waitsLong && { after: Math.round(LONGEST_WAIT * (1 - this.jitter)) }),
       ...failure,
       ...(isOutage && { outage: { destination, reason: outageText(destination) + cause } }),
-      jitter: this.#jitter,
+      jitter: this.jitter,
     };
   }
 }

@@ -53,6 +53,10 @@ export class Backlog {
     this.#health = new BacklogHealth(core, queue, this.backoffs);
   }
 
+  get jitter(): number {
+    return this.#health.jitter;
+  }
+
   /** Whether some messages must be passed over. */
   get isRestricted(): boolean {
     return this.#blocked().length > 0;

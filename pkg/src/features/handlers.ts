@@ -1,5 +1,6 @@
 // What an application gives to `activate`, and what it throws there.
-import { SENDER, senderOf, type AttemptContext, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
+import { SENDER, senderOf, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
+import type { Attempt } from "../client/attempt.js";
 import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { RawFailure } from "../wasm/raw.js";
@@ -12,7 +13,10 @@ import type { Transaction } from "../types/broker.js";
 import type { Instant } from "../types/verbs.js";
 import { SystemMessage, type Message } from "../types/messages.js";
 
-/** Thrown by a handler: no retry, straight to the error queue. Recognised by its name or that of a base class. */
+/**
+ * Thrown by a handler: this attempt is the last, and `recoverability.finally` follows at once. By default the message moves to the error queue. With
+ * "retry-forever" it is still retried, and holds up its key. Recognised by its name or that of a base class.
+ */
 export class UnrecoverableError extends Error {
   static {
     Object.defineProperty(this.prototype, "name", { value: "UnrecoverableError", configurable: true, writable: true });
@@ -64,7 +68,7 @@ function readWait(after: unknown): unknown {
 export interface Work {
   /** The handler is `replay` itself, which takes one message at a time. */
   readonly isReplay: boolean;
-  run(messages: Message[], tx: Transaction, context: AttemptContext, results: Results | undefined): Promise<HandlerResult>;
+  run(messages: Message[], tx: Transaction, context: Attempt, results: Results | undefined): Promise<HandlerResult>;
 }
 
 export function workOf(handler: unknown): Work {
@@ -72,7 +76,7 @@ export function workOf(handler: unknown): Work {
   const sender = senderOf(handler);
   const run: Work["run"] = async (messages, tx, context, results) => {
     if (sender === undefined) {
-      await handle(messages, tx, results);
+      await handle(messages, tx, results, context.verdicts.unfinished);
       return { kind: "done" };
     }
     const keep = results?.expect(messages);
@@ -97,7 +101,7 @@ function refuseUncalled(result: unknown): void {
   }
 }
 
-type Handle = (messages: Message[], tx: Transaction, results: Results | undefined) => Promise<void>;
+type Handle = (messages: Message[], tx: Transaction, results: Results | undefined, unfinished: ReadonlySet<string>) => Promise<void>;
 
 /** One function, whatever the application gave. */
 function functionOf(handler: unknown): Handle {
@@ -109,12 +113,13 @@ function functionOf(handler: unknown): Handle {
   for (const [messageType, handle] of own) {
     if (typeof handle !== "function") throw invalid(`handler[${JSON.stringify(messageType)}]`, `must be a function, not ${describe(handle)}`);
   }
-  return (messages, tx, results) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results);
+  return (messages, tx, results, unfinished) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results, unfinished);
 }
 
-async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined): Promise<void> {
+async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined, unfinished: ReadonlySet<string>): Promise<void> {
   const ended = new Set<string>();
   for (const message of messages) {
+    if (unfinished.has(message.messageId)) continue;
     const { messageTypeName: type, conversationHandle: handle } = message;
     const handleOne = own.get(type);
     if (handleOne !== undefined) await call(handleOne, message, tx, results?.expect([message]));
@@ -134,7 +139,7 @@ export function resultOfThrown(error: unknown): HandlerFailure {
 }
 
 /** What was thrown, for the rules. */
-export function failureOf({ kind, error: reason, after: wait }: HandlerFailure, message: Message, queue: string, endpoint: string): RawFailure {
+export function failureOf({ kind, error: reason, after: wait }: HandlerFailure, message: Pick<Message, "messageId">, queue: string, endpoint: string): RawFailure {
   const { name, message: text, stack } = parts(reason);
   // The handler may have changed the message and the error.
   const messageId = typeof message.messageId === "string" ? message.messageId : "";

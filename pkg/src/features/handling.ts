@@ -1,7 +1,7 @@
 // One attempt at the messages that a reader has received: it calls the handler, then commits or counts the failure.
 import type { Attempt } from "../client/attempt.js";
 import { reasonOf, type Core } from "../client/core.js";
-import { counting } from "../client/failure-events.js";
+import { whileCounting } from "../client/failure-events.js";
 import { fallbackMarks } from "../client/fallback-marks.js";
 import type { UnitOfWork } from "../client/transaction.js";
 import { TurnWait } from "../client/turn.js";
@@ -52,8 +52,14 @@ export interface Taken {
   readonly isAnnounced?: boolean;
 }
 
+/** `again`: the conversations of the messages that `tx.fail` has left for an immediate retry. */
+interface Committed {
+  readonly kind: "done";
+  readonly again: string[];
+}
+
 /** "uncounted": the transaction lost its locks, or the storage could not commit it. Neither counts against the messages. */
-type Ending = HandlerResult | { readonly kind: "uncounted" };
+type Ending = Committed | HandlerFailure | { readonly kind: "uncounted" };
 
 /** The attempts of all readers of one pool. */
 export class Handling {
@@ -105,17 +111,50 @@ export class Handling {
       const result = await this.#call(taken, attempt, results);
       if (result.kind !== "done") return result;
       if (results !== undefined && !(await this.#addResults(unit, results))) return { kind: "uncounted" };
+      if (attempt.verdicts.errors.size > 0) return await this.#commitVerdicts(taken, attempt);
       if (!(await this.#store(taken, (isFirst) => unit.commit(isFirst ? onCommit : undefined).then(() => true))))
         return { kind: "uncounted" };
       this.handled += rows.length;
       dispatch({ type: "committed" });
       backlog.succeed(attempt, rows[0] as Message);
-      return result;
+      return { kind: "done", again: [] };
     } catch (error) {
       if (!unit.isLost) return resultOfThrown(error);
       this.#remember(unit);
       core.hints.running(queue);
       return { kind: "uncounted" };
+    }
+  }
+
+  /** Commits an attempt whose handler has called `tx.fail`. */
+  async #commitVerdicts(taken: Taken, attempt: Attempt): Promise<Ending> {
+    const { backlog, dispatch } = this.#pool;
+    const { unit, rows } = taken;
+    const { errors, unfinished } = attempt.verdicts;
+    const done = rows.filter(({ messageId }) => !unfinished.has(messageId));
+    this.#addFailures(taken, attempt, done.length === 0);
+    if (!(await whileCounting(errors, () => this.#store(taken, () => unit.commit().then(() => true)))))
+      return { kind: "uncounted" };
+    const counted = unit.countedFailures();
+    const handles = (step: string): string[] => counted.filter(({ next }) => next === step).map(({ handle }) => handle);
+    const again = handles("immediate");
+    this.handled += done.length;
+    this.failed += counted.length - again.length;
+    dispatch({ type: counted.some(isPoison) ? "failed" : "committed" });
+    if (done[0] === undefined) backlog.postponed(attempt, rows[0] as Message, handles("delayed"));
+    else backlog.succeed(attempt, done[0]);
+    return { kind: "done", again };
+  }
+
+  /** `isAll`: no message is done, so the first failure counts for the back-off, as a thrown one does. */
+  #addFailures({ unit, rows: [first] }: Taken, attempt: Attempt, isAll: boolean): void {
+    const { core, queue, backlog, settings, isDrain } = this.#pool;
+    for (const [messageId, error] of attempt.verdicts.errors) {
+      const own = { ...failureOf(resultOfThrown(error), { messageId }, queue, core.name), jitter: backlog.jitter };
+      const assessed = isAll && messageId === first?.messageId ? backlog.fail(attempt, first, own, !isDrain) : own;
+      const failure = { ...assessed, ...attempt.report(messageId) };
+      unit.raw.assess(failure);
+      unit.raw.failMessage(failure, settings.policy);
     }
   }
 
@@ -222,12 +261,10 @@ export class Handling {
     const attempt = unit.attempt as Attempt;
     const failure = backlog.fail(attempt, message, failureOf(result, message, queue, core.name), !isDrain);
     const affected = settings.acrossKeys ? taken.rows : [message];
-    for (const { messageId } of affected) counting.set(messageId, result.error);
+    const errors = new Map(affected.map(({ messageId }) => [messageId, result.error]));
     const recover = (): Promise<RawRecovered | null> =>
       unit.recover({ ...failure, ...attempt.report() }, settings.policy, result.error);
-    const recovered = await this.#store(taken, recover).finally(() => {
-      for (const { messageId } of affected) counting.delete(messageId);
-    });
+    const recovered = await whileCounting(errors, () => this.#store(taken, recover));
     if (recovered === null) {
       this.#remember(unit);
       return false;
@@ -238,12 +275,14 @@ export class Handling {
         recovered.handle,
         ...affected.slice(1).map((other) => other.conversationHandle),
       ]);
-    // If poison handling does not switch the queue off, nothing else would make it pause.
-    if (recovered.next === "rollback" && recovered.attempts >= POISON) dispatch({ type: "failed" });
+    if (isPoison(recovered)) dispatch({ type: "failed" });
     this.failed += affected.length;
     return false;
   }
 }
+
+/** If poison handling does not switch the queue off, only a pause of the pool slows such a message down. */
+const isPoison = ({ next, attempts }: RawRecovered): boolean => next === "rollback" && attempts >= POISON;
 
 function textOf(error: unknown): string {
   const [name, message, code] = thrown(error);

@@ -133,18 +133,24 @@ export class Readers {
     // Any message of a batch may have crashed the tab, so the last attempt is made with one.
     if (rows.length > 1 && this.handling.attemptsLeft(unit) <= 1) return this.#split(taken, undefined);
     const ending = await this.handling.attempt(taken, onCommit);
+    // A batch across keys keeps retries apart from other messages by itself.
+    if (ending.kind === "done" && !this.#pool.settings.acrossKeys)
+      for (const conversation of ending.again) await this.#singly(conversation, 1);
     if (ending.kind === "done" || ending.kind === "uncounted") return;
     if (this.#isToBeHalved(taken, ending)) return this.#halve(taken, ending.error);
     // Requests that were sent before the failure are to commit, even if the rest has to wait.
     const hasProgressed = [...(unit.attempt?.results.values() ?? [])].some(({ kind }) => kind !== "retry");
-    if (rows.length > 1 && (hasProgressed || ending.kind !== "later")) await this.#split(taken, ending.error);
+    if (rows.length > 1 && (hasProgressed || unit.attempt?.needsSmallerBatch || ending.kind !== "later"))
+      await this.#split(taken, ending.error);
     else if (await this.handling.isToBeTriedAgain(taken, ending)) await this.#singly(first.conversationHandle, 1);
   }
 
-  /** `RetryLater` is about the whole batch, unless it comes from a `replay` that the handler wraps. */
+  /** `RetryLater` is about the whole batch, unless it comes from a `replay` that the handler wraps, or `fetchBatch` doubts the size. */
   #isToBeHalved({ unit, rows }: Taken, { kind }: HandlerFailure): boolean {
     return (
-      this.#pool.settings.acrossKeys && rows.length > 1 && (kind !== "later" || Boolean(unit.attempt?.results.size))
+      this.#pool.settings.acrossKeys &&
+      rows.length > 1 &&
+      (kind !== "later" || Boolean(unit.attempt?.results.size || unit.attempt?.needsSmallerBatch))
     );
   }
 
@@ -216,7 +222,7 @@ export class Readers {
         if (results?.has(message.messageId)) unit.earlier = { ...unit.earlier, results };
         const ending = await this.handling.attempt({ unit, rows });
         if (results?.get(message.messageId)?.kind !== "done") results?.delete(message.messageId);
-        if (ending.kind === "done") left -= 1;
+        if (ending.kind === "done") left -= 1 - ending.again.length;
         else if (ending.kind === "uncounted" || !(await this.handling.isToBeTriedAgain({ unit, rows }, ending))) return;
       } catch (error) {
         if (this.#isGone(unit, error)) return;

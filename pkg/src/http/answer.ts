@@ -76,6 +76,11 @@ export function retryAfter(headers: Headers, now = Date.now()): number | undefin
   return wait >= LEAST_WAIT ? Math.min(wait, LONGEST_WAIT) : undefined;
 }
 
+/** For how many milliseconds the server wants no request at all. */
+export function pauseOf({ response: { status, headers } }: Arrived): number | undefined {
+  return status === 429 || status === 503 ? retryAfter(headers) : undefined;
+}
+
 /** The dates of RFC 9110 without their weekday, and ISO 8601. */
 const DATES = [
   /^(?<day>\d\d?)[ -](?<month>[a-z]{3})[ -](?<year>\d\d|\d{4}) (?<time>[\d:]{8})/i,

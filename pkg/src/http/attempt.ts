@@ -3,7 +3,7 @@ import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Ret
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { DECISION } from "../util/forms-hook.js";
-import { copyOf, drain, isForbidden, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
+import { copyOf, drain, isForbidden, named, pauseOf, readRefusal, retryAfter, type Arrived } from "./answer.js";
 import { Blocked, type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
 import { fetchWithin, limited, textOf, TimedOut, tookLonger, uploadOf } from "./call.js";
 import { neverLeft } from "./send.js";
@@ -256,11 +256,6 @@ function hasServerFailed(response: Response | undefined, wasOffline: boolean): b
     !isOffline() &&
     (response === undefined || (response.status >= 500 && !response.headers.has("retry-after")))
   );
-}
-
-/** For how many milliseconds the server wants no request at all. */
-function pauseOf({ response: { status, headers } }: Arrived): number | undefined {
-  return status === 429 || status === 503 ? retryAfter(headers) : undefined;
 }
 
 /** What to say if one more server failure reaches the limit. */

@@ -55,7 +55,7 @@ export function replayOptions(given: ReplayOptions | undefined): ReplaySettings 
   });
 }
 
-function readUrl(value: unknown, argument: string): string {
+export function readUrl(value: unknown, argument: string): string {
   const isUrl = typeof value === "string" || tagOf(value) === "URL";
   if (!isUrl) throw invalid(argument, `must be a string or a URL, not ${describe(value)}`);
   const base = globalThis.document?.baseURI ?? globalThis.location?.href;

@@ -315,7 +315,7 @@ function names(accept: string, format: string): boolean {
 }
 
 /** Looks at the body, because PHP and Express label everything as text/html by default, JSON and "OK" too. */
-async function isWebPage({ response }: Arrived): Promise<boolean> {
+export async function isWebPage({ response }: Arrived): Promise<boolean> {
   const type = response.headers.get("content-type");
   if (type !== null && !/html/i.test(type)) return false;
   // The status of a failure counts even if its body breaks off.

@@ -39,8 +39,8 @@ export interface ActivationOptions {
   top?: number;
   /**
    * For a bulk endpoint: a call gets ready messages of any keys, those of one key in order, and at most 1 MiB unless one message is larger. One commit
-   * removes them all. `RetryLater` postpones the whole batch. After any other error the handler gets each half, and so on, until the message at fault
-   * fails alone. `replay` refuses it with InvalidArgument. Default false.
+   * removes them all, except those given to `tx.fail`. A thrown `RetryLater` postpones the whole batch. After any other error the handler gets each half,
+   * and so on, until the message at fault fails alone. `replay` refuses it with InvalidArgument. Default false.
    */
   acrossKeys?: boolean;
   /** Milliseconds after which `tx.signal` aborts and the attempt counts as failed. Default: none. */

@@ -160,6 +160,12 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
    * Errors: throws InvalidArgument.
    */
   progress(progress: Progress): void;
+  /**
+   * In a handler: fails one of its messages, as if a handler of that message alone had thrown `error`. The others are done in the same commit, except
+   * the later messages of its key or conversation, which come again after it. If the handler throws afterwards, the call has no effect.
+   * Errors: throws InvalidArgument if the handler did not get this message; TransactionClosed.
+   */
+  fail(message: Pick<Message, "messageId"> | MessageId, error: unknown): void;
 }
 
 /**

@@ -56,7 +56,7 @@ export interface Retry extends Evidence {
   readonly isThrown?: boolean;
   /** The server named the wait, so the `online` event does not end it. */
   readonly isFirm?: boolean;
-  /** The cause is probably the message's own, such as a parent that is not done. */
+  /** The cause is probably the message's own, such as a parent that is not done. For a batch: its size or one item. */
   readonly isOwn?: boolean;
   readonly refusedSince?: number | undefined;
   /** It counts toward `maxServerFailures`. */
@@ -88,6 +88,8 @@ export interface AttemptContext {
     destination: string,
     send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>,
   ): Promise<AttemptResult<T>>;
+  /** `run` for one request that carries all the messages. Only a pause holds it back. */
+  runBatch?<T>(destination: string, send: () => Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
   /** Whether the last request that was sent for a message ran out of time, in any tab. */
   hasTimedOut(messageId: string): boolean;
   /** The result of an earlier attempt that was not stored. If there is one, the request must not be sent again. */

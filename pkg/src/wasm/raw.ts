@@ -201,6 +201,12 @@ export interface RawTransaction extends RawVerbs {
   setWaiting(isWaiting: boolean): Promise<void>;
   /** For the outcome of a received message. Call it before `commit`. */
   setResult(messageId: string, value: unknown, packing: number, size: number): void;
+  /** How many of the messages that follow one in its batch have to wait if it fails. Throws if it is not in the batch. */
+  heldUpBy(messageId: string): number;
+  /** Makes `commit` count this failure, with the present assessment. */
+  failMessage(failure: RawFailure, policy: Rust.RawRecoverability): void;
+  /** After `commit`: what follows the failures that it has counted. */
+  countedFailures(): RawRecovered[];
   assess(assessment: Rust.Assessment): void;
   /** Rolls back, and resolves when the end of the attempt is stored. */
   withdraw(): Promise<void>;

@@ -1,6 +1,5 @@
 //! Workers: their options and their handle. `reader` has the loop.
 
-mod handler;
 mod reader;
 
 use std::rc::Rc;
@@ -9,11 +8,11 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use serde::Serialize;
 
-pub use self::handler::{HandlerError, HandlerOutput};
 use self::reader::{Control, Handler, Options, Readers};
 use super::body::encode;
 use super::connection::Connection;
 use super::error::Result;
+use super::handler::{HandlerError, HandlerOutput};
 use super::message::{Message, Read};
 use super::platform;
 use super::time::millis;
@@ -125,6 +124,7 @@ impl<T: 'static> WorkerBuilder<T> {
     /// [`activate_with`](Self::activate_with) for a server with a bulk endpoint. Each call has up to `top` ready messages of
     /// any keys, those of one key in order, and at most 1 MiB unless one message is larger. One commit removes them all.
     ///
+    /// [`Transaction::fail`] fails one message of the batch. Returning
     /// [`retry_later`](HandlerError::retry_later) postpones the whole batch. After any other error, the handler gets each
     /// half, and so on, until the message at fault fails alone. So a message may come again in another batch: give the
     /// server each message's id.

@@ -7,17 +7,17 @@ use std::rc::Rc;
 use futures_util::future::{LocalBoxFuture, join, poll_immediate, select};
 use futures_util::{FutureExt, StreamExt, stream};
 
-use super::handler::HandlerError;
 use crate::base::{Body, Error, ErrorCode, doubled};
 use crate::client::connection::{Connection, RECHECK};
 use crate::client::error::{ClientError, Result};
+use crate::client::handler::HandlerError;
 use crate::client::platform;
 use crate::client::signals::{Latch, Resumed, unless};
 use crate::client::transaction::Transaction;
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::rows::Message;
-use crate::model::{Assessment, FailureKind, Finally, Next, Recoverability, Report, Rows};
+use crate::model::{Assessment, Failure, FailureKind, Finally, Next, Recoverability, Report, Rows};
 use crate::rules::resume::Resume;
 use crate::verbs::ReceiveOptions;
 
@@ -230,7 +230,7 @@ impl Readers {
         let on_lost = Rc::clone(&lost);
         tx.engine.on_lost(move |_| on_lost.set());
         let interrupted = unless(self.control.aborted.wait(), lost.wait());
-        let error = match unless(interrupted, self.call(taken)).await {
+        let handled = match unless(interrupted, self.call(taken)).await {
             None => {
                 tx.engine.withdraw().await;
                 self.connection.announce(&self.queue);
@@ -238,12 +238,16 @@ impl Readers {
             }
             Some(Ok(result)) => match self.commit(taken, result).await {
                 // A change that the handler added is no longer possible.
-                Err(error) if !error.code().is_trouble() => ClientError::from(error).into(),
-                next => return next.map(Ending::Committed),
+                Err(error) if !error.code().is_trouble() => Err(ClientError::from(error).into()),
+                next => Ok(next?),
             },
-            Some(Err(error)) => error,
+            Some(Err(error)) => Err(error),
         };
-        let ending = self.fail(taken, &error).await?;
+        let ending = match handled {
+            Ok(next) if tx.failures.borrow().is_empty() => return Ok(Ending::Committed(next)),
+            Ok(next) => Ending::Committed(next),
+            Err(error) => self.fail(taken, &error).await?,
+        };
         // The browser came online during the attempt, before there was a wait to end.
         if self.times_online.get() != times_online {
             self.resume(true).await;
@@ -277,6 +281,10 @@ impl Readers {
             // The work is done, so it must not be repeated for the sake of its result.
             Err(error) => self.connection.signals.report(error),
         }
+        for (id, error) in tx.failures.borrow().iter() {
+            let (failure, policy, holds) = self.terms(id.text(), error);
+            tx.engine.fail_message(failure, policy, Report::default(), holds)?;
+        }
         let successor = async {
             let next = self.options.top.is_none().then(|| self.begin())??;
             // After an error, the ordinary receive meets it again and deals with it.
@@ -288,19 +296,25 @@ impl Readers {
     }
 
     async fn fail(&self, Taken { tx, messages, .. }: &Taken, error: &HandlerError) -> Result<Ending, Error> {
-        let (mut policy, holds) = (self.options.policy.clone(), self.options.holds && !error.is_unreadable);
-        if error.kind == FailureKind::Unrecoverable {
-            policy.finally = Finally::ErrorQueue;
-        }
         tx.engine.assess(Assessment { applied: error.is_unreadable.then_some(0), ..Assessment::default() });
         let is_later = matches!(error.kind, FailureKind::Later(_));
         let Some(message) = messages.first().filter(|_| is_later || messages.len() == 1 || tx.engine.is_lost()) else {
             return Ok(Ending::FailedBatch);
         };
-        let failure = error.failure(message, &self.queue, &self.connection.core.host.name);
+        let (failure, policy, holds) = self.terms(Rc::clone(&message.message_id), error);
         let count = async || tx.engine.count_failure(failure.clone(), policy.clone(), Report::default(), holds).await;
         let recovered = self.store(tx, count).await?.filter(|_| !is_later);
         Ok(recovered.map_or(Ending::Deferred, |recovered| Ending::Failed(recovered.next)))
+    }
+
+    /// The failure to count, its policy, and whether the message is put on hold after its last attempt.
+    fn terms(&self, message_id: Rc<str>, error: &HandlerError) -> (Failure, Recoverability, bool) {
+        let mut policy = self.options.policy.clone();
+        if error.kind == FailureKind::Unrecoverable {
+            policy.finally = Finally::ErrorQueue;
+        }
+        let failure = error.failure(message_id, &self.queue, &self.connection.core.host.name);
+        (failure, policy, self.options.holds && !error.is_unreadable)
     }
 
     /// While the disk is full, the transaction keeps its message and only the write is repeated, so no handler runs twice.
@@ -308,7 +322,7 @@ impl Readers {
         let mut is_reported = false;
         loop {
             match write().await {
-                Err(error) if tx.engine.is_open() && !self.control.stopping.is_set() => {
+                Err(error) if error.code().is_trouble() && tx.engine.is_open() && !self.control.stopping.is_set() => {
                     if !std::mem::replace(&mut is_reported, true) {
                         self.report(&error);
                     }

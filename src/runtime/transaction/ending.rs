@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::{Phase, Transaction};
 use crate::base::{Error, ErrorCode, Result};
+use crate::model::rows::RowAddress;
 use crate::model::{Counts, Failure, Loss, Recoverability, Recovered, Report};
 use crate::rules::poison::Attempt;
 use crate::rules::recoverability::Recover;
@@ -20,17 +21,20 @@ impl Transaction {
     /// unknown.
     pub async fn commit(&self) -> Result<()> {
         let state = self.borrow_state().await?;
+        let verbs = match self.with_verdicts(&state.done) {
+            Ok(verbs) => verbs,
+            Err(error) => {
+                self.return_state(state);
+                return Err(error);
+            }
+        };
         self.phase.set(Phase::Committing);
-        let outcome = if state.done.is_empty() {
+        let outcome = if verbs.is_empty() {
             Ok(())
         } else {
             let checks = state.states_read.iter().cloned().map(|read| Rc::new(Verb::CheckGroupState(read)));
-            let stored = self
-                .store_repaired(Rc::new(Verb::All(
-                    checks.chain(state.done.iter().cloned()).collect(),
-                    self.core.gate.closings(),
-                )))
-                .await;
+            let stored =
+                self.store_repaired(Rc::new(Verb::All(checks.chain(verbs).collect(), self.core.gate.closings()))).await;
             stored.inspect(|()| self.core.locks.given_back(self.number))
         };
         if self.reopen_after(&outcome) {
@@ -144,7 +148,7 @@ impl Transaction {
         holds: bool,
     ) -> Result<Option<Recovered>> {
         let first = self.first.borrow_mut().take();
-        let Some((id, row)) = first.filter(|_| !self.is_lost() && !self.is_unstored()) else {
+        let Some(row) = first.filter(|_| !self.is_lost() && !self.is_unstored()) else {
             self.rollback();
             return Ok(None);
         };
@@ -153,13 +157,8 @@ impl Transaction {
             self.phase.set(Phase::Committing);
             self.core.runs.clear();
         }
-        let (attempts, mut marks) = self.attempts.current();
-        marks.applied = marks.applied.or(report.sent);
-        let assessment = self.attempts.assessment.borrow().clone();
-        let reported_at = self.core.host.clock.now();
-        let batch = self.batch.borrow().clone();
         let recover =
-            Recover { id, row, batch, attempts, marks, failure, policy, holds, report, reported_at, assessment };
+            Recover { batch: self.batch.borrow().clone(), ..self.recovery(row, failure, policy, report, holds) };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
         let outcome = self
             .core
@@ -179,6 +178,22 @@ impl Transaction {
             Answer::Recovered(recovered) => Ok(Some(recovered)),
             _ => Err(unexpected()),
         }
+    }
+
+    /// The step that counts a failure of one row.
+    pub(super) fn recovery(
+        &self,
+        (id, row): RowAddress,
+        failure: Failure,
+        policy: Recoverability,
+        report: Report,
+        holds: bool,
+    ) -> Recover {
+        let (attempts, mut marks) = self.attempts.current();
+        marks.applied = marks.applied.or(report.sent);
+        let assessment = self.attempts.assessment.borrow().clone();
+        let reported_at = self.core.host.clock.now();
+        Recover { id, row, batch: Vec::new(), attempts, marks, failure, policy, holds, report, reported_at, assessment }
     }
 
     /// Undoes everything: received messages are ready again, and sent ones are discarded.

@@ -13,6 +13,7 @@ mod batches;
 mod cancellation;
 mod ending;
 mod successor;
+mod verdicts;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -21,6 +22,7 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use uuid::Uuid;
 
+use self::verdicts::FirstReceive;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Class, Loss, Tally};
@@ -72,6 +74,7 @@ pub struct Transaction {
     results: Results,
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
+    first_receive: RefCell<FirstReceive>,
     /// What it has received from lanes, where `cancel` can remove it.
     cancellable: RefCell<Vec<Consume>>,
     /// Its batch across keys, or the one that it reserves.
@@ -118,6 +121,7 @@ impl Transaction {
             waiting: RefCell::default(),
             results: Results::default(),
             first: RefCell::default(),
+            first_receive: RefCell::default(),
             cancellable: RefCell::default(),
             batch: RefCell::default(),
             next_locks: Cell::default(),
@@ -238,7 +242,8 @@ impl Transaction {
         drop(locking);
         match &outcome {
             Ok(Answer::Received(_, consumes)) if consumes.is_empty() => {}
-            Ok(Answer::Received(_, consumes)) => {
+            Ok(Answer::Received(rows, consumes)) => {
+                self.first_receive.borrow_mut().note(rows, consumes);
                 let first = consumes.first().map(|consume| (consume.side, consume.first()));
                 let mut known = self.first.borrow_mut();
                 *known = known.take().or(first);

@@ -55,7 +55,7 @@ async fn part(broker: &Broker, reservation: &Transaction, top: u32) -> (Rc<Trans
 }
 
 /// The first letter of each body is its key.
-async fn fill(shop: &Shop, bodies: &[&str]) {
+pub(super) async fn fill(shop: &Shop, bodies: &[&str]) {
     for body in bodies {
         shop.enqueue_key(QUEUE, &body[..1], body).await;
     }

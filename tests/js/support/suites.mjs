@@ -43,7 +43,7 @@ const IN_CHROMIUM_ALONE = [
 ];
 
 /** These need no browser, so they run once. */
-const WITHOUT_BROWSER = ["maintainer-links", "programs", "repository", "shipped", "test-all", "version"];
+const WITHOUT_BROWSER = ["docs-bulk", "maintainer-links", "programs", "repository", "shipped", "test-all", "version"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no

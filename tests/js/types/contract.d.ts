@@ -167,6 +167,7 @@ export interface Transaction extends Verbs, Views {
 
   readonly signal: AbortSignal;
   progress(progress: Progress): void;
+  fail(message: Pick<Message, "messageId"> | MessageId, error: unknown): void;
 }
 
 export interface Progress { loaded: number; total: number | null }
@@ -358,6 +359,7 @@ export type Verdict = "done" | "retry" | "fail";
 export interface HttpOptions { headers?: HeadersInit | ((request: Request) => HeadersInit | Record<string, string | undefined> | Promise<HeadersInit | Record<string, string | undefined>>); timeout?: number; fetch?: typeof fetch; idempotencyKey?: false | ((key: string) => string) }
 
 export function toStoredRequest(request: Request): Promise<StoredRequest>;
+export function fetchBatch(tx: Transaction, url: string | URL, init: RequestInit & Pick<HttpOptions, "timeout">): Promise<Response>;
 export function replay(options?: HttpOptions): Handler<StoredRequest>;
 export interface StoredRequest {
   url: string; method: string; headers: Record<string, string>; body?: Blob | ArrayBuffer | string;

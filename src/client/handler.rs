@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::base::ErrorCode;
 use crate::client::error::ClientError;
 use crate::client::time::millis;
-use crate::model::{Failure, FailureKind, Thrown, rows};
+use crate::model::{Failure, FailureKind, Thrown};
 
 /// Longer texts of errors are cut, as in the npm package.
 const LONGEST_TEXT: usize = 16_384;
@@ -59,12 +59,12 @@ impl HandlerError {
         Self { kind, name, message: reason.to_string().chars().take(LONGEST_TEXT).collect(), is_unreadable: false }
     }
 
-    pub(crate) fn failure(&self, row: &rows::Message, queue: &Rc<str>, broker: &Rc<str>) -> Failure {
+    pub(crate) fn failure(&self, message_id: Rc<str>, queue: &Rc<str>, broker: &Rc<str>) -> Failure {
         let code = self.is_unreadable.then(|| ErrorCode::ValidationFailed.name().into());
         Failure {
             kind: self.kind,
             error: Thrown { name: self.name.into(), message: self.message.as_str().into(), code },
-            message_id: Rc::clone(&row.message_id),
+            message_id,
             queue: Rc::clone(queue),
             stack: "".into(),
             endpoint: Rc::clone(broker),

@@ -1,0 +1,120 @@
+// One request for a whole batch. Its items have ids, so repeating it is safe, and every doubt ends in a retry.
+import { checked } from "../checked.js";
+import { RetryLater, UnrecoverableError } from "../index.js";
+import type { Transaction } from "../types/broker.js";
+import type { HttpOptions } from "../types/http.js";
+import { type AttemptContext, type AttemptResult, contextOf } from "../util/attempts.js";
+import { invalid } from "../util/errors.js";
+import { isOffline } from "../util/retry-later.js";
+import { type Arrived, drain, pauseOf, readRefusal } from "./answer.js";
+import { fetchWithin, textOf, uploadOf } from "./call.js";
+import { isQueued } from "./queued.js";
+import { neverLeft } from "./send.js";
+import { readUrl, replayOptions } from "./options.js";
+import type { RequestSettings } from "./settings.js";
+import type { Call } from "./target.js";
+import { inTurn, type Upload } from "./uploads.js";
+import { isWebPage, peek } from "./verdict.js";
+
+/** The server refuses the size of the batch, or one of its items. */
+const REFUSED = [400, 409, 413, 422];
+const PAGE = "The answer is a web page, such as a sign-in page or a Wi-Fi login page.";
+const QUEUED = "An offline fetch has queued a copy of the request. Leave the request out of its `match`.";
+
+interface BatchRequest {
+  readonly call: Call;
+  readonly settings: RequestSettings;
+  readonly upload: Upload;
+  readonly context: AttemptContext;
+}
+
+/**
+ * `fetch` for a handler that sends all its messages in one request. Resolves with the response if that is a 2xx from the server and has arrived whole.
+ * Otherwise it rejects with an error that the handler should let through: the batch then waits out an outage or a `Retry-After`, or is split if it may be
+ * too large or have a bad item. docs/recipes/bulk-endpoint.md has the table.
+ *
+ * `init` is that of `fetch`, with `timeout` as for `replay`. The request ends when `tx.signal` aborts.
+ *
+ * Errors: InvalidArgument.
+ */
+export async function fetchBatch(
+  tx: Transaction,
+  url: string | URL,
+  init: RequestInit & Pick<HttpOptions, "timeout">,
+): Promise<Response> {
+  const context = checked(() => readContext(tx));
+  const call = checked(() => readCall(url, init));
+  const settings = replayOptions({ timeout: init?.timeout } as HttpOptions);
+  const upload = await uploadOf(call, settings);
+  const request = { call, settings, upload, context };
+  const result = await inTurn(upload, tx.signal, () => context.runBatch(upload.origin, () => send(request, tx.signal)));
+  if (result.kind === "fail") throw new UnrecoverableError(result.reason);
+  if (result.kind === "retry") throw new RetryLater(result.after, result.reason, { cause: result.cause });
+  return result.value as Response;
+}
+
+function readContext(tx: Transaction): Required<AttemptContext> {
+  const context = contextOf(Object(tx));
+  if (context?.runBatch === undefined) throw invalid("tx", "must be the transaction that the handler got");
+  return context as Required<AttemptContext>;
+}
+
+function readCall(url: string | URL, init: RequestInit): Call {
+  const input = readUrl(url, "url");
+  try {
+    // Here a mistake throws. From `fetch`, it would look like an outage.
+    return { input: new Request(input, init).url, init: { ...init } };
+  } catch (error) {
+    throw invalid("init", `is not valid for \`fetch\` (${textOf(error)})`);
+  }
+}
+
+async function send(
+  { call, settings, upload, context }: BatchRequest,
+  aborted: AbortSignal,
+): Promise<AttemptResult<Response>> {
+  const wasOffline = isOffline();
+  const either = new AbortController();
+  const signals = [aborted, call.init.signal];
+  const follow = (): void => {
+    for (const signal of signals) if (signal?.aborted) either.abort(signal.reason);
+  };
+  for (const signal of signals) signal?.addEventListener("abort", follow);
+  follow();
+  try {
+    return await fetchWithin(call, settings, upload, either.signal, (arrived) => {
+      const pause = pauseOf(arrived);
+      if (pause !== undefined) context.pause?.(upload.origin, pause);
+      return judge(arrived, pause);
+    });
+  } catch (cause) {
+    aborted.throwIfAborted();
+    const effect = neverLeft(cause, wasOffline) ? "unsent" : "possible";
+    return { kind: "retry", reason: textOf(cause), cause, effect, health: "unknown", isOwn: !isOffline() };
+  } finally {
+    for (const signal of signals) signal?.removeEventListener("abort", follow);
+  }
+}
+
+async function judge(arrived: Arrived, pause: number | undefined): Promise<AttemptResult<Response>> {
+  const { response } = arrived;
+  const { ok, status } = response;
+  // A server may apply some items before it refuses one.
+  const evidence = { effect: "possible", health: "unknown" } as const;
+  if (response.redirected) {
+    drain(arrived);
+    const reason = `The server redirected the request to ${response.url}. If that is no sign-in page, send the request there.`;
+    return { kind: "retry", reason, ...evidence };
+  }
+  if (ok) {
+    // A body that breaks off is the link's failure, and must not become the handler's.
+    await peek(response, Infinity);
+    if (isQueued(response)) return { kind: "retry", reason: QUEUED, ...evidence };
+    if (await isWebPage(arrived)) return { kind: "retry", reason: PAGE, ...evidence };
+    return { kind: "done", value: response, ...evidence };
+  }
+  const { description: reason } = await readRefusal(arrived);
+  if (REFUSED.includes(status)) return { kind: "fail", reason, headers: {}, ...evidence };
+  const isOwn = status === 408 || (status >= 500 && status !== 503);
+  return { kind: "retry", reason, after: pause, isFirm: pause !== undefined, isOwn, ...evidence };
+}

@@ -1,0 +1,112 @@
+//! How a handler fails single messages of its batch. `rules::verdicts` has what the commit then does.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use uuid::Uuid;
+
+use super::Transaction;
+use crate::base::ids::text;
+use crate::base::{Error, Result, Value};
+use crate::model::delayed::run::read_ids;
+use crate::model::{Failure, Recoverability, Recovered, Report, Rows};
+use crate::rules::consume::Consume;
+use crate::rules::removal::Marks;
+use crate::rules::verdicts::{Item, Verdicts};
+use crate::verbs::Verb;
+
+/// What a transaction got from its first receive.
+#[derive(Default)]
+pub(super) struct FirstReceive {
+    ids: Vec<Value>,
+    consumes: Vec<Consume>,
+    /// Empty until a message is looked up, which most handlers never do.
+    items: Vec<Item>,
+    counted: Rc<RefCell<Vec<Recovered>>>,
+}
+
+impl FirstReceive {
+    pub(super) fn note(&mut self, rows: &[Rows], consumes: &[Consume]) {
+        if self.consumes.is_empty() {
+            (self.ids, self.consumes) = (rows.iter().map(|rows| rows.ids.clone()).collect(), consumes.to_vec());
+        }
+    }
+
+    /// A message, and those after it.
+    fn find(&mut self, message_id: &str) -> Result<(&mut Item, &mut [Item])> {
+        if self.items.is_empty() {
+            let mut ids = self.ids.iter().flat_map(read_ids);
+            for consume in &self.consumes {
+                for (index, id) in (0..consume.count()).zip(&mut ids) {
+                    self.items.push(Item { id, row: consume.one(index, id), failure: None });
+                }
+            }
+        }
+        let id = Uuid::try_parse(message_id).ok().filter(|id| *text(*id) == *message_id);
+        let index = self.items.iter().position(|item| Some(item.id) == id);
+        let found = index.and_then(|index| self.items.get_mut(index..)?.split_first_mut());
+        found.ok_or_else(|| Error::invalid_argument("message", "is not one of the messages that this handler got"))
+    }
+}
+
+impl Transaction {
+    /// How many of the messages that follow one in its batch have to wait if it [fails](Self::fail_message).
+    ///
+    /// # Errors
+    /// As `fail_message`.
+    pub fn held_up_by(&self, message_id: &str) -> Result<usize> {
+        self.check_open()?;
+        let mut received = self.first_receive.borrow_mut();
+        let (item, later) = received.find(message_id)?;
+        Ok(later.iter().take_while(|later| item.holds_up(&later.row)).count())
+    }
+
+    /// Makes the commit count a failure of the message `failure.message_id`, as [`recover_with`](Self::recover_with) would,
+    /// or with `holds` as [`recover_or_hold`](Self::recover_or_hold). The later messages of its key or conversation stay
+    /// in the queue, and all others are done.
+    ///
+    /// If one of those later messages has not failed itself and the transaction has other verbs, these may be for that
+    /// message, and would be repeated with it. `commit` then fails with `InvalidArgument` and leaves the transaction open.
+    ///
+    /// # Errors
+    /// `InvalidArgument` if the message is not from the transaction's first receive; `TransactionClosed`.
+    pub fn fail_message(&self, failure: Failure, policy: Recoverability, report: Report, holds: bool) -> Result<()> {
+        self.check_open()?;
+        let mut received = self.first_receive.borrow_mut();
+        let (item, _) = received.find(&failure.message_id)?;
+        let mut recover = self.recovery((item.row.side, item.row.first()), failure, policy, report, holds);
+        // The commit clears the marks once for all messages.
+        recover.marks = Marks { sides: Vec::new(), ..recover.marks };
+        item.failure = Some(Rc::new(recover));
+        Ok(())
+    }
+
+    /// After the commit: what follows the failures that it has counted, in the order of the batch.
+    pub fn counted_failures(&self) -> Vec<Recovered> {
+        self.first_receive.borrow().counted.borrow().clone()
+    }
+
+    /// The verbs to commit. If messages have failed, their verdicts take the place of the first receive.
+    pub(super) fn with_verdicts(&self, done: &[Rc<Verb>]) -> Result<Vec<Rc<Verb>>> {
+        let (mut verbs, received) = (done.to_vec(), self.first_receive.borrow());
+        let has_failures = received.items.iter().any(|item| item.failure.is_some());
+        let Some(first) = verbs.iter_mut().find(|verb| has_failures && matches!(***verb, Verb::Consume(..))) else {
+            return Ok(verbs);
+        };
+        let (attempts, marks) = self.attempts.current();
+        let verdicts =
+            Verdicts { items: received.items.clone(), attempts, marks, counted: Rc::clone(&received.counted) };
+        let mut further = Vec::new();
+        for verb in done.iter().filter(|verb| !Rc::ptr_eq(verb, first)) {
+            verb.consumes(&mut further);
+        }
+        if done.len() > 1 && verdicts.leave_unfailed_rows(&further) {
+            let problem = "can't fail alone, because the transaction has also received later messages of its key or conversation. Throw the error instead";
+            return Err(Error::invalid_argument("message", problem));
+        }
+        // The handler may have changed the bodies of the messages that stay.
+        self.core.runs.clear();
+        *first = Rc::new(Verb::Verdicts(verdicts, Rc::clone(&self.results)));
+        Ok(verbs)
+    }
+}
