@@ -9,7 +9,7 @@ mount! {
     one_call_and_one_result_serve_many_keys,
     one_bad_message_of_a_hundred_fails_alone_within_twenty_calls,
     a_server_that_takes_only_sixty_items_still_gets_batches,
-    retry_later_postpones_the_batch_whole,
+    a_bulk_endpoint_that_was_offline_refuses_one_item,
     an_unreadable_body_fails_alone_and_reaches_no_handler,
 }
 
@@ -58,18 +58,24 @@ async fn a_server_that_takes_only_sixty_items_still_gets_batches(shop: Shop) -> 
     Ok(())
 }
 
-async fn retry_later_postpones_the_batch_whole(shop: Shop) -> Result<()> {
+async fn a_bulk_endpoint_that_was_offline_refuses_one_item(shop: Shop) -> Result<()> {
     fill(&shop, 30).await?;
     let (orders, log) = (&shop.orders, shop.handled.writer());
+    let is_online = std::cell::Cell::new(false);
     let post = async move |items: Vec<(MessageId, u32)>| {
         log(u32::try_from(items.len()).unwrap());
-        Err::<(), _>("offline")
+        if is_online.replace(true) { Ok([(items[7].0, "no soup")]) } else { Err("offline") }
     };
-    let _worker = orders.worker().handler_timeout(secs(60)).activate_across_keys(100, async move |messages, _tx| {
+    let _worker = orders.worker().handler_timeout(secs(60)).activate_across_keys(100, async move |messages, tx| {
         let items: Vec<_> = messages.into_iter().map(|message| (message.id, message.body)).collect();
-        post(items).await.map_err(HandlerError::retry_later)
+        let refused = post(items).await.map_err(HandlerError::retry_later)?;
+        for (id, reason) in refused {
+            tx.fail(id, HandlerError::give_up(reason))?;
+        }
+        Ok(())
     });
     assert_eq!((shop.handled_after(0).await, shop.handled_after(1).await), (vec![30], vec![30]));
+    assert_eq!(shop.states().await, [(7, Failed)]);
     Ok(())
 }
 

@@ -1,8 +1,9 @@
 //! `fail_message`: what one commit does with a batch of which some messages have failed.
 
 use pocket_broker::FailureKind::{Later, Ordinary, Unrecoverable};
+use pocket_broker::definitions::QueueOptions;
 use pocket_broker::error::ErrorCode;
-use pocket_broker::{Failure, Finally, Next, QueueOptions, Rows};
+use pocket_broker::{Failure, Finally, Next, Rows};
 
 use super::batches::fill;
 use super::costs::cost;
@@ -68,7 +69,7 @@ async fn later_messages_of_a_key_stay_and_only_a_first_one_has_its_failure_count
         commit(shop, &[&refused[..], &[("a2", Later(None))]].concat()).await,
         ["a2 retrying 0", "a3 ready 0", "b1 failed 1", "b2 failed 1", "b3 ready 0", "b4 ready 0"]
     );
-    assert!(list(&shop.broker, &all()).await.iter().all(|row| row.may_be_applied && !row.running));
+    assert!(list(&shop.broker, &all()).await.iter().all(|row| row.may_be_applied() && !row.is_running()));
     shop.pass(1_000.0).await;
     assert_eq!(drain(&shop.broker).await, ["a2", "a3", "b3", "b4"]);
 }

@@ -77,6 +77,69 @@ inPage(
   },
 );
 
+inPage("tx.fail in a handler object skips the rest of a dialog, and retries its message alone", async (h) => {
+  const broker = await h.open({ definitions: { queues: { jobs: {}, replies: {} } } });
+  const dialog = await broker.beginDialog({ from: "replies", to: "jobs" });
+  for (const body of [1, 2, 3]) await dialog.send("DEFAULT", body);
+  const [calls, events] = [[], []];
+  broker.addEventListener("message-failed", ({ detail }) => events.push(detail.next));
+  const DEFAULT = (message, tx) => {
+    calls.push(message.body);
+    if (message.body === 2) tx.fail(message, new Error("no"));
+  };
+  const drained = await broker.drain(
+    "jobs",
+    { DEFAULT },
+    { top: 9, recoverability: { immediateRetries: 1, delayedRetries: 0 } },
+  );
+  h.equal(
+    [calls, events, drained],
+    [[1, 2, 2, 3], ["immediate", "error-queue"], { handled: 2, failed: 1, remaining: 0 }],
+  );
+});
+
+inPage("tx.fail keeps the answer that a wrapped replay got for that message", async (h) => {
+  const { replay } = await import("pocket-broker/http");
+  const broker = await h.open({ definitions: { queues: { jobs: {} } } });
+  broker.addEventListener("message-failed", () => {});
+  for (const key of [422, 404, 204]) await broker.enqueue("jobs", { method: "POST", url: `${origin}/${key}` }, { key });
+  const send = replay({ fetch: async (url) => new Response(null, { status: Number(url.slice(-3)) }) });
+  const handler = async (messages, tx) => {
+    for (const message of messages) await send([message], tx).catch((error) => tx.fail(message, error));
+  };
+  await broker.drain("jobs", handler, { acrossKeys: true });
+  h.equal(
+    (await broker.pending("jobs").toArray()).map(({ headers }) => headers.HttpStatus),
+    ["422", "404"],
+  );
+});
+
+inPage("tx.fail and fetchBatch name a wrong argument", async (h) => {
+  const { fetchBatch } = await import("pocket-broker/http");
+  const broker = await h.open({ definitions: { queues: { jobs: {} } } });
+  const [, id] = await broker.enqueueMany("jobs", [1, 2]);
+  const found = [];
+  const refuse = (call) =>
+    Promise.resolve()
+      .then(call)
+      .catch(({ code, details }) => found.push(details.argument ?? code));
+  await broker.transaction(async (tx) => {
+    const [message] = await tx.receive("jobs", { top: 1 });
+    await refuse(() => tx.fail(message, "no"));
+    await refuse(() => fetchBatch(tx, "/", {}));
+  });
+  let over;
+  await broker.drain("jobs", async (messages, tx) => {
+    over = tx;
+    for (const wrong of [messages, undefined, "7"]) await refuse(() => tx.fail(wrong, "no"));
+    await refuse(() => fetchBatch(tx, new Request("/"), {}));
+    await refuse(() => fetchBatch(tx, "/", { body: "a GET has none" }));
+    await refuse(() => fetchBatch(tx, "/", { timeout: -1 }));
+  });
+  await refuse(() => over.fail(id, "late"));
+  h.equal(found, ["message", "tx", "message", "message", "message", "url", "init", "timeout", "TransactionClosed"]);
+});
+
 inPage("replay refuses acrossKeys, in activate, drain and handleSync", async (h) => {
   const [{ replay }, { handleSync }] = await Promise.all([
     import("pocket-broker/http"),

@@ -46,7 +46,8 @@ class Field extends BaseWorld {
     this.app = await runRecipe({ ...api, openBroker });
   }
 
-  save = (values, meters = Infinity) => Promise.all(values.map((value) => this.app.save({ meter: value % meters, value })));
+  save = (values, meters = Infinity) =>
+    Promise.all(values.map((value) => this.app.save({ meter: value % meters, value })));
   pending = () => this.app.broker.pending("readings").toArray();
   states = async () => (await this.pending()).map(({ body, state }) => `${body.value} ${state}`).sort();
 
@@ -120,13 +121,21 @@ inField("retryNow ends the pause", async (field) => {
 });
 
 const broken = () => new Response(new ReadableStream({ pull: (stream) => stream.error(new TypeError("reset")) }));
-const TOO_LARGE = { "a drop": drop, "a stall": () => new Promise(() => {}), "a broken answer": broken, 413: () => status(413) };
+const TOO_LARGE = {
+  "a drop": drop,
+  "a stall": () => new Promise(() => {}),
+  "a broken answer": broken,
+  413: () => status(413),
+};
 for (const [name, fault] of Object.entries(TOO_LARGE)) {
   inField(`after ${name}, a batch shrinks until it gets through`, async (field) => {
     field.answer = (values) => values.length > 10 && fault();
     await field.save(range(40), 1);
     await field.clock.sleep(2 * MINUTE);
-    assert.deepEqual([field.requests.map(({ length }) => length), field.stored], [[40, 20, 10, 10, 20, 10, 10], range(40)]);
+    assert.deepEqual(
+      [field.requests.map(({ length }) => length), field.stored],
+      [[40, 20, 10, 10, 20, 10, 10], range(40)],
+    );
   });
 }
 

@@ -28,7 +28,7 @@ withPages("a bulk endpoint stores each reading once, in its meter's order, despi
     const stored = new Map();
     let [requests, losses] = [0, 0];
     h.watchFetch(async (real, url, init) => {
-      if (url !== "/api/readings") return real(url, init);
+      if (!String(url).endsWith("/api/readings")) return real(url, init);
       const items = JSON.parse(init.body);
       requests += 1;
       if (requests <= 2) return new Response("Sign in", { headers: { "Content-Type": "text/html" } });
