@@ -74,6 +74,7 @@ function scenario(title, steps) {
       const body = await text(request);
       api.requests.push({ method, url, headers, body });
       if (api.link === "down" || (api.link === "reads" && method !== "GET")) return response.destroy();
+      if (api.link === "misrouted") return response.writeHead(404).end();
       const key = headers["idempotency-key"] ?? {};
       if (!answers.has(key)) answers.set(key, answer(api, request, body));
       if (api.link === "losesAnswers" && method !== "GET") return response.destroy();
@@ -170,6 +171,25 @@ for (const when of ["online", "offline", "before the refusal"])
       { id: 4, title: "child", parent: 3 },
       { id: 5, title: "grandchild", parent: 4 },
     ]);
+  });
+
+for (const [method, json, left] of [
+  ["DELETE", undefined, []],
+  ["PATCH", { title: "newer" }, ["newer"]],
+])
+  scenario(`a ${method} does not take the place of a failed create that the server has applied`, async (tab, api) => {
+    api.link = "losesAnswers";
+    const path = `/tasks/${(await tab.call("POST", "/tasks", { title: "new" })).json.id}`;
+    api.link = "misrouted";
+    await tab.page.evaluate("offline.flush()");
+    await tab.until(1);
+    api.link = "up";
+    assert.equal((await tab.call(method, path, json)).status, 424);
+    await tab.page.evaluate("offline.retry()");
+    await tab.reconnect();
+    await tab.call(method, path, json);
+    await tab.reconnect();
+    assert.deepEqual(titles(api.list("/tasks")), ["one", "two", ...left]);
   });
 
 scenario("a queued correction outlives the row of its refused create", async (tab, api) => {
