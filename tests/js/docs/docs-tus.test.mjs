@@ -256,16 +256,20 @@ withApp(
 );
 
 withApp(
-  "an upload that is cancelled while it waits is removed from the server at the next page load",
+  "an upload that is cancelled while it waits is removed from the server at the next page load that reaches it",
   async (tab, server) => {
     server.faults = { PATCH: 503, HEAD: 503 };
     const messageId = await tab.enqueue(SMALL);
     await tab.waitsAfter("HEAD");
     await until(tab.page, (id) => globalThis.app.broker.cancel("uploads", { messageId: id }), messageId);
     await server.holds(0);
+    server.faults = { DELETE: 503 };
+    await Promise.all([tab.page.waitForResponse((response) => response.request().method() === "DELETE"), tab.reload()]);
+    assert.equal(await tab.storedUrls(), 1);
+    server.faults = {};
     await Promise.all([tab.reload(), once(server.tus, EVENTS.POST_TERMINATE)]);
     await server.holds();
-    assert.equal(await tab.storedUrls(), 0);
+    await tab.forgetsUrls();
   },
 );
 
