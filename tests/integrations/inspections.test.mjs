@@ -26,6 +26,7 @@ const SENT = "Sent.";
 const OFFLINE = "Waiting. Will be sent when you are online.";
 const SIGNED_OUT = "Waiting. Will be sent when you sign in.";
 const UNREACHABLE = "Waiting. The last attempt did not get through. Will try again.";
+const IN_DOUBT = "Refused. An earlier attempt may have been saved. Discard does not delete it from the server.";
 const WRONG_FORMAT = "Refused. Only JPEG and PNG photos are accepted.";
 
 /** @type {(state: string, ...texts: string[]) => string[]} */
@@ -329,4 +330,27 @@ test("a refused finding holds up later ones, until a retry succeeds or it is dis
     ["Depot", "Rust"],
   ]);
   assert.deepEqual(await sql("select id from inspections_photo"), []);
+});
+
+test("a record that the server may have can be retried, but is not discarded without a warning", async (t) => {
+  const { page, inspections } = await begin(t);
+  // A gateway loses the first answer, and refuses the repeat.
+  const statuses = [502, 404];
+  const devtools = await page.createCDPSession();
+  devtools.on("Fetch.requestPaused", ({ requestId }) => {
+    const responseCode = statuses.shift();
+    if (!responseCode) return devtools.send("Fetch.continueRequest", { requestId });
+    return devtools.send("Fetch.fulfillRequest", { requestId, responseCode, body: btoa("Gateway") });
+  });
+  await devtools.send("Fetch.enable", { patterns: [{ urlPattern: "*/api/inspections*", requestStage: "Response" }] });
+  await add(page, "Depot");
+  await shows(page, all(IN_DOUBT, "Depot"));
+  await click(page, "[aria-label='Retry Depot']");
+  await shows(page, all(SENT, "Depot"));
+
+  // As if another tab had retried it while this one asked for confirmation.
+  await page.evaluate(`document.querySelector("[aria-label='Discard Depot']").click()`);
+  await page.waitForSelector("#problem:not(:empty)", { visible: true });
+  await shows(page, all(SENT, "Depot"));
+  assert.deepEqual(await inspections(), [["inspector", "Depot"]]);
 });

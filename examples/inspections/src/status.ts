@@ -18,10 +18,12 @@ export interface Status {
 }
 
 /** Django REST Framework answers `{ detail: "…" }` or `{ field: ["…"] }`. */
-function refusalOf({ headers }: PendingMessage): string {
+function refusalOf({ headers, mayBeApplied }: PendingMessage): string {
   try {
     return Object.values(JSON.parse(headers["HttpBody"])).flat().join(" ");
   } catch {
+    // Django would have recognised a repeat, but this answer is from something else, such as a gateway.
+    if (mayBeApplied) return "An earlier attempt may have been saved. Discard does not delete it from the server.";
     return "The server did not accept it.";
   }
 }

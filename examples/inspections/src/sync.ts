@@ -47,10 +47,13 @@ export async function startSync(db: UserDatabase, show: (pending?: PendingMessag
   return {
     resume: () => broker.retryNow("changes", { state: "retrying" }),
     retry: (key: string) => broker.retryNow("changes", { key }),
-    discard: (keys: string[]) =>
-      db.transaction("rw", db.entries, db.outbox, async () => {
+    async discard(keys: string[]) {
+      const refused = await broker.pending("changes", { key: keys[0], state: "failed" }).first();
+      if (!refused) throw new Error("It was not discarded, because another tab has retried it.");
+      await db.transaction("rw", db.entries, db.outbox, async () => {
         for (const key of keys) await stageCancel(db.outbox, "changes", { key });
         await db.entries.bulkDelete(keys);
-      }),
+      });
+    },
   };
 }

@@ -116,7 +116,8 @@ function drawRow(
   };
   button("retry", async () => offline?.retry({ messageId: row.blockedBy ?? messageId }));
   button("discard", async () => {
-    if (confirm(`${texts.confirm}\n${label}`) && (await offline?.cancel({ messageId })) === 0) throw new Error();
+    const question = `${texts.confirm}\n${label}${row.mayBeApplied ? `\n${texts.earlier}` : ""}`;
+    if (confirm(question) && (await offline?.cancel({ messageId })) === 0) throw new Error();
   });
   if (isRefused && isForm(row.body)) button("fix", async () => openForm(row));
   else item.querySelector("[part=fix]")?.remove();

@@ -18,6 +18,13 @@ test("a row follows its request through each state, and shows no secret and no m
   await shows(page, "offline");
   assert.equal(await textOf(page, "label"), "<b>Milk, 2");
 
+  await page.evaluate(`${ELEMENT}.texts = { earlier: "DOUBT" }`);
+  /** Whether Discard warns, and whether the request may have been applied. */
+  const doubts = () =>
+    page.evaluate(`confirm = (text) => void (window.question = text); ${part("discard")}.click();
+      [question.includes("DOUBT"), offline.unsent.getSnapshot()[0].mayBeApplied]`);
+  assert.equal(...(await doubts()));
+
   const json = { "Content-Type": "application/json" };
   for (const [answer, state, reason = ""] of [
     [redirect("/enter/"), "signIn"],
@@ -35,6 +42,7 @@ test("a row follows its request through each state, and shows no secret and no m
       { polling: 20 },
     );
     assert.ok(await page.evaluate(`${ELEMENT}.shadowRoot.activeElement === ${part("retry")}`));
+    if (state === "failing") assert.deepEqual(await doubts(), [true, true]);
   }
 
   await page.evaluate(`Object.assign(${ELEMENT}, { texts: { retry: "Nochmal" }, label: (row) => row.body.method });
