@@ -138,6 +138,7 @@ export const SLOW = [
   "encode",
   "docs-nats",
   "docs-offline-sync",
+  "docs-related",
   "docs-reminder",
   "background-sync-frame",
   "fetch-leaving",
