@@ -45,7 +45,8 @@ impl HandlerError {
     }
 
     /// No retry can succeed. The message moves to the error queue, or with [`Finally::Hold`](super::Finally::Hold) is put
-    /// on hold.
+    /// on hold. It also moves there with [`Finally::RetryForever`](super::Finally::RetryForever), whereas JavaScript
+    /// keeps retrying an `UnrecoverableError` under `"retry-forever"`.
     pub fn give_up(reason: impl Display) -> Self {
         Self::new(FailureKind::Unrecoverable, "UnrecoverableError", &reason)
     }

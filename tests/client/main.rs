@@ -17,6 +17,7 @@ mod first_example;
 #[cfg(not(target_arch = "wasm32"))]
 mod native;
 mod queues;
+mod reader_cases;
 mod workers;
 
 #[cfg(target_arch = "wasm32")]

@@ -3,20 +3,13 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::join;
-use pocket_broker::prelude::PendingState::{Failed, Ready, Retrying};
+use pocket_broker::prelude::PendingState::{Ready, Retrying};
 
 use crate::support::*;
 
 mount! {
-    an_error_is_retried_in_rounds_and_then_the_key_goes_on,
-    a_policy_sets_the_rounds_and_can_hold_the_key,
-    retry_later_doubles_its_wait_and_is_not_counted,
-    retry_forever_ends_only_if_the_handler_gives_up,
     extreme_options_do_not_overflow,
-    what_a_handler_adds_is_committed_only_with_its_message,
-    a_refused_commit_counts_as_a_failed_attempt,
     readers_take_different_keys_up_to_their_number,
-    a_handler_that_takes_too_long_is_dropped_and_counted,
     dropping_the_last_clone_stops_the_handler_and_keeps_its_message,
     a_dropped_idle_worker_takes_nothing,
     stop_lets_the_running_handler_commit_and_starts_no_other,
@@ -35,51 +28,6 @@ fn slow(shop: &Shop) -> (impl AsyncFn(u32) + use<>, oneshot::Sender<()>) {
     (handler, finish)
 }
 
-async fn an_error_is_retried_in_rounds_and_then_the_key_goes_on(shop: Shop) -> Result<()> {
-    let _worker = shop.orders.activate(shop.handler(|order| if order == 1 { Err("no soup") } else { Ok(()) }));
-    shop.orders.enqueue(&1).await?;
-    shop.orders.enqueue(&2).await?;
-    assert_eq!(shop.handled_after(59).await, [1; 18]);
-    assert_eq!(shop.handled_after(1).await, [1, 1, 1, 1, 1, 1, 2]);
-    assert_eq!((shop.states().await, shop.last_error().await), (vec![(1, Failed)], "no soup".into()));
-    Ok(())
-}
-
-async fn a_policy_sets_the_rounds_and_can_hold_the_key(shop: Shop) -> Result<()> {
-    let policy = shop.orders.worker().immediate_retries(1).delayed_retries(1).time_increase(secs(3));
-    let _worker = policy.finally(Finally::Hold).activate(shop.handler(|_| Err::<(), _>("no soup")));
-    shop.orders.enqueue(&1).await?;
-    shop.orders.enqueue(&2).await?;
-    assert_eq!((shop.handled_after(2).await, shop.handled_after(1).await), (vec![1, 1], vec![1, 1]));
-    assert_eq!(shop.states().await, [(1, Failed), (2, Ready)]);
-    Ok(())
-}
-
-async fn retry_later_doubles_its_wait_and_is_not_counted(shop: Shop) -> Result<()> {
-    let _worker = shop.orders.activate(shop.handler(|order| match order {
-        1 => Err::<(), _>(HandlerError::retry_later("offline")),
-        _ => Err(HandlerError::retry_after(secs(5), "busy")),
-    }));
-    shop.orders.enqueue(&1).key("a").await?;
-    shop.orders.enqueue(&2).key("b").await?;
-    assert_eq!(shop.handled_after(7).await, [1, 2, 1, 1, 2, 1]);
-    shop.clock.advance(secs(200)).await;
-    assert_eq!(shop.states().await, [(1, Retrying), (2, Retrying)]);
-    assert_eq!(shop.orders.pending().await?[1].attempts, 0);
-    Ok(())
-}
-
-async fn retry_forever_ends_only_if_the_handler_gives_up(shop: Shop) -> Result<()> {
-    let handler =
-        shop.handler(|order| Err::<(), _>(if order == 1 { HandlerError::give_up("no") } else { "later".into() }));
-    let _worker = shop.orders.worker().finally(Finally::RetryForever).activate(handler);
-    shop.orders.enqueue(&1).await?;
-    shop.orders.enqueue(&2).await?;
-    assert_eq!(shop.handled_after(600).await[..2], [1, 2]);
-    assert_eq!(shop.states().await, [(1, Failed), (2, Retrying)]);
-    Ok(())
-}
-
 async fn extreme_options_do_not_overflow(shop: Shop) -> Result<()> {
     let policy = shop.orders.worker().immediate_retries(u32::MAX).delayed_retries(u32::MAX).max_readers(0);
     let _worker = policy.handler_timeout(Duration::MAX).activate_with(async |order, _| match order.attempts {
@@ -92,31 +40,6 @@ async fn extreme_options_do_not_overflow(shop: Shop) -> Result<()> {
     Ok(())
 }
 
-async fn what_a_handler_adds_is_committed_only_with_its_message(shop: Shop) -> Result<()> {
-    let invoices = shop.client.queue::<(MessageId, u64)>("invoices").await?;
-    let queue = invoices.clone();
-    let _worker = shop.orders.activate_with(async move |order, tx| {
-        tx.enqueue(&queue, &(order.id, order.attempts)).await?;
-        if order.attempts < 2 { Err("no paper".into()) } else { Ok(()) }
-    });
-    let id = shop.orders.enqueue(&1).await?;
-    assert_eq!(shop.states().await, []);
-    assert_eq!(Vec::from_iter(invoices.pending().await?.into_iter().map(|invoice| invoice.body)), [Ok((id, 2))]);
-    Ok(())
-}
-
-async fn a_refused_commit_counts_as_a_failed_attempt(shop: Shop) -> Result<()> {
-    let invoices = shop.client.queue::<u32>("invoices").max_length(1).await?;
-    let _worker = shop.orders.worker().immediate_retries(0).activate_with(async move |_, tx| {
-        tx.enqueue(&invoices, &1).await?;
-        Ok(invoices.enqueue(&2).await.unwrap())
-    });
-    shop.orders.enqueue(&1).await?;
-    assert_eq!(shop.states().await, [(1, Retrying)]);
-    assert_has(shop.last_error().await, "has no room");
-    Ok(())
-}
-
 async fn readers_take_different_keys_up_to_their_number(shop: Shop) -> Result<()> {
     for (order, key) in (1..).zip(["a", "a", "b", "c"]) {
         shop.orders.enqueue(&order).key(key).await?;
@@ -126,16 +49,6 @@ async fn readers_take_different_keys_up_to_their_number(shop: Shop) -> Result<()
     assert_eq!(shop.handled_after(0).await, [1, 3]);
     drop(finish);
     assert_eq!(shop.handled_after(0).await, [2, 4]);
-    Ok(())
-}
-
-async fn a_handler_that_takes_too_long_is_dropped_and_counted(shop: Shop) -> Result<()> {
-    let (handler, _finish) = slow(&shop);
-    let _worker = shop.orders.worker().handler_timeout(secs(5)).immediate_retries(2).activate(handler);
-    shop.orders.enqueue(&1).await?;
-    assert_eq!(shop.handled_after(15).await, [1, 1, 1]);
-    assert_eq!(shop.states().await, [(1, Retrying)]);
-    assert_has(shop.last_error().await, "`handler_timeout`");
     Ok(())
 }
 

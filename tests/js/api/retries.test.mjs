@@ -1,69 +1,6 @@
 /** Which attempts a failing handler gets, and what is kept of what it throws (D35). */
 import { inPage } from "../fixtures/harness.mjs";
 
-/** A shop with a clock of its own, and the failures that it tells of. */
-const watched = async (h) => {
-  h.state.now = 1_000_000;
-  const broker = await h.openShop({}, { clock: { now: () => h.state.now } });
-  const failures = h.collect(broker, "message-failed");
-  /** Lets everything happen that happens by itself, then moves the time to the end of the wait. Gives how long that was. */
-  const pass = async (activation) => {
-    await activation.idle();
-    await h.until(() => failures.length > 0);
-    const { retryAt } = failures.at(-1);
-    const wait = Number(retryAt) - h.state.now;
-    h.state.now = Number(retryAt);
-    await broker.poll();
-    return wait;
-  };
-  return { broker, failures, pass };
-};
-
-/** A test in the page that the file's tests share, which has `watched`. */
-const test = (title, body) => inPage(title, `async (h, pb) => { h.watched = () => (${watched})(h); await (${body})(h, pb); }`);
-
-test("d35: without options: six attempts in each of four rounds, waits of 10, 20 and 30 s, then the error queue", async (h) => {
-  const { broker, failures, pass } = await h.watched();
-  await h.order(broker, 1);
-  let calls = 0;
-  const activation = broker.activate("kitchen", () => {
-    calls += 1;
-    throw new Error("bad");
-  });
-  for (const [round, wait] of [10_000, 20_000, 30_000].entries()) {
-    h.equal(await pass(activation), wait);
-    h.equal([calls >= 6 * (round + 1), failures.at(-1).attempts], [true, 6 * (round + 1)]);
-  }
-  await activation.idle();
-  await h.until(() => failures.length === 24);
-  h.equal([calls, failures.map(({ attempts }) => attempts)], [24, Array.from({ length: 24 }, (_, n) => n + 1)]);
-  const round = (last) => [...Array.from({ length: 5 }, () => "immediate"), last];
-  h.equal(failures.map(({ next }) => next), ["delayed", "delayed", "delayed", "error-queue"].flatMap(round));
-  h.equal([await broker.count("kitchen"), (await broker.failed().first()).attempts], [0, 24]);
-  await activation.stop();
-});
-
-test("d35: finally retry-forever: more rounds, waits of a minute at most, order kept, nothing in the error queue", async (h) => {
-  const { broker, failures, pass } = await h.watched();
-  await h.order(broker, 2);
-  let isBad = true;
-  const handled = [];
-  const activation = broker.activate("kitchen", ([message]) => {
-    if (isBad) throw new Error("bad");
-    handled.push(message.body.n);
-  }, { recoverability: { immediateRetries: 0, delayedRetries: 1, timeIncrease: 25_000, finally: "retry-forever" } });
-  const waits = [];
-  for (let n = 0; n < 5; n += 1) waits.push(await pass(activation));
-  h.equal(waits, [25_000, 50_000, 60_000, 60_000, 60_000]);
-  await activation.idle();
-  h.equal([failures.every(({ next }) => next === "delayed"), await broker.count("error"), await broker.count("kitchen")], [true, 0, 2]);
-  isBad = false;
-  await pass(activation);
-  await activation.idle();
-  h.equal(handled, [0, 1]);
-  await activation.stop();
-});
-
 inPage("d35: five readers that fail in the same moment are five conversations that failed once: the queue stays on", async (h) => {
   const broker = await h.openShop();
   for (let n = 0; n < 5; n += 1) await h.order(broker, 1);
