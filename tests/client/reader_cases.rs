@@ -25,15 +25,18 @@ async fn a_worker_gives_the_results_of_the_table(_: Shop) -> Result<()> {
 async fn run(case: &Value) -> Result<[(&'static str, Vec<String>); 3]> {
     let Shop { client, clock, errors, .. } = Shop::open().await;
     let jobs = client.queue::<String>("jobs").await?;
-    for name in case["messages"].as_str().unwrap().split(' ') {
+    let messages = case["messages"].as_str().unwrap();
+    for name in messages.split(' ') {
         let (enqueue, key) = (jobs.enqueue(&name.into()), name.chars().next().unwrap());
         if key == 'u' { enqueue.unordered() } else { enqueue.key(key) }.await?;
     }
     for key in 0..case["more"].as_u64().unwrap_or(0) {
-        jobs.enqueue(&"more".into()).key(key).await?;
+        let enqueue = jobs.enqueue(&"more".into());
+        if messages.starts_with('u') { enqueue.unordered() } else { enqueue.key(key) }.await?;
     }
     let (written, full) = (client.queue("written").await?, client.queue("full").max_length(1).await?);
-    let script = Script { steps: case["handler"].clone(), seen: RefCell::default(), written: written.clone(), full };
+    let steps = case["handler"].clone();
+    let script = Script { steps, seen: RefCell::default(), jobs: jobs.clone(), written: written.clone(), full };
     let (calls, start) = (Log::default(), client.now());
     let log = calls.writer();
     let handler = async move |messages: Vec<Message<String>>, tx: &Transaction| {
@@ -85,6 +88,7 @@ struct Script {
     steps: Value,
     /// How often the handler has reached each message.
     seen: RefCell<BTreeMap<String, usize>>,
+    jobs: Queue<String>,
     written: Queue<String>,
     full: Queue<String>,
 }
@@ -98,6 +102,11 @@ impl Script {
             match action.split_once(':').unwrap_or((action, "")) {
                 ("ok", _) => {}
                 ("throw", kind) => return Err(error(kind, name)),
+                ("fail", kind) => tx.fail(message.id, error(kind, name))?,
+                ("foreign", _) => {
+                    let last = self.jobs.pending().await?.pop().unwrap();
+                    assert_eq!(tx.fail(last.id, name).unwrap_err().code(), ErrorCode::InvalidArgument);
+                }
                 ("hang", _) => std::future::pending().await,
                 ("write", _) => drop(tx.enqueue(&self.written, name).await?),
                 ("overfill", _) => {

@@ -12,7 +12,8 @@ const run = async (h, pb, { policy = {}, batch, messages, more = 0, handler, sec
   const troubles = h.collect(broker, "critical-error");
   for (const name of messages.split(" "))
     await broker.enqueue("jobs", name, name[0] === "u" ? { ordered: false } : { key: name[0] });
-  for (let key = 0; key < more; key += 1) await broker.enqueue("jobs", "more", { key });
+  for (let key = 0; key < more; key += 1)
+    await broker.enqueue("jobs", "more", messages[0] === "u" ? { ordered: false } : { key });
 
   const errors = {
     error: (text) => new Error(text),
@@ -23,6 +24,12 @@ const run = async (h, pb, { policy = {}, batch, messages, more = 0, handler, sec
   const actions = {
     ok: () => {},
     throw: ({ body }, _, kind) => Promise.reject(errors[kind](body)),
+    fail: (message, tx, kind) => void tx.fail(message, errors[kind](message.body)),
+    foreign: async (_, tx) => {
+      const last = await broker.select("jobs", { reverse: true }).first();
+      const refusal = await (async () => void tx.fail(last, new Error()))().catch((error) => error);
+      h.equal(refusal?.code, "InvalidArgument");
+    },
     hang: () => new Promise(() => {}),
     write: ({ body }, tx) => tx.enqueue("written", body),
     overfill: async ({ body }, tx) => {
