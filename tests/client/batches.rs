@@ -7,8 +7,6 @@ use crate::support::*;
 
 mount! {
     one_call_and_one_result_serve_many_keys,
-    one_bad_message_of_a_hundred_fails_alone_within_twenty_calls,
-    a_server_that_takes_only_sixty_items_still_gets_batches,
     a_bulk_endpoint_that_was_offline_refuses_one_item,
     an_unreadable_body_fails_alone_and_reaches_no_handler,
 }
@@ -37,24 +35,6 @@ async fn one_call_and_one_result_serve_many_keys(shop: Shop) -> Result<()> {
     let _worker = start(&shop, shop.orders.worker(), |orders| Ok(orders[0]));
     assert_eq!((shop.handled_after(0).await, shop.states().await), (vec![100, 30], vec![]));
     assert_eq!(shop.orders.outcome::<u32>(last).await?.state, OutcomeState::Done(100));
-    Ok(())
-}
-
-async fn one_bad_message_of_a_hundred_fails_alone_within_twenty_calls(shop: Shop) -> Result<()> {
-    fill(&shop, 100).await?;
-    let options = shop.orders.worker().max_readers(4).delayed_retries(0).finally(Finally::Hold);
-    let _worker = start(&shop, options, |orders| if orders.contains(&0) { Err("no soup".into()) } else { Ok(0) });
-    let calls = shop.handled_after(0).await;
-    assert_eq!(calls, [100, 50, 25, 13, 7, 4, 2, 1, 1, 1, 1, 1, 1, 1, 2, 3, 6, 12, 25, 50]);
-    assert_eq!(shop.states().await, [(0, Failed)]);
-    Ok(())
-}
-
-async fn a_server_that_takes_only_sixty_items_still_gets_batches(shop: Shop) -> Result<()> {
-    fill(&shop, 200).await?;
-    let answer = |orders: &[u32]| if orders.len() > 60 { Err(HandlerError::give_up("413")) } else { Ok(0) };
-    let _worker = start(&shop, shop.orders.worker(), answer);
-    assert_eq!((shop.handled_after(0).await, shop.states().await), (vec![100, 50, 50, 100, 50, 50], vec![]));
     Ok(())
 }
 

@@ -60,7 +60,7 @@ export interface Recoverability {
   /** The first wait in milliseconds, added once more each round. Default 10 000. */
   timeIncrease?: number;
   /**
-   * After the last attempt. "error-queue", the default: the message moves there and its conversation goes on. "retry-forever": more rounds, in order,
+   * After the last attempt. "error-queue", the default: the message moves there and its conversation goes on. "retry-forever": more attempts, in order,
    * with waits of up to a minute. "rollback": no rounds at all, each failure counts for the poison rule of the queue.
    * "hold": the message stays first in its key, as "failed", and later ones of that key wait until `retryNow` or `cancel`.
    */

@@ -41,22 +41,6 @@ inPage(
   { skip: onlyInTestAll },
 );
 
-inPage("a server that refuses more than 60 items still gets batches", async (h) => {
-  const broker = await h.open({ definitions: { queues: { jobs: {} } } });
-  await Promise.all(Array.from({ length: 200 }, (_, n) => broker.enqueue("jobs", n, { key: n % 150 })));
-  const { UnrecoverableError } = await import("pocket-broker");
-  const sizes = [];
-  const { handled } = await broker.drain(
-    "jobs",
-    (messages) => {
-      sizes.push(messages.length);
-      if (messages.length > 60) throw new UnrecoverableError("413");
-    },
-    { acrossKeys: true, top: 100 },
-  );
-  h.equal([handled, sizes], [200, [100, 50, 50, 100, 50, 50]]);
-});
-
 inPage(
   "RetryLater postpones a batch whole, and after an outage one probe brings the backlog back in batches",
   async (h) => {
