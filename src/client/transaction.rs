@@ -58,6 +58,9 @@ impl Transaction {
     /// are done in the same commit, except the later messages of its key or conversation, which come again after it. If
     /// the handler returns an error itself, the call has no effect.
     ///
+    /// All changes in the transaction still commit, so add none for a failed message. If there are changes, fail those
+    /// later messages too. Otherwise the batch is split as after an error, so that no change commits twice.
+    ///
     /// # Errors
     /// `InvalidArgument` if the handler did not get this message.
     pub fn fail(&self, id: MessageId, error: impl Into<HandlerError>) -> Result<()> {

@@ -88,7 +88,8 @@ fn changed_conversations(work: &UnitOfWork<'_>) -> Vec<(Rc<str>, Changed)> {
 
 /// Usually a lane changes only at its ends. These are the rows in between.
 fn unchanged_rows((old, before): &Receiving<'_>, (new, after): &Receiving<'_>) -> Option<Interval> {
-    let is_same = (old.bits, before.fence, &before.gaps) == (new.bits, after.fence, &after.gaps);
+    let is_same =
+        before.group == after.group && (old.bits, before.fence, &before.gaps) == (new.bits, after.fence, &after.gaps);
     let from = before.first_untouched()?.max(after.first_untouched()?);
     (new.lane.is_some() && is_same).then_some(Interval { from, to: before.next_expected.min(after.next_expected) })
 }

@@ -24,6 +24,8 @@ pub(crate) struct Item {
     pub(crate) id: Uuid,
     pub(crate) row: Consume,
     pub(crate) failure: Option<Rc<Recover>>,
+    /// The handler has failed or skipped it, and so has made no call for it.
+    pub(crate) is_left: bool,
 }
 
 impl Item {
@@ -54,10 +56,10 @@ impl Verdicts {
         self.items.iter().filter_map(|item| item.failure.as_deref())
     }
 
-    /// Whether a row stays although it has not failed itself. `further`: what the transaction received after the batch.
-    pub(crate) fn leave_unfailed_rows(&self, further: &[&Consume]) -> bool {
-        self.items.iter().enumerate().filter(|(_, item)| item.failure.is_some()).any(|(index, item)| {
-            self.items.get(index + 1).is_some_and(|next| next.failure.is_none() && item.holds_up(&next.row))
+    /// Whether a row stays that the handler may have handled. `further`: what the transaction received after the batch.
+    pub(crate) fn hold_up_handled_rows(&self, further: &[&Consume]) -> bool {
+        self.items.iter().enumerate().filter(|(_, item)| item.is_left).any(|(index, item)| {
+            self.items.get(index + 1).is_some_and(|next| !next.is_left && item.holds_up(&next.row))
                 || further.iter().any(|rows| item.holds_up(rows))
         })
     }

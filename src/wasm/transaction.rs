@@ -184,6 +184,12 @@ impl RawTransaction {
         self.transaction.fail_message(failure, policy, report, holds).map_err(|error| to_js(&error))
     }
 
+    /// Says that a message behind a failed one has not reached the handler.
+    #[wasm_bindgen(js_name = skipMessage)]
+    pub fn skip_message(&self, message_id: &str) {
+        self.transaction.skip_message(message_id);
+    }
+
     /// What follows the failures that the commit has counted.
     #[wasm_bindgen(js_name = countedFailures)]
     pub fn counted_failures(&self) -> Result<Array, JsValue> {

@@ -34,6 +34,7 @@ export class Attempt implements AttemptContext {
   /** Where each request went, or was about to go, by message id. */
   readonly destinations: Map<string, string> = new Map();
   mayRewrite = false;
+  openBatches = 0;
   /** Only in an activation. */
   turn: TurnWait | undefined;
   readonly #backoffs: Backoffs;

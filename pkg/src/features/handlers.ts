@@ -1,6 +1,7 @@
 // What an application gives to `activate`, and what it throws there.
 import { SENDER, senderOf, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
 import type { Attempt } from "../client/attempt.js";
+import type { Verdicts } from "../client/verdicts.js";
 import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { RawFailure } from "../wasm/raw.js";
@@ -76,7 +77,8 @@ export function workOf(handler: unknown): Work {
   const sender = senderOf(handler);
   const run: Work["run"] = async (messages, tx, context, results) => {
     if (sender === undefined) {
-      await handle(messages, tx, results, context.verdicts.unfinished);
+      await handle(messages, tx, results, context.verdicts);
+      if (context.openBatches > 0) throw new UnrecoverableError("The handler returned before `fetchBatch` had its answer. Await that call.");
       return { kind: "done" };
     }
     const keep = results?.expect(messages);
@@ -101,7 +103,7 @@ function refuseUncalled(result: unknown): void {
   }
 }
 
-type Handle = (messages: Message[], tx: Transaction, results: Results | undefined, unfinished: ReadonlySet<string>) => Promise<void>;
+type Handle = (messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts) => Promise<void>;
 
 /** One function, whatever the application gave. */
 function functionOf(handler: unknown): Handle {
@@ -113,13 +115,16 @@ function functionOf(handler: unknown): Handle {
   for (const [messageType, handle] of own) {
     if (typeof handle !== "function") throw invalid(`handler[${JSON.stringify(messageType)}]`, `must be a function, not ${describe(handle)}`);
   }
-  return (messages, tx, results, unfinished) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results, unfinished);
+  return (messages, tx, results, verdicts) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results, verdicts);
 }
 
-async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined, unfinished: ReadonlySet<string>): Promise<void> {
+async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts): Promise<void> {
   const ended = new Set<string>();
   for (const message of messages) {
-    if (unfinished.has(message.messageId)) continue;
+    if (verdicts.unfinished.has(message.messageId)) {
+      verdicts.skipped.push(message.messageId);
+      continue;
+    }
     const { messageTypeName: type, conversationHandle: handle } = message;
     const handleOne = own.get(type);
     if (handleOne !== undefined) await call(handleOne, message, tx, results?.expect([message]));

@@ -133,8 +133,13 @@ export class Handling {
     const { errors, unfinished } = attempt.verdicts;
     const done = rows.filter(({ messageId }) => !unfinished.has(messageId));
     this.#addFailures(taken, attempt, done.length === 0);
-    if (!(await whileCounting(errors, () => this.#store(taken, () => unit.commit().then(() => true)))))
-      return { kind: "uncounted" };
+    try {
+      if (!(await whileCounting(errors, () => this.#store(taken, () => unit.commit().then(() => true)))))
+        return { kind: "uncounted" };
+    } catch (refusal) {
+      // A single message can't be split off, so its own error counts, as if it had been thrown.
+      throw rows.length === 1 ? [...errors.values()][0] : refusal;
+    }
     const counted = unit.countedFailures();
     const handles = (step: string): string[] => counted.filter(({ next }) => next === step).map(({ handle }) => handle);
     const again = handles("immediate");
@@ -149,6 +154,7 @@ export class Handling {
   /** `isAll`: no message is done, so the first failure counts for the back-off, as a thrown one does. */
   #addFailures({ unit, rows: [first] }: Taken, attempt: Attempt, isAll: boolean): void {
     const { core, queue, backlog, settings, isDrain } = this.#pool;
+    for (const messageId of attempt.verdicts.skipped) unit.raw.skipMessage(messageId);
     for (const [messageId, error] of attempt.verdicts.errors) {
       const own = { ...failureOf(resultOfThrown(error), { messageId }, queue, core.name), jitter: backlog.jitter };
       const assessed = isAll && messageId === first?.messageId ? backlog.fail(attempt, first, own, !isDrain) : own;

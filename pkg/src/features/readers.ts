@@ -160,7 +160,9 @@ export class Readers {
     try {
       failed.unit.reserveIn(reservation);
       await this.handling.withdraw(failed.unit, reason);
-      const sizes = halves(failed.rows);
+      // If other messages are failing too, a single one shows whether the server is down.
+      const mayBeOutage = failed.unit.attempt?.needsSmallerBatch && !this.#pool.backlog.isHealthy;
+      const sizes = mayBeOutage ? [1] : halves(failed.rows);
       for (let size = sizes.pop(); size !== undefined && reservation.isOpen; size = sizes.pop()) {
         const next = await this.#readPart(reservation, size);
         if (next === undefined) return;

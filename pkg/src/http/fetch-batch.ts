@@ -6,6 +6,7 @@ import type { HttpOptions } from "../types/http.js";
 import { type AttemptContext, type AttemptResult, contextOf } from "../util/attempts.js";
 import { invalid } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
+import { tagOf } from "../util/tag.js";
 import { type Arrived, drain, pauseOf, readRefusal } from "./answer.js";
 import { fetchWithin, textOf, uploadOf } from "./call.js";
 import { isQueued } from "./queued.js";
@@ -45,12 +46,19 @@ export async function fetchBatch(
   const context = checked(() => readContext(tx));
   const call = checked(() => readCall(url, init));
   const settings = replayOptions({ timeout: init?.timeout } as HttpOptions);
-  const upload = await uploadOf(call, settings);
-  const request = { call, settings, upload, context };
-  const result = await inTurn(upload, tx.signal, () => context.runBatch(upload.origin, () => send(request, tx.signal)));
-  if (result.kind === "fail") throw new UnrecoverableError(result.reason);
-  if (result.kind === "retry") throw new RetryLater(result.after, result.reason, { cause: result.cause });
-  return result.value as Response;
+  context.openBatches += 1;
+  try {
+    const upload = await uploadOf(call, settings);
+    const request = { call, settings, upload, context };
+    const result = await inTurn(upload, tx.signal, () =>
+      context.runBatch(upload.origin, () => send(request, tx.signal)),
+    );
+    if (result.kind === "fail") throw new UnrecoverableError(result.reason);
+    if (result.kind === "retry") throw new RetryLater(result.after, result.reason, { cause: result.cause });
+    return result.value as Response;
+  } finally {
+    context.openBatches -= 1;
+  }
 }
 
 function readContext(tx: Transaction): Required<AttemptContext> {
@@ -61,6 +69,8 @@ function readContext(tx: Transaction): Required<AttemptContext> {
 
 function readCall(url: string | URL, init: RequestInit): Call {
   const input = readUrl(url, "url");
+  if (["Array", "Object"].includes(tagOf(init?.body)))
+    throw invalid("body", "is an array or an object, which `fetch` can't send: pass it through JSON.stringify");
   try {
     // Here a mistake throws. From `fetch`, it would look like an outage.
     return { input: new Request(input, init).url, init: { ...init } };

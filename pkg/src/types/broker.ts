@@ -163,6 +163,8 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
   /**
    * In a handler: fails one of its messages, as if a handler of that message alone had thrown `error`. The others are done in the same commit, except
    * the later messages of its key or conversation, which come again after it. If the handler throws afterwards, the call has no effect.
+   * All other calls on the transaction still commit, so make none for a failed message. If you make any, fail those later messages too. Otherwise the
+   * batch is split as after an error, so that no call commits twice.
    * Errors: throws InvalidArgument if the handler did not get this message; TransactionClosed.
    */
   fail(message: Pick<Message, "messageId"> | MessageId, error: unknown): void;

@@ -2,7 +2,7 @@ import type { Transaction } from "./broker.js";
 import type { Message } from "./messages.js";
 import type { MessageEnvelope } from "./transmission.js";
 
-/** What a response means: remove the message, send it again later, or move it to the error queue. */
+/** What a response means: remove the message, send it again later, or fail it as UnrecoverableError does. */
 export type Verdict = "done" | "retry" | "fail";
 
 /** What `httpTransport` and `replay` have in common. */

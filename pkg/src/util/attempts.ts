@@ -88,6 +88,8 @@ export interface AttemptContext {
     destination: string,
     send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>,
   ): Promise<AttemptResult<T>>;
+  /** The calls of `fetchBatch` that have not ended. */
+  openBatches?: number;
   /** `run` for one request that carries all the messages. Only a pause holds it back. */
   runBatch?<T>(destination: string, send: () => Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
   /** Whether the last request that was sent for a message ran out of time, in any tab. */

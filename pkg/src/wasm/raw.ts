@@ -205,6 +205,8 @@ export interface RawTransaction extends RawVerbs {
   heldUpBy(messageId: string): number;
   /** Makes `commit` count this failure, with the present assessment. */
   failMessage(failure: RawFailure, policy: Rust.RawRecoverability): void;
+  /** Says that a message behind a failed one has not reached the handler. */
+  skipMessage(messageId: string): void;
   /** After `commit`: what follows the failures that it has counted. */
   countedFailures(): RawRecovered[];
   assess(assessment: Rust.Assessment): void;

@@ -238,7 +238,10 @@ impl Readers {
             }
             Some(Ok(result)) => match self.commit(taken, result).await {
                 // A change that the handler added is no longer possible.
-                Err(error) if !error.code().is_trouble() => Err(ClientError::from(error).into()),
+                Err(error) if !error.code().is_trouble() => {
+                    let own = tx.failures.borrow_mut().pop().filter(|_| taken.messages.len() == 1);
+                    Err(own.map_or_else(|| ClientError::from(error).into(), |(_, own)| own))
+                }
                 next => Ok(next?),
             },
             Some(Err(error)) => Err(error),

@@ -38,7 +38,7 @@ impl FirstReceive {
             let mut ids = self.ids.iter().flat_map(read_ids);
             for consume in &self.consumes {
                 for (index, id) in (0..consume.count()).zip(&mut ids) {
-                    self.items.push(Item { id, row: consume.one(index, id), failure: None });
+                    self.items.push(Item { id, row: consume.one(index, id), failure: None, is_left: false });
                 }
             }
         }
@@ -77,8 +77,16 @@ impl Transaction {
         let mut recover = self.recovery((item.row.side, item.row.first()), failure, policy, report, holds);
         // The commit clears the marks once for all messages.
         recover.marks = Marks { sides: Vec::new(), ..recover.marks };
-        item.failure = Some(Rc::new(recover));
+        (item.failure, item.is_left) = (Some(Rc::new(recover)), true);
         Ok(())
+    }
+
+    /// Says that a message behind a failed one has not reached the handler, so that no verb is for it.
+    #[cfg(target_arch = "wasm32")]
+    pub(crate) fn skip_message(&self, message_id: &str) {
+        if let Ok((item, _)) = self.first_receive.borrow_mut().find(message_id) {
+            item.is_left = true;
+        }
     }
 
     /// After the commit: what follows the failures that it has counted, in the order of the batch.
@@ -100,8 +108,9 @@ impl Transaction {
         for verb in done.iter().filter(|verb| !Rc::ptr_eq(verb, first)) {
             verb.consumes(&mut further);
         }
-        if done.len() > 1 && verdicts.leave_unfailed_rows(&further) {
-            let problem = "can't fail alone, because the transaction has also received later messages of its key or conversation. Throw the error instead";
+        if done.len() > 1 && verdicts.hold_up_handled_rows(&further) {
+            let problem =
+                "can't fail alone, because the transaction has also received later messages of its key or conversation";
             return Err(Error::invalid_argument("message", problem));
         }
         // The handler may have changed the bodies of the messages that stay.

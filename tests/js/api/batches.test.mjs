@@ -67,9 +67,10 @@ inPage("tx.fail in a handler object skips the rest of a dialog, and retries its 
   for (const body of [1, 2, 3]) await dialog.send("DEFAULT", body);
   const [calls, events] = [[], []];
   broker.addEventListener("message-failed", ({ detail }) => events.push(detail.next));
-  const DEFAULT = (message, tx) => {
+  const DEFAULT = async (message, tx) => {
     calls.push(message.body);
-    if (message.body === 2) tx.fail(message, new Error("no"));
+    if (message.body === 2) tx.fail(message, { reason: "no" });
+    else await tx.enqueue("replies", message.body);
   };
   const drained = await broker.drain(
     "jobs",
@@ -80,6 +81,18 @@ inPage("tx.fail in a handler object skips the rest of a dialog, and retries its 
     [calls, events, drained],
     [[1, 2, 2, 3], ["immediate", "error-queue"], { handled: 2, failed: 1, remaining: 0 }],
   );
+  h.equal((await broker.failed().first()).exceptionMessage, '{"reason":"no"}');
+});
+
+inPage("tx.fail counts as a throw if the handler has received more of that key", async (h) => {
+  const { RetryLater } = await import("pocket-broker");
+  const broker = await h.open({ definitions: { queues: { jobs: {} } } });
+  await broker.enqueueMany("jobs", [1, 2]);
+  const drained = await broker.drain("jobs", async ([message], tx) => {
+    await tx.receive("jobs");
+    tx.fail(message, new RetryLater(60_000));
+  });
+  h.equal([drained.remaining, (await broker.pending("jobs").first()).attempts], [2, 0]);
 });
 
 inPage("tx.fail keeps the answer that a wrapped replay got for that message", async (h) => {
@@ -118,10 +131,32 @@ inPage("tx.fail and fetchBatch name a wrong argument", async (h) => {
     for (const wrong of [messages, undefined, "7"]) await refuse(() => tx.fail(wrong, "no"));
     await refuse(() => fetchBatch(tx, new Request("/"), {}));
     await refuse(() => fetchBatch(tx, "/", { body: "a GET has none" }));
+    await refuse(() => fetchBatch(tx, "/", { method: "POST", body: messages }));
     await refuse(() => fetchBatch(tx, "/", { timeout: -1 }));
   });
   await refuse(() => over.fail(id, "late"));
-  h.equal(found, ["message", "tx", "message", "message", "message", "url", "init", "timeout", "TransactionClosed"]);
+  h.equal(found, [
+    "message",
+    "tx",
+    "message",
+    "message",
+    "message",
+    "url",
+    "init",
+    "body",
+    "timeout",
+    "TransactionClosed",
+  ]);
+});
+
+inPage("a handler that does not await fetchBatch loses no message", async (h) => {
+  const { fetchBatch } = await import("pocket-broker/http");
+  const broker = await h.open({ definitions: { queues: { jobs: {} } } });
+  broker.addEventListener("message-failed", () => {});
+  h.watchFetch(() => new Promise(() => {}));
+  await broker.enqueue("jobs", 1);
+  const drained = await broker.drain("jobs", (_, tx) => void fetchBatch(tx, "/", {}).catch(() => {}));
+  h.equal(drained, { handled: 0, failed: 1, remaining: 0 });
 });
 
 inPage("replay refuses acrossKeys, in activate, drain and handleSync", async (h) => {

@@ -22,19 +22,21 @@ class Field extends BaseWorld {
   /** The values of each request, and those that the server has accepted. */
   requests = [];
   stored = [];
-  /** The answer to a whole request, if any, and otherwise the status of each item. */
+  /** The answer to a whole request, if any, and otherwise the status of each item. 0 leaves its result out. */
   answer = () => undefined;
   statusOf = () => 201;
   network = {
     seemsOnline: true,
     fetch: async (_tab, _url, { body }) => {
-      const values = JSON.parse(body).map(({ reading }) => reading.value);
+      const items = JSON.parse(body);
+      const values = items.map(({ reading }) => reading.value);
       this.requests.push(values);
       await this.clock.sleep(50);
       const whole = this.answer(values);
       if (whole) return whole;
       this.stored.push(...values.filter((value) => this.statusOf(value) === 201));
-      return Response.json(values.map((value) => ({ status: this.statusOf(value) })));
+      const results = items.map(({ id, reading }) => ({ id, status: this.statusOf(reading.value) }));
+      return Response.json(results.filter((result) => result.status !== 0).reverse());
     },
   };
 
@@ -64,11 +66,11 @@ function inField(name, story) {
   });
 }
 
-inField("a refused and a postponed item cost the other 98 no second request", async (field) => {
-  field.statusOf = (value) => ({ 7: 422, 8: field.requests.length === 1 ? 429 : 201 })[value] ?? 201;
+inField("a refused, a postponed and an unanswered item cost the others no second request", async (field) => {
+  field.statusOf = (value) => (field.requests.length === 1 ? { 7: 422, 8: 429, 9: 0 } : {})[value] ?? 201;
   await field.save(range(100));
   await field.clock.sleep(MINUTE);
-  assert.deepEqual([field.requests, await field.states()], [[range(100), [8]], ["7 failed"]]);
+  assert.deepEqual([field.requests, await field.states()], [[range(100), [8, 9]], ["7 failed"]]);
 });
 
 const OUTAGES = {
@@ -90,6 +92,13 @@ for (const [name, outage] of Object.entries(OUTAGES)) {
     await field.assertArrived(range(10));
   });
 }
+
+inField("a server that is down does not get every batch in halves", async (field) => {
+  field.answer = drop;
+  await field.save(range(100));
+  await field.clock.sleep(10_000);
+  assert.equal(field.requests.filter(({ length }) => length > 1 && length <= 50).length, 6);
+});
 
 inField("a server that postpones each item makes a growing backlog back off", async (field) => {
   field.statusOf = () => 503;
