@@ -9,8 +9,7 @@ use futures_util::future::join;
 use pocket_broker::clock::{Clock, Timer};
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::{
-    Broker, FailedFilter, Failure, FailureKind, Finally, Message, PendingFilter, Recoverability, Recovered, Report,
-    Thrown, Transaction,
+    Broker, FailedFilter, FailureKind, Finally, Message, PendingFilter, Recoverability, Recovered, Report, Transaction,
 };
 
 use crate::calls::{Answer, Call, Done, Later, Pending, Wanted};
@@ -178,11 +177,14 @@ impl Actor {
                 }
             }
             _ => {
-                let commit = async { transaction.commit().await.map(|()| Answer::Done) };
+                let may_judge = origin.mix.has_lanes() && !origin.has_jumps && transaction.is_open();
+                let steps = if may_judge && origin.one_in(2) { self.judge(&transaction, &done) } else { done.clone() };
+                let commit =
+                    async { transaction.commit().await.map(|()| Answer::Counted(transaction.counted_failures())) };
                 let queue = first_of(&done).map(|(queue, _)| queue).filter(|_| !origin.one_in(4));
                 let committed;
                 (committed, next) =
-                    join(self.note(Call::Commit(done.clone()), commit), self.follow(&transaction, queue)).await;
+                    join(self.note(Call::Commit(steps), commit), self.follow(&transaction, queue)).await;
                 if committed.is_some() {
                     let later = done
                         .iter()
@@ -223,42 +225,14 @@ impl Actor {
         // What was put off comes early where the clock is set back, which the model does not know.
         let first = first_of(done).filter(|_| !origin.has_jumps);
         let Some((queue, message)) = first else { return transaction.rollback() };
-        let kinds = [FailureKind::Ordinary, FailureKind::Unrecoverable, FailureKind::Later(None)];
-        let last = [Finally::ErrorQueue, Finally::RetryForever, Finally::Rollback];
-        let mut failed = Recovering {
-            message: message.clone(),
-            queue,
-            // After a commit that failed it is the first one that counts.
-            firsts: if transaction.is_open() {
-                first_of_each_queue(done)
-            } else {
-                vec![Rc::clone(&message.conversation_handle)]
-            },
-            kind: kinds[origin.below(8).saturating_sub(5)],
-            policy: Recoverability {
-                immediate_retries: origin.below(2) as u64,
-                delayed_retries: origin.below(2) as u64,
-                time_increase: 1_000.0,
-                // Where the storage fails, nobody knows whether it was counted.
-                finally: last[origin.below(if origin.counts_failures { 6 } else { 5 }).saturating_sub(3)],
-            },
-            holds: false,
-            error: format!("error {}", origin.body()),
+        // After a commit that failed it is the first one that counts.
+        let firsts = if transaction.is_open() {
+            first_of_each_queue(done)
+        } else {
+            vec![Rc::clone(&message.conversation_handle)]
         };
-        if origin.has_pending && origin.one_in(2) {
-            (failed.policy.finally, failed.holds) = (Finally::ErrorQueue, true);
-            failed.kind = kinds[origin.below(2)];
-        }
-        origin.note_failed(message);
-        let failure = Failure {
-            kind: failed.kind,
-            error: Thrown { name: "TypeError".into(), message: failed.error.as_str().into(), code: None },
-            message_id: Rc::clone(&message.message_id),
-            queue: PLACES[queue].into(),
-            stack: "".into(),
-            endpoint: "".into(),
-        };
-        let (policy, holds) = (failed.policy.clone(), failed.holds);
+        let failed = self.any_failure(queue, message, firsts);
+        let (failure, policy, holds) = (failed.failure(), failed.policy.clone(), failed.holds);
         let recover = async {
             let is_open = transaction.is_open();
             let recovered = if holds {
@@ -280,6 +254,34 @@ impl Actor {
             Ok(recovered.map_or(Answer::Done, Answer::Recovered))
         };
         self.note(Call::Recover(Box::new(failed)), recover).await;
+    }
+
+    pub(crate) fn any_failure(&self, queue: usize, message: &Message, firsts: Vec<Rc<str>>) -> Recovering {
+        let origin = &*self.origin;
+        let kinds = [FailureKind::Ordinary, FailureKind::Unrecoverable, FailureKind::Later(None)];
+        let last = [Finally::ErrorQueue, Finally::RetryForever, Finally::Rollback];
+        let mut failed = Recovering {
+            message: message.clone(),
+            queue,
+            firsts,
+            kind: kinds[origin.below(8).saturating_sub(5)],
+            policy: Recoverability {
+                immediate_retries: origin.below(2) as u64,
+                delayed_retries: origin.below(2) as u64,
+                time_increase: 1_000.0,
+                // Where the storage fails, nobody knows whether it was counted.
+                finally: last[origin.below(if origin.counts_failures { 6 } else { 5 }).saturating_sub(3)],
+            },
+            holds: false,
+            is_verdict: false,
+            error: format!("error {}", origin.body()),
+        };
+        if origin.has_pending && origin.one_in(2) {
+            (failed.policy.finally, failed.holds) = (Finally::ErrorQueue, true);
+            failed.kind = kinds[origin.below(2)];
+        }
+        origin.note_failed(message);
+        failed
     }
 
     /// Everything that is left is received, and what has failed tried once more.

@@ -20,6 +20,7 @@ use crate::lanes::Enqueue;
 use crate::model::{Begin, Goal, Related};
 use crate::origin::Origin;
 use crate::sabotage::Sabotage;
+use crate::verdicts::Verdicts;
 
 mod apply;
 mod later;
@@ -61,6 +62,8 @@ pub(crate) enum Call {
     Recover(Box<Recovering>),
     /// A transaction is given up because of the conversations with these handles.
     Fail(Vec<Rc<str>>),
+    /// Within a commit: these messages have failed.
+    Verdicts(Verdicts),
     /// What a transaction has done.
     Commit(Vec<Done>),
 }
@@ -93,6 +96,8 @@ pub(crate) enum Answer {
     /// Whether there was a message with the id already.
     Seen(bool),
     Recovered(Recovered),
+    /// Of a commit: its `counted_failures`.
+    Counted(Vec<Recovered>),
     Count(u64),
     /// Whether a delayed message was there.
     Was(bool),
@@ -178,7 +183,9 @@ impl Call {
                 };
                 broker.define(definitions).await.map(|()| Answer::Done)
             }
-            Self::GetGroup(_) | Self::Recover(_) | Self::Fail(_) | Self::Commit(_) => Err(not_here()),
+            Self::GetGroup(_) | Self::Recover(_) | Self::Fail(_) | Self::Verdicts(_) | Self::Commit(_) => {
+                Err(not_here())
+            }
         }
     }
 

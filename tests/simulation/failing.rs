@@ -2,17 +2,17 @@
 
 use std::rc::Rc;
 
-use pocket_broker::{FailureKind, Finally, Message, Next, Recoverability, Recovered};
+use pocket_broker::{Failure, FailureKind, Finally, Message, Next, Recoverability, Recovered, Thrown};
 
 use crate::calls::Differs;
 use crate::conformance::random::due::Retry;
 use crate::conformance::random::lane::{FailedAt, LaneKey};
-use crate::conformance::random::model::{ERROR, End, Row};
+use crate::conformance::random::model::{ERROR, End, PLACES, Row};
 use crate::conformance::random::seen::row_of;
 use crate::lanes::shown;
 use crate::model::{Model, Names};
 
-/// A transaction's handler has failed over its first message.
+/// A transaction's handler has failed over a message.
 #[derive(Clone, Debug)]
 pub(crate) struct Recovering {
     pub(crate) message: Message,
@@ -23,6 +23,8 @@ pub(crate) struct Recovering {
     pub(crate) policy: Recoverability,
     /// It is `recover_or_hold`.
     pub(crate) holds: bool,
+    /// It is `fail_message`.
+    pub(crate) is_verdict: bool,
     pub(crate) error: String,
 }
 
@@ -38,6 +40,17 @@ pub(crate) struct Unbury {
 }
 
 impl Recovering {
+    pub(crate) fn failure(&self) -> Failure {
+        Failure {
+            kind: self.kind,
+            error: Thrown { name: "TypeError".into(), message: self.error.as_str().into(), code: None },
+            message_id: Rc::clone(&self.message.message_id),
+            queue: PLACES[self.queue].into(),
+            stack: "".into(),
+            endpoint: "".into(),
+        }
+    }
+
     fn is_counted(&self) -> bool {
         self.policy.finally == Finally::Rollback && !matches!(self.kind, FailureKind::Later(_))
     }
@@ -67,14 +80,14 @@ impl Recovering {
 }
 
 impl Model {
-    /// `Transaction::recover`.
+    /// `Transaction::recover`. Returns what follows, if the failure is counted.
     pub(crate) fn recover(
         &mut self,
         names: &Names,
         failed: &Recovering,
         answer: Option<&Recovered>,
         now: f64,
-    ) -> Result<(), Differs> {
+    ) -> Result<Option<Next>, Differs> {
         let says_nothing = answer.is_some_and(|answer| answer.handle.is_empty());
         // Its handle may be of a lane that is gone, and must not become that of the lane that the message has returned to.
         let mut unbound = says_nothing.then(|| self.clone());
@@ -93,16 +106,16 @@ impl Model {
         }
         let Some((end, row)) = found else {
             let is_nothing = answer.is_none() || says_nothing;
-            return if is_nothing { Ok(()) } else { Err(Differs("there is nothing to try".into())) };
+            return if is_nothing { Ok(None) } else { Err(Differs("there is nothing to try".into())) };
         };
         if self.replaced.contains(&row.body) && !(says_nothing && row.returned.is_some()) {
             self.end_replaced(&end);
-            return if answer.is_none() || says_nothing { Ok(()) } else { Err(Differs("it was replaced".into())) };
+            return if answer.is_none() || says_nothing { Ok(None) } else { Err(Differs("it was replaced".into())) };
         }
         if says_nothing {
             // It may have gone to the error queue and come back since.
             let may_be = row.returned.is_some() || self.key_of(&end) == Some(&LaneKey::Own);
-            return if may_be { Ok(()) } else { Err(Differs(format!("{row:?} is the first"))) };
+            return if may_be { Ok(None) } else { Err(Differs(format!("{row:?} is the first"))) };
         }
         let gone = |_| Differs(format!("{end:?} is gone"));
         let side = self.world.side(&end).map_err(gone)?;
@@ -119,9 +132,9 @@ impl Model {
         let mut retry = known.unwrap_or(fresh);
         retry.error.clone_from(&failed.error);
         let (mut next, mut wait) = failed.next(&mut retry);
-        let is_loose = !row.is_system() && matches!(self.key_of(&end), Some(LaneKey::Loose(_)));
         // Only a message may be moved.
-        let may_step_aside = is_loose && next == Next::Delayed;
+        let may_step_aside =
+            self.is_unordered(&end, &row) && (failed.is_verdict || (!row.is_system() && next == Next::Delayed));
         if next == Next::ErrorQueue
             && (["EndDialog", "Error", "DialogTimer"].contains(&row.kind) || failed.queue == ERROR)
         {
@@ -142,7 +155,10 @@ impl Model {
             self.world.side(&end).map_err(gone)?.retry = Some(retry);
             end
         };
-        let Some(answer) = answer else { return Ok(()) };
+        if failed.is_verdict && failed.is_counted() {
+            self.fail(&place);
+        }
+        let Some(answer) = answer else { return Ok(Some(next)) };
         if let Some(lane) = self.world.sides.get_mut(&place).and_then(|side| side.lane.as_mut()) {
             let handle = lane.handle.get_or_insert_with(|| Rc::clone(&answer.handle));
             if *handle != answer.handle {
@@ -152,7 +168,11 @@ impl Model {
             return Err(Differs("it is another conversation".into()));
         }
         let is_so = told == (answer.attempts, answer.next, answer.retry_at);
-        if is_so { Ok(()) } else { Err(Differs(format!("{told:?}"))) }
+        if is_so { Ok(Some(next)) } else { Err(Differs(format!("{told:?}"))) }
+    }
+
+    pub(crate) fn is_unordered(&self, end: &End, row: &Row) -> bool {
+        row.kind != "DialogTimer" && matches!(self.key_of(end), Some(LaneKey::Loose(_)))
     }
 
     fn key_of(&self, end: &End) -> Option<&LaneKey> {

@@ -137,6 +137,7 @@ impl Ledger {
         self.thinned.extend(call.removes().iter().map(|which| which.queue));
         match call {
             Call::Recover(failed) => _ = self.failed.insert(Rc::clone(&failed.message.message_id)),
+            Call::Verdicts(it) => self.failed.extend(it.failures.iter().map(|it| Rc::clone(&it.message.message_id))),
             Call::Unbury(Unbury { discard: true, one: Some((_, body)), .. }) => _ = self.discarded.insert(body.clone()),
             Call::Unbury(Unbury { discard: true, one: None, .. }) | Call::End(_, Ending::Cleanup, _) => {
                 self.may_discard = true;

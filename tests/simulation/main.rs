@@ -38,6 +38,7 @@ mod sabotage;
 mod seeds;
 mod successor;
 mod time;
+mod verdicts;
 mod waiting;
 
 /// What the conformance suite has already: hosts, locks, the shop, and the model of the random test.

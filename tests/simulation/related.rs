@@ -14,6 +14,7 @@ mod dice;
 mod model;
 mod replace;
 mod run;
+mod verdicts;
 mod world;
 
 use std::collections::BTreeSet;

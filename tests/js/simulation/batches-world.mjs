@@ -4,6 +4,7 @@ import { QUEUE } from "./app.mjs";
 import { BaseWorld } from "./base-world.mjs";
 import { Tab, WASM } from "./browser/tab.mjs";
 import { Chance } from "./chance.mjs";
+import { RECEIPTS, Verdicts } from "./verdicts.mjs";
 
 /**
  * @typedef {object} Item
@@ -31,8 +32,14 @@ export class BatchesWorld extends BaseWorld {
   #tabs = [];
   #isDown = false;
 
-  /** @param {number} seed */
-  constructor(seed) {
+  /** @type {Verdicts | undefined} */
+  #verdicts;
+
+  /**
+   * @param {number} seed
+   * @param {boolean} [hasVerdicts] the server answers for each item, and the handler calls `tx.fail`
+   */
+  constructor(seed, hasVerdicts = false) {
     super();
     this.chance = new Chance(seed);
     const { pick, odds } = this.chance;
@@ -45,7 +52,10 @@ export class BatchesWorld extends BaseWorld {
       maxReaders: pick([1, 3]),
       limit: pick([3, 10, Infinity]),
       finally: pick(["error-queue", "hold"]),
+      acrossKeys: !hasVerdicts || odds(0.7),
+      keyed: hasVerdicts ? pick([0.85, 0.3]) : 0.85,
     };
+    if (hasVerdicts) [this.label, this.#verdicts] = ["verdicts: ", new Verdicts(this)];
   }
 
   async story() {
@@ -70,6 +80,7 @@ export class BatchesWorld extends BaseWorld {
       await clock.sleep(20_000);
     const problem = await this.#unexplained(user);
     if (problem) this.violate("soon", problem);
+    await this.#verdicts?.check(user.broker, this.#items);
   }
 
   async #open() {
@@ -79,17 +90,17 @@ export class BatchesWorld extends BaseWorld {
       tab,
       broker: await tab.api.openBroker("field", {
         wasm: WASM,
-        definitions: { queues: { [QUEUE]: { keepOutcomes: Infinity } } },
+        definitions: { queues: { [QUEUE]: { keepOutcomes: Infinity }, ...(this.#verdicts && { [RECEIPTS]: {} }) } },
       }),
     };
   }
 
   async #activate() {
-    const { top, maxReaders, finally: last } = this.settings;
+    const { top, maxReaders, acrossKeys, finally: last } = this.settings;
     const { tab, broker } = await this.#open();
     const recoverability = { immediateRetries: 1, delayedRetries: 1, timeIncrease: 2_000, finally: last };
-    broker.activate(QUEUE, (messages, tx) => this.#send({ tab, signal: tx.signal }, messages), {
-      acrossKeys: true,
+    broker.activate(QUEUE, (messages, tx) => this.#send({ tab, signal: tx.signal }, messages, tx), {
+      acrossKeys,
       top,
       maxReaders,
       recoverability,
@@ -100,7 +111,10 @@ export class BatchesWorld extends BaseWorld {
   async #save({ broker }) {
     const { chance, settings } = this;
     const someKey = () => `k${chance.between(1, settings.keys)}`;
-    const [key, after] = [chance.odds(0.85) ? someKey() : undefined, chance.odds(0.15) ? someKey() : undefined];
+    const [key, after] = [
+      chance.odds(settings.keyed) ? someKey() : undefined,
+      chance.odds(0.15) ? someKey() : undefined,
+    ];
     const before = this.#items.filter((other) => other.key !== undefined && [key, after].includes(other.key));
     const item = {
       name: `m${this.#items.length}`,
@@ -151,8 +165,8 @@ export class BatchesWorld extends BaseWorld {
     this.later(3_000, () => tab.thaw());
   }
 
-  /** @type {(sender: Item["sender"], messages: object[]) => Promise<string>} */
-  #send = async (sender, messages) => {
+  /** @type {(sender: Item["sender"], messages: object[], tx: object) => Promise<string>} */
+  #send = async (sender, messages, tx) => {
     const { tab } = sender;
     const { settings, violate } = this;
     const batch = messages.map(({ body }) => this.#items.find(({ name }) => name === body.name));
@@ -160,7 +174,7 @@ export class BatchesWorld extends BaseWorld {
     this.log(`${tab.name} sends ${names}`);
     if (
       batch.length > settings.top ||
-      (batch.length > 1 && batch.reduce((sum, { bytes }) => sum + bytes, 0) > MOST_BYTES)
+      (settings.acrossKeys && batch.length > 1 && batch.reduce((sum, { bytes }) => sum + bytes, 0) > MOST_BYTES)
     )
       violate("too large", names);
     for (const item of batch) {
@@ -169,18 +183,24 @@ export class BatchesWorld extends BaseWorld {
         violate("sent twice at once", `${item.name} by ${tab.name} and ${other.tab.name}`);
       item.sender = sender;
     }
-    const error = this.#answer(tab, batch);
+    const error = this.#refusal(tab, batch);
+    const answer = error ? undefined : this.#verdicts?.answer(tab, tx, batch, messages);
+    if (!error) this.#apply(answer?.done ?? batch);
     await new Promise((resolve) => tab.after(this.chance.pick([20, 400]), resolve));
     for (const item of batch) if (item.sender === sender) item.sender = undefined;
     if (error) throw error;
-    return names;
+    return answer ? answer.report() : names;
   };
 
   /** @type {(tab: Tab, batch: Item[]) => Error | undefined} */
-  #answer = (tab, batch) => {
+  #refusal = (tab, batch) => {
     if (this.#isDown) return new tab.api.RetryLater("503");
     if (batch.length > this.settings.limit) return new tab.api.UnrecoverableError("413");
-    if (batch.some(({ isBad }) => isBad)) return new Error("422");
+    if (!this.#verdicts && batch.some(({ isBad }) => isBad)) return new Error("422");
+  };
+
+  /** @type {(batch: Item[]) => void} */
+  #apply = (batch) => {
     for (const item of batch.filter(({ isApplied }) => !isApplied)) {
       const mayBeSkipped = (other) =>
         other.mayBeCancelled || (other.isBad && other.key === item.key && this.settings.finally === "error-queue");

@@ -1,5 +1,5 @@
 // Runs SEEDS seeds of the simulation, starting at FROM, in JOBS threads. SEED=17 runs that seed alone and prints its traces.
-// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=broker, fetch, staging, batches or independence makes one kind of run.
+// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=broker, fetch, staging, batches, verdicts or independence makes one kind of run.
 import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
@@ -15,7 +15,7 @@ import { World } from "./world.mjs";
 const REPEATED = 25;
 /** One seed in so many also has a plain run, without `after` and `keepOutcomes`. Another one has a run of independence.mjs. */
 const PLAIN = 5;
-/** One seed in so many also has a run of the relay alone, and another one a run of `acrossKeys`. */
+/** One seed in so many also has a run of the relay alone, another one a run of `acrossKeys`, and a third one of `tx.fail`. */
 const STAGING = 4;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
@@ -57,6 +57,7 @@ const runsOf = (seed) => {
     broker,
     independence,
     batches,
+    verdicts: seed % STAGING === 3 ? [() => new BatchesWorld(seed, true)] : [],
     fetch: [() => new FetchWorld(seed)],
     staging: seed % STAGING === 1 ? [() => new StagingWorld(seed)] : [],
   };

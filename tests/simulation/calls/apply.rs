@@ -7,6 +7,7 @@ use pocket_broker::Message;
 
 use crate::conformance::random::model::{End, Row, Side};
 use crate::model::{Model, Names, may_give};
+use crate::verdicts::commit_all;
 
 /// The model does not come to what the call answered.
 #[derive(Debug)]
@@ -109,22 +110,21 @@ impl Call {
             (Self::Define(service), _) => model.define(*service, now),
             // Which messages left the error queue is guessed.
             (Self::Poll | Self::GetGroup(_) | Self::Unbury(_), _) => Ok(()),
-            (Self::Commit(done), _) => {
-                let mut after = model.clone();
-                let outcome =
-                    done.iter().try_for_each(|done| done.call.commit(&mut after, names, &done.answer, (done.at, now)));
-                if outcome.is_ok() {
-                    *model = after;
-                }
-                outcome
-            }
+            (Self::Verdicts(_), _) => panic!("only a commit has verdicts"),
+            (Self::Commit(done), _) => commit_all(model, names, done, answer, now)?,
         };
         model.forget_empty_groups(names);
         Ok(outcome)
     }
 
     /// What a transaction has done comes true.
-    fn commit(&self, model: &mut Model, names: &Names, answer: &Answer, times: (f64, f64)) -> Result<(), ErrorCode> {
+    pub(crate) fn commit(
+        &self,
+        model: &mut Model,
+        names: &Names,
+        answer: &Answer,
+        times: (f64, f64),
+    ) -> Result<(), ErrorCode> {
         match (self, answer) {
             (Self::Begin(begin), Answer::Begun(info)) => match model.reused(begin) {
                 Some(open) if open == info.conversation_id => Ok(()),
@@ -347,11 +347,12 @@ impl Call {
     }
 
     /// What a transaction has received.
-    fn received(&self) -> impl Iterator<Item = &Message> {
+    pub(crate) fn received(&self) -> impl Iterator<Item = &Message> {
         let done = if let Self::Commit(done) = self { done.as_slice() } else { &[] };
-        done.iter().flat_map(|done| match &done.answer {
-            Answer::Received(messages) => messages.as_slice(),
-            _ => &[],
+        done.iter().flat_map(|done| match (&done.call, &done.answer) {
+            (Self::Verdicts(verdicts), _) => verdicts.failures.iter().map(|failed| &failed.message).collect(),
+            (_, Answer::Received(messages)) => messages.iter().collect(),
+            _ => Vec::new(),
         })
     }
 }

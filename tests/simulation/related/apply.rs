@@ -122,6 +122,10 @@ impl Model {
                 self.stop(ids)?;
                 ids.iter().for_each(|id| self.finish(*id, Some(*id)));
             }
+            Call::Judged { items, .. } => answer = self.judge(items)?,
+            Call::Commit(calls) if calls.len() > 1 && calls.iter().any(|call| self.leaves_unfailed(call)) => {
+                answer = Answer::Refused(ErrorCode::InvalidArgument);
+            }
             Call::Commit(calls) => {
                 for call in calls {
                     if let refused @ Answer::Refused(_) = self.apply(call, step)? {
@@ -198,7 +202,7 @@ impl Model {
     }
 
     /// Ends the handler of these messages, if it is running.
-    fn stop(&mut self, ids: &[Id]) -> Option<()> {
+    pub(super) fn stop(&mut self, ids: &[Id]) -> Option<()> {
         for id in ids {
             if self.revoked.remove(id).is_some() {
                 continue;
@@ -213,7 +217,7 @@ impl Model {
     fn postpone(&mut self, ids: &[Id], verdict: Verdict) -> Option<()> {
         let (mut lanes, mut waiting) = (Vec::new(), Vec::new());
         for id in ids {
-            let lane = self.revoked.get(id).copied().or_else(|| Some(self.find(*id)?.lane))?;
+            let lane = self.lane_of(*id)?;
             let is_behind = lane.is_ordered && lanes.contains(&lane);
             if !self.revoked.contains_key(id) && !is_behind {
                 waiting.push(*id);
@@ -226,7 +230,7 @@ impl Model {
         Some(())
     }
 
-    fn fail(&mut self, id: Id, verdict: Verdict) {
+    pub(super) fn fail(&mut self, id: Id, verdict: Verdict) {
         self.end_replaced();
         match verdict {
             _ if self.find(id).is_none() => {}

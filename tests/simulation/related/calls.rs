@@ -94,6 +94,11 @@ pub(super) enum Call {
     Check(Vec<Id>),
     /// Within a commit: these messages were handled.
     Handled(Vec<Id>),
+    /// `Handled`, but those with a verdict were given to `fail_message`.
+    Judged {
+        queue: usize,
+        items: Vec<(Id, Option<Verdict>)>,
+    },
     Commit(Vec<Call>),
     Fail {
         is_batch: bool,

@@ -17,6 +17,7 @@ use uuid::Uuid;
 
 use super::calls::{Answer, Call, Enqueue, FOR_EVER, Filter, Id, Lane, QUEUES, Seconds, Verdict};
 use super::model::REFUSED;
+use super::run::handled;
 use crate::conformance::support::live::LiveLists;
 use crate::sabotage::{Sabotage, Saboteur};
 use crate::time::{START, Wall};
@@ -172,22 +173,23 @@ impl Client {
             Call::Check(_) if self.breaks(Sabotage::NoAlarm) => {}
             Call::Check(_) => check_received(transaction()).await?,
             Call::Commit(calls) => {
-                let handled = calls.iter().flat_map(|call| if let Call::Handled(ids) = call { &ids[..] } else { &[] });
-                for id in handled.filter(|_| !self.breaks(Sabotage::NoResult)) {
+                for id in handled(calls).iter().filter(|_| !self.breaks(Sabotage::NoResult)) {
                     transaction().set_result(&self.id(*id), body(*id))?;
                 }
-                match transaction().commit().await {
+                calls.iter().try_for_each(|call| self.judge(transaction(), call))?;
+                // A commit that refuses its verdicts leaves the transaction open.
+                match transaction().commit().await.inspect_err(|_| transaction().rollback()) {
                     Err(_) if transaction().is_lost() && self.breaks(Sabotage::NoRefusal) => {}
                     outcome => outcome?,
                 }
             }
             Call::Fail { queue, ids, verdict, .. } => self.fail(transaction(), *queue, ids[0], *verdict).await?,
-            Call::Handled(_) | Call::Abandon(_) => panic!("only the model knows {call:?}"),
+            Call::Handled(_) | Call::Judged { .. } | Call::Abandon(_) => panic!("only the model knows {call:?}"),
         }
         Ok(Answer::Done)
     }
 
-    async fn fail(&self, transaction: &Transaction, queue: usize, id: Id, verdict: Verdict) -> Result<()> {
+    fn terms(&self, queue: usize, id: Id, verdict: Verdict) -> (Failure, Recoverability) {
         let kind = match verdict {
             Verdict::RetryAtOnce => FailureKind::Ordinary,
             Verdict::RetryIn(time) => FailureKind::Later(Some(ms(time))),
@@ -195,7 +197,19 @@ impl Client {
         };
         let (message_id, queue) = (self.id(id), QUEUES[queue].into());
         let failure = Failure { kind, error: refusal(), message_id, queue, stack: "".into(), endpoint: "".into() };
-        let policy = Recoverability { immediate_retries: 1_000, ..Recoverability::default() };
+        (failure, Recoverability { immediate_retries: 1_000, ..Recoverability::default() })
+    }
+
+    fn judge(&self, transaction: &Transaction, call: &Call) -> Result<()> {
+        let Call::Judged { queue, items } = call else { return Ok(()) };
+        items.iter().filter_map(|(id, verdict)| Some((*id, (*verdict)?))).try_for_each(|(id, verdict)| {
+            let (failure, policy) = self.terms(*queue, id, verdict);
+            transaction.fail_message(failure, policy, Report::default(), verdict == Verdict::Hold)
+        })
+    }
+
+    async fn fail(&self, transaction: &Transaction, queue: usize, id: Id, verdict: Verdict) -> Result<()> {
+        let (failure, policy) = self.terms(queue, id, verdict);
         match verdict {
             Verdict::Hold => transaction.recover_or_hold(failure, policy, Report::default()).await.map(drop),
             _ => transaction.recover(failure, policy).await.map(drop),

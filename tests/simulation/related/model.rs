@@ -34,6 +34,8 @@ pub(super) enum Case {
     LostByCheck,
     ReplacedWhileRunning,
     BatchPostponed,
+    DoneBesideVerdict,
+    HeldUpByVerdict,
     UnansweredCommit,
 }
 

@@ -59,9 +59,10 @@ pub(super) fn run(seed: u64, sabotage: Option<Sabotage>, is_traced: bool) -> Res
 }
 
 /// The messages whose handler the calls end.
-fn handled(calls: &[Call]) -> Vec<Id> {
+pub(super) fn handled(calls: &[Call]) -> Vec<Id> {
     let ids = |call: &Call| match call {
         Call::Handled(ids) | Call::Fail { ids, .. } => ids.clone(),
+        Call::Judged { items, .. } => items.iter().map(|(id, _)| *id).collect(),
         Call::Commit(calls) => handled(calls),
         _ => Vec::new(),
     };

@@ -125,12 +125,15 @@ impl Run {
     }
 
     fn end(&mut self, mut handler: Handler) -> Planned {
+        let ids = handled(&handler.calls);
+        let queue = self.models[0].lane_of(ids[0]).expect("it was received").queue;
         if self.dice.chance.one_in(3) {
-            let ids = handled(&handler.calls);
-            let model = &self.models[0];
-            let queue = model.find(ids[0]).map_or_else(|| model.revoked[&ids[0]], |message| message.lane).queue;
             let call = Call::Fail { is_batch: handler.is_batch, queue, ids, verdict: self.dice.verdict() };
             return Planned { call, ..handler.commit() };
+        }
+        if self.dice.chance.one_in(if ids.len() > 1 { 2 } else { 4 }) {
+            let items = ids.iter().map(|id| (*id, self.dice.chance.one_in(2).then(|| self.dice.verdict()))).collect();
+            *handler.calls.last_mut().expect("it ends with its receive") = Call::Judged { queue, items };
         }
         let verbs = self.dice.pick(&[0, 0, 1, 2]);
         self.add_any(&mut handler, verbs);
