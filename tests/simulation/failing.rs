@@ -150,6 +150,9 @@ impl Model {
         let place = if next == Next::ErrorQueue {
             end
         } else if may_step_aside {
+            if answer.is_some_and(|answer| answer.handle == failed.message.conversation_handle) {
+                return Err(Differs("it steps aside".into()));
+            }
             self.step_aside(&end, &row, retry)
         } else {
             self.world.side(&end).map_err(gone)?.retry = Some(retry);

@@ -110,7 +110,7 @@ impl Call {
             (Self::Define(service), _) => model.define(*service, now),
             // Which messages left the error queue is guessed.
             (Self::Poll | Self::GetGroup(_) | Self::Unbury(_), _) => Ok(()),
-            (Self::Verdicts(_), _) => panic!("only a commit has verdicts"),
+            (Self::Verdicts(_), _) => return Err(Differs("only a commit has verdicts".into())),
             (Self::Commit(done), _) => commit_all(model, names, done, answer, now)?,
         };
         model.forget_empty_groups(names);
