@@ -27,9 +27,13 @@ pub(crate) fn rows(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class,
         else {
             break;
         };
-        let (row, sequence, _) = read_row(work, id, class, number)?;
+        // A verdict of the same commit may have moved it to the error queue, where it is not stored yet.
+        let (message, sequence) = match work.changes.row(id, class, number).filter(|_| lane.has_failed()) {
+            Some(row) => (row.id, 0),
+            None => read_row(work, id, class, number).map(|(row, sequence, _)| (row.id, sequence))?,
+        };
         let sequence = lane.failed().map_or(sequence, |failed| failed.sequence);
-        retention::forget_message(work, source.id_of(role), row.id, sequence)?;
+        retention::forget_message(work, source.id_of(role), message, sequence)?;
     }
     remove(work, id, class, from, to)
 }

@@ -8,8 +8,8 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{Body, EndpointId};
-use crate::model::{Next, Recovered};
+use crate::base::{Body, Decoded, EndpointId};
+use crate::model::{FailureKind, Next, Recovered};
 use crate::rules::consume::Consume;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
@@ -62,6 +62,12 @@ impl Verdicts {
             self.items.get(index + 1).is_some_and(|next| !next.is_left && item.holds_up(&next.row))
                 || further.iter().any(|rows| item.holds_up(rows))
         })
+    }
+
+    /// Whether the handler wants a message of this conversation retried.
+    pub(crate) fn retry_in(&self, handle: &str) -> bool {
+        let side = Decoded::parse(handle).map(|decoded| decoded.side);
+        self.failures().any(|failed| Some(failed.id) == side && failed.failure.kind != FailureKind::Unrecoverable)
     }
 
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>, results: &[(Uuid, Body)]) -> Outcome<()> {

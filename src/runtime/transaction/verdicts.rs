@@ -67,6 +67,7 @@ impl Transaction {
     ///
     /// If one of those later messages has not failed itself and the transaction has other verbs, these may be for that
     /// message, and would be repeated with it. `commit` then fails with `InvalidArgument` and leaves the transaction open.
+    /// So it does if an END would discard a message that is to be retried.
     ///
     /// # Errors
     /// `InvalidArgument` if the message is not from the transaction's first receive; `TransactionClosed`.
@@ -108,9 +109,9 @@ impl Transaction {
         for verb in done.iter().filter(|verb| !Rc::ptr_eq(verb, first)) {
             verb.consumes(&mut further);
         }
-        if done.len() > 1 && verdicts.hold_up_handled_rows(&further) {
-            let problem =
-                "can't fail alone, because the transaction has also received later messages of its key or conversation";
+        let loses_retry = |verb: &Rc<Verb>| matches!(&**verb, Verb::End(end) if verdicts.retry_in(&end.handle));
+        if done.len() > 1 && (verdicts.hold_up_handled_rows(&further) || done.iter().any(loses_retry)) {
+            let problem = "can't fail alone, because the transaction ends its conversation or has later messages of it";
             return Err(Error::invalid_argument("message", problem));
         }
         // The handler may have changed the bodies of the messages that stay.

@@ -14,6 +14,7 @@ mount! {
     unordered_messages_hold_up_no_other_even_after_a_redrive,
     a_run_with_gaps_and_large_bodies_is_cut_at_the_failed_message,
     a_failed_message_keeps_its_dependents_and_yields_to_its_replacement,
+    a_handler_can_replace_the_message_that_it_has_failed,
     other_verbs_do_not_commit_if_a_message_stays_that_has_not_failed,
     a_cancelled_message_refuses_the_commit_although_it_has_failed,
     five_failures_under_a_rollback_policy_switch_the_queue_off,
@@ -109,6 +110,21 @@ async fn a_failed_message_keeps_its_dependents_and_yields_to_its_replacement(sho
     enqueue(shop, "c4", replacing(keyed("c"))).await;
     transaction.commit().await.expect("it commits");
     assert_eq!(drain(&shop.broker).await, ["of b", "c4"]);
+}
+
+async fn a_handler_can_replace_the_message_that_it_has_failed(shop: &Shop) {
+    for retention in [false, true] {
+        retain(shop, retention).await;
+        for kind in [Ordinary, Later(None), Unrecoverable] {
+            enqueue_large(shop, &["a1", "a2"], keyed("a")).await;
+            enqueue(shop, "child", after(&["a"], keyed("x"))).await;
+            let (transaction, merged) = (judged(shop, &[("a2", kind)]).await, shop.message("DEFAULT", "merged"));
+            enqueue_in(&transaction, merged, replacing(keyed("a"))).await.expect("it can be enqueued");
+            transaction.commit().await.expect("it commits");
+            assert_eq!(drain(&shop.broker).await, ["merged", "child"]);
+            assert_eq!(left(shop).await, NONE);
+        }
+    }
 }
 
 async fn other_verbs_do_not_commit_if_a_message_stays_that_has_not_failed(shop: &Shop) {

@@ -84,15 +84,18 @@ inPage("tx.fail in a handler object skips the rest of a dialog, and retries its 
   h.equal((await broker.failed().first()).exceptionMessage, '{"reason":"no"}');
 });
 
-inPage("tx.fail counts as a throw if the handler has received more of that key", async (h) => {
+inPage("tx.fail counts as a throw if the handler ends that dialog, or has received more of it", async (h) => {
   const { RetryLater } = await import("pocket-broker");
-  const broker = await h.open({ definitions: { queues: { jobs: {} } } });
-  await broker.enqueueMany("jobs", [1, 2]);
-  const drained = await broker.drain("jobs", async ([message], tx) => {
-    await tx.receive("jobs");
-    tx.fail(message, new RetryLater(60_000));
-  });
-  h.equal([drained.remaining, (await broker.pending("jobs").first()).attempts], [2, 0]);
+  for (const call of [(tx) => tx.receive("jobs"), (tx, message) => tx.endConversation(message)]) {
+    const broker = await h.open({ definitions: { queues: { jobs: {}, replies: {} } } });
+    const dialog = await broker.beginDialog({ from: "replies", to: "jobs" });
+    for (const body of [1, 2]) await dialog.send("DEFAULT", body);
+    const drained = await broker.drain("jobs", async ([message], tx) => {
+      await call(tx, message);
+      tx.fail(message, new RetryLater(60_000));
+    });
+    h.equal([drained.remaining, (await broker.pending("jobs").first()).attempts], [2, 0]);
+  }
 });
 
 inPage("tx.fail keeps the answer that a wrapped replay got for that message", async (h) => {

@@ -37,7 +37,7 @@ interface Verbs extends Pick<C.Verbs, "send" | "sendMany" | "enqueue" | "enqueue
 interface Views extends Pick<C.Views, "select" | "count" | "pending" | "outcomes" | "queues" | "conversations" | "groups" | "stats" | "transmissionQueue" | "archive" | "failed" | "delayed"> {
   conversation(conversation: C.ConversationRef): Pick<Conversation, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
 }
-interface Transaction extends Verbs, Views, Pick<C.Transaction, "signal" | "progress" | "getConversationGroup"> {}
+interface Transaction extends Verbs, Views, Pick<C.Transaction, "signal" | "progress" | "fail" | "getConversationGroup"> {}
 type Events = Pick<C.BrokerEvents, "changed" | "message-enqueued" | "progress" | "queue-disabled" | "message-dropped" | "message-failed" | "critical-error" | "conversation-changed" | "close">;
 interface Broker extends Verbs, Views, EventTarget, AsyncDisposable, Pick<C.Broker, "name" | "instanceId" | "alterQueue" | "dropQueue" | "alterService" | "dropService" | "activate" | "drain" | "request" | "relay" | "outcome" | "cancel" | "retryNow" | "returnToSource" | "discardFailed" | "purgeArchive" | "poll" | "close" | "route" | "transmit" | "deliver"> {
   define(definitions: C.Definitions): Promise<Broker>;
@@ -156,6 +156,7 @@ is<Mutual<H.HttpOptions, C.HttpOptions>>();
 is<Same<H.HttpTransportOptions, Parameters<typeof C.httpTransport>[0]>>();
 is<Mutual<typeof H.toStoredRequest, typeof C.toStoredRequest>>();
 is<Mutual<Parameters<typeof H.replay>, Parameters<typeof C.replay>>>();
+is<Mutual<Parameters<typeof H.fetchBatch>[2], Parameters<typeof C.fetchBatch>[2]>>();
 is<Equal<H.Verdict, C.Verdict>>();
 is<Equal<Exclude<keyof H.ReplayOptions, keyof C.HttpOptions>, "request" | "onResponse" | "maxServerFailures" | "progress">>();
 is<Equal<Parameters<NonNullable<H.ReplayOptions["onResponse"]>>, [Response, P.Message<H.StoredRequest>, P.Transaction]>>();
