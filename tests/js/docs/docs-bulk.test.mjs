@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { BaseWorld } from "../simulation/base-world.mjs";
 import { Tab, WASM } from "../simulation/browser/tab.mjs";
 import { Chance } from "../simulation/chance.mjs";
+import { onlyInTestAll } from "../support/quick.mjs";
 
 const RECIPE = readFileSync(new URL("../fixtures/bulk-endpoint.js", import.meta.url), "utf8")
   .replace(/^import (.*) from .*/gm, "const $1 = api;")
@@ -58,8 +59,8 @@ class Field extends BaseWorld {
   }
 }
 
-function inField(name, story) {
-  test(name, async (t) => {
+function inField(name, story, options = {}) {
+  test(name, options, async (t) => {
     const field = new Field();
     field.story = () => field.open().then(() => story(field, t));
     assert.deepEqual([...(await field.run()).violations.values()], []);
@@ -80,17 +81,21 @@ const OUTAGES = {
   "503 for each item": { statusOf: () => 503 },
 };
 for (const [name, outage] of Object.entries(OUTAGES)) {
-  inField(`an hour of ${name} costs under two requests a minute, and then all items arrive`, async (field, t) => {
-    const { answer, statusOf } = field;
-    Object.assign(field, outage);
-    await field.save(range(10));
-    await field.clock.sleep(60 * MINUTE);
-    t.diagnostic(`${field.requests.length} requests`);
-    assert.ok(field.requests.length < 120);
-    Object.assign(field, { answer, statusOf });
-    await field.clock.sleep(MINUTE + 1_000);
-    await field.assertArrived(range(10));
-  });
+  inField(
+    `an hour of ${name} costs under two requests a minute, and then all items arrive`,
+    async (field, t) => {
+      const { answer, statusOf } = field;
+      Object.assign(field, outage);
+      await field.save(range(10));
+      await field.clock.sleep(60 * MINUTE);
+      t.diagnostic(`${field.requests.length} requests`);
+      assert.ok(field.requests.length < 120);
+      Object.assign(field, { answer, statusOf });
+      await field.clock.sleep(MINUTE + 1_000);
+      await field.assertArrived(range(10));
+    },
+    { skip: name !== "503" && onlyInTestAll },
+  );
 }
 
 inField("a server that is down does not get every batch in halves", async (field) => {
