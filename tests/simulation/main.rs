@@ -113,6 +113,14 @@ fn check(seed: u64, is_told: bool) {
     }
 }
 
+/// A live list over a MOVE, and an END beside a verdict.
+#[test]
+fn seeds_with_rare_cases_agree_with_the_model() {
+    for seed in [176, 622] {
+        check(seed, false);
+    }
+}
+
 /// Whether what is broken on purpose is noticed, as this, within some seeds of a mix.
 fn is_found(sabotage: Sabotage, mix: Mix, kind: Kind) -> bool {
     let seen = |seed| run(seed, Some(sabotage), false).err().map(|violation| violation.kind);

@@ -1,7 +1,7 @@
 //! A handler that fails single messages of its batch, and what its commit then does to the model.
 
 use pocket_broker::error::ErrorCode;
-use pocket_broker::{Message, Next, Recovered, Report, Transaction};
+use pocket_broker::{FailureKind, Message, Next, Recovered, Report, Transaction};
 
 use crate::actor::Actor;
 use crate::calls::{Answer, Call, Differs, Done};
@@ -64,6 +64,9 @@ pub(crate) fn commit_all(
     answer: Option<&Answer>,
     now: f64,
 ) -> Result<Result<(), ErrorCode>, Differs> {
+    if ends_a_retry(done) {
+        return Ok(Err(ErrorCode::InvalidArgument));
+    }
     let mut after = model.clone();
     let mut counted = if let Some(Answer::Counted(counted)) = answer { Some(counted.iter()) } else { None };
     for Done { call, answer, at } in done {
@@ -80,6 +83,16 @@ pub(crate) fn commit_all(
     }
     *model = after;
     Ok(Ok(()))
+}
+
+/// Whether the transaction ends the conversation of a message that is to be retried.
+fn ends_a_retry(done: &[Done]) -> bool {
+    let is_ended = |failed: &Recovering| {
+        done.iter()
+            .any(|done| matches!(&done.call, Call::End((end, _), ..) if *end == failed.message.conversation_handle))
+    };
+    let is_lost = |failed: &Recovering| failed.kind != FailureKind::Unrecoverable && is_ended(failed);
+    done.iter().any(|done| matches!(&done.call, Call::Verdicts(verdicts) if verdicts.failures.iter().any(is_lost)))
 }
 
 impl Verdicts {
