@@ -30,7 +30,7 @@ async function bundleLibraries() {
 
 async function runSeed(h, _, { seed, calls, isTraced, unheard }) {
   // A transport whose `fetch` option was spoiled falls back on this one.
-  globalThis.fetch = h.state.fetch ??= ((real) => (url) => (String(url).endsWith(".wasm") ? real(url) : Promise.reject(new TypeError("offline"))))(fetch);
+  globalThis.fetch = h.state.fetch ??= ((real) => (url) => (String(url).endsWith(".wasm") ? real(url) : String(url).endsWith("/api/bulk") ? Promise.resolve(new Response()) : Promise.reject(new TypeError("offline"))))(fetch);
   const { Episode, METHODS } = await import("/fixtures/fuzz/episode.mjs");
   const episode = new Episode(seed);
   const outcome = await episode.run(calls);
