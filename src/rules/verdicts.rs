@@ -24,8 +24,8 @@ pub(crate) struct Item {
     pub(crate) id: Uuid,
     pub(crate) row: Consume,
     pub(crate) failure: Option<Rc<Recover>>,
-    /// The handler has failed or skipped it, and so has made no call for it.
-    pub(crate) is_left: bool,
+    /// If so, the commit assumes that none of its verbs is for this message.
+    pub(crate) is_failed_or_skipped: bool,
 }
 
 impl Item {
@@ -47,7 +47,7 @@ pub(crate) struct Verdicts {
     /// The endpoints on which the transaction began attempts.
     pub(crate) attempts: Vec<EndpointId>,
     pub(crate) marks: Marks,
-    /// Each run leaves here what follows the failures that it has counted.
+    /// The output of `run`: the next step for each failure that it has counted.
     pub(crate) counted: Rc<RefCell<Vec<Recovered>>>,
 }
 
@@ -57,15 +57,15 @@ impl Verdicts {
     }
 
     /// Whether a row stays that the handler may have handled. `further`: what the transaction received after the batch.
-    pub(crate) fn hold_up_handled_rows(&self, further: &[&Consume]) -> bool {
-        self.items.iter().enumerate().filter(|(_, item)| item.is_left).any(|(index, item)| {
-            self.items.get(index + 1).is_some_and(|next| !next.is_left && item.holds_up(&next.row))
+    pub(crate) fn may_repeat_handled_row(&self, further: &[&Consume]) -> bool {
+        self.items.iter().enumerate().filter(|(_, item)| item.is_failed_or_skipped).any(|(index, item)| {
+            self.items.get(index + 1).is_some_and(|next| !next.is_failed_or_skipped && item.holds_up(&next.row))
                 || further.iter().any(|rows| item.holds_up(rows))
         })
     }
 
     /// Whether the handler wants a message of this conversation retried.
-    pub(crate) fn retry_in(&self, handle: &str) -> bool {
+    pub(crate) fn has_retry_in(&self, handle: &str) -> bool {
         let side = Decoded::parse(handle).map(|decoded| decoded.side);
         self.failures().any(|failed| Some(failed.id) == side && failed.failure.kind != FailureKind::Unrecoverable)
     }

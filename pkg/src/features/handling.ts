@@ -151,13 +151,13 @@ export class Handling {
     return { kind: "done", again };
   }
 
-  /** `isAll`: no message is done, so the first failure counts for the back-off, as a thrown one does. */
-  #addFailures({ unit, rows: [first] }: Taken, attempt: Attempt, isAll: boolean): void {
+  /** If no message is done, the first failure counts for the back-off, as a thrown one does. */
+  #addFailures({ unit, rows: [first] }: Taken, attempt: Attempt, isNoneDone: boolean): void {
     const { core, queue, backlog, settings, isDrain } = this.#pool;
     for (const messageId of attempt.verdicts.skipped) unit.raw.skipMessage(messageId);
     for (const [messageId, error] of attempt.verdicts.errors) {
       const own = { ...failureOf(resultOfThrown(error), { messageId }, queue, core.name), jitter: backlog.jitter };
-      const assessed = isAll && messageId === first?.messageId ? backlog.fail(attempt, first, own, !isDrain) : own;
+      const assessed = isNoneDone && messageId === first?.messageId ? backlog.fail(attempt, first, own, !isDrain) : own;
       const failure = { ...assessed, ...attempt.report(messageId) };
       unit.raw.assess(failure);
       unit.raw.failMessage(failure, settings.policy);

@@ -145,7 +145,7 @@ export class Readers {
     else if (await this.handling.isToBeTriedAgain(taken, ending)) await this.#singly(first.conversationHandle, 1);
   }
 
-  /** `RetryLater` is about the whole batch, unless it comes from a `replay` that the handler wraps, or `fetchBatch` doubts the size. */
+  /** `RetryLater` is about the whole batch, unless it comes from a `replay` that the handler wraps, or `fetchBatch` asks for a smaller one. */
   #isToBeHalved({ unit, rows }: Taken, { kind }: HandlerFailure): boolean {
     return (
       this.#pool.settings.acrossKeys &&
@@ -224,7 +224,7 @@ export class Readers {
         if (results?.has(message.messageId)) unit.earlier = { ...unit.earlier, results };
         const ending = await this.handling.attempt({ unit, rows });
         if (results?.get(message.messageId)?.kind !== "done") results?.delete(message.messageId);
-        if (ending.kind === "done") left -= 1 - ending.again.length;
+        if (ending.kind === "done") left -= ending.again.length > 0 ? 0 : 1;
         else if (ending.kind === "uncounted" || !(await this.handling.isToBeTriedAgain({ unit, rows }, ending))) return;
       } catch (error) {
         if (this.#isGone(unit, error)) return;

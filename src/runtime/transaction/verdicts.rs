@@ -38,7 +38,12 @@ impl FirstReceive {
             let mut ids = self.ids.iter().flat_map(read_ids);
             for consume in &self.consumes {
                 for (index, id) in (0..consume.count()).zip(&mut ids) {
-                    self.items.push(Item { id, row: consume.one(index, id), failure: None, is_left: false });
+                    self.items.push(Item {
+                        id,
+                        row: consume.one(index, id),
+                        failure: None,
+                        is_failed_or_skipped: false,
+                    });
                 }
             }
         }
@@ -67,7 +72,7 @@ impl Transaction {
     ///
     /// If one of those later messages has not failed itself and the transaction has other verbs, these may be for that
     /// message, and would be repeated with it. `commit` then fails with `InvalidArgument` and leaves the transaction open.
-    /// So it does if an END would discard a message that is to be retried.
+    /// It also fails if an END would discard a message that is to be retried.
     ///
     /// # Errors
     /// `InvalidArgument` if the message is not from the transaction's first receive; `TransactionClosed`.
@@ -78,7 +83,7 @@ impl Transaction {
         let mut recover = self.recovery((item.row.side, item.row.first()), failure, policy, report, holds);
         // The commit clears the marks once for all messages.
         recover.marks = Marks { sides: Vec::new(), ..recover.marks };
-        (item.failure, item.is_left) = (Some(Rc::new(recover)), true);
+        (item.failure, item.is_failed_or_skipped) = (Some(Rc::new(recover)), true);
         Ok(())
     }
 
@@ -86,7 +91,7 @@ impl Transaction {
     #[cfg(target_arch = "wasm32")]
     pub(crate) fn skip_message(&self, message_id: &str) {
         if let Ok((item, _)) = self.first_receive.borrow_mut().find(message_id) {
-            item.is_left = true;
+            item.is_failed_or_skipped = true;
         }
     }
 
@@ -109,8 +114,8 @@ impl Transaction {
         for verb in done.iter().filter(|verb| !Rc::ptr_eq(verb, first)) {
             verb.consumes(&mut further);
         }
-        let loses_retry = |verb: &Rc<Verb>| matches!(&**verb, Verb::End(end) if verdicts.retry_in(&end.handle));
-        if done.len() > 1 && (verdicts.hold_up_handled_rows(&further) || done.iter().any(loses_retry)) {
+        let loses_retry = |verb: &Rc<Verb>| matches!(&**verb, Verb::End(end) if verdicts.has_retry_in(&end.handle));
+        if done.len() > 1 && (verdicts.may_repeat_handled_row(&further) || done.iter().any(loses_retry)) {
             let problem = "can't fail alone, because the transaction ends its conversation or has later messages of it";
             return Err(Error::invalid_argument("message", problem));
         }
