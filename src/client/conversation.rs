@@ -18,7 +18,7 @@ use super::time::{instant, millis};
 use super::transaction::Transaction;
 use crate::base::{Body, Value};
 use crate::features::views::Extent;
-use crate::model::{Delay, RowFilter, Rows};
+use crate::model::{Delay, RowFilter};
 use crate::runtime::call::{Call, unexpected};
 use crate::verbs::{self, Answer, BeginTimer, End, EndError, EndOptions, TimerOptions, Verb};
 
@@ -53,6 +53,9 @@ impl<T> Conversation<T> {
 
     /// This end's waiting messages, oldest first. With [`retention`](super::ServiceBuilder::retention), also those that it
     /// has received and sent.
+    ///
+    /// It shows only what is committed. In a handler, the message is still waiting, and replies on `tx` are missing. For
+    /// an audit, end [`with_archive`](EndConversation::with_archive).
     pub async fn select(&self) -> Result<Vec<Row>> {
         select(&self.queue, Some(self.handle)).await
     }
@@ -71,7 +74,7 @@ impl<T> Conversation<T> {
         set_timer(self.scope(), self.handle, name, None).await
     }
 
-    /// Ends this end, and deletes its waiting and retained messages.
+    /// Ends this end, and deletes its waiting and retained messages, and its delayed sends.
     pub fn end(&self) -> EndConversation {
         EndConversation::new(self.scope(), self.handle)
     }
@@ -133,7 +136,7 @@ pub(super) async fn select<T>(queue: &Queue<T>, conversation: Option<Conversatio
     let name = Rc::clone(&queue.name);
     let filter = RowFilter { conversation: conversation.map(ConversationHandle::text), ..RowFilter::default() };
     let all = queue.connection.run(async move |broker| broker.select(&name, &filter, None, Extent::All).await).await?;
-    Ok(all.rows.iter().flat_map(Rows::messages).map(Row).collect())
+    Ok(Row::all(&all.rows))
 }
 
 async fn set_timer(scope: Scope, handle: ConversationHandle, name: &str, timeout: Option<Duration>) -> Result<()> {
@@ -259,6 +262,14 @@ impl EndConversation {
     /// The other end gets an [`Error`](super::DialogEvent::Error) instead. `code` must be above 0.
     pub fn with_error(mut self, code: u32, description: impl Into<String>) -> Self {
         self.end.options.error = Some(EndError { code: code.into(), description: description.into() });
+        self
+    }
+
+    /// Copies this end's messages to the [archive](super::Client::archive) in the same commit, including those that its
+    /// transaction has received and sent. Without [`retention`](super::ServiceBuilder::retention), only the waiting
+    /// messages are left to copy.
+    pub fn with_archive(mut self) -> Self {
+        self.end.options.archive = Some(true);
         self
     }
 

@@ -2,9 +2,13 @@
 
 use std::any::type_name;
 use std::fmt::Display;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 
 use crate::base::ErrorCode;
@@ -23,7 +27,9 @@ const LONGEST_TEXT: usize = 16_384;
 /// | [`retry_later`](Self::retry_later) or [`retry_after`](Self::retry_after) | Waits and is retried, without limit. Use these for network errors |
 /// | [`give_up`](Self::give_up) | Fails at once |
 ///
-/// It does not implement `Display` itself, because every type that does converts into it.
+/// An error is formatted with `{:#}`, so one of anyhow or eyre keeps its causes.
+///
+/// It can't implement `Display` itself, because every type that does converts into it. Use [`message`](Self::message).
 #[derive(Clone, Debug, PartialEq)]
 pub struct HandlerError {
     pub(super) kind: FailureKind,
@@ -51,13 +57,19 @@ impl HandlerError {
         Self::new(FailureKind::Unrecoverable, "UnrecoverableError", &reason)
     }
 
+    /// The error's text.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
     /// The body can't be deserialized, so no handler has seen it.
     pub(crate) fn unreadable(error: ClientError) -> Self {
         Self { name: "BrokerError", is_unreadable: true, ..Self::give_up(error) }
     }
 
     fn new(kind: FailureKind, name: &'static str, reason: &dyn Display) -> Self {
-        Self { kind, name, message: reason.to_string().chars().take(LONGEST_TEXT).collect(), is_unreadable: false }
+        let message = format!("{reason:#}").chars().take(LONGEST_TEXT).collect();
+        Self { kind, name, message, is_unreadable: false }
     }
 
     pub(crate) fn failure(&self, message_id: Rc<str>, queue: &Rc<str>, broker: &Rc<str>) -> Failure {
@@ -77,6 +89,20 @@ impl<E: Display> From<E> for HandlerError {
     fn from(error: E) -> Self {
         Self::new(FailureKind::Ordinary, type_name::<E>(), &error)
     }
+}
+
+/// Turns a handler's panic into an ordinary error, where panics unwind. The handler can't leave the broker half changed,
+/// because its calls run in tasks of their own.
+pub(super) fn catch_panic<T>(
+    mut handling: LocalBoxFuture<'_, Result<T, HandlerError>>,
+) -> impl Future<Output = Result<T, HandlerError>> + Unpin {
+    poll_fn(move |context| {
+        catch_unwind(AssertUnwindSafe(|| handling.as_mut().poll(context))).unwrap_or_else(|panic| {
+            let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+            let reason = text.map_or("The handler panicked.".into(), |text| format!("The handler panicked: {text}"));
+            Poll::Ready(Err(HandlerError::new(FailureKind::Ordinary, "Panic", &reason)))
+        })
+    })
 }
 
 /// What the handler of [`activate`](super::WorkerBuilder::activate) may return: `()` or a `Result`.

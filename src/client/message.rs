@@ -1,19 +1,20 @@
 //! Messages as a handler, `receive` and `select` give them.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::SystemTime;
 
 use num_traits::ToPrimitive;
 use serde::de::DeserializeOwned;
 
 use super::body::{decode, headers};
+use super::dead_letter::DeadLetter;
 use super::error::{ClientError, Result};
 use super::id::{ConversationHandle, MessageId};
 use super::time::system_time;
-use crate::base::ErrorCode;
-use crate::model::Status;
+use crate::base::{ErrorCode, Instant};
 use crate::model::message::system;
-use crate::model::rows;
+use crate::model::{FailedAt, Rows, Status, rows};
 
 /// A received message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,10 +36,11 @@ pub struct Message<T> {
     pub enqueued_at: SystemTime,
     /// How many attempts have failed. "Retry later" does not count.
     pub attempts: u64,
+    dead_letter: Option<Box<DeadLetter>>,
 }
 
 impl<T> Message<T> {
-    pub(super) fn new(row: &rows::Message, body: T) -> Self {
+    pub(super) fn new(Row { stored: row, failed, .. }: &Row, body: T) -> Self {
         Self {
             id: MessageId::of(&row.message_id),
             body,
@@ -48,7 +50,13 @@ impl<T> Message<T> {
             conversation: ConversationHandle::of(&row.conversation_handle),
             enqueued_at: system_time(row.message_enqueue_time),
             attempts: row.attempts,
+            dead_letter: failed.as_deref().map(DeadLetter::new).map(Box::new),
         }
+    }
+
+    /// Of a message from the error queue: where it came from, and why.
+    pub fn dead_letter(&self) -> Option<&DeadLetter> {
+        self.dead_letter.as_deref()
     }
 }
 
@@ -71,19 +79,40 @@ pub enum DialogEvent<T> {
     },
 }
 
-/// A message in a service's queue: waiting, or retained. See [`Conversation::select`](super::Conversation::select).
+/// A waiting, retained or archived message. See [`Conversation::select`](super::Conversation::select) and
+/// [`Client::archive`](super::Client::archive).
 #[derive(Clone, Debug)]
-pub struct Row(pub(super) rows::Message);
+pub struct Row {
+    pub(super) stored: rows::Message,
+    failed: Option<Rc<FailedAt>>,
+    archived: Option<(Instant, Rc<str>)>,
+}
 
 impl Row {
+    pub(super) fn all(parts: &[Rows]) -> Vec<Self> {
+        let row =
+            |part: &Rows, stored| Self { stored, failed: part.failure().cloned(), archived: part.archived.clone() };
+        parts.iter().flat_map(|part| part.messages().into_iter().map(move |stored| row(part, stored))).collect()
+    }
+
     /// Whether it is waiting, was received or was sent.
     pub fn status(&self) -> Status {
-        self.0.status
+        self.stored.status
     }
 
     /// The name of its message type.
     pub fn message_type(&self) -> &str {
-        &self.0.message_type_name
+        &self.stored.message_type_name
+    }
+
+    /// Of an archived message: when its conversation was ended.
+    pub fn archived_at(&self) -> Option<SystemTime> {
+        self.archived.as_ref().map(|(at, _)| system_time(*at))
+    }
+
+    /// Of an archived message: the queue of the service that ended its conversation.
+    pub fn archived_from(&self) -> Option<&str> {
+        self.archived.as_ref().map(|(_, queue)| &**queue)
     }
 
     /// The message. The caller names the type, because sent and received bodies usually differ.
@@ -91,7 +120,7 @@ impl Row {
     /// # Errors
     /// `ValidationFailed` if the body is no `T`.
     pub fn message<T: DeserializeOwned>(&self) -> Result<Message<DialogEvent<T>>> {
-        read_event(&self.0).map(|event| Message::new(&self.0, event))
+        read_event(&self.stored).map(|event| Message::new(self, event))
     }
 }
 

@@ -22,10 +22,12 @@ macro_rules! awaitable {
     };
 }
 
+mod archive;
 mod body;
 mod builder;
 mod connection;
 mod conversation;
+mod dead_letter;
 mod delayed;
 mod delayed_store;
 mod enqueue;
@@ -53,6 +55,7 @@ mod worker;
 
 pub use builder::ClientBuilder;
 pub use conversation::{BeginDialog, Conversation, EndConversation, SendMessage};
+pub use dead_letter::DeadLetter;
 pub use delayed::{DelayedDelivery, DelayedMessage};
 pub use delayed_store::DelayedStore;
 pub use enqueue::Enqueue;

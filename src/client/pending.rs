@@ -7,10 +7,13 @@ use std::time::SystemTime;
 use serde::de::DeserializeOwned;
 
 use super::body::{decode, headers};
-use super::error::{Result, with_rust_names};
+use super::connection::Connection;
+use super::dead_letter::DeadLetter;
+use super::error::{ClientError, Result, with_rust_names};
 use super::id::MessageId;
 use super::time::system_time;
-use crate::model::{self, PendingFilter, PendingState};
+use crate::base::ErrorCode;
+use crate::model::{self, ERROR_QUEUE, PendingFilter, PendingState};
 
 /// Selects messages of a queue. A [`MessageId`] or a [`PendingState`] converts into one.
 #[derive(Clone, Debug)]
@@ -34,6 +37,21 @@ impl Filter {
     #[must_use]
     pub fn state(self, state: PendingState) -> Self {
         Self { state: Some(state), ..self }
+    }
+
+    /// The state to ask the engine for. In an error queue, it has no state that selects the same messages: see [`state`].
+    pub(super) fn engine_state(&self, connection: &Connection, queue: &str) -> Option<PendingState> {
+        self.state.filter(|_| queue != ERROR_QUEUE && *queue != *connection.core.host.delayed.error_queue)
+    }
+
+    /// The rows to list, of those that the engine has selected. An event has no `T`, so it is left out unless it has failed.
+    pub(super) fn listed<'a>(
+        &self,
+        rows: &'a [model::PendingMessage],
+    ) -> impl Iterator<Item = &'a model::PendingMessage> {
+        rows.iter().filter(|row| {
+            state(row).matches(self.state) && (!row.is_system || row.last_error.is_some() || row.failed.is_some())
+        })
     }
 }
 
@@ -75,28 +93,49 @@ pub struct PendingMessage<T> {
     pub blocked_by: Option<MessageId>,
     /// Whether an earlier attempt may have taken effect.
     pub may_be_applied: bool,
+    dead_letter: Option<Box<DeadLetter>>,
+}
+
+impl<T> PendingMessage<T> {
+    /// Of a message in the error queue: where it came from, and why. One that is [on hold](super::Finally::Hold) has not
+    /// left its queue, and has only a `last_error`.
+    pub fn dead_letter(&self) -> Option<&DeadLetter> {
+        self.dead_letter.as_deref()
+    }
 }
 
 impl<T: DeserializeOwned> PendingMessage<T> {
     pub(super) fn read(row: &model::PendingMessage) -> Self {
+        if row.is_system {
+            let text =
+                "This is a conversation's timer, end or error, which has no body. `Service::select` shows which.";
+            return Self::new(row, Err(ClientError::new(ErrorCode::InvalidState, text)));
+        }
         Self::new(row, decode(&row.body, row.packing))
     }
 
     pub(super) fn new(row: &model::PendingMessage, body: Result<T>) -> Self {
+        let failed = row.failed.as_deref();
         Self {
             id: MessageId::of(&row.message_id),
             key: row.key.as_deref().map(String::from),
             body,
             headers: headers(&row.headers),
-            state: row.state,
+            state: state(row),
             is_running: row.is_running(),
-            attempts: row.attempts,
-            last_error: last_error(row).map(with_rust_names),
+            attempts: failed.filter(|_| row.last_error.is_none()).map_or(row.attempts, |failed| failed.attempts),
+            last_error: last_error(row).or(failed.map(|failed| &*failed.error.message)).map(with_rust_names),
             due_at: row.due_at.map(system_time),
             blocked_by: row.blocked_by().map(MessageId::of),
-            may_be_applied: row.may_be_applied(),
+            may_be_applied: row.may_be_applied() || failed.is_some_and(|failed| failed.may_be_applied),
+            dead_letter: failed.map(DeadLetter::new).map(Box::new),
         }
     }
+}
+
+/// In the list of the error queue itself, the engine calls a failed message ready, because a handler there could take it.
+fn state(row: &model::PendingMessage) -> PendingState {
+    if row.state == PendingState::Ready && row.failed.is_some() { PendingState::Failed } else { row.state }
 }
 
 fn last_error(row: &model::PendingMessage) -> Option<&str> {

@@ -21,8 +21,9 @@ use super::time::millis;
 use super::transaction::Transaction;
 use super::watch::Watch;
 use super::worker::{Worker, WorkerBuilder};
+use crate::broker::Broker;
 use crate::features::views::Extent;
-use crate::model::{Definitions, Limits, QueueOptions};
+use crate::model::{self, Definitions, Limits, QueueOptions};
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
@@ -96,7 +97,8 @@ impl<T> Queue<T> {
         &self.name
     }
 
-    /// Stores a message. Awaiting this gives its id once it is committed.
+    /// Stores a message. Awaiting this gives its id once it is committed. On a `Queue<String>`, pass a literal as
+    /// `&"text".into()`.
     pub fn enqueue(&self, body: &T) -> Enqueue
     where
         T: Serialize,
@@ -107,12 +109,24 @@ impl<T> Queue<T> {
     /// Removes pending messages, by [`MessageId`] or [`Filter`], and returns how many. A message whose handler is running
     /// stays.
     pub async fn cancel(&self, filter: impl Into<Filter>) -> Result<u64> {
-        let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
-        self.connection.run(async move |broker| broker.cancel_pending_with(&name, &messages, state).await).await
+        let (name, filter) = (Rc::clone(&self.name), filter.into());
+        let filters = if filter.engine_state(&self.connection, &name) == filter.state {
+            vec![filter]
+        } else {
+            filter.listed(&self.rows(&filter).await?).map(|row| MessageId::of(&row.message_id).into()).collect()
+        };
+        let cancel = self.connection.run(async move |broker| {
+            let mut count = 0;
+            for Filter { messages, state } in filters {
+                count += broker.cancel_pending_with(&name, &messages, state).await?;
+            }
+            Ok(count)
+        });
+        cancel.await
     }
 
     /// Makes retrying and failed messages ready, by [`MessageId`] or [`Filter`], and returns how many. A failed message
-    /// gets a new set of attempts.
+    /// gets a new set of attempts. Call this on the queue that it failed in, not on the error queue.
     pub async fn retry_now(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
         self.connection.run(async move |broker| broker.retry_now_with(&name, &messages, state).await).await
@@ -133,6 +147,13 @@ impl<T> Queue<T> {
     /// As [`outcome`](Self::outcome); `InvalidArgument` for a filter with a state.
     pub async fn outcomes<R: DeserializeOwned>(&self, filter: impl Into<Filter>) -> Result<Vec<Outcome<R>>> {
         outcome::list(&self.connection, &self.name, filter.into()).await
+    }
+
+    async fn rows(&self, filter: &Filter) -> Result<Vec<model::PendingMessage>> {
+        let (name, messages) = (Rc::clone(&self.name), filter.messages.clone());
+        let state = filter.engine_state(&self.connection, &name);
+        let list = async move |broker: &Broker| broker.pending_with(&name, &messages, state, None, Extent::All).await;
+        Ok(self.connection.run(list).await?.rows)
     }
 }
 
@@ -156,17 +177,15 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
     }
 
     /// The messages that are not done: first those in the error queue, then those in the queue, then the delayed ones.
+    /// A conversation's timers, end and error are listed only once a handler has failed on them.
     pub async fn pending(&self) -> Result<Vec<PendingMessage<T>>> {
         self.pending_matching(Filter::all()).await
     }
 
     /// [`pending`](Self::pending) for some of the messages.
     pub async fn pending_matching(&self, filter: impl Into<Filter>) -> Result<Vec<PendingMessage<T>>> {
-        let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
-        let all = self
-            .connection
-            .run(async move |broker| broker.pending_with(&name, &messages, state, None, Extent::All).await);
-        Ok(all.await?.rows.iter().map(PendingMessage::read).collect())
+        let filter = filter.into();
+        Ok(filter.listed(&self.rows(&filter).await?).map(PendingMessage::read).collect())
     }
 
     /// A stream of the [`pending`](Self::pending) messages: the current list, and a new one after each change in any tab.

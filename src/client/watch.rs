@@ -32,7 +32,7 @@ impl<T: DeserializeOwned + 'static> Watch<T> {
         let list = LiveList { connection, queue, filter, rows: vec![], version: vec![], shown: None, outdated: None };
         let lists = stream::unfold(list, async |mut list| {
             let changed = platform::drive(list.changed()).await?;
-            Some((changed.map(|()| list.rows.iter().map(PendingMessage::read).collect()), list))
+            Some((changed.map(|()| list.filter.listed(&list.rows).map(PendingMessage::read).collect()), list))
         });
         Self(lists.boxed_local().fuse())
     }
@@ -92,7 +92,9 @@ impl LiveList {
             let recheck = self.connection.sleep(if is_uncertain { SOON } else { RECHECK });
             self.outdated = Some(select(touched, recheck).map(drop).boxed_local());
 
-            let current = read.is_ok().then(|| self.rows.iter().map(|row| PendingMessage::new(row, Ok(()))).collect());
+            let current = read
+                .is_ok()
+                .then(|| self.filter.listed(&self.rows).map(|row| PendingMessage::new(row, Ok(()))).collect());
             if read.is_err() || current != self.shown {
                 self.shown = current;
                 return Some(read);
@@ -101,8 +103,8 @@ impl LiveList {
     }
 
     async fn read(&mut self) -> Result<()> {
-        let (queue, Filter { messages, state }, since) =
-            (Rc::clone(&self.queue), self.filter.clone(), self.version.clone());
+        let (queue, messages, since) = (Rc::clone(&self.queue), self.filter.messages.clone(), self.version.clone());
+        let state = self.filter.engine_state(&self.connection, &queue);
         let changes =
             self.connection.run(async move |broker| broker.pending_changes(&queue, &messages, state, &since).await);
         let changes = changes.await?;

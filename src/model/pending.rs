@@ -20,8 +20,9 @@ use crate::model::delayed::store::DelayedMessage;
 use crate::model::delayed::{Delayed, To};
 use crate::model::dependency::Dependency;
 use crate::model::expiry::NEVER;
+use crate::model::failure::FailedAt;
 use crate::model::history::{Outage, Pause};
-use crate::model::message::Class;
+use crate::model::message::{Class, system};
 use crate::model::record::float;
 use crate::model::rows::{RowAddress, Rows};
 use crate::store::{Key, Range};
@@ -159,6 +160,10 @@ pub struct PendingMessage {
     pub(crate) is_on_hold: bool,
     pub(crate) is_returned: bool,
     pub(crate) lifetime: Lifetime,
+    /// Of a message in the error queue: where and how it failed.
+    pub(crate) failed: Option<Rc<FailedAt>>,
+    /// It is an EndDialog, an Error or a DialogTimer.
+    pub(crate) is_system: bool,
 }
 
 /// The most ids in an [`Awaited`]. Without a limit, m dependents of n messages would make a list of m × n ids.
@@ -298,6 +303,8 @@ impl PendingMessage {
                 is_on_hold: false,
                 is_returned: false,
                 lifetime: Lifetime::Until(rows.expires.get(index).copied().unwrap_or(NEVER)),
+                failed: rows.failure().cloned(),
+                is_system: system::is_system(&message.message_type_name),
             }
         })
     }
@@ -339,6 +346,8 @@ impl PendingMessage {
             is_on_hold: false,
             is_returned: false,
             lifetime: Lifetime::Until(expires),
+            failed: None,
+            is_system: false,
         }
     }
 }

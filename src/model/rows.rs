@@ -179,9 +179,14 @@ impl Rows {
         (0..self.count).map(move |index| Some((side?, (class, first + count(index)))))
     }
 
-    /// The failure that moved this message from a queue to the error queue. A timer on its lane has none.
+    /// The failure that moved this message to the error queue. A timer on its lane has none.
+    pub(crate) fn failure(&self) -> Option<&Rc<FailedAt>> {
+        self.failed.as_ref().filter(|_| self.first.0 == Class::Received)
+    }
+
+    /// [`failure`](Self::failure), if it came from this queue.
     pub(crate) fn failure_in(&self, queue: &str) -> Option<&FailedAt> {
-        self.failed.as_deref().filter(|failed| *failed.queue == *queue && self.first.0 == Class::Received)
+        self.failure().map(Rc::as_ref).filter(|failed| *failed.queue == *queue)
     }
 
     /// One message a row.

@@ -1,4 +1,3 @@
-use futures_util::FutureExt;
 use futures_util::future::join;
 use pocket_broker::client::{RowStatus, SentBy};
 use pocket_broker::prelude::DialogEvent::{Ended, Error, Timer};
@@ -13,7 +12,7 @@ mount! {
     a_handler_sets_a_timer_and_ends_with_an_error,
     the_worker_of_a_queue_ends_a_dialog_that_its_peer_has_ended,
     receive_moves_an_unreadable_body_to_the_error_queue,
-    a_receive_that_was_dropped_while_it_waited_takes_nothing,
+    an_event_is_pending_only_once_its_handler_has_failed,
     errors_say_what_to_do_in_rust,
 }
 
@@ -124,14 +123,27 @@ async fn receive_moves_an_unreadable_body_to_the_error_queue(shop: Shop) -> Resu
     Ok(())
 }
 
-async fn a_receive_that_was_dropped_while_it_waited_takes_nothing(shop: Shop) -> Result<()> {
+async fn an_event_is_pending_only_once_its_handler_has_failed(shop: Shop) -> Result<()> {
     let (counter, kitchen) = services(&shop).await?;
-    let mut waiting = kitchen.receive().timeout(Duration::MAX).into_future();
-    assert_eq!(waiting.as_mut().now_or_never(), None);
-    let dialog = counter.begin_dialog("Kitchen").await?;
-    drop(waiting);
-    dialog.send(&1).await?;
-    assert_eq!(kitchen.receive().await?.unwrap().body, DialogEvent::Message(1));
+    let (ended, refused) = (counter.begin_dialog("Kitchen").await?, counter.begin_dialog("Kitchen").await?);
+    refused.send(&1).await?;
+    kitchen.conversation(kitchen.receive().await?.unwrap().conversation).begin_timer("late", secs(1)).await?;
+    shop.clock.advance(secs(1)).await;
+    refused.end().with_error(7, "left").await?;
+    ended.send(&2).await?;
+    ended.end().await?;
+    assert_eq!(kitchen.select().await?.len(), 4);
+    let pending = kitchen.queue().pending().await?;
+    assert_eq!(Vec::from_iter(pending.iter().map(|message| &message.body)), [&Ok(2)]);
+    assert_eq!(kitchen.queue().watch().next().await, Some(Ok(pending)));
+
+    let _worker = kitchen.activate_with(async |message, _| match message.body {
+        Ended => Err(HandlerError::retry_later("busy")),
+        _ => Ok(()),
+    });
+    shop.clock.advance(Duration::ZERO).await;
+    let [event] = kitchen.queue().pending().await?.try_into().unwrap();
+    assert_eq!((event.last_error.as_deref(), event.body.unwrap_err().code()), (Some("busy"), ErrorCode::InvalidState));
     Ok(())
 }
 

@@ -6,12 +6,15 @@
 #[macro_use]
 mod support;
 
+mod archive;
 mod batches;
 mod bodies;
 #[cfg(target_arch = "wasm32")]
 mod browser;
+mod cancel_safety;
 mod conversations;
 mod delayed;
+mod failures;
 #[cfg(target_arch = "wasm32")]
 mod first_example;
 #[cfg(not(target_arch = "wasm32"))]

@@ -50,9 +50,44 @@ fn block_on_runs_workers_while_the_test_awaits_a_channel() -> Result<()> {
 }
 
 #[test]
-#[should_panic = "an assertion in the handler"]
-fn a_panic_in_a_handler_fails_the_test() {
-    let shop = block_on(Shop::open());
-    let _worker = shop.orders.activate(async |order| assert_eq!(order, 2, "an assertion in the handler"));
-    block_on(shop.orders.enqueue(&1)).unwrap();
+fn a_panic_is_a_failed_attempt_and_holds_up_nothing() -> Result<()> {
+    block_on(async {
+        let shop = Shop::open().await;
+        let bills = shop.client.queue::<u32>("bills").await?;
+        let (policy, own) = (shop.orders.worker().immediate_retries(1).delayed_retries(1), bills.clone());
+        let worker = policy.activate_with(async move |order, tx| {
+            tx.enqueue(&own, &order.body).await?;
+            assert!(order.body != 1, "no dish {}", order.body);
+            Ok(())
+        });
+        for (order, key) in [(1, "a"), (2, "a"), (3, "b")] {
+            shop.orders.enqueue(&order).key(key).await?;
+        }
+        assert_eq!(shop.states().await, [(1, PendingState::Retrying), (2, PendingState::Ready)]);
+        shop.clock.advance(secs(10)).await;
+        worker.stop().await;
+
+        let [order] = shop.orders.pending().await?.try_into().unwrap();
+        assert_eq!((order.state, order.attempts, order.may_be_applied), (PendingState::Failed, 4, true));
+        assert_has(order.last_error.unwrap(), "panicked: no dish 1");
+        assert_eq!(Vec::from_iter(bills.pending().await?.into_iter().map(|bill| bill.body)), [Ok(3), Ok(2)]);
+        Ok(())
+    })
+}
+
+#[test]
+fn a_panic_in_a_batch_fails_only_its_message() -> Result<()> {
+    block_on(async {
+        let shop = Shop::open().await;
+        for order in 1..=3 {
+            shop.orders.enqueue(&order).key(order).await?;
+        }
+        let _worker = shop.orders.worker().delayed_retries(0).activate_across_keys(3, async |orders, _| {
+            assert!(orders.iter().all(|order| order.body != 2), "no soup");
+            Ok(())
+        });
+        assert_eq!(shop.states().await, [(2, PendingState::Failed)]);
+        assert_has(shop.last_error().await, "panicked: no soup");
+        Ok(())
+    })
 }

@@ -25,7 +25,7 @@ use crate::verbs::{End, EndOptions, Verb};
 /// The npm package's limit, which keeps the number of all attempts from overflowing.
 const MOST_RETRIES: u32 = 1_000_000;
 
-/// What happens to a message after its last attempt, or after twenty in a row during which the tab closed or panicked.
+/// What happens to a message after its last attempt, or after twenty in a row that never ended, as when the tab closes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finally {
@@ -151,11 +151,11 @@ impl<T: 'static> WorkerBuilder<T> {
             Box::pin(async move {
                 let mut messages = Vec::new();
                 for row in rows {
-                    match read(row).map_err(HandlerError::unreadable)? {
+                    match read(&row.stored).map_err(HandlerError::unreadable)? {
                         Some(body) => messages.push(Message::new(row, body)),
                         None => {
-                            let end =
-                                End { handle: Rc::clone(&row.conversation_handle), options: EndOptions::default() };
+                            let handle = Rc::clone(&row.stored.conversation_handle);
+                            let end = End { handle, options: EndOptions::default() };
                             tx.scope().call(Call::Verb(Verb::End(end))).await?;
                         }
                     }

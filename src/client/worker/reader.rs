@@ -10,13 +10,13 @@ use futures_util::{FutureExt, StreamExt, stream};
 use crate::base::{Body, Error, ErrorCode, doubled};
 use crate::client::connection::{Connection, RECHECK};
 use crate::client::error::{ClientError, Result};
-use crate::client::handler::HandlerError;
+use crate::client::handler::{HandlerError, catch_panic};
+use crate::client::message::Row;
 use crate::client::platform;
 use crate::client::signals::{Latch, Resumed, unless};
 use crate::client::transaction::Transaction;
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::rows::Message;
 use crate::model::{Assessment, Failure, FailureKind, Finally, Next, Recoverability, Report, Rows};
 use crate::rules::resume::Resume;
 use crate::verbs::ReceiveOptions;
@@ -30,7 +30,7 @@ const UNFINISHED: &str = "Twenty attempts in a row never ended: each time, the h
 
 /// `Ok` holds the handler's result, or why that can't be serialized.
 type Handled = Result<Result<Body>, HandlerError>;
-pub(super) type Handler = Box<dyn for<'a> Fn(&'a [Message], &'a Transaction) -> LocalBoxFuture<'a, Handled>>;
+pub(super) type Handler = Box<dyn for<'a> Fn(&'a [Row], &'a Transaction) -> LocalBoxFuture<'a, Handled>>;
 
 #[derive(Debug)]
 pub(super) struct Options {
@@ -61,7 +61,7 @@ impl Control {
 /// A transaction, and the messages that it has received.
 struct Taken {
     tx: Transaction,
-    messages: Vec<Message>,
+    messages: Vec<Row>,
     /// Too many attempts at the first message have ended with their tab.
     is_poison: bool,
     /// It was received in a commit, whose notification has told the live lists.
@@ -72,7 +72,7 @@ impl Taken {
     /// `None` if there are no rows.
     fn new(tx: Transaction, rows: &[Rows], is_announced: bool) -> Option<Self> {
         let is_poison = rows.first()?.precedents().is_some_and(|earlier| earlier.attempts_left == Some(0));
-        Some(Self { tx, messages: rows.iter().flat_map(Rows::messages).collect(), is_poison, is_announced })
+        Some(Self { tx, messages: Row::all(rows), is_poison, is_announced })
     }
 }
 
@@ -265,7 +265,7 @@ impl Readers {
                 _ => HandlerError::give_up(UNFINISHED),
             });
         }
-        let mut handling = (self.handler)(&taken.messages, &taken.tx);
+        let mut handling = catch_panic((self.handler)(&taken.messages, &taken.tx));
         if let Some(handled) = poll_immediate(&mut handling).await {
             return handled;
         }
@@ -280,7 +280,9 @@ impl Readers {
     /// Commits. A worker without batches receives its next message in the same storage transaction.
     async fn commit(&self, Taken { tx, messages, .. }: &Taken, result: Result<Body>) -> Result<Option<Taken>, Error> {
         match result {
-            Ok(result) => messages.iter().try_for_each(|one| tx.engine.set_result(&one.message_id, result.clone()))?,
+            Ok(result) => {
+                messages.iter().try_for_each(|one| tx.engine.set_result(&one.stored.message_id, result.clone()))?
+            }
             // The work is done, so it must not be repeated for the sake of its result.
             Err(error) => self.connection.signals.report(error),
         }
@@ -304,7 +306,7 @@ impl Readers {
         let Some(message) = messages.first().filter(|_| is_later || messages.len() == 1 || tx.engine.is_lost()) else {
             return Ok(Ending::FailedBatch);
         };
-        let (failure, policy, holds) = self.terms(Rc::clone(&message.message_id), error);
+        let (failure, policy, holds) = self.terms(Rc::clone(&message.stored.message_id), error);
         let count = async || tx.engine.count_failure(failure.clone(), policy.clone(), Report::default(), holds).await;
         let recovered = self.store(tx, count).await?.filter(|_| !is_later);
         Ok(recovered.map_or(Ending::Deferred, |recovered| Ending::Failed(recovered.next)))

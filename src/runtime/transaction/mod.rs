@@ -185,6 +185,11 @@ impl Transaction {
         self.attempts.reader
     }
 
+    /// Whether it has received from a lane.
+    pub(crate) fn has_lane_messages(&self) -> bool {
+        !self.cancellable.borrow().is_empty()
+    }
+
     pub(crate) fn is_number(&self, number: u64) -> bool {
         self.number == number
     }
