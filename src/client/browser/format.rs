@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use js_sys::{Array, ArrayBuffer, JsString, Map, Object, Set};
+use js_sys::{Array, ArrayBuffer, JsString, Map, Object, Reflect, Set, Symbol};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_wasm_bindgen::Deserializer;
@@ -11,9 +11,9 @@ use web_sys::Blob;
 
 use super::serializer::Plain;
 use crate::base::Value;
+use crate::client::format_rules::{LIST_AS_MAP, NOT_ITERABLE, WORD, deeper, describe};
 
-/// As in serde_json. A deeper body, or one that contains itself, could overflow the stack.
-const MAX_DEPTH: u32 = 128;
+type Error = serde_path_to_error::Error<serde_wasm_bindgen::Error>;
 
 #[wasm_bindgen]
 extern "C" {
@@ -24,17 +24,40 @@ extern "C" {
 
 /// The value, and its estimated size in bytes.
 pub(crate) fn serialize<T: Serialize + ?Sized>(body: &T) -> Result<(Value, f64), String> {
-    let value = serde_path_to_error::serialize(body, Plain).map_err(describe)?;
+    let value = serde_path_to_error::serialize(body, Plain).map_err(explain)?;
     size(&value, 0).map(|size| (Value(value), size))
 }
 
-pub(crate) fn deserialize<T: DeserializeOwned>(Value(value): &Value) -> Result<T, String> {
-    size(value, 0)?;
-    // serde-wasm-bindgen takes the items of a list for the entries of a map, and throws if one is null.
-    let mut body = Err("it has a list where a map is expected".to_owned());
-    let mut read = || body = serde_path_to_error::deserialize(Deserializer::from(value.clone())).map_err(describe);
+pub(crate) fn deserialize<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
+    size(&value.0, 0)?;
+    if let Some(body) = read(value) {
+        return body.map_err(explain);
+    }
+    // A throw has lost the field. In this copy, the same field fails with an error.
+    let copy = value.copy().unwrap_or_default();
+    forbid_null_entries(&copy.0);
+    Err(read::<T>(&copy).and_then(Result::err).map_or(LIST_AS_MAP.into(), |error| describe(error.path(), LIST_AS_MAP)))
+}
+
+/// `None`: serde-wasm-bindgen takes the items of a list for the entries of a map, and throws if one is null.
+fn read<T: DeserializeOwned>(Value(value): &Value) -> Option<Result<T, Error>> {
+    let mut body = None;
+    let mut read = || body = Some(serde_path_to_error::deserialize(Deserializer::from(value.clone())));
     let _ = catching(&mut read, &JsValue::UNDEFINED, &Array::new());
     body
+}
+
+/// Gives each list with a null an iterator that fails. A list is iterated only if it is read as a map.
+fn forbid_null_entries(value: &JsValue) {
+    if !value.is_object() || ArrayBuffer::is_view(value) {
+        return;
+    }
+    for part in parts(value) {
+        if part.is_null_or_undefined() && value.is_array() {
+            let _ = Reflect::set(value, &Symbol::iterator(), &Value(Map::new().into()).field("entries").0);
+        }
+        forbid_null_entries(&part);
+    }
 }
 
 pub(crate) fn text_object(fields: &BTreeMap<String, String>) -> Value {
@@ -42,34 +65,37 @@ pub(crate) fn text_object(fields: &BTreeMap<String, String>) -> Value {
     Value(fields.serialize(Plain).unwrap_or_default())
 }
 
-fn describe(error: serde_path_to_error::Error<serde_wasm_bindgen::Error>) -> String {
+fn explain(error: Error) -> String {
     let text = error.inner().to_string();
     // Anything else is the browser's TypeError for a value that can't be iterated.
-    let problem = text.strip_prefix("Error: ").unwrap_or("invalid type, expected a list or a map");
-    let is_inexact = problem.contains("floating point") && (problem.ends_with("u64") || problem.ends_with("i64"));
-    let advice = if is_inexact { ". JavaScript must send a safe integer or a BigInt" } else { "" };
-    let path = if error.path().iter().len() == 0 { String::new() } else { format!("{}: ", error.path()) };
-    format!("{path}{problem}{advice}")
+    let problem = text.strip_prefix("Error: ").unwrap_or(NOT_ITERABLE);
+    // Of a dump such as `JsValue(Object({"a":1}))`, only the kind is kept.
+    let dump = problem.strip_prefix("invalid type: JsValue(").and_then(|rest| rest.rsplit_once("), expected "));
+    let Some((dump, expected)) = dump else { return describe(error.path(), problem) };
+    let kind = if dump.starts_with('[') { "Array" } else { dump.split(['(', ':']).next().unwrap_or(dump) };
+    describe(error.path(), &format!("invalid type: {kind}, expected {expected}"))
 }
 
 /// The engine needs it to store a large body apart from its neighbours. It also checks the depth.
 fn size(value: &JsValue, depth: u32) -> Result<f64, String> {
-    const WORD: f64 = 8.0;
     if !value.is_object() {
         return Ok(value.dyn_ref::<JsString>().map_or(WORD, |text| 2.0 * f64::from(text.length())));
     }
-    if depth == MAX_DEPTH {
-        return Err(format!("it contains itself, or is nested more than {MAX_DEPTH} levels deep"));
-    }
+    let depth = deeper(depth)?;
     let bytes = |field| Ok(Value(value.clone()).field(field).number().unwrap_or(WORD));
-    let parts = if ArrayBuffer::is_view(value) || value.is_instance_of::<ArrayBuffer>() {
-        return bytes("byteLength");
+    if ArrayBuffer::is_view(value) || value.is_instance_of::<ArrayBuffer>() {
+        bytes("byteLength")
     } else if value.is_instance_of::<Blob>() {
-        return bytes("size");
-    } else if value.is_instance_of::<Map>() || value.is_instance_of::<Set>() {
-        Array::from(value)
+        bytes("size")
     } else {
-        Object::values(value.unchecked_ref::<Object>())
-    };
-    parts.iter().map(|part| Ok(WORD + size(&part, depth + 1)?)).sum()
+        parts(value).iter().map(|part| Ok(WORD + size(&part, depth)?)).sum()
+    }
+}
+
+fn parts(object: &JsValue) -> Array {
+    if object.is_instance_of::<Map>() || object.is_instance_of::<Set>() {
+        Array::from(object)
+    } else {
+        Object::values(object.unchecked_ref::<Object>())
+    }
 }

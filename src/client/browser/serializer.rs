@@ -8,12 +8,11 @@ use serde::ser::{self, Serialize, Serializer};
 use serde_wasm_bindgen::Error;
 use wasm_bindgen::{JsCast, JsValue};
 
+use crate::client::format_rules::MAX_SAFE_INTEGER;
 use crate::web::convert::Opaque;
 
 type Inner = &'static serde_wasm_bindgen::Serializer;
 const INNER: Inner = &serde_wasm_bindgen::Serializer::new().serialize_missing_as_null(true);
-
-const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
 type Result<T = JsValue> = std::result::Result<T, Error>;
 type Name = &'static str;

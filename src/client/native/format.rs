@@ -1,35 +1,47 @@
-//! Bodies outside a browser, as MessagePack. Like a JavaScript value, and unlike JSON, it keeps bytes, NaN and any map key.
+//! Bodies outside a browser. They are written, measured and read as in a browser, so that a native test has the same result.
 
 use std::collections::BTreeMap;
 
 use num_traits::ToPrimitive;
-use rmp_serde::decode::Error;
-use rmp_serde::{Deserializer, Serializer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::de::value::Error;
 
+use super::serializer::Plain;
+use super::shape::pairs;
 use crate::base::Value;
+use crate::client::format_rules::{WORD, deeper, describe};
+use crate::client::shape::Shape;
 
-const NIL: u8 = 0xc0;
-
-/// The value, and its size in bytes.
+/// The value, and its estimated size in bytes.
 pub(crate) fn serialize<T: Serialize + ?Sized>(body: &T) -> Result<(Value, f64), String> {
-    let mut bytes = Vec::new();
-    let mut serializer = Serializer::new(&mut bytes).with_struct_map().with_human_readable();
-    serde_path_to_error::serialize(body, &mut serializer).map_err(|error| error.to_string())?;
-    Ok((Value::from_bytes(&bytes), bytes.len().to_f64().unwrap_or_default()))
+    let value = serde_path_to_error::serialize(body, Plain).map_err(explain)?;
+    size(value.clone(), 0).map(|size| (value, size))
 }
 
 pub(crate) fn deserialize<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
-    let bytes = value.bytes().unwrap_or_else(|| vec![NIL]);
-    let mut deserializer = Deserializer::new(bytes.as_slice()).with_human_readable();
-    serde_path_to_error::deserialize(&mut deserializer).map_err(|error| match error.inner() {
-        // Its text is about MessagePack, which the application does not know of.
-        mismatch @ Error::TypeMismatch(_) => error.to_string().replace(&mismatch.to_string(), "invalid type"),
-        _ => error.to_string(),
-    })
+    serde_path_to_error::deserialize(Shape::from(value.clone())).map_err(explain)
 }
 
 pub(crate) fn text_object(fields: &BTreeMap<String, String>) -> Value {
-    Value::Object(fields.iter().map(|(name, text)| (name.as_str().into(), text.as_str().into())).collect())
+    // Texts always serialize.
+    fields.serialize(Plain).unwrap_or_default()
+}
+
+fn explain(error: serde_path_to_error::Error<Error>) -> String {
+    describe(error.path(), &error.inner().to_string())
+}
+
+/// It also checks the depth.
+fn size(value: Value, depth: u32) -> Result<f64, String> {
+    let parts = match value.into() {
+        Shape::Text(text) => return Ok(2.0 * text.encode_utf16().count().to_f64().unwrap_or_default()),
+        Shape::Bytes(bytes) => return deeper(depth).map(|_| bytes.len().to_f64().unwrap_or_default()),
+        Shape::List(items) => items,
+        Shape::Object(fields) => fields.into_iter().map(|(_, value)| value).collect(),
+        Shape::Map(entries) => pairs(entries),
+        _ => return Ok(WORD),
+    };
+    let depth = deeper(depth)?;
+    parts.into_iter().map(|part| Ok(WORD + size(part, depth)?)).sum()
 }

@@ -1,7 +1,10 @@
 //! The platform outside a browser: memory, the system's clock and the calling thread. `browser` offers the same names.
 
+mod deserializer;
 mod executor;
 pub(super) mod format;
+mod serializer;
+mod shape;
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::Write;
