@@ -29,6 +29,7 @@ mod connection;
 mod conversation;
 mod dead_letter;
 mod delayed;
+mod delayed_record;
 mod delayed_store;
 mod enqueue;
 mod error;

@@ -4,6 +4,7 @@ mod delayed;
 mod events;
 pub(super) mod format;
 mod serializer;
+mod shape;
 
 use std::rc::Rc;
 
