@@ -14,9 +14,11 @@ mod browser;
 mod cancel_safety;
 mod conversations;
 mod delayed;
+mod delayed_records;
 mod failures;
 #[cfg(target_arch = "wasm32")]
 mod first_example;
+mod formats;
 #[cfg(not(target_arch = "wasm32"))]
 mod native;
 mod queues;
