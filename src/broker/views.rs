@@ -153,7 +153,8 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<DelayedMessage>> {
-        extract!(self.see(&View::Delayed(filter.clone()), position, extent).await?, QueryResult::Delayed(page) => page)
+        let view = View::Delayed(filter.clone(), Vec::new());
+        extract!(self.see(&view, position, extent).await?, QueryResult::Delayed(page) => page)
     }
 
     /// How many delayed messages are waiting.

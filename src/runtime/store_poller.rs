@@ -70,7 +70,7 @@ pub(crate) struct StorePoller {
     pub(crate) rate: FailureRate,
     /// Failed dispatch attempts per message, counted here in case the store does not count them.
     pub(crate) attempts: RefCell<Map<Uuid, u64>>,
-    /// Dispatched messages that the store failed to remove, in a mode without tombstones. They are not dispatched again.
+    /// Dispatched messages that the store has yet to remove, in a mode without tombstones. They are not dispatched again.
     pub(crate) lingering: RefCell<Vec<Uuid>>,
     /// The problem last reported for a fetched value that is no message and has no id.
     pub(crate) unidentified: RefCell<Option<Rc<str>>>,
@@ -97,6 +97,10 @@ impl fmt::Debug for StorePoller {
 }
 
 impl StorePoller {
+    pub(crate) fn is_lingering(&self, id: &str) -> bool {
+        Uuid::try_parse(id).is_ok_and(|id| self.lingering.borrow().contains(&id))
+    }
+
     pub(crate) fn state(&self, job: Job) -> &State {
         match job {
             Job::Forward => &self.forward,

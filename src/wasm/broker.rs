@@ -271,7 +271,7 @@ impl RawBroker {
 
     /// The delayed messages.
     pub fn delayed(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        checked(|| Ok(self.see(View::Delayed(read_or_default(&filter, "filter")?), token, all)))
+        checked(|| Ok(self.see(View::Delayed(read_or_default(&filter, "filter")?, Vec::new()), token, all)))
     }
 
     /// How many messages are delayed.

@@ -7,3 +7,4 @@ mod races;
 mod remove;
 mod reschedule;
 mod transaction_modes;
+mod views;

@@ -42,11 +42,10 @@ pub(crate) async fn initialize_store(core: &Rc<Core>) -> Result<()> {
 /// Cancels a message that is neither in the built-in store nor in the handoff. Returns whether it was cancelled. The
 /// tombstone is committed before the store is asked, so that a concurrent dispatch skips the message.
 pub(crate) async fn cancel_in_store(core: &Rc<Core>, id: &str) -> Result<bool> {
-    let (Some(store), Ok(id)) = (core.host.delayed_store.clone(), Uuid::try_parse(id)) else { return Ok(false) };
-    if core.store_poller.lingering.borrow().contains(&id) {
-        // It was delivered, and only its removal failed.
+    if core.store_poller.is_lingering(id) {
         return Ok(false);
     }
+    let (Some(store), Ok(id)) = (core.host.delayed_store.clone(), Uuid::try_parse(id)) else { return Ok(false) };
     match commit_step(core, Step::Withdraw(Withdraw { id, found_at: None })).await? {
         StepResult::Withdrawn(Withdrawn::Yes) => return Ok(true),
         StepResult::Withdrawn(Withdrawn::No) => return Ok(false),
@@ -75,8 +74,7 @@ pub(crate) async fn withdraw(core: &Rc<Core>, id: &str) -> Result<Option<Call>> 
 /// The call that reschedules a message of the custom store. `None`: the store does not have it.
 pub(crate) async fn recall(core: &Rc<Core>, id: &str, to: Instant) -> Result<Option<Call>> {
     let Some(store) = core.host.delayed_store.clone() else { return Ok(None) };
-    let is_lingering = |id: Uuid| core.store_poller.lingering.borrow().contains(&id);
-    if Uuid::try_parse(id).is_ok_and(is_lingering) {
+    if core.store_poller.is_lingering(id) {
         return Ok(None);
     }
     let found_at = core.host.clock.now();

@@ -144,7 +144,7 @@ async fn dispatch(
         removed: Removed(Vec::new()),
         fetched,
     };
-    if id.is_some_and(|id| core.store_poller.lingering.borrow().contains(&id)) {
+    if core.store_poller.is_lingering(&message.message_id) {
         return remove(core, store, id, message, removed).await;
     }
     core.store_poller.dispatching.borrow_mut().extend(id);
@@ -205,10 +205,10 @@ async fn remove(
     removed: &mut Removed,
 ) -> Result<(), Left> {
     let settings = &core.host.delayed;
-    let answer = ask_to_the_end(core, "remove", store.remove(message.clone())).await;
-    note_lingering(core, id, answer.is_err() && !settings.mode.remembers());
-    match answer {
+    note_lingering(core, id, !settings.mode.remembers());
+    match ask_to_the_end(core, "remove", store.remove(message.clone())).await {
         Ok(_) => {
+            note_lingering(core, id, false);
             core.store_poller.dispatch.success();
             removed.0.extend(id);
             id.into_iter().for_each(|id| _ = core.store_poller.attempts.borrow_mut().remove(&id));

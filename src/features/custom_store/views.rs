@@ -2,12 +2,15 @@
 
 use std::rc::Rc;
 
+use uuid::Uuid;
+
 use super::calls::ask;
-use crate::base::ids::text;
-use crate::base::{Decoded, Instant, Result, Value, sort};
+use crate::base::{Decoded, Result, Value, sort};
 use crate::features::views::{Extent, QueryResult, View, query_database};
+use crate::model::message::count;
 use crate::model::{Delayed, DelayedFilter, DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::handoff::{read, rows, stamp_of, whole};
+use crate::rules::delayed::tombstones::gone;
 use crate::runtime::core::Core;
 use crate::store::{Direction, Key, Mode, StoreName};
 use crate::verbs::errors::store_lacks;
@@ -20,60 +23,62 @@ pub(crate) async fn query_delayed(
     view: &View,
     position: Option<&[f64]>,
 ) -> Result<Option<QueryResult>> {
-    let store = core.host.delayed_store.clone();
-    match (view, store) {
-        (View::Delayed(filter), store) if position.is_none() => {
-            let handoff = in_handoff(core).await?;
-            if store.is_none() && handoff.is_empty() {
-                return Ok(None);
-            }
-            let QueryResult::Delayed(mut page) = query_database(core, view, None, Extent::All).await? else {
-                return Ok(None);
-            };
-            // No limit yet, because messages that the handoff replaces are dropped afterwards.
-            let unlimited = DelayedFilter { limit: None, ..filter.clone() };
-            let stored = match store {
-                Some(store) => selected(core, &store, &unlimited).await?,
-                None => Vec::new(),
-            };
-            page.rows = merge(core, page.rows, stored, filter).await?;
-            Ok(Some(QueryResult::Delayed(page)))
+    let store = core.host.delayed_store.as_ref();
+    let filter = match view {
+        View::Delayed(filter, _) if position.is_none() => filter.clone(),
+        View::NextDelayed => DelayedFilter { limit: Some(1.0), ..DelayedFilter::default() },
+        View::CountDelayed | View::NextDue if store.is_some() => DelayedFilter::default(),
+        _ => return Ok(None),
+    };
+    filter.check()?;
+    let backlog = read_backlog(core, None).await?;
+    if store.is_none() && backlog.handoff.is_empty() {
+        return Ok(None);
+    }
+    let needs_list = match view {
+        View::Delayed(..) => true,
+        // A removal that waits for its retry is due work too.
+        View::NextDue => false,
+        _ => store.is_some_and(|store| store.can_select()) && backlog.may_have_leftovers(core),
+    };
+    let source = if needs_list {
+        let listed = list(core, &filter).await?;
+        &View::Delayed(filter, listed)
+    } else {
+        view
+    };
+    Ok(Some(match (query_database(core, source, None, Extent::All).await?, view, store) {
+        (QueryResult::Delayed(page), View::CountDelayed, _) => QueryResult::Count(count(page.rows.len())),
+        (QueryResult::Delayed(page), View::NextDelayed, _) => QueryResult::Next(page.rows.first().map(|row| row.time)),
+        (QueryResult::Count(own), _, Some(store)) => {
+            QueryResult::Count(own + ask(core, "count", store.count()).await?.ok_or_else(|| store_lacks("count"))?)
         }
-        (View::CountDelayed, Some(store)) => {
-            let QueryResult::Count(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
-            let stored = ask(core, "count", store.count()).await?.ok_or_else(|| store_lacks("count"))?;
-            Ok(Some(QueryResult::Count(own + stored)))
-        }
-        (View::NextDelayed, store) => {
-            let QueryResult::Next(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
-            let handoff = in_handoff(core).await?.iter().map(|delayed| delayed.time).reduce(f64::min);
+        (QueryResult::Next(own), ..) => {
             let stored = match store {
                 Some(store) => ask(core, "next", store.next()).await?,
                 None => None,
             };
-            Ok(Some(QueryResult::Next([own, handoff, stored].into_iter().flatten().reduce(f64::min))))
-        }
-        (View::NextDue, Some(store)) => {
-            let QueryResult::Next(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
-            let handoff = in_handoff(core).await?;
-            let handoff = handoff.iter().map(|delayed| delayed.handoff.unwrap_or_default().not_before);
-            let stored = ask(core, "next", store.next()).await?;
-            let all: Vec<Instant> = handoff.chain(own).chain(stored).collect();
+            let is_work = matches!(view, View::NextDue);
+            let time = |row: &Delayed| if is_work { row.handoff.unwrap_or_default().not_before } else { row.time };
+            let mut times = backlog.handoff.iter().map(time).chain(own).chain(stored);
             // Overdue work that cannot be done now must not hide what is due later.
             let now = core.host.clock.now();
-            let ahead = all.iter().copied().filter(|at| *at > now).reduce(f64::min);
-            Ok(Some(QueryResult::Next(ahead.or_else(|| all.first().map(|_| now)))))
+            let next = times.clone().filter(|at| !is_work || *at > now).reduce(f64::min);
+            QueryResult::Next(next.or_else(|| times.next().map(|_| now)))
         }
-        _ => Ok(None),
-    }
+        (result, ..) => result,
+    }))
 }
 
+/// The store's messages, except those that this context has dispatched without a tombstone.
 async fn selected(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
     filter: &DelayedFilter,
 ) -> Result<Vec<DelayedMessage>> {
-    ask(core, "select", store.select(filter)).await?.ok_or_else(|| store_lacks("select"))
+    let mut all = ask(core, "select", store.select(filter)).await?.ok_or_else(|| store_lacks("select"))?;
+    all.retain(|message| !core.store_poller.is_lingering(&message.message_id));
+    Ok(all)
 }
 
 /// The message with an id, if the store has it.
@@ -86,82 +91,75 @@ pub(crate) async fn find(
     Ok(all.into_iter().find(|message| message.message_id.eq_ignore_ascii_case(id)))
 }
 
-/// The messages for a queue in the handoff and the custom store. Reads them in that order, so that one that the
-/// forwarder moves meanwhile is not missed.
+/// The [`list`] for a queue. It is empty without a custom store.
 pub(crate) async fn list_for(core: &Rc<Core>, queue: &str) -> Result<Vec<DelayedMessage>> {
-    let Some(store) = core.host.delayed_store.clone() else { return Ok(Vec::new()) };
-    let mut handoff = in_handoff(core).await?;
-    handoff.retain(|delayed| delayed.to.queue_and_key().is_some_and(|(own, _)| **own == *queue));
-    let mut all = with_bodies(core, handoff).await?;
-    let filter = DelayedFilter { destination: Some(queue.into()), ..DelayedFilter::default() };
-    let mut stored = selected(core, &store, &filter).await?;
-    stored.retain(|message| *message.destination == *queue);
-    // The forwarder deletes a large body once the store has it.
-    let is_bodiless = |own: &DelayedMessage| own.body.is_large() && own.body.value.value().is_undefined();
-    all.retain(|own| !is_bodiless(own));
-    stored.retain(|message| all.iter().all(|own| own.message_id != message.message_id));
-    all.append(&mut stored);
+    if core.host.delayed_store.is_none() {
+        return Ok(Vec::new());
+    }
+    list(core, &DelayedFilter { destination: Some(queue.into()), ..DelayedFilter::default() }).await
+}
+
+/// The messages in the handoff and the custom store, earliest first. Reads the handoff first, so that a message that the
+/// forwarder moves meanwhile is not missed. The caller drops those with a tombstone, and then applies the limit.
+async fn list(core: &Rc<Core>, filter: &DelayedFilter) -> Result<Vec<DelayedMessage>> {
+    let Backlog { handoff, mut wanted, .. } = read_backlog(core, Some(filter)).await?;
+    let Some(store) = &core.host.delayed_store else { return Ok(wanted) };
+    let mut all = selected(core, store, &DelayedFilter { limit: None, ..filter.clone() }).await?;
+    // The store's copy of a message in the handoff may still have its old time.
+    let is_in_handoff = |id: Uuid| handoff.iter().any(|delayed| delayed.id == id);
+    all.retain(|message| is_wanted(filter, message) && !Uuid::try_parse(&message.message_id).is_ok_and(is_in_handoff));
+    all.append(&mut wanted);
+    DelayedMessage::sort(&mut all);
     Ok(all)
 }
 
-/// The messages in the handoff, in the order in which they were sent, without large bodies.
-async fn in_handoff(core: &Core) -> Result<Vec<Delayed>> {
-    core.transact(&[StoreName::Delayed], Mode::ReadOnly, async |tx| {
+/// The changes that the custom store has yet to confirm.
+struct Backlog {
+    /// All messages in the handoff, earliest first, without large bodies.
+    handoff: Vec<Delayed>,
+    /// Those that the filter selects, with their bodies.
+    wanted: Vec<DelayedMessage>,
+    has_removals: bool,
+}
+
+impl Backlog {
+    /// Whether the store's `count` and `next` may include a finished message, or a copy of one in the handoff.
+    fn may_have_leftovers(&self, core: &Core) -> bool {
+        let may_have_copy = |delayed: &Delayed| delayed.handoff.is_some_and(|row| row.replaces || row.failures > 0);
+        self.has_removals || !core.store_poller.lingering.borrow().is_empty() || self.handoff.iter().any(may_have_copy)
+    }
+}
+
+async fn read_backlog(core: &Core, filter: Option<&DelayedFilter>) -> Result<Backlog> {
+    core.transact(&[StoreName::Delayed, StoreName::Bodies, StoreName::Meta], Mode::ReadOnly, async |tx| {
+        let has_removals =
+            core.host.delayed_store.is_some() && !tx.get_keys(StoreName::Delayed, &gone(), Some(1)).await?.is_empty();
+        let mut backlog = Backlog { handoff: Vec::new(), wanted: Vec::new(), has_removals };
         let keys = tx.get_keys(StoreName::Delayed, &rows(), None).await?;
         if keys.is_empty() {
-            return Ok(Vec::new());
+            return Ok(backlog);
         }
         let records = tx.get_range(StoreName::Delayed, &rows(), None, Direction::Forward).await?;
         let read = |(key, record): (&Key, &Value)| stamp_of(&key.to_value()).and_then(|stamp| read(stamp, record)).ok();
         // An unreadable row is skipped. The forwarder quarantines it.
-        Ok(keys.iter().zip(&records).filter_map(read).collect())
-    })
-    .await
-}
-
-/// Adds the large bodies to messages from the handoff.
-async fn with_bodies(core: &Core, messages: Vec<Delayed>) -> Result<Vec<DelayedMessage>> {
-    core.transact(&[StoreName::Bodies, StoreName::Meta], Mode::ReadOnly, async |tx| {
-        let mut shown = Vec::with_capacity(messages.len());
-        for delayed in &messages {
-            let body = match delayed.is_large() {
-                true => read_body(tx, &delayed.body_key()).await?,
-                false => None,
-            };
-            shown.push(whole(delayed.clone(), body).into());
+        backlog.handoff = keys.iter().zip(&records).filter_map(read).collect();
+        sort::by(&mut backlog.handoff, |one, other| one.time.total_cmp(&other.time));
+        let Some(filter) = filter else { return Ok(backlog) };
+        for delayed in &backlog.handoff {
+            if backlog.wanted.len() < filter.max_rows() && is_wanted(filter, &delayed.clone().into()) {
+                let body = if delayed.is_large() { read_body(tx, &delayed.body_key()).await? } else { None };
+                backlog.wanted.push(whole(delayed.clone(), body).into());
+            }
         }
-        Ok(shown)
+        Ok(backlog)
     })
     .await
 }
 
-/// Whether a destination is the one that is wanted: the letters of a handle may be of either case.
-fn is_same(wanted: &str, destination: &str) -> bool {
-    wanted == destination || (Decoded::parse(destination).is_some() && wanted.eq_ignore_ascii_case(destination))
-}
-
-/// Merges by time. A message in the handoff overrides the store's copy, which may still have its old time.
-async fn merge(
-    core: &Core,
-    own: Vec<DelayedMessage>,
-    stored: Vec<DelayedMessage>,
-    filter: &DelayedFilter,
-) -> Result<Vec<DelayedMessage>> {
-    let mut handoff = in_handoff(core).await?;
-    let is_wanted = |message: &DelayedMessage| {
-        filter.before.is_none_or(|before| message.time < before)
-            && filter.destination.as_ref().is_none_or(|wanted| is_same(wanted, &message.destination))
+fn is_wanted(filter: &DelayedFilter, DelayedMessage { destination, time, .. }: &DelayedMessage) -> bool {
+    // The letters of a handle may be of either case.
+    let is_same = |wanted: &Rc<str>| {
+        wanted == destination || (Decoded::parse(destination).is_some() && wanted.eq_ignore_ascii_case(destination))
     };
-    let ids: Vec<Rc<str>> = handoff.iter().map(|delayed| text(delayed.id)).collect();
-    let limit = filter.limit.and_then(|limit| num_traits::ToPrimitive::to_usize(&limit)).unwrap_or(usize::MAX);
-    handoff.retain(|delayed| is_wanted(&DelayedMessage::from(delayed.clone())));
-    sort::by(&mut handoff, |one, other| one.time.total_cmp(&other.time));
-    handoff.truncate(limit);
-    let is_elsewhere = |message: &DelayedMessage| is_wanted(message) && !ids.contains(&message.message_id);
-    let mut all = own;
-    all.extend(stored.into_iter().filter(is_elsewhere));
-    all.extend(with_bodies(core, handoff).await?);
-    sort::by(&mut all, |one, other| one.time.total_cmp(&other.time));
-    all.truncate(limit);
-    Ok(all)
+    filter.before.is_none_or(|before| *time < before) && filter.destination.as_ref().is_none_or(is_same)
 }

@@ -1,6 +1,7 @@
-//! Views of the built-in delayed store: its messages, and the next due time.
+//! What the database knows of delayed messages: which ones wait, and the next due time.
 
 use num_traits::ToPrimitive;
+use uuid::Uuid;
 
 use super::{Extent, PAGE_BYTES, PAGE_RECORDS, PAGE_ROWS, Page};
 use crate::base::Instant;
@@ -8,18 +9,21 @@ use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::{Delayed, DelayedFilter, NEVER, To};
+use crate::model::{Delayed, DelayedFilter, DelayedMessage, NEVER, To};
 use crate::rules::delayed::dispatch::LONGEST_WAIT as LONGEST;
 use crate::rules::delayed::handoff::whole;
+use crate::rules::delayed::tombstones::recall;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
-use crate::work::Outcome;
 use crate::work::bodies::read_body;
+use crate::work::{Outcome, UnitOfWork, for_all};
 
 /// The first read takes `FEW` records, since one run may fill a page. Each further read takes four times as many, up to
 /// `RECORDS`.
 const FEW: u32 = 2;
 const RECORDS: u32 = 128;
+/// The most messages whose tombstones are read at once.
+const TOMBSTONES: usize = 256;
 
 /// Messages in delivery order. `position` is the place of the last message examined, then the remaining limit.
 pub(crate) async fn select_delayed(
@@ -89,6 +93,35 @@ pub(crate) async fn select_delayed(
         records = RECORDS.min(records * 4);
     }
     Ok(page)
+}
+
+/// The wanted messages without a tombstone. A custom store lists dispatched and cancelled ones until it has removed
+/// them. The search ends once it has found at least `enough`.
+pub(super) async fn still_waiting(
+    driver: &mut Driver<'_>,
+    listed: &[DelayedMessage],
+    is_wanted: &dyn Fn(&DelayedMessage) -> bool,
+    enough: usize,
+) -> Outcome<Vec<DelayedMessage>> {
+    let mut waiting = Vec::new();
+    for messages in listed.chunks(TOMBSTONES) {
+        let without_tombstone = |work: &mut UnitOfWork<'_>| {
+            let mut found = Vec::new();
+            for_all(messages.iter(), &mut |message| {
+                let id = Uuid::try_parse(&message.message_id).unwrap_or_default();
+                if is_wanted(message) && recall(work, id)?.is_none() {
+                    found.push(message.clone());
+                }
+                Ok(())
+            })?;
+            Ok(found)
+        };
+        waiting.append(&mut driver.look(without_tombstone).await?);
+        if waiting.len() >= enough {
+            break;
+        }
+    }
+    Ok(waiting)
 }
 
 /// When the first delayed message is due.

@@ -23,7 +23,7 @@ use serde::Serialize;
 use crate::base::{Instant, Result};
 use crate::features::custom_store::views::query_delayed;
 use crate::features::views::archived::select_archive;
-use crate::features::views::delayed::{next_delayed, next_due, select_delayed};
+use crate::features::views::delayed::{next_delayed, next_due, select_delayed, still_waiting};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
 use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
 use crate::features::views::outcomes::OutcomeChanges;
@@ -89,7 +89,8 @@ pub(crate) enum View {
     /// Whether something waits for one of these routes.
     Transmittable(Vec<Services>),
     Archive(RowQuery),
-    Delayed(DelayedFilter),
+    /// With what the handoff and a custom store had a moment ago, which [`query`] fills in.
+    Delayed(DelayedFilter, Vec<DelayedMessage>),
     CountDelayed,
     NextDelayed,
     NextDue,
@@ -156,12 +157,13 @@ async fn query_once(
     {
         filter.check()?;
     }
-    if let View::Delayed(filter) = view {
+    if let View::Delayed(filter, _) = view {
         filter.check()?;
     }
     let scope: &[StoreName] = match view {
         View::Archive(_) => &[StoreName::Meta, StoreName::Archive, StoreName::Bodies],
-        View::Delayed(_) | View::NextDelayed => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies],
+        View::Delayed(..) => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies, StoreName::Seen],
+        View::NextDelayed => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies],
         View::NextDue => &[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns],
         View::Pending(_) | View::PendingChanges(_) => &StoreName::ALL,
         // The due rows show whether an endpoint is waiting for a retry.
@@ -214,9 +216,15 @@ async fn answer(
         }
         View::Groups(service) => groups(driver, service.as_deref(), position, extent).await.map(QueryResult::Groups),
         View::Archive(filter) => select_archive(driver, filter, position, extent).await.map(QueryResult::Rows),
-        View::Delayed(filter) => {
+        View::Delayed(filter, listed) => {
             let Page { rows, next } = select_delayed(driver, filter, position, extent).await?;
-            Ok(QueryResult::Delayed(Page { rows: rows.into_iter().map(Into::into).collect(), next }))
+            let mut rows: Vec<_> = rows.into_iter().map(Into::into).collect();
+            if !listed.is_empty() {
+                rows.append(&mut still_waiting(driver, listed, &|_| true, filter.max_rows()).await?);
+                DelayedMessage::sort(&mut rows);
+                rows.truncate(filter.max_rows());
+            }
+            Ok(QueryResult::Delayed(Page { rows, next }))
         }
         View::TransmissionQueue(sender) => {
             transmission_queue(driver, sender.as_deref(), position, extent).await.map(QueryResult::TransmissionQueue)

@@ -4,12 +4,10 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
-use uuid::Uuid;
 
-use super::delayed::select_delayed;
+use super::delayed::{select_delayed, still_waiting};
 use super::select::{Cursor, Selection};
 use super::{Extent, Page, waits};
-use crate::base::sort;
 use crate::context::host::Host;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
@@ -19,7 +17,6 @@ use crate::model::{
 use crate::rules::by_key;
 use crate::rules::delayed::handoff::whole;
 use crate::rules::delayed::runs;
-use crate::rules::delayed::tombstones::recall;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
 use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
@@ -100,8 +97,9 @@ pub(crate) async fn pending(
         }
         inner = page.next;
     }
-    if !query.listed.is_empty() {
-        rows.extend(driver.look(|work| listed(work, query)).await?);
+    let is_wanted = |message: &DelayedMessage| query.has(&PendingMessage::of_delayed(message));
+    for message in &still_waiting(driver, &query.listed, &is_wanted, usize::MAX).await? {
+        rows.push(PendingMessage::of_delayed(message));
     }
     Ok(Page { rows, next: None })
 }
@@ -179,19 +177,5 @@ fn with_bodies(work: &mut UnitOfWork<'_>, messages: Vec<Delayed>) -> Outcome<Vec
         found.push(delayed);
         Ok(())
     })?;
-    Ok(found)
-}
-
-/// The listed messages without a tombstone. A custom store keeps dispatched and cancelled ones for a while.
-fn listed(work: &mut UnitOfWork<'_>, query: &PendingQuery) -> Outcome<Vec<PendingMessage>> {
-    let mut found = Vec::new();
-    let listed = query.listed.iter().map(PendingMessage::of_delayed).filter(|message| query.has(message));
-    for_all(listed, &mut |message| {
-        let id = Uuid::try_parse(&message.message_id).unwrap_or_default();
-        found.extend(recall(work, id)?.is_none().then_some(message));
-        Ok(())
-    })?;
-    let due = |message: &PendingMessage| message.due_at.unwrap_or(f64::NEG_INFINITY);
-    sort::by(&mut found, |one, other| due(one).total_cmp(&due(other)));
     Ok(found)
 }

@@ -3,9 +3,10 @@
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
+use num_traits::ToPrimitive;
 use serde::Deserialize;
 
-use crate::base::{Body, Error, Instant, Part, Result};
+use crate::base::{Body, Error, Instant, Part, Result, sort};
 
 /// A message that waits for its time.
 #[derive(Clone, Debug)]
@@ -38,6 +39,11 @@ impl DelayedMessage {
             body: Body::none(),
             number_of_retries: 0,
         }
+    }
+
+    /// Sorts by time, and keeps the order of equal times.
+    pub(crate) fn sort(messages: &mut [Self]) {
+        sort::by(messages, |one, other| one.time.total_cmp(&other.time));
     }
 }
 
@@ -157,6 +163,11 @@ pub struct DelayedFilter {
 }
 
 impl DelayedFilter {
+    /// The limit as a length.
+    pub(crate) fn max_rows(&self) -> usize {
+        self.limit.and_then(|limit| limit.to_usize()).unwrap_or(usize::MAX)
+    }
+
     /// Validates the fields, without reading storage.
     pub(crate) fn check(&self) -> Result<()> {
         if self.limit.is_some_and(|limit| !(limit >= 0.0 && (limit.fract() == 0.0 || limit.is_infinite()))) {
