@@ -73,6 +73,18 @@ pub mod prelude {
     };
 }
 
+/// The [`prelude`], and what a [`DelayedStore`](client::DelayedStore) needs: `use pocket_broker::store_prelude::*;`.
+// In `prelude`, these names would be ambiguous beside `use pocket_broker::*` or `use web_time::*`.
+pub mod store_prelude {
+    #[doc(no_inline)]
+    pub use std::time::SystemTime;
+
+    #[doc(no_inline)]
+    pub use crate::client::{DelayedDelivery, DelayedMessage, DelayedStore, TransactionMode};
+    #[doc(no_inline)]
+    pub use crate::prelude::*;
+}
+
 // The engine's own API. These paths are released, so they stay public.
 #[doc(hidden)]
 pub use self::{

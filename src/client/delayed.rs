@@ -29,6 +29,16 @@ impl DelayedDelivery {
     }
 
     /// How often a failed dispatch is retried before the message moves to the error queue. The default is 0.
+    ///
+    /// It counts one kind of failure: a [`DelayedStore`](super::DelayedStore) has returned a due message, and the broker's
+    /// own database fails to commit its delivery, as on a full disk. If the move to the error queue fails too, the message
+    /// stays in the store and is tried again.
+    ///
+    /// It does not apply to:
+    /// - A failing method of the store. Delivery repeats such a call without limit.
+    /// - A message that is unreadable, or whose queue is gone or conversation has ended. It moves to the error queue at once.
+    /// - A failing handler. [`WorkerBuilder`](super::WorkerBuilder) sets those retries.
+    /// - The built-in store.
     pub fn number_of_retries(self, retries: u32) -> Self {
         Self(DelayedSettings { number_of_retries: retries.into(), ..self.0 })
     }
@@ -61,8 +71,8 @@ impl DelayedDelivery {
 
 /// A message that waits for its time.
 ///
-/// In a browser, a [`DelayedStore`](super::DelayedStore) converts it to a plain object with `JsValue::from`, and back with
-/// `DelayedMessage::from`.
+/// A [`DelayedStore`](super::DelayedStore) can save and load it with serde, natively and in a browser. For IndexedDB,
+/// convert it to a plain object with `JsValue::from`, and back with `DelayedMessage::from`.
 #[derive(Clone, Debug)]
 pub struct DelayedMessage(pub(super) model::DelayedMessage);
 
@@ -82,7 +92,7 @@ impl DelayedMessage {
         system_time(self.0.time.ceil())
     }
 
-    /// How often its dispatch has failed.
+    /// How often its dispatch, or the `remove` after it, has failed.
     pub fn number_of_retries(&self) -> u64 {
         self.0.number_of_retries
     }

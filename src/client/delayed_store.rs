@@ -16,7 +16,8 @@ use crate::base::{Error, ErrorCode, Instant};
 use crate::model::{self, DelayedFilter, DelayedMessageStore, Fetched, TransactionMode};
 
 /// A store for delayed messages outside the broker's database. Implement its methods with `async fn`, and pass it to
-/// [`ClientBuilder::delayed_store`](super::ClientBuilder::delayed_store).
+/// [`ClientBuilder::delayed_store`](super::ClientBuilder::delayed_store). [`store_prelude`](crate::store_prelude) has all
+/// the names that it needs.
 ///
 /// The broker keeps a message until `store` has succeeded, and repeats calls that fail or take over 60 seconds.
 pub trait DelayedStore: 'static {
@@ -118,16 +119,9 @@ impl<S: DelayedStore> DelayedMessageStore for Adapter<S> {
         self.call("release", async |store| store.release(DelayedMessage(message).id()).await)
     }
 
-    fn select(&self, filter: &DelayedFilter) -> Reply<Option<Vec<model::DelayedMessage>>> {
-        let DelayedFilter { destination, before, limit } = filter.clone();
-        self.call("list", async move |store| {
-            let mut messages: Vec<_> = store.list().await?.into_iter().map(|message| message.0).collect();
-            messages.retain(|message| destination.as_ref().is_none_or(|wanted| *wanted == message.destination));
-            messages.retain(|message| before.is_none_or(|before| message.time < before));
-            messages.sort_by(|one, other| one.time.total_cmp(&other.time));
-            messages.truncate(limit.and_then(|limit| limit.to_usize()).unwrap_or(usize::MAX));
-            Ok(Some(messages))
-        })
+    /// The engine filters and sorts what a store lists.
+    fn select(&self, _filter: &DelayedFilter) -> Reply<Option<Vec<model::DelayedMessage>>> {
+        self.call("list", async |store| Ok(Some(store.list().await?.into_iter().map(|message| message.0).collect())))
     }
 
     fn count(&self) -> Reply<Option<u64>> {
