@@ -1,10 +1,10 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::SystemTime;
 
-use pocket_broker::client::{DelayedDelivery, DelayedMessage, DelayedStore, TransactionMode};
+use pocket_broker::client::SentBy;
+use pocket_broker::store_prelude::*;
 
-use crate::support::*;
+use crate::support::{Result, Shop, assert_has, secs};
 
 mount! {
     delayed_messages_are_listed_moved_cancelled_and_never_early,
@@ -14,18 +14,33 @@ mount! {
     a_message_that_the_store_fails_to_remove_is_delivered_once,
     failed_messages_move_to_the_chosen_error_queue,
     a_store_can_refuse_to_open,
+    the_errors_of_a_store_use_rust_names,
+    the_errors_of_other_calls_use_rust_names,
 }
 
 #[derive(Clone, Default)]
 struct ListStore {
     messages: Rc<RefCell<Vec<DelayedMessage>>>,
     is_full: Rc<Cell<bool>>,
+    /// It fetches messages that are not due.
+    is_early: Rc<Cell<bool>>,
+    /// The method that never answers.
+    hangs_in: Rc<Cell<&'static str>>,
+}
+
+impl ListStore {
+    async fn enter(&self, method: &str) {
+        if self.hangs_in.get() == method {
+            std::future::pending::<()>().await;
+        }
+    }
 }
 
 impl DelayedStore for ListStore {
     type Error = &'static str;
 
     async fn initialize(&self, _: &str, mode: TransactionMode) -> Result<(), Self::Error> {
+        self.enter("initialize").await;
         if mode == TransactionMode::None { Err("not this mode") } else { Ok(()) }
     }
 
@@ -48,6 +63,7 @@ impl DelayedStore for ListStore {
     }
 
     async fn increment_failure_count(&self, id: MessageId, next_attempt: SystemTime) -> Result<bool, Self::Error> {
+        self.enter("increment_failure_count").await;
         let mut messages = self.messages.borrow_mut();
         let message = messages.iter_mut().find(|message| message.id() == id);
         Ok(message.map(|message| message.record_failure(next_attempt)).is_some())
@@ -58,7 +74,9 @@ impl DelayedStore for ListStore {
     }
 
     async fn fetch_next_due(&self, at: SystemTime) -> Result<Option<DelayedMessage>, Self::Error> {
-        Ok(self.list().await?.into_iter().filter(|message| message.due_at() <= at).min_by_key(DelayedMessage::due_at))
+        self.enter("fetch_next_due").await;
+        let is_due = |message: &DelayedMessage| message.due_at() <= at || self.is_early.get();
+        Ok(self.list().await?.into_iter().filter(is_due).min_by_key(DelayedMessage::due_at))
     }
 
     async fn release(&self, _: MessageId) -> Result<(), Self::Error> {
@@ -66,6 +84,7 @@ impl DelayedStore for ListStore {
     }
 
     async fn list(&self) -> Result<Vec<DelayedMessage>, Self::Error> {
+        self.enter("list").await;
         Ok(self.messages.borrow().clone())
     }
 }
@@ -135,6 +154,7 @@ async fn a_message_that_the_store_fails_to_remove_is_delivered_once(shop: Shop) 
     store.is_full.set(true);
     shop.clock.advance(secs(1)).await;
     assert_eq!(store.messages.borrow()[0].number_of_retries(), 1);
+    assert_eq!((shop.client.delayed().await?.len(), shop.states().await), (0, vec![]));
     store.is_full.set(false);
     assert_eq!(shop.handled_after(60).await, [1]);
     assert!(store.messages.borrow().is_empty());
@@ -174,4 +194,132 @@ async fn a_store_can_refuse_to_open(shop: Shop) -> Result<()> {
     let opened = with_store(shop, &ListStore::default(), settings).await;
     assert_has(opened.err().unwrap(), "has failed in `initialize`: not this mode");
     Ok(())
+}
+
+async fn the_errors_of_a_store_use_rust_names(shop: Shop) -> Result<()> {
+    let store = ListStore::default();
+    let shop = with_store(shop, &store, DelayedDelivery::new().time_to_trigger_fetch_circuit_breaker(secs(1))).await?;
+    store.is_early.set(true);
+    shop.orders.enqueue(&1).delay(secs(600)).await?;
+    shop.clock.advance(secs(2)).await;
+    assert_has(&shop.errors.take()[0], "`fetch_next_due(at)` must give messages whose `due_at` is not after `at`.");
+
+    let settings = DelayedDelivery::new().transaction_mode(TransactionMode::TransactionScope);
+    let error = with_store(shop, &store, settings).await.err().unwrap();
+    assert_has(&error, "so `TransactionMode::TransactionScope` is for the built-in store only.");
+    assert_has(&error, "or give `TransactionMode::SendsAtomicWithReceive`.");
+    Ok(())
+}
+
+async fn the_errors_of_other_calls_use_rust_names(Shop { client, orders, .. }: Shop) -> Result<()> {
+    let (far, id) = (secs(8_700_000_000_000), orders.enqueue(&1).delay(secs(1)).await?);
+    let define = |contract, sender| client.service::<u32>("Counter").contract(contract, [("Order", sender)]);
+    let counter = define("a", SentBy::Any).await?;
+    define("b", SentBy::Initiator).await?;
+    let dialog = counter.begin_dialog("Elsewhere").await?;
+    dialog.send(&1).await?;
+    dialog.end().await?;
+    let late = client.begin()?.enqueue(&orders, &1);
+    for (error, text) in [
+        (orders.enqueue(&1).delay(far).await.err(), "`delay` leads beyond the year 275760."),
+        (orders.enqueue(&1).deliver_at(client.now() + far * 2).await.err(), "`deliver_at` is beyond the year 275760."),
+        (client.reschedule(id, client.now() + far).await.err(), "`to` is beyond the year 275760."),
+        (define("a", SentBy::Target).await.err(), "one `SentBy::Initiator` or `SentBy::Any`."),
+        (define("a", SentBy::Initiator).await.err(), "\"Order\" is `SentBy::Any`."),
+        (define("b", SentBy::Any).await.err(), "\"Order\" is `SentBy::Initiator`."),
+        (counter.begin_dialog("Counter").contract("c").await.err(), "or `ServiceBuilder::contract`,"),
+        (dialog.end().with_error(1, "no").with_cleanup().await.err(), "together with `with_cleanup`"),
+        (dialog.end().await.err(), "`end().with_cleanup()` removes it now."),
+        (client.begin()?.fail(id, "no").err(), "`id` is not that of one of the messages"),
+        (late.await.err(), "before it is committed or dropped"),
+    ] {
+        assert_has(error.unwrap(), text);
+    }
+    Ok(())
+}
+
+/// Natively, the database never fails and a timeout takes a real minute.
+#[cfg(target_arch = "wasm32")]
+mod browser {
+    use js_sys::Function;
+    use pocket_broker::client::ClientBuilder;
+    use wasm_bindgen::JsValue;
+
+    use super::*;
+
+    mount! {
+        number_of_retries_decides_whether_a_message_outlasts_a_failed_commit,
+        a_timeout_names_the_rust_method,
+        a_second_open_names_the_rust_option_that_differs,
+    }
+
+    /// Replaces a global value until it is dropped.
+    struct Patch(Function);
+
+    impl Patch {
+        /// `replacement` may use `real`.
+        fn new(path: &str, replacement: &str) -> Self {
+            let code = format!("const real = {path}; {path} = {replacement}; return () => {{ {path} = real; }}");
+            Self(Function::new_no_args(&code).call0(&JsValue::NULL).unwrap().into())
+        }
+    }
+
+    impl Drop for Patch {
+        fn drop(&mut self) {
+            self.0.call0(&JsValue::NULL).unwrap();
+        }
+    }
+
+    fn on_indexed_db(shop: &Shop) -> ClientBuilder {
+        Client::builder(format!("delayed-{}", js_sys::Math::random())).clock(&shop.clock)
+    }
+
+    async fn number_of_retries_decides_whether_a_message_outlasts_a_failed_commit(shop: Shop) -> Result<()> {
+        // A commit fails only if its second storage transaction fails too.
+        const FAIL_TWICE: &str = "function put(...given) {
+            if (this.name !== 'messages' || put.failures === 2) return real.apply(this, given);
+            put.failures = (put.failures ?? 0) + 1;
+            throw new DOMException('The disk has failed.', 'UnknownError');
+        }";
+        for (retries, state) in [(0, PendingState::Failed), (1, PendingState::Ready)] {
+            let builder = on_indexed_db(&shop).delayed_store(ListStore::default());
+            let client = builder.delayed_delivery(DelayedDelivery::new().number_of_retries(retries)).open().await?;
+            let orders = client.queue::<u32>("orders").await?;
+            orders.enqueue(&1).delay(secs(1)).await?;
+            let _patch = Patch::new("IDBObjectStore.prototype.put", FAIL_TWICE);
+            shop.clock.advance(secs(3)).await;
+            assert_eq!(Vec::from_iter(orders.pending().await?.iter().map(|order| order.state)), [state]);
+            client.close().await;
+        }
+        Ok(())
+    }
+
+    async fn a_timeout_names_the_rust_method(shop: Shop) -> Result<()> {
+        let _patch = Patch::new("globalThis.setTimeout", "(call, ms) => real(call, ms === 60000 ? 0 : ms)");
+        let settings = DelayedDelivery::new().time_to_trigger_fetch_circuit_breaker(secs(1));
+        let store = ListStore::default();
+        let shop = with_store(shop, &store, settings.maximum_recovery_failures_per_second(0)).await?;
+        shop.orders.enqueue(&1).delay(secs(1)).await?;
+        shop.clock.advance(Duration::ZERO).await;
+        store.is_full.set(true);
+        for method in ["increment_failure_count", "fetch_next_due"] {
+            store.hangs_in.set(method);
+            shop.clock.advance(secs(2)).await;
+            assert_has(format!("{:?}", shop.errors.take()), &format!("has not answered `{method}`"));
+        }
+        store.hangs_in.set("list");
+        assert_has(shop.client.delayed().await.unwrap_err(), "has not answered `list`");
+        store.hangs_in.set("initialize");
+        let opened = with_store(shop, &store, DelayedDelivery::new()).await;
+        assert_has(opened.err().unwrap(), "has not answered `initialize`");
+        Ok(())
+    }
+
+    async fn a_second_open_names_the_rust_option_that_differs(shop: Shop) -> Result<()> {
+        let (builder, settings) = (on_indexed_db(&shop), DelayedDelivery::new().number_of_retries(1));
+        let _client = builder.clone().open().await?;
+        assert_has(builder.clone().delayed_delivery(settings).open().await.unwrap_err(), "`delayed_delivery` differs");
+        assert_has(builder.delayed_store(ListStore::default()).open().await.unwrap_err(), "`delayed_store` differs");
+        Ok(())
+    }
 }
