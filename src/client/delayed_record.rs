@@ -22,7 +22,7 @@ impl<'de> Deserialize<'de> for Version {
         match String::deserialize(deserializer)?.as_str() {
             VERSION => Ok(Self),
             other => Err(de::Error::custom(format!(
-                "the delayed message has the format {other:?}, not {VERSION:?}: a newer version of pocket-broker may have saved it"
+                "VersionTooNew: the delayed message has the format {other:?}, not {VERSION:?}: a newer version of pocket-broker may have saved it"
             ))),
         }
     }

@@ -34,6 +34,13 @@ pub trait DelayedStore: 'static {
     /// Stores a message. If it has one with this id already, it keeps that and returns false.
     fn store(&self, message: DelayedMessage) -> impl Future<Output = Result<bool, Self::Error>>;
 
+    /// Whether this error of `store` would recur at every attempt, as for a body that serde can't save. The message then
+    /// moves to the error queue. By default, every error is retried.
+    fn is_unrecoverable(error: &Self::Error) -> bool {
+        let _ = error;
+        false
+    }
+
     /// Deletes a message. Returns false if it was already gone.
     fn remove(&self, id: MessageId) -> impl Future<Output = Result<bool, Self::Error>>;
 
@@ -66,8 +73,9 @@ impl<S: DelayedStore> Adapter<S> {
     fn call<T>(&self, method: &'static str, call: impl AsyncFnOnce(&S) -> Result<T, S::Error> + 'static) -> Reply<T> {
         let store = Rc::clone(&self.0);
         let failed = move |problem| {
-            let text = format!("The delayed message store has failed in `{method}`: {problem}");
-            Error::new(ErrorCode::DelayedStoreFailed, text)
+            let text = format!("The delayed message store has failed in `{method}`: {problem:#}");
+            let error = Error::new(ErrorCode::DelayedStoreFailed, text);
+            if S::is_unrecoverable(&problem) { error.with("unrecoverable", true) } else { error }
         };
         async move { call(&store).await.map_err(failed) }.boxed_local()
     }

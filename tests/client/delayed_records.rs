@@ -51,6 +51,10 @@ impl DelayedStore for JsonStore {
         Ok(self.0.borrow_mut().insert(message.id(), to_string(&message)?).is_none())
     }
 
+    fn is_unrecoverable(error: &Error) -> bool {
+        error.is_data()
+    }
+
     async fn remove(&self, id: MessageId) -> Result<bool, Error> {
         Ok(self.0.borrow_mut().remove(&id).is_some())
     }
@@ -113,7 +117,7 @@ async fn a_newer_or_damaged_record_is_refused(_: Shop) -> Result<()> {
         record
     };
     for (record, problem) in [
-        (json!({ "v2": { "body": 1 } }), r#"has the format "v2", not "v1": a newer version of pocket-broker"#),
+        (json!({ "v2": { "body": 1 } }), r#"VersionTooNew: the delayed message has the format "v2""#),
         (json!({}), "missing field `v1`"),
         (with_body(json!([{ "list": u32::MAX }, "null"])), "6f01 is damaged: a value is missing"),
         (with_body(json!(["undefined", "null"])), "a value is left over"),
@@ -163,7 +167,7 @@ mod javascript {
     }
 
     #[wasm_bindgen_test]
-    async fn a_blob_is_reported_and_kept_and_holds_up_no_other_message() -> Result<()> {
+    async fn a_blob_fails_with_its_reason_and_holds_up_no_other_message() -> Result<()> {
         #[derive(Serialize, Deserialize)]
         struct Js(#[serde(with = "serde_wasm_bindgen::preserve")] JsValue);
 
@@ -172,8 +176,8 @@ mod javascript {
         photos.enqueue(&Js(eval("new Blob(['a'])").unwrap())).key("a").delay(secs(50)).await?;
         photos.enqueue(&Js(JsValue::NULL)).key("b").delay(secs(50)).await?;
         shop.clock.advance(secs(50)).await;
-        assert_has(&shop.errors.take()[0], "it has a JavaScript Blob");
-        for (key, state) in [("a", PendingState::Delayed), ("b", PendingState::Ready)] {
+        assert_has(photos.pending().await?.remove(0).last_error.unwrap(), "it has a JavaScript Blob");
+        for (key, state) in [("a", PendingState::Failed), ("b", PendingState::Ready)] {
             assert_eq!(photos.pending_matching(Filter::key(key)).await?[0].state, state);
         }
         Ok(())

@@ -41,33 +41,11 @@ pub(crate) struct Look {
     put_off: BTreeSet<String>,
 }
 
-/// What is in the database of a store of the application's own.
-pub(crate) struct Hop {
-    /// So many messages, with those of the built-in store.
-    pub(crate) has: u64,
-    /// The messages that are not delivered any more.
-    knows: BTreeSet<String>,
-}
-
-/// Looks for that, behind the back of all brokers. An error: it can't be read.
-async fn hop(store: &dyn Store) -> Result<Hop, Error> {
-    let stores = [StoreName::Delayed, StoreName::Seen];
-    transact(store, &stores, Mode::ReadOnly, async |tx| {
-        let mut hop = Hop { has: 0, knows: BTreeSet::new() };
-        for key in tx.get_keys(StoreName::Delayed, &Range::all(), None).await? {
-            let Key::List(parts) = &key else { continue };
-            match parts.as_slice() {
-                [Key::Text(kind), Key::Text(id)] if **kind == *"gone" => _ = hop.knows.insert(id.to_string()),
-                _ => hop.has += 1,
-            }
-        }
-        for key in tx.get_keys(StoreName::Seen, &Range::all(), None).await? {
-            let Key::List(parts) = &key else { continue };
-            hop.knows.extend(
-                parts.iter().filter_map(|part| if let Key::Text(id) = part { Some(id.to_string()) } else { None }),
-            );
-        }
-        Ok(hop)
+/// Counts the records of the handoff and the built-in store, without a broker.
+async fn delayed_records(store: &dyn Store) -> Result<u64, Error> {
+    transact(store, &[StoreName::Delayed], Mode::ReadOnly, async |tx| {
+        let tombstones = tx.count(StoreName::Delayed, &Range::prefix(vec!["gone".into()])).await?;
+        Ok(tx.count(StoreName::Delayed, &Range::all()).await? - tombstones)
     })
     .await
 }
@@ -147,16 +125,14 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violati
             }
         }
         let transmission = broker.transmission_queue(None, None, Extent::All).await.map_err(failed)?.rows;
-        let mut delayed = broker.delayed(&DelayedFilter::default(), None, Extent::All).await.map_err(failed)?.rows;
+        let delayed = broker.delayed(&DelayedFilter::default(), None, Extent::All).await.map_err(failed)?.rows;
         let count = broker.count_delayed().await.map_err(failed)?;
         if origin.shelf.is_some() {
-            let Hop { has, knows } = hop(&*store).await.map_err(failed)?;
+            let has = delayed_records(&*store).await.map_err(failed)?;
             let counted = broker.stats().await.map_err(failed)?.gauges.delayed;
             if counted != has && !origin.is_trusting {
                 return Err(unsound(format!("{counted} are said to be delayed here, and {has} are")));
             }
-            // What the store is still to remove, or has got again, is not delayed.
-            delayed.retain(|message| !knows.contains(&*message.message_id));
         } else if count != delayed.len() as u64 && !origin.is_trusting {
             return Err(unsound(format!("{count} are said to be delayed, and {} are", delayed.len())));
         }

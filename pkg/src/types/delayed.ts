@@ -33,7 +33,7 @@ export interface DelayedFilter {
 export interface DelayedMessages {
   /** In the order in which they will be delivered. Iterating reads pages. */
   select(filter?: DelayedFilter): Rows<DelayedMessage>;
-  /** How many wait: one short read, however many there are. */
+  /** How many wait. With the built-in store, that is one short read, however many there are. */
   count(): Promise<number>;
   /** When the earliest is due; null when there is none. */
   next(): Promise<Date | null>;
