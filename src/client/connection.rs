@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, Shared};
 
 use super::error::Result;
 use super::platform;
@@ -54,6 +54,15 @@ pub(super) async fn in_task<T: 'static>(call: impl Future<Output = Result<T, Err
         result.await
     });
     Ok(result.await.unwrap_or_else(|_| Err(Error::closed()))?)
+}
+
+/// The result of a task, for any number of waiters.
+pub(super) type SharedTask<T> = Shared<oneshot::Receiver<T>>;
+
+pub(super) fn shared_task<T: Clone + 'static>(task: impl Future<Output = T> + 'static) -> SharedTask<T> {
+    let (sender, result) = oneshot::channel();
+    platform::spawn(task.map(|result| drop(sender.send(result))).boxed_local());
+    result.shared()
 }
 
 impl Deref for Connection {

@@ -95,7 +95,7 @@ impl Row {
         parts.iter().flat_map(|part| part.messages().into_iter().map(move |stored| row(part, stored))).collect()
     }
 
-    /// Whether it is waiting, was received or was sent.
+    /// Whether it is waiting, was received or was sent. The type is exported as [`RowStatus`](super::RowStatus).
     pub fn status(&self) -> Status {
         self.stored.status
     }

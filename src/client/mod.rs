@@ -25,6 +25,7 @@ macro_rules! awaitable {
 mod archive;
 mod body;
 mod builder;
+mod cancel;
 mod connection;
 mod conversation;
 mod dead_letter;

@@ -7,12 +7,12 @@ use std::time::SystemTime;
 use serde::de::DeserializeOwned;
 
 use super::body::{decode, headers};
-use super::connection::Connection;
 use super::dead_letter::DeadLetter;
 use super::error::{ClientError, Result, with_rust_names};
 use super::id::MessageId;
 use super::time::system_time;
 use crate::base::ErrorCode;
+use crate::broker::Broker;
 use crate::model::{self, ERROR_QUEUE, PendingFilter, PendingState};
 
 /// Selects messages of a queue. A [`MessageId`] or a [`PendingState`] converts into one.
@@ -40,8 +40,8 @@ impl Filter {
     }
 
     /// The state to ask the engine for. In an error queue, it has no state that selects the same messages: see [`state`].
-    pub(super) fn engine_state(&self, connection: &Connection, queue: &str) -> Option<PendingState> {
-        self.state.filter(|_| queue != ERROR_QUEUE && *queue != *connection.core.host.delayed.error_queue)
+    pub(super) fn engine_state(&self, broker: &Broker, queue: &str) -> Option<PendingState> {
+        self.state.filter(|_| !is_error_queue(broker, queue))
     }
 
     /// The rows to list, of those that the engine has selected. An event has no `T`, so it is left out unless it has failed.
@@ -53,6 +53,10 @@ impl Filter {
             state(row).matches(self.state) && (!row.is_system || row.last_error.is_some() || row.failed.is_some())
         })
     }
+}
+
+pub(super) fn is_error_queue(broker: &Broker, queue: &str) -> bool {
+    queue == ERROR_QUEUE || *queue == *broker.core.host.delayed.error_queue
 }
 
 impl From<MessageId> for Filter {

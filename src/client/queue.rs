@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::cancel::cancel;
 use super::connection::Connection;
 use super::enqueue::Enqueue;
 use super::error::Result;
@@ -21,9 +22,8 @@ use super::time::millis;
 use super::transaction::Transaction;
 use super::watch::Watch;
 use super::worker::{Worker, WorkerBuilder};
-use crate::broker::Broker;
 use crate::features::views::Extent;
-use crate::model::{self, Definitions, Limits, QueueOptions};
+use crate::model::{Definitions, Limits, QueueOptions};
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
@@ -107,26 +107,15 @@ impl<T> Queue<T> {
     }
 
     /// Removes pending messages, by [`MessageId`] or [`Filter`], and returns how many. A message whose handler is running
-    /// stays.
+    /// stays, and so does a conversation's message, unless it is in the error queue.
     pub async fn cancel(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, filter) = (Rc::clone(&self.name), filter.into());
-        let filters = if filter.engine_state(&self.connection, &name) == filter.state {
-            vec![filter]
-        } else {
-            filter.listed(&self.rows(&filter).await?).map(|row| MessageId::of(&row.message_id).into()).collect()
-        };
-        let cancel = self.connection.run(async move |broker| {
-            let mut count = 0;
-            for Filter { messages, state } in filters {
-                count += broker.cancel_pending_with(&name, &messages, state).await?;
-            }
-            Ok(count)
-        });
-        cancel.await
+        self.connection.run(async move |broker| cancel(broker, &name, &filter).await).await
     }
 
     /// Makes retrying and failed messages ready, by [`MessageId`] or [`Filter`], and returns how many. A failed message
-    /// gets a new set of attempts. Call this on the queue that it failed in, not on the error queue.
+    /// gets a new set of attempts. Call this on the queue that it failed in, not on the error queue. A message
+    /// whose conversation has ended can only be cancelled.
     pub async fn retry_now(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
         self.connection.run(async move |broker| broker.retry_now_with(&name, &messages, state).await).await
@@ -147,13 +136,6 @@ impl<T> Queue<T> {
     /// As [`outcome`](Self::outcome); `InvalidArgument` for a filter with a state.
     pub async fn outcomes<R: DeserializeOwned>(&self, filter: impl Into<Filter>) -> Result<Vec<Outcome<R>>> {
         outcome::list(&self.connection, &self.name, filter.into()).await
-    }
-
-    async fn rows(&self, filter: &Filter) -> Result<Vec<model::PendingMessage>> {
-        let (name, messages) = (Rc::clone(&self.name), filter.messages.clone());
-        let state = filter.engine_state(&self.connection, &name);
-        let list = async move |broker: &Broker| broker.pending_with(&name, &messages, state, None, Extent::All).await;
-        Ok(self.connection.run(list).await?.rows)
     }
 }
 
@@ -184,8 +166,12 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
 
     /// [`pending`](Self::pending) for some of the messages.
     pub async fn pending_matching(&self, filter: impl Into<Filter>) -> Result<Vec<PendingMessage<T>>> {
-        let filter = filter.into();
-        Ok(filter.listed(&self.rows(&filter).await?).map(PendingMessage::read).collect())
+        let (name, filter) = (Rc::clone(&self.name), filter.into());
+        let (messages, state) = (filter.messages.clone(), filter.engine_state(&self.connection, &name));
+        let all = self
+            .connection
+            .run(async move |broker| broker.pending_with(&name, &messages, state, None, Extent::All).await);
+        Ok(filter.listed(&all.await?.rows).map(PendingMessage::read).collect())
     }
 
     /// A stream of the [`pending`](Self::pending) messages: the current list, and a new one after each change in any tab.

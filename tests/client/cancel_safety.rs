@@ -12,6 +12,9 @@ mount! {
     wherever_a_receive_is_dropped_the_next_gets_its_message,
     before_its_commit_a_dropped_receive_leaves_the_message_untouched,
     a_receive_that_is_no_longer_polled_keeps_no_message,
+    a_receive_that_is_no_longer_polled_frees_its_conversation,
+    a_receive_that_is_polled_once_a_second_gets_its_message,
+    receives_that_are_each_polled_once_make_progress,
     concurrent_receives_get_each_message_once,
     the_message_of_a_dropped_receive_stays_with_its_conversation,
 }
@@ -71,8 +74,10 @@ async fn yield_now() {
 /// Drops a receive after its commit.
 async fn cancel_late(kitchen: &Service<u32>) {
     let waiting = kitchen.select().await.unwrap().len();
-    let committed = async { while kitchen.select().await.unwrap().len() == waiting {} };
-    assert_eq!(cancel(kitchen.receive(), 2, committed).await, None);
+    let mut receiving = body(kitchen.receive()).boxed_local();
+    while kitchen.select().await.unwrap().len() == waiting {
+        assert_eq!(receiving.as_mut().now_or_never(), None);
+    }
 }
 
 async fn a_receive_that_was_dropped_while_it_waited_takes_nothing(shop: Shop) -> Result<()> {
@@ -137,6 +142,43 @@ async fn a_receive_that_is_no_longer_polled_keeps_no_message(_: Shop) -> Result<
         dialog.send(&2).await?;
         assert_eq!(idle.await, Some(DialogEvent::Message(2)));
     }
+    Ok(())
+}
+
+async fn a_receive_that_is_no_longer_polled_frees_its_conversation(shop: Shop) -> Result<()> {
+    let kitchen = shop.client.service("Kitchen").await?;
+    let mut idle = body(kitchen.receive().timeout(secs(60))).boxed_local();
+    assert_eq!(poll_times(&mut idle, 1).await, None);
+    order(&shop.client, &[1]).await?;
+    shop.clock.advance(Duration::ZERO).await;
+    kitchen.conversation(kitchen.select().await?[0].message::<u32>()?.conversation).end().await?;
+    assert!(kitchen.select().await?.is_empty());
+    Ok(())
+}
+
+async fn a_receive_that_is_polled_once_a_second_gets_its_message(shop: Shop) -> Result<()> {
+    shop.orders.enqueue(&1).await?;
+    let mut slow = body(shop.client.service("orders").await?.receive()).boxed_local().fuse();
+    let mut received = Vec::new();
+    for _ in 0..10 {
+        received.extend(poll_times(&mut slow, 1).await);
+        shop.clock.advance(secs(1)).await;
+    }
+    assert_eq!(received, [DialogEvent::Message(1)]);
+    Ok(())
+}
+
+async fn receives_that_are_each_polled_once_make_progress(_: Shop) -> Result<()> {
+    let client = builder().open().await?;
+    let kitchen = client.service("Kitchen").await?;
+    order(&client, &[1, 2]).await?;
+    let mut received = Vec::new();
+    for _ in 0..1_000 {
+        if received.len() < 2 {
+            received.extend(cancel(kitchen.receive(), 1, kitchen.select()).await);
+        }
+    }
+    assert_eq!(received, [1, 2].map(DialogEvent::Message));
     Ok(())
 }
 

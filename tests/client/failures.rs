@@ -7,6 +7,7 @@ mount! {
     a_delayed_send_on_an_ended_conversation_says_where_and_why,
     every_reader_of_the_error_queue_learns_where_and_why,
     a_filter_selects_by_the_state_that_the_error_queue_lists,
+    a_failed_message_of_a_conversation_is_cancelled_wherever_it_is_listed,
     an_error_keeps_its_causes,
 }
 
@@ -25,6 +26,7 @@ async fn a_delayed_send_on_an_ended_conversation_says_where_and_why(shop: Shop) 
     assert_eq!((&letter.queue, letter.conversation), (&None, Some(dialog.handle())));
     assert_eq!((letter.code, letter.failed_at), (Some(ErrorCode::InvalidState), start + secs(5)));
     assert_eq!(message.last_error.as_ref(), Some(&letter.error));
+    assert_eq!(client.queue::<u32>("error").await?.cancel(id).await?, 1);
     Ok(())
 }
 
@@ -75,6 +77,23 @@ async fn a_filter_selects_by_the_state_that_the_error_queue_lists(shop: Shop) ->
             assert_eq!(errors.watch_matching(state).next().await, Some(Ok(vec![message])));
             assert_eq!(errors.cancel(state).await?, 1);
         }
+    }
+    Ok(())
+}
+
+async fn a_failed_message_of_a_conversation_is_cancelled_wherever_it_is_listed(shop: Shop) -> Result<()> {
+    let dialog = shop.client.service::<u32>("Counter").await?.begin_dialog("orders").await?;
+    let _worker = shop.orders.activate(async |_| Err::<(), _>(HandlerError::give_up("no soup")));
+    for queue in [shop.orders.clone(), shop.client.queue("error").await?] {
+        let first = dialog.send(&1).await?;
+        dialog.send(&2).await?;
+        shop.orders.enqueue(&3).await?;
+        shop.clock.advance(Duration::ZERO).await;
+        assert_eq!(shop.client.queue::<u32>("Counter").await?.cancel(Filter::all()).await?, 0);
+        for (filter, count) in [(Ready.into(), 0), (Filter::key("a"), 0), (first.into(), 1), (Filter::all(), 2)] {
+            assert_eq!(queue.cancel(filter).await?, count);
+        }
+        assert_eq!(shop.states().await, []);
     }
     Ok(())
 }

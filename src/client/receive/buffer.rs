@@ -3,41 +3,33 @@
 //!
 //! Buffers belong to the thread, because an application may drop its client together with a receive, and open another.
 
-use std::cell::RefCell;
-use std::rc::{Rc, Weak};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::rc::Rc;
 
-use futures_channel::oneshot;
 use futures_util::FutureExt;
-use futures_util::future::{LocalBoxFuture, Shared, join_all};
 
-use crate::base::{Error, Notifier};
-use crate::client::connection::in_task;
+use crate::base::Notifier;
+use crate::client::connection::{SharedTask, shared_task};
 use crate::client::error::Result;
 use crate::client::message::Row;
-use crate::client::platform;
 use crate::client::queue::Queue;
-use crate::runtime::transaction::Transaction;
+use crate::client::signals::{Latch, unless};
+use crate::client::transaction::Transaction;
 
 thread_local! {
     static BUFFERS: RefCell<Vec<Rc<Buffer>>> = RefCell::default();
 }
 
-/// Resolves when a call has ended.
-type Ended = Shared<oneshot::Receiver<()>>;
-
 /// A message that a transaction has received.
 pub(super) struct Entry {
     pub(super) row: Row,
     pub(super) is_of_dialog: bool,
-    /// Begins when a receive first awaits it. If it fails, the message is still in the queue.
-    pub(super) commit: Shared<LocalBoxFuture<'static, Result<()>>>,
-    tx: Weak<Transaction>,
-}
-
-impl Entry {
-    pub(super) fn is_from(&self, tx: &Rc<Transaction>) -> bool {
-        self.tx.as_ptr() == Rc::as_ptr(tx)
-    }
+    /// A receive sets this to begin the commit.
+    pub(super) requested: Rc<Latch>,
+    /// Unless it gives true, the message is still in the queue, and no longer in the buffer.
+    pub(super) is_committed: SharedTask<Result<bool>>,
+    /// Whether its conversation was ended while it waited here.
+    pub(super) has_ended: OnceCell<SharedTask<bool>>,
 }
 
 /// The buffer of one queue of one database.
@@ -45,43 +37,37 @@ impl Entry {
 pub(super) struct Buffer {
     name: (Rc<str>, Rc<str>),
     entries: RefCell<Vec<Rc<Entry>>>,
-    added: Notifier,
-    cancelled: RefCell<Vec<Ended>>,
+    receivers: Cell<usize>,
+    /// An entry was added, or a receiver dropped.
+    changed: Notifier,
+    cancelled_reads: RefCell<Vec<SharedTask<Result<bool>>>>,
 }
 
 impl Buffer {
-    pub(super) fn of<T>(queue: &Queue<T>) -> Rc<Self> {
-        let name = (Rc::clone(&queue.connection.core.instance_id), Rc::clone(&queue.name));
-        let found = BUFFERS.try_with(|buffers| {
-            let mut buffers = buffers.borrow_mut();
-            buffers.retain(|buffer| Rc::strong_count(buffer) > 1 || !buffer.entries.borrow().is_empty());
-            match buffers.iter().find(|buffer| buffer.name == name) {
-                Some(buffer) => Rc::clone(buffer),
-                None => Rc::clone(buffers.push_mut(Rc::new(Self { name, ..Self::default() }))),
-            }
+    /// Adds a message that `tx` has received. `tx` locks its conversation, so it is rolled back if no receive is left, or if
+    /// none requests the message before `expired`.
+    pub(super) fn add(self: &Rc<Self>, row: Row, tx: Transaction, expired: impl Future + 'static) {
+        let (is_of_dialog, requested) = (!tx.engine.has_lane_messages(), Rc::<Latch>::default());
+        let entry = Rc::new_cyclic(|entry| {
+            let (buffer, entry, request) = (Rc::clone(self), entry.clone(), Rc::clone(&requested));
+            let is_committed = shared_task(async move {
+                unless(buffer.wait_until(|| buffer.is_unused()), unless(expired, request.wait())).await;
+                let commits = request.is_set() && !buffer.is_unused() && tx.engine.is_open();
+                let result = if commits { tx.commit().await.map(|()| true) } else { Ok(false) };
+                if let Some(entry) = entry.upgrade().filter(|_| result != Ok(true)) {
+                    buffer.remove(&entry);
+                }
+                result
+            });
+            Entry { row, is_of_dialog, requested, is_committed, has_ended: OnceCell::new() }
         });
-        // This fails only while the thread exits.
-        found.unwrap_or_default()
+        self.entries.borrow_mut().push(entry);
+        self.changed.notify();
     }
 
-    pub(super) fn add(&self, row: Row, tx: &Rc<Transaction>) {
-        // Weak, so that an entry that is never taken does not keep its broker alive.
-        let weak = Rc::downgrade(tx);
-        let commit = in_task(async move { weak.upgrade().ok_or_else(Error::closed)?.commit().await });
-        let (commit, is_of_dialog) = (commit.boxed_local().shared(), !tx.has_lane_messages());
-        self.entries.borrow_mut().push(Rc::new(Entry { row, is_of_dialog, commit, tx: Rc::downgrade(tx) }));
-        self.added.notify();
-    }
-
-    pub(super) fn find(&self, is_wanted: impl Fn(&Entry) -> bool) -> Option<Rc<Entry>> {
-        self.entries.borrow().iter().find(|entry| is_wanted(entry)).cloned()
-    }
-
-    pub(super) async fn wait_for(&self, is_wanted: impl Fn(&Entry) -> bool) {
-        while self.find(&is_wanted).is_none() {
-            // The notifier outlives this borrow, so the result is never an error.
-            let _ = self.added.listen().await;
-        }
+    /// The first entry that `read` accepts.
+    pub(super) fn find<T>(&self, read: impl Fn(&Row) -> Option<T>) -> Option<(T, Rc<Entry>)> {
+        self.entries.borrow().iter().find_map(|entry| Some((read(&entry.row)?, Rc::clone(entry))))
     }
 
     /// Returns false if another receive has removed the entry first.
@@ -89,26 +75,53 @@ impl Buffer {
         self.entries.borrow_mut().extract_if(.., |other| Rc::ptr_eq(other, entry)).count() > 0
     }
 
-    /// [`in_task`], after the calls of cancelled receives. Those hold their conversations, which this call would skip.
-    pub(super) async fn run<T: 'static>(&self, call: impl Future<Output = Result<T, Error>> + 'static) -> Result<T> {
-        let cancelled = self.cancelled.borrow().clone();
-        platform::drive(join_all(cancelled)).await;
-        let (running, ended) = oneshot::channel();
-        let _call = RunningCall { buffer: self, ended: ended.shared() };
-        in_task(call.inspect(move |_| drop(running))).await
+    pub(super) async fn wait_until(&self, condition: impl Fn() -> bool) {
+        while !condition() {
+            // The notifier outlives this borrow, so the result is never an error.
+            let _ = self.changed.listen().await;
+        }
+    }
+
+    pub(super) fn note_cancelled(&self, read: &SharedTask<Result<bool>>) {
+        self.cancelled_reads.borrow_mut().push(read.clone());
+    }
+
+    /// The reads of dropped receives that are still running. They hold conversations, which another read would skip.
+    pub(super) fn cancelled_reads(&self) -> Vec<SharedTask<Result<bool>>> {
+        let mut reads = self.cancelled_reads.borrow_mut();
+        reads.retain(|read| read.clone().now_or_never().is_none());
+        reads.clone()
+    }
+
+    fn is_unused(&self) -> bool {
+        self.receivers.get() == 0
     }
 }
 
-/// If it is dropped before its call has ended, the call counts as cancelled.
-struct RunningCall<'a> {
-    buffer: &'a Buffer,
-    ended: Ended,
+/// One receive's use of its queue's buffer.
+pub(super) struct Receiver(pub(super) Rc<Buffer>);
+
+impl Receiver {
+    pub(super) fn new<T>(queue: &Queue<T>) -> Self {
+        let name = (Rc::clone(&queue.connection.core.instance_id), Rc::clone(&queue.name));
+        let found = BUFFERS.try_with(|buffers| {
+            let mut buffers = buffers.borrow_mut();
+            buffers.retain(|buffer| Rc::strong_count(buffer) > 1 || !buffer.entries.borrow().is_empty());
+            match buffers.iter().find(|buffer| buffer.name == name) {
+                Some(buffer) => Rc::clone(buffer),
+                None => Rc::clone(buffers.push_mut(Rc::new(Buffer { name, ..Buffer::default() }))),
+            }
+        });
+        // That fails only while the thread exits.
+        let buffer = found.unwrap_or_default();
+        buffer.receivers.update(|count| count + 1);
+        Self(buffer)
+    }
 }
 
-impl Drop for RunningCall<'_> {
+impl Drop for Receiver {
     fn drop(&mut self) {
-        let mut cancelled = self.buffer.cancelled.borrow_mut();
-        cancelled.push(self.ended.clone());
-        cancelled.retain(|ended| ended.clone().now_or_never().is_none());
+        self.0.receivers.update(|count| count - 1);
+        self.0.changed.notify();
     }
 }

@@ -3,22 +3,33 @@
 mod buffer;
 
 use std::rc::Rc;
+use std::slice;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::{join_all, select};
 use serde::de::DeserializeOwned;
 
-use self::buffer::{Buffer, Entry};
+use self::buffer::{Buffer, Entry, Receiver};
+use super::connection::{SharedTask, shared_task};
 use super::error::Result;
 use super::handler::HandlerError;
 use super::id::ConversationHandle;
 use super::message::{DialogEvent, Message, Row};
+use super::platform;
 use super::queue::Queue;
-use super::signals::unless;
+use super::signals::{Latch, unless};
 use super::time::millis;
 use super::transaction::Transaction;
-use crate::base::Instant;
+use crate::base::{Error, Instant, doubled};
 use crate::model::{Assessment, Recoverability};
-use crate::verbs::ReceiveOptions;
+use crate::runtime::call::{Call, unexpected};
+use crate::verbs::receive::Span;
+use crate::verbs::{Answer, ReceiveOptions, Verb};
+
+/// How long a message stays locked for a receive that is not polled, in milliseconds. It doubles for one that came too late.
+const FIRST_HOLD: f64 = 100.0;
+const LONGEST_HOLD: f64 = 60_000.0;
 
 /// Awaiting this takes the next message out of the queue, or gives `None` if there is none. A message whose body is no `T`
 /// moves to the error queue, and the next one is taken.
@@ -61,71 +72,116 @@ impl<T> Receive<T> {
 
 impl<T: 'static> Receive<T> {
     async fn run(self) -> Result<Option<Event<T>>> {
-        let (buffer, connection) = (Buffer::of(&self.queue), &self.queue.connection);
-        let deadline = connection.core.host.clock.now() + millis(self.timeout);
+        let Receiver(buffer) = &Receiver::new(&self.queue);
+        platform::drive(self.next(buffer)).await
+    }
+
+    async fn next(&self, buffer: &Rc<Buffer>) -> Result<Option<Event<T>>> {
+        let deadline = self.queue.connection.core.host.clock.now() + millis(self.timeout);
+        let (find, mut misses) = (|| buffer.find(|row| self.wanted(row)), 0);
         loop {
-            // If this future is dropped, the rollback ends the wait.
-            let tx = Transaction::begin(connection)?;
-            let wants = |entry: &Entry| self.wants(entry, &tx);
-            let fetched = unless(buffer.wait_for(wants), self.fetch(&buffer, &tx, deadline)).await;
-            if let Some(entry) = buffer.find(wants) {
-                match self.take(&buffer, &entry, tx).await? {
-                    None => continue,
-                    message => return Ok(message),
-                }
-            }
-            match fetched {
-                Some(Ok(false)) => return Ok(None),
-                // A transaction is lost if the page was suspended during the wait.
-                Some(Err(error)) if !tx.engine.is_lost() => return Err(error),
-                _ => {}
+            let tx = Transaction::begin(&self.queue.connection)?;
+            let fill = self.fill(buffer, tx, deadline, doubled(FIRST_HOLD, misses, LONGEST_HOLD));
+            let filled = unless(buffer.wait_until(|| find().is_some()), fill).await;
+            match (find(), filled.transpose()?) {
+                (Some((message, entry)), _) if self.take(buffer, &entry).await? => return Ok(Some(message)),
+                (Some(_), _) => {}
+                (None, Some(false)) => return Ok(None),
+                (None, _) => misses += 1,
             }
         }
     }
 
-    fn wants(&self, entry: &Entry, tx: &Transaction) -> bool {
-        let is_meant = self.conversation.is_none_or(|own| own.text() == entry.row.stored.conversation_handle);
-        // Another receive may have another `T`.
-        entry.is_from(&tx.engine) || (is_meant && (self.read)(&entry.row).is_ok())
+    /// The buffer may have messages of other conversations, or of a receive with another `T`.
+    fn wanted(&self, row: &Row) -> Option<Event<T>> {
+        let is_meant = self.conversation.is_none_or(|own| own.text() == row.stored.conversation_handle);
+        is_meant.then(|| (self.read)(row).ok())?
     }
 
-    /// Waits for a message in the queue, and adds it to the buffer or moves it to the error queue. Returns whether one came.
-    async fn fetch(&self, buffer: &Rc<Buffer>, tx: &Transaction, deadline: Instant) -> Result<bool> {
-        let (target, tx, queue) = (Rc::clone(buffer), Rc::clone(&tx.engine), Rc::clone(&self.queue.name));
-        let (conversation, read) = (self.conversation.map(ConversationHandle::text), self.read);
-        // After a rollback, the application has seen nothing.
-        tx.assess(Assessment { applied: Some(0), ..Assessment::default() });
-        let fetch = async move {
-            let timeout = Some((deadline - tx.core.host.clock.now()).max(0.0));
-            let options = ReceiveOptions { top: Some(1.0), conversation, timeout, ..ReceiveOptions::default() };
-            let Some(row) = Row::all(&tx.receive(&queue, options).await?).pop() else { return Ok(false) };
+    /// Waits for a message in the queue, and adds it to the buffer or moves it to the error queue. Returns false if the
+    /// deadline has passed.
+    async fn fill(&self, buffer: &Rc<Buffer>, tx: Transaction, deadline: Instant, hold: f64) -> Result<bool> {
+        join_all(buffer.cancelled_reads()).await;
+        let (core, cancelled) = (&self.queue.connection.core, Rc::<Latch>::default());
+        let options = ReceiveOptions {
+            top: Some(1.0),
+            conversation: self.conversation.map(ConversationHandle::text),
+            timeout: Some((deadline - core.host.clock.now()).max(0.0)),
+            ..ReceiveOptions::default()
+        };
+        let (target, queue, read) = (Rc::clone(buffer), Rc::clone(&self.queue.name), self.read);
+        let flag = Rc::clone(&cancelled);
+        let task = shared_task(async move {
+            let row = match lock_one(&tx, &queue, options, flag).await {
+                // The page was suspended during the wait.
+                Err(_) if tx.engine.is_lost() => return Ok(true),
+                row => row?,
+            };
+            let Some(row) = row else { return Ok(false) };
+            let host = &tx.engine.core.host;
             if let Err(error) = read(&row).map_err(HandlerError::unreadable) {
-                let failure = error.failure(row.stored.message_id, &queue, &tx.core.host.name);
-                tx.recover(failure, Recoverability::default()).await?;
+                let failure = error.failure(row.stored.message_id, &queue, &host.name);
+                tx.engine.recover(failure, Recoverability::default()).await?;
             } else {
-                target.add(row, &tx);
+                // Real time counts too, because a test's clock may stand still.
+                let expired = select(host.timer.sleep(hold), host.pulse.timer.sleep(hold));
+                target.add(row, tx, expired);
             }
             Ok(true)
-        };
-        buffer.run(fetch).await
+        });
+        let running = RunningRead { buffer, queue: &self.queue, cancelled, task };
+        running.task.clone().await.map_err(|_| Error::closed())?
     }
 
-    /// Commits the removal of a message, and takes it out of the buffer. `None`: it is not for this caller after all.
-    async fn take(&self, buffer: &Buffer, entry: &Rc<Entry>, tx: Transaction) -> Result<Option<Event<T>>> {
-        // For the entry of another receive, this rolls back `tx`, which could otherwise lock a second message.
-        let own = entry.is_from(&tx.engine).then_some(tx);
-        if let Err(error) = entry.commit.clone().await {
-            buffer.remove(entry);
-            return if own.is_some() { Err(error) } else { Ok(None) };
+    /// Commits the removal of a message, and takes it out of the buffer. Returns whether this caller gets it.
+    async fn take(&self, buffer: &Buffer, entry: &Rc<Entry>) -> Result<bool> {
+        let is_left_over = entry.requested.is_set();
+        entry.requested.set();
+        if !entry.is_committed.clone().await.map_err(|_| Error::closed())?? {
+            return Ok(false);
         }
         // Ending a conversation deletes its waiting messages, and so this one.
-        let is_deleted = own.is_none() && entry.is_of_dialog && self.has_ended(&entry.row).await?;
-        (buffer.remove(entry) && !is_deleted).then(|| (self.read)(&entry.row)).transpose()
+        let is_deleted = is_left_over && entry.is_of_dialog && self.has_ended(entry).await;
+        Ok(buffer.remove(entry) && !is_deleted)
     }
 
-    async fn has_ended(&self, row: &Row) -> Result<bool> {
-        let handle = Rc::clone(&row.stored.conversation_handle);
-        let endpoint = self.queue.connection.run(async move |broker| broker.info(&handle).await).await?;
-        Ok(endpoint.is_none_or(|endpoint| endpoint.state.is_over()))
+    async fn has_ended(&self, entry: &Entry) -> bool {
+        let (broker, handle) = (Rc::clone(&self.queue.connection), Rc::clone(&entry.row.stored.conversation_handle));
+        let check =
+            async move { broker.info(&handle).await.is_ok_and(|end| end.is_none_or(|end| end.state.is_over())) };
+        entry.has_ended.get_or_init(|| shared_task(check)).clone().await == Ok(true)
+    }
+}
+
+async fn lock_one(
+    tx: &Transaction,
+    queue: &Rc<str>,
+    options: ReceiveOptions,
+    cancelled: Rc<Latch>,
+) -> Result<Option<Row>> {
+    // After a rollback, the application has seen nothing.
+    tx.engine.assess(Assessment { applied: Some(0), ..Assessment::default() });
+    let receive = Call::Verb(Verb::Receive(Rc::clone(queue), options, Span::Group));
+    match tx.engine.call(receive, Some(Rc::new(move || cancelled.is_set()))).await? {
+        Answer::Received(rows, _) => Ok(Row::all(&rows).pop()),
+        _ => Err(unexpected().into()),
+    }
+}
+
+/// Dropping it ends the read's wait, but not its current attempt. So a loop of short receives still makes progress.
+struct RunningRead<'a, T> {
+    buffer: &'a Buffer,
+    queue: &'a Queue<T>,
+    cancelled: Rc<Latch>,
+    task: SharedTask<Result<bool>>,
+}
+
+impl<T> Drop for RunningRead<'_, T> {
+    fn drop(&mut self) {
+        if self.task.clone().now_or_never().is_none() {
+            self.cancelled.set();
+            self.queue.connection.core.wake.notify(slice::from_ref(&self.queue.name));
+            self.buffer.note_cancelled(&self.task);
+        }
     }
 }

@@ -1,0 +1,42 @@
+//! Cancels the messages that a list shows. The engine's own cancel leaves the failed messages of conversations.
+
+use std::rc::Rc;
+
+use super::pending::{Filter, is_error_queue};
+use crate::base::Result;
+use crate::broker::Broker;
+use crate::features::views::Extent;
+use crate::model::{PendingFilter, PendingState};
+use crate::verbs::redrive::FailedFilter;
+
+/// Returns how many messages it has removed.
+pub(super) async fn cancel(broker: &Broker, queue: &str, filter: &Filter) -> Result<u64> {
+    if is_error_queue(broker, queue) {
+        return in_error_queue(broker, queue, filter).await;
+    }
+    let count = broker.cancel_pending_with(queue, &filter.messages, filter.state).await?;
+    let PendingFilter { key, message_id } = filter.messages.clone();
+    if key.is_some() || !PendingState::Failed.matches(filter.state) || (message_id.is_some() && count > 0) {
+        return Ok(count);
+    }
+    let failed = FailedFilter { message_id, failed_queue: Some(queue.into()), ..FailedFilter::default() };
+    Ok(count + broker.discard_failed(&failed).await?)
+}
+
+/// Goes by id for the messages that no filter of the engine selects.
+async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter) -> Result<u64> {
+    let mut count = 0;
+    if filter.state.is_none() {
+        count += broker.cancel_pending_with(queue, &filter.messages, None).await?;
+    }
+    let left = broker.pending_with(queue, &filter.messages, None, None, Extent::All).await?;
+    for row in filter.listed(&left.rows) {
+        let message_id = Some(Rc::clone(&row.message_id));
+        count += if row.failed.is_some() {
+            broker.discard_failed(&FailedFilter { message_id, limit: Some(1.0), ..FailedFilter::default() }).await?
+        } else {
+            broker.cancel_pending_with(queue, &PendingFilter { key: None, message_id }, None).await?
+        };
+    }
+    Ok(count)
+}
