@@ -25,6 +25,14 @@ pub(super) async fn cancel(broker: &Broker, queue: &str, filter: &Filter) -> Res
 
 /// Goes by id for the messages that no filter of the engine selects.
 async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter) -> Result<u64> {
+    let discard = async |message_id| {
+        broker.discard_failed(&FailedFilter { message_id, limit: Some(1.0), ..FailedFilter::default() }).await
+    };
+    // Unlike a list, this works while a custom delayed store is down.
+    let id = &filter.messages.message_id;
+    if filter.state.is_none() && id.is_some() && discard(id.clone()).await? > 0 {
+        return Ok(1);
+    }
     let mut count = 0;
     if filter.state.is_none() {
         count += broker.cancel_pending_with(queue, &filter.messages, None).await?;
@@ -33,7 +41,7 @@ async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter) -> Result
     for row in filter.listed(&left.rows) {
         let message_id = Some(Rc::clone(&row.message_id));
         count += if row.failed.is_some() {
-            broker.discard_failed(&FailedFilter { message_id, limit: Some(1.0), ..FailedFilter::default() }).await?
+            discard(message_id).await?
         } else {
             broker.cancel_pending_with(queue, &PendingFilter { key: None, message_id }, None).await?
         };

@@ -16,6 +16,7 @@ mount! {
     a_message_is_saved_as_the_sample,
     the_sample_is_delivered,
     a_failure_and_a_large_body_are_kept,
+    a_failed_message_is_cancelled_while_the_store_fails_to_list,
     a_newer_or_damaged_record_is_refused,
 }
 
@@ -107,6 +108,16 @@ async fn a_failure_and_a_large_body_are_kept(shop: Shop) -> Result<()> {
     message.record_failure(later);
     let message = reloaded(&message);
     assert_eq!((message.number_of_retries(), message.due_at(), message.body()), (1, later, Ok(body)));
+    Ok(())
+}
+
+async fn a_failed_message_is_cancelled_while_the_store_fails_to_list(shop: Shop) -> Result<()> {
+    let store = JsonStore::default();
+    let client = store.open(&shop).await?;
+    let id = client.queue("orders").await?.enqueue(&1).time_to_live(secs(1)).await?;
+    shop.clock.advance(secs(1)).await;
+    store.0.borrow_mut().insert(ID.parse()?, "no JSON".into());
+    assert_eq!(client.queue::<u32>("error").await?.cancel(id).await?, 1);
     Ok(())
 }
 
