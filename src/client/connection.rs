@@ -48,11 +48,7 @@ impl Connection {
 /// Runs a call in a task of its own. The engine's futures must run to their end, and an application may drop any future
 /// or stop polling it.
 pub(super) async fn in_task<T: 'static>(call: impl Future<Output = Result<T, Error>> + 'static) -> Result<T> {
-    let (sender, result) = oneshot::channel();
-    let result = platform::drive(async {
-        platform::spawn(call.map(|result| drop(sender.send(result))).boxed_local());
-        result.await
-    });
+    let result = platform::drive(async { spawn_with_result(call).await });
     Ok(result.await.unwrap_or_else(|_| Err(Error::closed()))?)
 }
 
@@ -60,9 +56,13 @@ pub(super) async fn in_task<T: 'static>(call: impl Future<Output = Result<T, Err
 pub(super) type SharedTask<T> = Shared<oneshot::Receiver<T>>;
 
 pub(super) fn shared_task<T: Clone + 'static>(task: impl Future<Output = T> + 'static) -> SharedTask<T> {
+    spawn_with_result(task).shared()
+}
+
+fn spawn_with_result<T: 'static>(task: impl Future<Output = T> + 'static) -> oneshot::Receiver<T> {
     let (sender, result) = oneshot::channel();
-    platform::spawn(task.map(|result| drop(sender.send(result))).boxed_local());
-    result.shared()
+    platform::spawn(async move { drop(sender.send(task.await)) }.boxed_local());
+    result
 }
 
 impl Deref for Connection {

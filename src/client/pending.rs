@@ -39,7 +39,7 @@ impl Filter {
         Self { state: Some(state), ..self }
     }
 
-    /// The state to ask the engine for. In an error queue, it has no state that selects the same messages: see [`state`].
+    /// The state to ask the engine for. `None` in an error queue, where [`state`] differs from the engine's.
     pub(super) fn engine_state(&self, broker: &Broker, queue: &str) -> Option<PendingState> {
         self.state.filter(|_| !is_error_queue(broker, queue))
     }

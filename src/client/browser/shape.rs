@@ -71,5 +71,9 @@ fn is_dense(names: &Value, length: usize) -> bool {
 }
 
 fn map(entries: impl IntoIterator<Item = (Value, Value)>) -> Map {
-    entries.into_iter().fold(Map::new(), |map, (key, value)| map.set(&key.0, &value.0))
+    let map = Map::new();
+    for (key, value) in entries {
+        map.set(&key.0, &value.0);
+    }
+    map
 }

@@ -27,9 +27,10 @@ use crate::runtime::call::{Call, unexpected};
 use crate::verbs::receive::Span;
 use crate::verbs::{Answer, ReceiveOptions, Verb};
 
-/// How long a message stays locked for a receive that is not polled, in milliseconds. It doubles for one that came too late.
-const FIRST_HOLD: f64 = 100.0;
-const LONGEST_HOLD: f64 = 60_000.0;
+/// How long a message stays locked for a receive that is not polled, in milliseconds. It doubles after each miss, so that
+/// a receive that is polled rarely still gets its message.
+const FIRST_LOCK_TIME: f64 = 100.0;
+const LONGEST_LOCK_TIME: f64 = 60_000.0;
 
 /// Awaiting this takes the next message out of the queue, or gives `None` if there is none. A message whose body is no `T`
 /// moves to the error queue, and the next one is taken.
@@ -81,13 +82,17 @@ impl<T: 'static> Receive<T> {
         let (find, mut misses) = (|| buffer.find(|row| self.wanted(row)), 0);
         loop {
             let tx = Transaction::begin(&self.queue.connection)?;
-            let fill = self.fill(buffer, tx, deadline, doubled(FIRST_HOLD, misses, LONGEST_HOLD));
+            let fill = self.fill(buffer, tx, deadline, doubled(FIRST_LOCK_TIME, misses, LONGEST_LOCK_TIME));
             let filled = unless(buffer.wait_until(|| find().is_some()), fill).await;
-            match (find(), filled.transpose()?) {
-                (Some((message, entry)), _) if self.take(buffer, &entry).await? => return Ok(Some(message)),
-                (Some(_), _) => {}
-                (None, Some(false)) => return Ok(None),
-                (None, _) => misses += 1,
+            let has_timed_out = filled.transpose()? == Some(false);
+            if let Some((message, entry)) = find() {
+                if self.take(buffer, &entry).await? {
+                    return Ok(Some(message));
+                }
+            } else if has_timed_out {
+                return Ok(None);
+            } else {
+                misses += 1;
             }
         }
     }
@@ -100,7 +105,7 @@ impl<T: 'static> Receive<T> {
 
     /// Waits for a message in the queue, and adds it to the buffer or moves it to the error queue. Returns false if the
     /// deadline has passed.
-    async fn fill(&self, buffer: &Rc<Buffer>, tx: Transaction, deadline: Instant, hold: f64) -> Result<bool> {
+    async fn fill(&self, buffer: &Rc<Buffer>, tx: Transaction, deadline: Instant, lock_time: f64) -> Result<bool> {
         join_all(buffer.cancelled_reads()).await;
         let (core, cancelled) = (&self.queue.connection.core, Rc::<Latch>::default());
         let options = ReceiveOptions {
@@ -124,7 +129,7 @@ impl<T: 'static> Receive<T> {
                 tx.engine.recover(failure, Recoverability::default()).await?;
             } else {
                 // Real time counts too, because a test's clock may stand still.
-                let expired = select(host.timer.sleep(hold), host.pulse.timer.sleep(hold));
+                let expired = select(host.timer.sleep(lock_time), host.pulse.timer.sleep(lock_time));
                 target.add(row, tx, expired);
             }
             Ok(true)

@@ -281,7 +281,9 @@ impl Readers {
     async fn commit(&self, Taken { tx, messages, .. }: &Taken, result: Result<Body>) -> Result<Option<Taken>, Error> {
         match result {
             Ok(result) => {
-                messages.iter().try_for_each(|one| tx.engine.set_result(&one.stored.message_id, result.clone()))?
+                for message in messages {
+                    tx.engine.set_result(&message.stored.message_id, result.clone())?;
+                }
             }
             // The work is done, so it must not be repeated for the sake of its result.
             Err(error) => self.connection.signals.report(error),
