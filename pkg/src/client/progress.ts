@@ -3,7 +3,8 @@ import type { Message } from "../types/messages.js";
 import type { Progress } from "../types/pending.js";
 import { describe } from "../util/check.js";
 import { invalid } from "../util/errors.js";
-import type { Hints, Report } from "./hints.js";
+import type { Hints } from "./hints.js";
+import type { Report } from "./hints/progress.js";
 
 /** The messages of one receive. */
 export interface Received {
@@ -61,13 +62,13 @@ export class ProgressThrottle {
   }
 
   flush(): void {
-    if (this.#unsent.size > 0) this.#hints.progress(this.#reader, [...this.#unsent.values()]);
+    if (this.#unsent.size > 0) this.#hints.progress.send(this.#reader, [...this.#unsent.values()]);
     this.#unsent.clear();
   }
 
   end(): void {
     clearTimeout(this.#timer);
     this.flush();
-    this.#hints.progress(this.#reader);
+    this.#hints.progress.send(this.#reader);
   }
 }

@@ -2,8 +2,15 @@
 import { destinationOf, EVERYWHERE } from "../util/attempts.js";
 import type { RawObstacles } from "../wasm/raw.js";
 import type { PendingMessage } from "../types/pending.js";
+import type { Stall } from "./hints/stalls.js";
 
 const TURN = "Not sent yet: it waits for its turn behind other requests to the same origin.";
+
+const STALLS: Record<Stall["of"], string> = {
+  wait: "Its wait can't end while the storage is full.",
+  result: "The attempt is over, but its result can't be stored yet.",
+  queue: "Not handled yet: an error holds up the whole queue.",
+};
 
 export const pauseText = (destination: string): string =>
   `Not sent yet: ${destination} has asked for a pause (Retry-After).`;
@@ -14,14 +21,14 @@ export function outageText(destination: string): string {
     : `Not sent yet: other requests to ${destination} are failing.`;
 }
 
-/** `stall`: the error that holds it up, if any. */
 export function waitReason(
   message: PendingMessage,
   obstacles: RawObstacles | undefined,
-  stall: string | undefined,
+  stall: Stall | undefined,
 ): string | null {
   const { lastError, blockedBy } = message;
-  const general = (obstacles?.awaitsTurn ? TURN : offText(obstacles)) ?? stall;
+  const general =
+    (obstacles?.awaitsTurn ? TURN : offText(obstacles)) ?? (stall && `${STALLS[stall.of]} ${stall.error}`);
   if (general !== undefined) return lastError === null ? general : `${general} The last failure: ${lastError}`;
   if (obstacles === undefined || lastError !== null || blockedBy !== null) return lastError;
   if (obstacles.isLeased)

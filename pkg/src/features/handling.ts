@@ -78,7 +78,7 @@ export class Handling {
     const { core, queue, warn, dispatch } = this.#pool;
     if (core.closed !== undefined) return;
     warn(error);
-    core.hints.stalled(queue, textOf(error));
+    core.hints.stalls.begin(queue, textOf(error));
     dispatch({ type: "failed" });
   }
 
@@ -233,14 +233,14 @@ export class Handling {
           core.unstored.delete(id);
           fallbackMarks.delete(id);
         }
-        core.hints.stored(queue, ids);
+        core.hints.stalls.end(queue, ids);
         return stored;
       } catch (error) {
         const needsRoom = isBrokerError(error, "QuotaExceeded") && unit.isOpen;
         this.#remember(unit);
         if (unit.isLost || !(needsRoom || unit.isUnstored)) throw error;
         // Sent at each try, because a tab may have opened since.
-        core.hints.stalled(queue, textOf(error), ids);
+        core.hints.stalls.begin(queue, textOf(error), ids);
         if (!needsRoom || isDrain || stopping.aborted) {
           this.trouble(error);
           return null;
