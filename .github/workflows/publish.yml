@@ -1,4 +1,4 @@
-# See "Publishing" in CONTRIBUTING.md. The two jobs that hold a token run no code of any dependency.
+# See .github/RELEASING.md. The two jobs that hold a token run no code of any dependency.
 name: Publish
 
 on:

@@ -22,7 +22,20 @@ function isDead(page, link) {
   return !existsSync(join(ROOT, target)) || (anchor !== undefined && !anchorsOf(target).includes(anchor));
 }
 
-for (const page of ["bench/README.md", "tests/README.md", "tests/bug-reports.md", "tests/conformance/behaviours.md"]) {
+const PAGES = [
+  ".github/RELEASING.md",
+  "bench/README.md",
+  "pkg/src/README.md",
+  "site/README.md",
+  "src/README.md",
+  "tests/README.md",
+  "tests/bug-reports.md",
+  "tests/conformance/behaviours.md",
+  "tests/js/simulation/README.md",
+  "tests/simulation/README.md",
+];
+
+for (const page of PAGES) {
   test(`every link of ${page} leads to a file and a heading that exist`, () => {
     const links = [...read(page).matchAll(/\]\((?![a-z]+:)([^\s)]+)\)/g)].map(([, link]) => link);
     assert.ok(links.length > 0);

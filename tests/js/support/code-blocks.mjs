@@ -1,4 +1,4 @@
-// Finds the code blocks of the documentation and decides how each one is tested. CONTRIBUTING.md describes the convention.
+// Finds the code blocks of the documentation and decides how each one is tested. site/README.md describes the convention.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import MarkdownIt from "markdown-it";
@@ -70,7 +70,7 @@ export function plan(text) {
     } else if (language === "sh" && (marker === "in a new project" || commands(code).length === 0)) {
       shell.push(...commands(code));
     } else {
-      problems.push(`line ${line}: no test runs this block (see "Code in the documentation" in CONTRIBUTING.md)`);
+      problems.push(`line ${line}: no test runs this block (see "Code in the documentation" in site/README.md)`);
     }
   }
   return { programs, shell, problems };
