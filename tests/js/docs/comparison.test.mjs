@@ -1,5 +1,6 @@
 /** The tables of docs/comparison.md, cell by cell, against the real libraries at the versions that the page names. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { gzipSync } from "node:zlib";
@@ -68,11 +69,20 @@ for (const [scenario, ...cells] of table("Behaviour")) {
   });
 }
 
+let sizeReport;
+/** The gzip column of `make size`, in KiB. QUICK skips Brotli. */
+function ownSize(row) {
+  sizeReport ??= execFileSync(process.execPath, [join(ROOT, ".ci/size.mjs")], { encoding: "utf8", env: { ...process.env, QUICK: "1" } });
+  return Number(sizeReport.split("\n").map((line) => line.split(/ +/)).find(([name]) => name === row)[2]);
+}
+
 for (const [name, version, imported, size] of table("Size")) {
   test(`${name} is version ${version} and weighs ${size}`, async () => {
-    const folder = name.startsWith("pocket-broker/") ? "pkg" : `tests/js/node_modules/${name}`;
+    const own = { "pocket-broker/fetch": "fetch", "pocket-broker": "engine" }[name];
+    const folder = own ? "pkg" : `tests/js/node_modules/${name}`;
     assert.equal(JSON.parse(read(`${folder}/package.json`)).version, version);
-    const kib = gzipSync(await bundle(`export { ${imported} } from "${name}";`, { minify: true }), { level: 9 }).length / 1024;
-    assert.ok(Math.abs(kib - Number.parseInt(size, 10)) < 1, `${kib} KiB`);
+    const kib = own ? ownSize(own) : gzipSync(await bundle(`export { ${imported} } from "${name}";`, { minify: true }), { level: 9 }).length / 1024;
+    // The size of the WebAssembly depends on the toolchain.
+    assert.ok(Math.abs(kib - Number.parseInt(size, 10)) < (own === "engine" ? kib / 100 : 1), `${kib} KiB`);
   });
 }
