@@ -137,3 +137,45 @@ inPage(
     h.equal([await offline.flush(), requests.map(({ body }) => body)], [0, ["a", "b", "c"]]);
   }),
 );
+
+withPages(
+  "the requests that f6ae443a left are sent whole, in order and with their keys, and its outcomes are kept",
+  1,
+  async ([page]) =>
+    page.run(
+      withFetch(async (h, f, pb, saved) => {
+        const { restore } = await import("/fixtures/database.mjs");
+        const { databases, done, keys, at } = await pb.decodeBody(JSON.parse(saved));
+        const shift = at + 3_600_000 - Date.now();
+        h.patch(Date, "now", (now) => () => now() + shift);
+        for (const [name, database] of Object.entries(databases)) await restore(database, name);
+        await (await h.open({}, "released")).alterQueue("requests", { maxLength: Infinity });
+        const sent = [];
+        const { offline, shows } = f.open({
+          name: "released",
+          fetch: async (...call) => new Response(sent.push(new Request(...call))),
+        });
+        h.equal([await offline.flush({ timeout: Infinity }), sent.length], [1, 5]);
+
+        const has = (name) => (request) => request.headers.get("Idempotency-Key") === keys[name];
+        const [direct] = sent.splice(sent.findIndex(has("direct")), 1);
+        const [running, bytes, blob, form] = sent;
+        h.ok(has("direct")(direct) && has("running")(running));
+        h.equal(await Promise.all([direct, running, bytes, blob].map((request) => request.text())), [
+          "direct",
+          "running",
+          "bytes",
+          "blob".padEnd(70_000),
+        ]);
+        h.equal(
+          [bytes.method, bytes.headers.get("If-Match"), blob.headers.get("Content-Type")],
+          ["PUT", '"1"', "image/png"],
+        );
+        h.equal(await (await form.formData()).get("photo").text(), "pixels");
+        const [failed] = await shows((rows) => rows.length === 1);
+        h.equal([failed.state, failed.headers.HttpBody], ["failed", "422 to failed"]);
+        h.equal((await (await offline.broker()).outcome("requests", done)).result.body, "201 to done");
+      }),
+      await fixtureOf(page, "fetch-1-released"),
+    ),
+);
