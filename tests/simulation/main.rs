@@ -113,10 +113,10 @@ fn check(seed: u64, is_told: bool) {
     }
 }
 
-/// A live list over a MOVE, and an END beside a verdict.
+/// Add each seed that fails. Their rare cases: a live list over a MOVE, an END beside a verdict, and expired tombstones.
 #[test]
-fn seeds_with_rare_cases_agree_with_the_model() {
-    for seed in [176, 622] {
+fn pinned_seeds_agree_with_the_model() {
+    for seed in [176, 622, 877, 1406, 23486, 26686, 30782] {
         check(seed, false);
     }
 }

@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 use self::model::Case;
 use self::run::run;
 use crate::sabotage::Sabotage;
+use crate::origin::Violation;
 use crate::seeds::for_seeds;
 
 /// The number of seeds with `ALL_SEEDS=1`.
@@ -32,6 +33,16 @@ const FIRST_SEEDS: u64 = 150;
 #[test]
 fn dependents_wait_and_each_message_has_one_final_outcome() {
     for_seeds("dependents_wait", SEEDS, |seed, is_traced| run(seed, None, is_traced).map(drop));
+}
+
+/// Add each seed that fails.
+#[test]
+fn pinned_seeds_agree_with_the_model() {
+    for seed in [224, 877] {
+        if let Err(Violation { kind, text }) = run(seed, None, false) {
+            panic!("{kind:?} in seed {seed}: {text}");
+        }
+    }
 }
 
 #[test]

@@ -6,10 +6,12 @@ import { isMainThread, parentPort, Worker, workerData } from "node:worker_thread
 import { BatchesWorld } from "./batches-world.mjs";
 import { FetchWorld } from "./fetch/world.mjs";
 import { IndependenceWorld } from "./independence.mjs";
+import { PINNED } from "./pinned.mjs";
 import { StagingWorld } from "./staging-world.mjs";
 import { World } from "./world.mjs";
 
 /** @typedef {{seed: number, rule: string, text: string}} Violation */
+/** @typedef {{seed: number, only?: string}} Seed `only` names one kind of run. */
 
 /** One seed in so many runs twice, and must give the same trace. */
 const REPEATED = 25;
@@ -19,23 +21,6 @@ const PLAIN = 5;
 const STAGING = 4;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
-/**
- * A run from seed 1 includes these seeds. Their runs have rare cases: a dead tab's lease, an overtaken retry, a full disk with a clock jump,
- * overlapping attempts, uploads of several tabs, a cancel just before a pause is stored or after a send on a full disk,
- * uploads that time out together after an outage, an upload that was received on a full disk and gets its turn later.
- * One more random choice in a run would change them.
- */
-const RARE = [1007, 2194, 2418, 2430, 3632, 7382, 7943, 9652, 9850, 10727, 12995, 16028, 19285];
-/**
- * The same for the offline fetch: a tab that hangs before its mark, a clock that is set back during a lease, a cancel during a hand-over,
- * a "queued" that can't be stored, two senders without a lock, a call that can't read the store, a late 409 with `Retry-After`,
- * updates that only a broadcast carries or that the engine has overtaken, a cancel of an attempt that has lost its lease,
- * a `flush` whose hand-over ends after its `timeout`, an early attempt that loses or wins its race with a hand-over,
- * a write or a done answer whose commit times out behind a tab that hangs. 114, 417, 431, 959, 1361 and 1630 have no known rare case.
- */
-const RARE_FETCH = [
-  114, 163, 417, 431, 442, 455, 497, 785, 959, 1163, 1361, 1408, 1472, 1630, 2453, 5892, 8460, 11153, 12559,
-];
 /** A thread ends after so many seeds, because the heap keeps some of each run. */
 const PER_THREAD = 200;
 
@@ -47,10 +32,10 @@ const setting = (name, fallback) => {
   return value;
 };
 
-/** @type {(seed: number) => [seed: number, create: () => World | FetchWorld | StagingWorld | IndependenceWorld | BatchesWorld][]} */
-const runsOf = (seed) => {
+/** @type {(seed: Seed) => [seed: number, create: () => World | FetchWorld | StagingWorld | IndependenceWorld | BatchesWorld][]} */
+const runsOf = ({ seed, only }) => {
   const broker = [() => new World(seed, false)];
-  if (seed % PLAIN === 0 || RARE.includes(seed)) broker.push(() => new World(seed, true));
+  if (seed % PLAIN === 0 || PINNED.broker.includes(seed)) broker.push(() => new World(seed, true));
   const independence = seed % PLAIN === 1 ? [() => new IndependenceWorld(seed)] : [];
   const batches = seed % STAGING === 2 ? [() => new BatchesWorld(seed)] : [];
   const kinds = {
@@ -61,10 +46,10 @@ const runsOf = (seed) => {
     fetch: [() => new FetchWorld(seed)],
     staging: seed % STAGING === 1 ? [() => new StagingWorld(seed)] : [],
   };
-  return (kinds[process.env.ONLY] ?? Object.values(kinds).flat()).map((create) => [seed, create]);
+  return (kinds[only] ?? Object.values(kinds).flat()).map((create) => [seed, create]);
 };
 
-/** @type {(seeds: number[]) => Promise<Violation[]>} */
+/** @type {(seeds: Seed[]) => Promise<Violation[]>} */
 const runSeeds = async (seeds) => {
   const found = [];
   for (const [seed, create] of seeds.flatMap(runsOf)) {
@@ -83,7 +68,7 @@ const runSeeds = async (seeds) => {
   return found;
 };
 
-/** @type {(seeds: number[], jobs: number) => Promise<Violation[]>} */
+/** @type {(seeds: Seed[], jobs: number) => Promise<Violation[]>} */
 const runInThreads = async (seeds, jobs) => {
   const size = Math.min(PER_THREAD, Math.ceil(seeds.length / jobs));
   const [left, found] = [[...seeds], []];
@@ -101,12 +86,20 @@ const runInThreads = async (seeds, jobs) => {
   return found.sort((one, other) => one.seed - other.seed);
 };
 
+/** @type {() => Seed[]} */
+const chosenSeeds = () => {
+  const only = process.env.ONLY;
+  if (process.env.SEED) return [{ seed: setting("SEED", 1), only }];
+  const [from, length] = [setting("FROM", 1), setting("SEEDS", 200)];
+  const range = Array.from({ length }, (_, index) => ({ seed: from + index, only }));
+  const pinned = Object.entries(PINNED)
+    .filter(([kind]) => from === 1 && kind === (only || kind))
+    .flatMap(([kind, seeds]) => seeds.map((seed) => ({ seed, only: kind })));
+  return [...range, ...pinned.filter(({ seed }) => seed > length)];
+};
+
 if (isMainThread) {
-  const from = setting("FROM", 1);
-  const seeds = process.env.SEED
-    ? [setting("SEED", 1)]
-    : Array.from({ length: setting("SEEDS", 200) }, (_, index) => from + index);
-  if (from === 1 && !process.env.SEED) seeds.push(...[...RARE_FETCH, ...RARE].filter((seed) => seed > seeds.length));
+  const seeds = chosenSeeds();
   const jobs = Math.min(setting("JOBS", availableParallelism()), seeds.length);
   const found = await (seeds.length > 1 ? runInThreads(seeds, jobs) : runSeeds(seeds));
   for (const rule of new Set(found.map((each) => each.rule).sort())) {
