@@ -154,11 +154,12 @@ test("the tutorial's app shows markup as text, discards a refused order, and sto
   await page.close();
 });
 
-test("the tutorial's table names every entry of the package that has code", () => {
+test("the manual's table names every entry of the package that has code", () => {
   const entries = Object.keys(JSON.parse(read("package.json")).exports).filter(
     (entry) => !["./wasm", "./package.json"].includes(entry),
   );
-  const named = TUTORIAL.split("## Which entry to use when")[1]
+  const named = read("docs/choosing.md")
+    .split("## Which entry to import")[1]
     .match(/(?<=`pocket-broker)[\w/-]*(?=`)/g)
     .map((path) => `.${path}`);
   assert.deepEqual(new Set(named), new Set(entries));
