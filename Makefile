@@ -5,7 +5,7 @@ SHELL := /bin/bash -euo pipefail
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging test-integrations publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth bench-uploads lint size clean
+.PHONY: help demo test test-all soak build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging test-integrations publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth bench-uploads lint size clean
 
 # .ci/tools puts wasm-bindgen into a folder of its own, because the user's other projects may need another version of it.
 CARGO_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
@@ -56,8 +56,11 @@ inspections: build ## build and serve examples/inspections with its Django serve
 test: ## the quick suite, which CI runs, with the time of each step and a count at the end
 	@.ci/test
 
-test-all: ## the full suite, in parts: those that have not yet passed on this commit, or PART=name
+test-all: ## each rule once, in under two hours: the parts that have not yet passed on this commit, or PART=name
 	@.ci/test-all $(PART)
+
+soak: ## long runs of seeds, and the tests in every browser and context, for a night: in parts, like test-all
+	@.ci/test-all --soak $(PART)
 
 build: $(MANIFEST) $(DIST) ## the wasm and the npm package, in pkg/
 
@@ -99,20 +102,20 @@ test-native: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
 test-native: export CLIPPY_ARGS := -Dwarnings
 test-native: export CARGO_TARGET_DIR := $(TARGET)/quick
 endif
-test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, fewer seeds and no repeat without locks; SKIP=text leaves tests out)
+test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, fewer seeds and no repeat without locks; ALL_SEEDS=0: fewer seeds; SKIP=text leaves tests out)
 ifeq ($(QUICK),1)
 	@.ci/tools rustfmt-clippy
 	cargo test --no-fail-fast --lib --test client $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs)) -- --skip ::without_locks
 	cargo test --test simulation -- $(SEEDED)
 else
 	@.ci/tools rust
-	ALL_SEEDS=1 cargo test --no-fail-fast --all-targets -- --include-ignored $(SKIP:%=--skip %)
+	ALL_SEEDS=$(or $(ALL_SEEDS),1) cargo test --no-fail-fast --all-targets -- --include-ignored $(SKIP:%=--skip %)
 endif
 	cargo test --doc -- $(SKIP:%=--skip %)
 
 simulate: simulate-rust simulate-js ## all simulations, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which prints its trace)
 
-simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 5 seeds and the rare ones; JOBS=1 sets the threads; PACKAGE=folder tests another build)
+simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 5 seeds and the pinned ones; JOBS=1 sets the threads; PACKAGE=folder tests another build)
 	@.ci/tools npm-js
 	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),5,20000))" node tests/js/simulation/run.mjs
 
@@ -134,7 +137,7 @@ test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (QUICK
 	@.ci/tools node wasm-target wasm-bindgen $(or $(BROWSER),chromium)-driver
 	node .ci/browser.mjs $(or $(BROWSER),chromium) $(CONTEXT)
 
-test-js: build ## the packed package in those of Chromium, Firefox and WebKit that are installed, or in BROWSER (QUICK=1, FILES=name and SHARD=1/3 narrow it down)
+test-js: build ## the packed package in those of Chromium, Firefox and WebKit that are installed, or in BROWSER (QUICK=1, REPEATS=0, FILES=name and SHARD=1/3 narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js $(or $(BROWSER),browser) --optional nats $(if $(BROWSER),,chromium firefox webkit)
 	node tests/js/support/run.mjs $(BROWSER)

@@ -5,7 +5,8 @@ const SCRIPTS = {
   "build:ts": "tsc -p . && node build.mjs",
   version: "node version.mjs",
   check: "tsc -p . --noEmit",
-  prepack: `node -e "const fs = require('node:fs'); for (const f of ['CHANGELOG.md', 'LICENSE-APACHE', 'LICENSE-MIT']) fs.copyFileSync('../' + f, f)"`,
+  // An equal file is left alone, because another `npm pack` may be reading it.
+  prepack: `node -e "const fs = require('node:fs'); for (const f of ['CHANGELOG.md', 'LICENSE-APACHE', 'LICENSE-MIT']) if (!fs.existsSync(f) || !fs.readFileSync(f).equals(fs.readFileSync('../' + f))) fs.copyFileSync('../' + f, f)"`,
 };
 
 /** @type {(path: string) => URL} */

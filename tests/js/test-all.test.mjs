@@ -11,10 +11,15 @@ import { shardOf, suitesFor } from "./support/suites.mjs";
 /** Each part fails if FAIL names it, kills the run if KILL does, changes a file if EDIT does, and leaves a test out if OMIT does. */
 const PARTS = `
 PARTS=(one two three)
+SOAK=(long longer)
+BESIDE=\${BESIDE-}
+ALONE=three
+prepare() { :; }
 run_part() {
     [ "\${KILL-}" != "$1" ] || kill -KILL $$ "$(exec sh -c 'echo $PPID')"
     [ "\${EDIT-}" != "$1" ] || echo edited >source.txt
     [ "\${OMIT-}" != "$1" ] || check omit echo "left out: a test"
+    [ -z "$BESIDE" ] || [ "$1" != three ] || check alone test -f target/log/test-all/beside/.ci*.status
     check "$1" test "\${FAIL-}" != "$1"
 }
 `;
@@ -41,7 +46,7 @@ function repository(t) {
     });
     return { status, stdout, stderr, ran: [...stdout.matchAll(/^##### (.+)$/gm)].map(([, part]) => part) };
   };
-  for (const file of [".ci/test-all", ".ci/steps"]) cpSync(join(ROOT, file), join(cwd, file));
+  for (const file of [".ci/test-all", ".ci/steps", ".ci/beside"]) cpSync(join(ROOT, file), join(cwd, file));
   write(".ci/parts", PARTS);
   write(".gitignore", "target\n");
   git("init", "--quiet");
@@ -69,6 +74,19 @@ test("a named part runs alone even if it has passed, and a failure removes its r
   assert.deepEqual(outcome(run({}, "three")), [0, ["three"]]);
   assert.deepEqual(outcome(run({ FAIL: "two" }, "two")), [1, ["two"]]);
   assert.deepEqual(outcome(run()), [0, ["one", "two"]]);
+});
+
+test("a part in the background fails or passes like any other, and ends before a part that runs alone", (t) => {
+  const { run } = repository(t);
+  assert.deepEqual(outcome(run({ BESIDE: "one", FAIL: "one" })), [1, ["two", "three", "one"]]);
+  assert.deepEqual(outcome(run({ BESIDE: "one" })), [0, ["one"]]);
+});
+
+test("the soak has its own parts, which test-all runs only by name", (t) => {
+  const { run } = repository(t);
+  assert.deepEqual(outcome(run({ FAIL: "long" }, "long")), [1, ["long"]]);
+  assert.deepEqual(outcome(run({}, "--soak", "longer")), [0, ["longer"]]);
+  assert.deepEqual(outcome(run({}, "--soak")), [0, ["long"]]);
 });
 
 test("a part that leaves a test out fails, and names the test", (t) => {

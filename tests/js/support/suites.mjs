@@ -1,5 +1,5 @@
 // Which test file runs in which browser. Files are named without their folder and ".test.mjs". A file that no list names runs in every
-// browser in `make test-all`, and in the main browser in `make test`. That is Chromium, or Firefox if only that is installed.
+// browser in `make soak`, and in the main browser in the other suites. That is Chromium, or Firefox if only that is installed.
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { ROOT } from "./paths.mjs";
@@ -8,7 +8,7 @@ import { isQuick } from "./quick.mjs";
 
 /** The files that run in Chromium and Firefox but not in WebKit. */
 const NOT_IN_WEBKIT = [
-  // A few cases are not repeatable there yet: see "The fault matrix" in CONTRIBUTING.md.
+  // A few cases are not repeatable there yet: see "The fault matrix" in tests/README.md.
   "fault-matrix",
   "fault-matrix-2",
   "fault-matrix-3",
@@ -46,7 +46,7 @@ const IN_CHROMIUM_ALONE = [
 const WITHOUT_BROWSER = ["docs-bulk", "maintainer-links", "programs", "repository", "shipped", "test-all", "version"];
 
 /**
- * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
+ * Files about groups and who holds them: `make soak` runs them again in pages without Web Locks, as on plain http. (The others hold no
  * group, or have Web Locks for their subject.)
  */
 const WITHOUT_LOCKS = [
@@ -179,6 +179,46 @@ const ENGINE_SPECIFIC = ["blobs", "closing-tab"];
 /** What the quick suite runs without Web Locks, in the main browser. */
 const QUICK_WITHOUT_LOCKS = ["transaction"];
 
+/** What `make test-all` runs in the other browsers. These files test what differs between engines. */
+const BROWSERS_DIFFER = [
+  ...ENGINE_SPECIFIC,
+  // How IndexedDB copies, commits and fails.
+  "bug-reports",
+  "commit",
+  "eviction",
+  "large-files",
+  "limits",
+  "lost-connection",
+  "quota-recovery",
+  "quota-staging",
+  "schemas",
+  "stage",
+  "transaction",
+  "values",
+  // How pages, workers and their locks begin and end.
+  "background-sync-frame",
+  "contexts",
+  "crash",
+  "fetch-leaving",
+  "kill-findings",
+  "lifecycle",
+  "outbox",
+  "robbing",
+  "service-worker",
+  // Requests, forms and caches.
+  "fetch-direct",
+  "fetch-parity",
+  "forms",
+  "http-server",
+  "replay",
+  "replay-once",
+  "wasm-download",
+  "wasm-resume",
+];
+
+/** What `make test-all` runs without Web Locks, in the main browser. The native suite repeats every rule with leases. */
+const LEASES_DIFFER = [...QUICK_WITHOUT_LOCKS, "activation", "pending-tabs", "transmitters"];
+
 /** The files that start nats-server. */
 const WITH_NATS = ["docs-nats", "nats", "nats-conversations", "nats-full", "nats-limits", "nats-server", "zones"];
 
@@ -206,17 +246,20 @@ for (const path of TEST_FILES) {
 const all = [...pathByName.keys()].sort();
 
 const main = mainBrowser();
+const hasRepeats = !isQuick && process.env.REPEATS !== "0";
 
 function runsIn(browser, name) {
   if (isQuick && SLOW.includes(name)) return false;
   if (IN_CHROMIUM_ALONE.includes(name)) return browser === "chromium";
-  if (isQuick && browser !== main) return ENGINE_SPECIFIC.includes(name);
+  if (!hasRepeats && browser !== main && !(isQuick ? ENGINE_SPECIFIC : BROWSERS_DIFFER).includes(name)) return false;
   if (WITHOUT_BROWSER.includes(name)) return browser === main;
   return !(browser === "webkit" && NOT_IN_WEBKIT.includes(name));
 }
 
 const runsWithoutLocks = (browser, name) =>
-  isQuick ? browser === main && QUICK_WITHOUT_LOCKS.includes(name) : WITHOUT_LOCKS.includes(name);
+  hasRepeats
+    ? WITHOUT_LOCKS.includes(name)
+    : browser === main && (isQuick ? QUICK_WITHOUT_LOCKS : LEASES_DIFFER).includes(name);
 
 /**
  * The suites to run, without empty ones. Throws if there is none, or if a list above names a file that does not exist.
@@ -232,8 +275,8 @@ export function suitesFor(browsers, filter) {
     WITHOUT_LOCKS,
     WITH_NATS,
     SLOW,
-    ENGINE_SPECIFIC,
-    QUICK_WITHOUT_LOCKS,
+    BROWSERS_DIFFER,
+    LEASES_DIFFER,
   ]
     .flat()
     .filter((name) => !all.includes(name));

@@ -1,0 +1,15 @@
+name: Soak
+
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  soak:
+    uses: ./.github/workflows/parts.yml
+    with:
+      target: soak
