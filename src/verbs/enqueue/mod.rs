@@ -1,0 +1,249 @@
+//! `enqueue`: puts messages into a queue's lanes (its partitions by key), with no service, contract or dialog to set up.
+//! This file has the options, the checks and the choice of lanes. `store.rs` has the effects.
+
+mod store;
+
+use std::rc::Rc;
+
+use uuid::Uuid;
+
+use self::store::Mode;
+use crate::base::{Error, Result};
+use crate::context::Context;
+use crate::model::dependency::MAX_DEPENDENCIES;
+use crate::model::expiry::check_time_to_live;
+use crate::model::lane::UNORDERED_LANES;
+use crate::model::{Catalog, Delay, Dependency, Lane, LaneKey, MessageRef, OutgoingMessage, QueueDefinition};
+use crate::rules::by_key;
+use crate::rules::dedupe::DedupeKey;
+use crate::rules::dependencies::link;
+use crate::rules::dependencies::relayed::FromRelay;
+use crate::store::StoreName;
+use crate::verbs::errors;
+use crate::work::{Outcome, ReadSet, UnitOfWork};
+
+/// The default time for which a `dedupe_id` is remembered, in milliseconds.
+pub const DEDUPE_WINDOW: f64 = 300_000.0;
+/// The longest key and id, in code points.
+const MAX_TEXT: usize = 1_024;
+/// The longest window: a hundred years.
+const MAX_WINDOW: f64 = 3_155_760_000_000.0;
+
+/// The options of `enqueue`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct EnqueueOptions {
+    /// Messages with the same key are received in order, by one reader at a time. Default: the whole queue is one lane.
+    pub key: Option<Rc<str>>,
+    /// False: the order does not matter. Not together with `key`.
+    pub ordered: bool,
+    /// 1 to 10, higher first; each is a lane of its own. Default 5.
+    pub priority: f64,
+    /// A second message with this id is ignored. Only for a single message.
+    pub dedupe_id: Option<Rc<str>>,
+    /// How long `dedupe_id` is remembered, in milliseconds from the commit.
+    pub dedupe_window: f64,
+    /// When the messages enter the queue; `None` is now.
+    pub delay: Option<Delay>,
+}
+
+impl Default for EnqueueOptions {
+    fn default() -> Self {
+        Self { key: None, ordered: true, priority: 5.0, dedupe_id: None, dedupe_window: DEDUPE_WINDOW, delay: None }
+    }
+}
+
+/// The further options of [`Broker::enqueue_with`](crate::broker::Broker::enqueue_with).
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PendingOptions {
+    /// In the same commit, first removes what [`Broker::cancel_pending`](crate::broker::Broker::cancel_pending) would
+    /// for the key, which it needs. With a delay this is a debounce. A duplicate removes nothing.
+    /// A running message is removed when its attempt ends, unless that commits.
+    pub replace: bool,
+    /// Milliseconds from the commit, or from the end of the delay. After that the message reaches no reader, and moves
+    /// to the error queue with the error name "Expired". Infinity: never. Default: that of the queue.
+    pub time_to_live: Option<f64>,
+}
+
+/// The result of `enqueue`.
+pub(crate) enum Enqueued {
+    /// They are in the queue.
+    Now,
+    /// They are delayed, under these ids.
+    Later(Vec<Uuid>),
+    /// The id of an earlier message with the same `dedupeId`. Nothing was enqueued.
+    Before(Uuid),
+}
+
+/// A lane and its messages.
+type Share<'a> = (Lane, Vec<&'a OutgoingMessage>);
+
+/// Messages for the lanes of a queue: all or none.
+#[derive(Debug)]
+pub(crate) struct Enqueue {
+    pub(crate) queue: Rc<str>,
+    pub(crate) messages: Vec<OutgoingMessage>,
+    pub(crate) options: EnqueueOptions,
+    pub(crate) pending: PendingOptions,
+    pub(crate) after: Vec<Dependency>,
+    /// How much of its time to live a relayed message has used up, unless it has to wait.
+    pub(crate) lived: f64,
+    /// How long a relayed message has been staged. Its dedupe window counts from then.
+    pub(crate) age: f64,
+    pub(crate) from_relay: FromRelay,
+    /// The catalog that the bodies were validated against, if they were validated.
+    pub(crate) validated_by: Option<Rc<Catalog>>,
+}
+
+impl Enqueue {
+    pub(crate) fn new(
+        queue: Rc<str>,
+        messages: Vec<OutgoingMessage>,
+        (options, pending): (EnqueueOptions, PendingOptions),
+        after: Vec<Dependency>,
+    ) -> Self {
+        let from_relay = FromRelay::default();
+        Self { queue, messages, options, pending, after, lived: 0.0, age: 0.0, from_relay, validated_by: None }
+    }
+
+    pub(crate) fn check(&self) -> Result<()> {
+        let options = &self.options;
+        if !options.ordered && options.key.is_some() {
+            let problem = "can't be given together with `ordered: false`: a key is there to keep an order";
+            return Err(Error::invalid_argument("key", problem));
+        }
+        if self.pending.replace && options.key.is_none() {
+            return Err(Error::invalid_argument("replace", "needs `key`, which says what to replace"));
+        }
+        check_time_to_live(self.pending.time_to_live)?;
+        if !((1.0..=10.0).contains(&options.priority) && options.priority.fract() == 0.0) {
+            return Err(Error::invalid_argument("priority", "is not a whole number from 1 to 10"));
+        }
+        if self.after.len() > MAX_DEPENDENCIES {
+            return Err(Error::invalid_argument("after", "has more than 64 dependencies"));
+        }
+        let keys = self.after.iter().map(|dependency| ("after", Some(&dependency.key)));
+        for (argument, text) in keys.chain([("key", options.key.as_ref()), ("dedupeId", options.dedupe_id.as_ref())]) {
+            if text.is_some_and(|text| text.chars().take(MAX_TEXT + 1).count() > MAX_TEXT) {
+                return Err(Error::invalid_argument(argument, "is longer than 1 024 characters"));
+            }
+        }
+        if options.dedupe_id.is_some() && self.messages.len() > 1 {
+            return Err(Error::invalid_argument("dedupeId", "is for one message: give each its own with enqueue"));
+        }
+        if !(0.0..=MAX_WINDOW).contains(&options.dedupe_window) {
+            let problem = "is not a number of milliseconds from 0 to 3 155 760 000 000, a hundred years";
+            return Err(Error::invalid_argument("dedupeWindow", problem));
+        }
+        if let Some(delay) = options.delay {
+            delay.check(0.0)?;
+        }
+        Ok(())
+    }
+
+    /// Appends the messages to their lanes, or schedules them.
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Enqueued> {
+        let queue = self.find_queue(work)?;
+        if let Some(delay) = self.options.delay {
+            delay.check(work.now)?;
+        }
+        self.check_dependencies(work)?;
+        self.store(work, &queue, if self.pending.replace { Mode::Replace } else { Mode::Append })
+    }
+
+    /// Refuses a queue that was altered after the bodies were validated.
+    fn find_queue(&self, work: &mut UnitOfWork<'_>) -> Outcome<QueueDefinition> {
+        let queue = work.look_up(|catalog| catalog.queue(&self.queue))?;
+        work.queue(queue.number)?;
+        if let Some(catalog) = &self.validated_by {
+            let then = catalog.queue(&self.queue)?;
+            if then.number != queue.number || then.body != queue.body {
+                return work.reject(errors::altered_since_validation(&self.queue));
+            }
+        }
+        Ok(queue)
+    }
+
+    fn check_dependencies(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        for dependency in &self.after {
+            work.look_up(|catalog| catalog.queue(&dependency.queue))?;
+        }
+        if !self.after.is_empty() {
+            self.check_store(work)?;
+        }
+        Ok(())
+    }
+
+    /// Refuses messages that have nodes and would go to a custom store.
+    fn check_store(&self, work: &UnitOfWork<'_>) -> Outcome<()> {
+        if self.goes_to_custom_store(work) { work.reject(link::in_custom_store()) } else { Ok(()) }
+    }
+
+    fn goes_to_custom_store(&self, work: &UnitOfWork<'_>) -> bool {
+        self.options.delay.is_some() && work.context.host.delayed_store.is_some()
+    }
+
+    pub(super) fn message(&self, id: Uuid) -> MessageRef {
+        MessageRef { queue: Rc::clone(&self.queue), key: self.options.key.clone(), id }
+    }
+
+    pub(super) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        let catalog = context.catalog();
+        let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
+        reads.want_queue(queue.number);
+        for key in &self.after {
+            catalog.services.get(&key.queue).into_iter().for_each(|of| by_key::prefetch(reads, of.number, key));
+        }
+        self.dedupe_key(queue.number).into_iter().for_each(|id| reads.want(StoreName::Seen, id.key()));
+        for (lane, _) in self.shares(service.number) {
+            match context.lanes.get(&lane) {
+                Some(number) => reads.want_conversation(number),
+                None => reads.want(StoreName::Members, lane.name()),
+            }
+        }
+    }
+
+    fn dedupe_key(&self, queue: u32) -> Option<DedupeKey> {
+        let id = self.options.dedupe_id.as_ref().filter(|_| self.options.dedupe_window > 0.0)?;
+        Some(DedupeKey { queue, id: Rc::clone(id) })
+    }
+
+    pub(super) fn priority(&self) -> u32 {
+        num_traits::ToPrimitive::to_u32(&self.options.priority).unwrap_or(5)
+    }
+
+    /// The lane key of ordered messages.
+    fn key(&self) -> LaneKey {
+        self.options.key.as_ref().map_or(LaneKey::DEFAULT, |key| LaneKey::Text(Rc::clone(key)))
+    }
+
+    /// The lane key of a message that arrives by itself.
+    pub(super) fn lane_key(&self, message: &OutgoingMessage) -> LaneKey {
+        if self.options.ordered { self.key() } else { LaneKey::Number(slot_of(message) % UNORDERED_LANES) }
+    }
+
+    /// Assigns the messages to lanes. Unordered ones go round-robin, starting at a lane that the first message's id selects.
+    fn shares(&self, service: u32) -> Vec<Share<'_>> {
+        let priority = self.priority();
+        let lane = |key| Lane { service, priority, key };
+        let Some(first) = self.messages.first() else { return Vec::new() };
+        if self.options.ordered {
+            return vec![(lane(self.key()), self.messages.iter().collect())];
+        }
+        let start = slot_of(first);
+        let mut shares: Vec<Share<'_>> = Vec::new();
+        let mut slots = (start..start + UNORDERED_LANES).map(|slot| slot % UNORDERED_LANES).cycle();
+        for message in &self.messages {
+            let key = LaneKey::Number(slots.next().unwrap_or_default());
+            match shares.iter_mut().find(|(lane, _)| lane.key == key) {
+                Some((_, messages)) => messages.push(message),
+                None => shares.push((lane(key), vec![message])),
+            }
+        }
+        shares
+    }
+}
+
+/// A random number from the message's id, which selects an unordered lane.
+fn slot_of(message: &OutgoingMessage) -> u32 {
+    message.id.as_bytes().last().copied().map_or(0, u32::from)
+}
