@@ -114,8 +114,14 @@ fn record(cursor: Option<&Key>) -> Value {
     Value::list(vec![Value::from(1u32), cursor.map(Key::to_value).unwrap_or_default()])
 }
 
-/// Delivers the next batch. Returns the number of rows delivered, and whether more remain.
-pub(crate) fn go_on(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<(u64, bool)> {
+/// How many rows a batch has delivered, and whether it was the last.
+pub(crate) enum Progress {
+    Done(u64),
+    Partial(u64),
+}
+
+/// Delivers the next batch.
+pub(crate) fn deliver_batch(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<Progress> {
     // Detects a stale catalog.
     work.queue(FIRST_QUEUE)?;
     let mut cursor = work.get(StoreName::Due, due.key())?.and_then(|record| Key::from_value(&record.item(1)));
@@ -150,8 +156,9 @@ pub(crate) fn go_on(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<(u64, bool)
     }
     if is_more {
         work.put_due(due, record(cursor.as_ref()));
+        return Ok(Progress::Partial(rows));
     }
-    Ok((rows, is_more))
+    Ok(Progress::Done(rows))
 }
 
 /// What one outgoing entry contributes to a batch.

@@ -8,7 +8,8 @@ use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
 use crate::model::due::timer_countdown;
 use crate::model::{Due, DueKind, FIRST_QUEUE, State};
 use crate::rules::clock_skew::Scan;
-use crate::rules::delayed::due::read_due;
+use crate::rules::delayed::due::{DueMessages, read_due};
+use crate::rules::local_delivery::Progress;
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
 use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, outcomes, resume};
@@ -47,93 +48,108 @@ pub(crate) struct Polled {
     pub(crate) problem: Option<Error>,
 }
 
+impl Polled {
+    /// Moves the next poll forward to `at`, if that is earlier.
+    fn again_by(&mut self, at: Option<Instant>) {
+        self.next = [self.next, at].into_iter().flatten().reduce(f64::min);
+    }
+}
+
+/// What a poll's first read phase has found.
+enum Found {
+    /// The first page of due rows' keys, and the delayed messages that are due.
+    Work(Vec<Value>, Option<DueMessages>),
+    /// The waits must be shortened before any work is done.
+    ClockSetBack,
+}
+
 impl Poll {
     /// Earliest first. The commit that deletes a due row also does its work, so it happens once, however many contexts poll.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Polled> {
         work.after_others()?;
-        let now = work.now;
-        let max = self.rows.to_u32().unwrap_or(u32::MAX);
-        let range = match &self.which {
-            Which::All => Some(Range::all()),
-            Which::Due(range) => Some(range.clone()),
-            Which::Delayed(_) => None,
-        };
-        // Request all reads before the first `?`, so that they share one read phase.
-        let keys = range.map(|range| work.get_keys(StoreName::Due, range, Some(max + 1)).map(<[Value]>::to_vec));
-        let delayed = (!matches!(self.which, Which::Due(_))).then(|| read_due(work, max));
-        let was_set_back = if matches!(self.which, Which::All) { clock_skew::are_too_long(work) } else { Ok(false) };
-        let (mut keys, delayed) = (keys.transpose()?.unwrap_or_default(), delayed.transpose()?);
-        if was_set_back? {
+        let Found::Work(keys, delayed) = self.find_work(work)? else {
             return Ok(Polled { waits: Some(Scan::default()), ..Polled::default() });
-        }
-        let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect();
-        // Rows of kinds that only a newer build knows are skipped, so more pages may be needed.
-        let mut later = self.behind(&keys);
-        while let Some((range, _)) = later.take_if(|(_, at)| rows.len() <= self.rows && *at <= now) {
-            keys = work.get_keys(StoreName::Due, range, Some(max + 1))?.to_vec();
-            rows.extend(keys.iter().filter_map(Due::read));
-            later = self.behind(&keys);
-        }
-        // Due rows wait for earlier delayed messages, so that a message is sent before its conversation's lifetime ends.
-        let left = delayed.as_ref().and_then(|delayed| delayed.next).filter(|next| *next <= now);
-        let is_due = |due: &&Due| due.at <= now && left.is_none_or(|left| due.at < left);
-        let count = rows.iter().take(self.rows).take_while(is_due).count();
-        let mut next = rows.get(count).map(|due| due.at).or(later.map(|(_, at)| at));
-        rows.truncate(count);
+        };
+        let (rows, next) = self.select_rows(work, keys, delayed.as_ref())?;
+        let bodies = read_records(work, &rows)?;
 
-        let bodies = read_bodies(work, &rows);
-        work.need(rows.iter().filter_map(Due::conversation), [])?;
-        let bodies = bodies?;
+        let mut polled = Polled { next, ..Polled::default() };
         expiry::when_due(work, &rows)?;
-        let mut moved = 0;
         if let Some(delayed) = delayed {
-            next = [next, delayed.next].into_iter().flatten().reduce(f64::min);
-            moved += match &self.which {
-                Which::Delayed(Some(error)) => delayed.refuse(work, error)?,
-                _ => delayed.dispatch(work)?,
-            };
+            polled.again_by(delayed.next);
+            polled.moved += self.dispatch(work, delayed)?;
         }
         for (due, body) in rows.iter().zip(bodies).filter(|(due, _)| due.kind != DueKind::Expiry) {
-            work.drop_timer(due, body.as_ref().is_some_and(Body::is_large));
-            moved += match (&due.kind, body) {
-                (_, Some(body)) => fire(work, due, body)?,
-                (DueKind::Dedupe(_), None) => {
-                    dedupe::expire(work, due);
-                    0
-                }
-                (DueKind::Retention, None) => age(work, due)?,
-                (DueKind::Delivery, None) => {
-                    let (rows, is_more) = local_delivery::go_on(work, due)?;
-                    next = if is_more { Some(next.map_or(due.at, |next| next.min(due.at))) } else { next };
-                    rows
-                }
-                (DueKind::Retry, None) => {
-                    resume::when_due(work, due)?;
-                    0
-                }
-                (DueKind::PutBack | DueKind::Outcomes(_), None) => 0,
-                (DueKind::Transmit, None) => {
-                    work.changes.notification.outgoing = true;
-                    0
-                }
-                (DueKind::Closed, None) => {
-                    closed::expire(work, due)?;
-                    0
-                }
-                (_, None) => expire(work, due)?,
-            };
+            run_row(work, due, body, &mut polled)?;
         }
         if outcomes::expiry::when_due(work, &rows)? {
-            next = [next, work.changes.notification.due].into_iter().flatten().reduce(f64::min);
+            polled.again_by(work.changes.notification.due);
         }
         if expiry::is_due(work) {
-            next = Some(now);
+            polled.next = Some(work.now);
         }
-        Ok(Polled { moved, next, ..Polled::default() })
+        Ok(polled)
+    }
+
+    fn find_work(&self, work: &mut UnitOfWork<'_>) -> Outcome<Found> {
+        // Request all reads before the first `?`, so that they share one read phase.
+        let keys = match &self.which {
+            Which::All => self.read_page(work, Range::all()),
+            Which::Due(range) => self.read_page(work, range.clone()),
+            Which::Delayed(_) => Ok(Vec::new()),
+        };
+        let delayed = match self.which {
+            Which::All | Which::Delayed(_) => read_due(work, self.limit()).map(Some),
+            Which::Due(_) => Ok(None),
+        };
+        let was_set_back = if matches!(self.which, Which::All) { clock_skew::are_too_long(work) } else { Ok(false) };
+        let (keys, delayed) = (keys?, delayed?);
+        Ok(if was_set_back? { Found::ClockSetBack } else { Found::Work(keys, delayed) })
+    }
+
+    /// The rows of this batch, and when the first one after them is due.
+    fn select_rows(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        mut keys: Vec<Value>,
+        delayed: Option<&DueMessages>,
+    ) -> Outcome<(Vec<Due>, Option<Instant>)> {
+        let now = work.now;
+        let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect();
+        // Rows of kinds that only a newer build knows are skipped, so more pages may be needed.
+        let mut later = self.next_page(&keys);
+        while let Some((range, _)) = later.take_if(|(_, at)| rows.len() <= self.rows && *at <= now) {
+            keys = self.read_page(work, range)?;
+            rows.extend(keys.iter().filter_map(Due::read));
+            later = self.next_page(&keys);
+        }
+        // Due rows wait for earlier delayed messages, so that a message is sent before its conversation's lifetime ends.
+        let left = delayed.and_then(|delayed| delayed.next).filter(|next| *next <= now);
+        let is_due = |due: &&Due| due.at <= now && left.is_none_or(|left| due.at < left);
+        let count = rows.iter().take(self.rows).take_while(is_due).count();
+        let next = rows.get(count).map(|due| due.at).or(later.map(|(_, at)| at));
+        rows.truncate(count);
+        Ok((rows, next))
+    }
+
+    fn dispatch(&self, work: &mut UnitOfWork<'_>, delayed: DueMessages) -> Outcome<u64> {
+        match &self.which {
+            Which::Delayed(Some(error)) => delayed.refuse(work, error),
+            _ => delayed.dispatch(work),
+        }
+    }
+
+    fn limit(&self) -> u32 {
+        self.rows.to_u32().unwrap_or(u32::MAX)
+    }
+
+    /// Reads one key beyond the limit, which tells when to poll next.
+    fn read_page(&self, work: &mut UnitOfWork<'_>, range: Range) -> Outcome<Vec<Value>> {
+        Ok(work.get_keys(StoreName::Due, range, Some(self.limit() + 1))?.to_vec())
     }
 
     /// After a full page of keys: the range that follows it, and the time of its last key.
-    fn behind(&self, keys: &[Value]) -> Option<(Range, Instant)> {
+    fn next_page(&self, keys: &[Value]) -> Option<(Range, Instant)> {
         let last = keys.last().filter(|_| keys.len() > self.rows)?;
         let range = Range { lower: Bound::Excluding(Key::from_value(last)?), ..Range::all() };
         Some((range, last.item(0).number()?))
@@ -147,6 +163,39 @@ pub(super) fn shorten_waits(work: &mut UnitOfWork<'_>, scan: &Scan) -> Outcome<A
         Some(rest) if rest.shares_commit() => Answer::More(Rc::new(Verb::ShortenWaits(rest))),
         waits => Answer::Polled(Polled { waits, next: Some(f64::NEG_INFINITY), ..Polled::default() }),
     })
+}
+
+/// Deletes a due row and does its work. Only a timer has a `body`.
+fn run_row(work: &mut UnitOfWork<'_>, due: &Due, body: Option<Body>, polled: &mut Polled) -> Outcome<()> {
+    work.drop_timer(due, body.as_ref().is_some_and(Body::is_large));
+    if let Some(body) = body {
+        polled.moved += fire_timer(work, due, body)?;
+        return Ok(());
+    }
+    match due.kind {
+        DueKind::Dedupe(_) => dedupe::expire(work, due),
+        DueKind::Retention => age_retained(work, due)?,
+        DueKind::Delivery => match local_delivery::deliver_batch(work, due)? {
+            Progress::Done(rows) => polled.moved += rows,
+            Progress::Partial(rows) => {
+                polled.moved += rows;
+                polled.again_by(Some(due.at));
+            }
+        },
+        DueKind::Retry => resume::when_due(work, due)?,
+        DueKind::PutBack | DueKind::Outcomes(_) => {}
+        DueKind::Transmit => work.changes.notification.outgoing = true,
+        DueKind::Closed => closed::expire(work, due)?,
+        _ => polled.moved += end_lifetime(work, due)?,
+    }
+    Ok(())
+}
+
+/// Reads the rows' conversations and timer bodies in one phase. Returns the bodies.
+fn read_records(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Body>>> {
+    let bodies = read_bodies(work, rows);
+    work.need(rows.iter().filter_map(Due::conversation), [])?;
+    bodies
 }
 
 /// The bodies of the timers among the rows.
@@ -171,7 +220,7 @@ fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Bo
 }
 
 /// Fires a timer: enqueues a DialogTimer for its endpoint.
-fn fire(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> {
+fn fire_timer(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> {
     let countdown = work.get(StoreName::Due, due.key())?.as_ref().and_then(timer_countdown);
     if let Some(original) = countdown.and_then(|countdown| countdown.restored(due.at, work.now)) {
         return clock_skew::move_timer(work, due, &body, original).map(|()| 0);
@@ -190,7 +239,7 @@ fn fire(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> {
 }
 
 /// Marks the queue as changed, so that the flush drops its retained rows that are too old.
-fn age(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
+fn age_retained(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<()> {
     let queue = work.catalog.queues.values().find(|queue| u64::from(queue.number) == due.number).cloned();
     // An unknown queue may be new. Reading any queue record detects a stale catalog.
     let number = queue.map_or(FIRST_QUEUE, |queue| queue.number);
@@ -198,11 +247,11 @@ fn age(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
     if u64::from(number) == due.number {
         work.change_queue(number, |queue| queue.oldest_due = queue.oldest_due.filter(|at| *at != due.at));
     }
-    Ok(0)
+    Ok(())
 }
 
 /// Ends a lifetime: both endpoints get an Error, can't send any more, and still have to END.
-fn expire(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
+fn end_lifetime(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(0) };
     if conversation.lifetime != Some((due.at, Some(due.stamp))) {
         return Ok(0);

@@ -29,15 +29,7 @@ pub(crate) fn dispatch(work: &mut UnitOfWork<'_>, run: &[Delayed]) -> Outcome<u6
         }
         To::Lane { queue, .. } => match work.look_up(|catalog| catalog.queue(queue)) {
             Ok(_) => into_lane(work, to, run),
-            Err(Interrupt::Failed(error)) => {
-                let error = Error::new(
-                    error.code(),
-                    format!(
-                        "There is no queue \"{queue}\" for the delayed message: it was dropped, or never was. Define it and return the message."
-                    ),
-                );
-                fail(work, run, &error)
-            }
+            Err(Interrupt::Failed(error)) => fail(work, run, &no_queue(error.code(), queue)),
             Err(interrupt) => Err(interrupt),
         },
     }
@@ -62,15 +54,11 @@ fn on_conversation(work: &mut UnitOfWork<'_>, handle: &Rc<str>, run: &[Delayed])
     let Some(side) = conversation.side(role).cloned() else { return Ok(0) };
     let own = work.queue_of(side.service)?;
     if !side.state.may_send() {
-        let ended = if side.state == State::Error { "has failed" } else { "was ended" };
-        let text = format!(
-            "The conversation {handle} {ended} before the delayed message was due, so it could not be sent on it. Send what it says on another one."
-        );
-        return fail(work, run, &Error::new(ErrorCode::InvalidState, text).numbered(8429));
+        return fail(work, run, &ended_too_soon(handle, side.state));
     }
     if own.retention && !own.enqueue_enabled {
         // SEND would be refused, because the queue cannot store the copy. Retry until the queue is on again.
-        run.iter().try_for_each(|delayed| wait(work, delayed))?;
+        run.iter().try_for_each(|delayed| postpone(work, delayed))?;
         return Ok(0);
     }
     let rows = rows(work, run);
@@ -112,7 +100,7 @@ fn rows(work: &UnitOfWork<'_>, run: &[Delayed]) -> Vec<Row> {
 }
 
 /// Schedules a message again with exponential back-off, after the messages already due at the new time.
-fn wait(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
+fn postpone(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
     if let Some(handle) = delayed.handle()
         && let Some((mut conversation, role)) = work.find(handle)?
     {
@@ -141,6 +129,21 @@ pub(super) fn put_back(work: &mut UnitOfWork<'_>, delayed: Delayed, at: Instant)
 pub(crate) fn fail(work: &mut UnitOfWork<'_>, run: &[Delayed], error: &Error) -> Outcome<u64> {
     run.iter().try_for_each(|delayed| fail_one(work, delayed, error, 1))?;
     Ok(0)
+}
+
+fn no_queue(code: ErrorCode, queue: &str) -> Error {
+    let text = format!(
+        "There is no queue \"{queue}\" for the delayed message: it was dropped, or never was. Define it and return the message."
+    );
+    Error::new(code, text)
+}
+
+fn ended_too_soon(handle: &str, state: State) -> Error {
+    let ended = if state == State::Error { "has failed" } else { "was ended" };
+    let text = format!(
+        "The conversation {handle} {ended} before the delayed message was due, so it could not be sent on it. Send what it says on another one."
+    );
+    Error::new(ErrorCode::InvalidState, text).numbered(8429)
 }
 
 /// The error for a message whose large body is missing.

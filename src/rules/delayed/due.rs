@@ -21,7 +21,7 @@ const RUNS: u32 = 16;
 
 /// A batch of due messages, and the time at which the next one is due.
 #[derive(Default)]
-pub(crate) struct Due {
+pub(crate) struct DueMessages {
     messages: Vec<Delayed>,
     /// Messages whose large body is missing.
     bodiless: Vec<Delayed>,
@@ -40,7 +40,17 @@ pub(crate) struct Due {
 }
 
 /// Reads the earliest due messages, from at most `max` runs.
-pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<Due> {
+pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<DueMessages> {
+    let mut due = read_runs(work, max)?;
+    let bodies = due.read_bodies(work);
+    let remains = for_all(due.unreadable.iter_mut(), &mut |remains| remains.read(work));
+    bodies?;
+    remains?;
+    Ok(due)
+}
+
+/// Reads ever larger pages of runs, until the batch is full or no more are due.
+fn read_runs(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<DueMessages> {
     let (range, later) = due_at(work.now);
     let mut size = RUNS.min(max);
     // Request all three in one read phase.
@@ -48,10 +58,10 @@ pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<Due> {
     let records = work.get_range(StoreName::Delayed, range.clone(), Some(size)).map(<[Value]>::to_vec);
     let later = work.get_keys(StoreName::Delayed, later, Some(1)).map(|keys| keys.first().cloned());
     let (keys, mut records, later) = (keys?, records?, later?);
-    let mut due = Due::default();
+    let mut due = DueMessages::default();
     let key = |index: Option<usize>| keys.get(index?).and_then(Key::from_value);
     loop {
-        let is_full = records.iter().any(|record| keys.get(due.runs).is_none_or(|key| !due.take(key, record)));
+        let is_full = !due.take_page(&keys, &records);
         let last = key(due.runs.checked_sub(1));
         let left = max.saturating_sub(u32::try_from(due.runs).unwrap_or(u32::MAX));
         due.span = key(Some(0)).zip(last.clone());
@@ -61,10 +71,6 @@ pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<Due> {
         records = work.get_range(StoreName::Delayed, behind, Some(size))?.to_vec();
     }
     due.next = keys.get(due.runs).or(later.as_ref()).and_then(|key| key.item(0).number());
-    let bodies = due.read_bodies(work);
-    let remains = for_all(due.unreadable.iter_mut(), &mut |remains| remains.read(work));
-    bodies?;
-    remains?;
     Ok(due)
 }
 
@@ -107,8 +113,9 @@ impl Remains {
     /// Reads the run's mark or lookup, and its large bodies.
     fn read(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let Some(run) = self.run else { return Ok(()) };
-        let mark = run.mark().map(|mark| work.get(StoreName::Members, mark)).transpose()?.flatten();
-        self.mark = mark.and_then(|mark| Mark::read(&mark).ok());
+        if let Some(key) = run.mark() {
+            self.mark = work.get(StoreName::Members, key)?.and_then(|mark| Mark::read(&mark).ok());
+        }
         if run.side.is_none() {
             // Only the unreadable record says which key the run has.
             let lookups = work.get_keys(StoreName::Members, delayed_lookups(None), None)?;
@@ -123,7 +130,18 @@ impl Remains {
     }
 }
 
-impl Due {
+impl DueMessages {
+    /// Adds runs to the batch. Returns false at the first that does not fit.
+    fn take_page(&mut self, keys: &[Value], records: &[Value]) -> bool {
+        for record in records {
+            let Some(key) = keys.get(self.runs) else { return false };
+            if !self.take(key, record) {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Adds a run to the batch. Returns false if it does not fit.
     fn take(&mut self, key: &Value, record: &Value) -> bool {
         let run_key = RunKey::read(key).ok();
@@ -176,7 +194,22 @@ impl Due {
 
     /// Dispatches the batch in order and deletes it. Returns how many messages were delivered.
     pub(crate) fn dispatch(self, work: &mut UnitOfWork<'_>) -> Outcome<u64> {
-        let lanes = self.to_each().filter_map(|first| lane_of(work, &first.to)).map(|(lane, _)| lane);
+        self.read_destinations(work)?;
+        self.drain(work, &|work, together| dispatch(work, together))
+    }
+
+    /// Dead-letters the whole batch. An unreadable conversation does not prevent that.
+    pub(crate) fn refuse(self, work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<u64> {
+        self.drain(work, &|work, together| {
+            let side = together.first().and_then(|delayed| delayed.side());
+            pass_over(leave(work, side, count(together.len())), &mut None)?;
+            fail(work, together, error)
+        })
+    }
+
+    /// Reads the lanes, conversations and queues in one phase.
+    fn read_destinations(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        let lanes = self.first_per_destination().filter_map(|first| lane_of(work, &first.to)).map(|(lane, _)| lane);
         let lanes: Vec<Lane> = lanes.collect();
         // Prefetch the queues of the lanes, and the cached queues of each sender and its peer.
         let of_lanes = lanes.iter().filter_map(|lane| work.catalog.queue_of(lane.service)).map(|queue| queue.number);
@@ -185,17 +218,7 @@ impl Due {
         let queues: Vec<u32> = of_lanes.chain(of_sides).collect();
         let lanes = lane::read_ahead(work, lanes.iter());
         self.need_conversations(work, queues)?;
-        lanes?;
-        self.go(work, &|work, together| dispatch(work, together))
-    }
-
-    /// Dead-letters the whole batch. An unreadable conversation does not prevent that.
-    pub(crate) fn refuse(self, work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<u64> {
-        self.go(work, &|work, together| {
-            let side = together.first().and_then(|delayed| delayed.side());
-            pass_over(leave(work, side, count(together.len())), &mut None)?;
-            fail(work, together, error)
-        })
+        lanes
     }
 
     fn need_conversations(&self, work: &mut UnitOfWork<'_>, queues: Vec<u32>) -> Outcome<()> {
@@ -203,11 +226,12 @@ impl Due {
     }
 
     /// The first message of each consecutive group with one destination.
-    fn to_each(&self) -> impl Iterator<Item = &Delayed> {
+    fn first_per_destination(&self) -> impl Iterator<Item = &Delayed> {
         self.messages.chunk_by(|one, other| one.to == other.to).filter_map(|together| together.first())
     }
 
-    fn go(
+    /// Deletes the batch, and passes each stretch of messages with one destination to `send`.
+    fn drain(
         self,
         work: &mut UnitOfWork<'_>,
         send: &dyn Fn(&mut UnitOfWork<'_>, &[Delayed]) -> Outcome<u64>,
@@ -218,8 +242,24 @@ impl Due {
         // Reads them in one phase.
         nodes_of(work, &self.messages)?;
         let has_lost = !self.unreadable.is_empty();
+        self.delete_records(work, Range::between(first, last));
+        self.unreadable.into_iter().try_for_each(|remains| remains.quarantine(work))?;
+        fail_bodiless(work, &self.bodiless)?;
+        let due = put_back_early(work, self.messages)?;
+        let mut moved = 0;
+        for together in due.chunk_by(|one, other| one.to == other.to) {
+            moved += send(work, together)?;
+        }
+        if has_lost {
+            repair::dependencies::hold_dependents_of_lost(work, true)?;
+        }
+        Ok(moved)
+    }
+
+    /// Deletes the runs, and every record that belongs to their messages.
+    fn delete_records(&self, work: &mut UnitOfWork<'_>, runs: Range) {
         work.changes.notification.delayed = true;
-        work.write(Change::DeleteRange(StoreName::Delayed, Range::between(first, last)));
+        work.write(Change::DeleteRange(StoreName::Delayed, runs));
         // All of an endpoint's runs up to its last one here are in the batch, so one range covers their marks.
         for (side, mark) in self.sides.iter().filter_map(|(side, run)| Some((*side, run.mark()?))) {
             let range = Range { upper: Bound::Including(mark), ..marks_of(side) };
@@ -230,28 +270,29 @@ impl Due {
             forget(work, delayed);
             note_delayed(work, delayed);
         }
-        self.unreadable.into_iter().try_for_each(|remains| remains.quarantine(work))?;
-        for delayed in &self.bodiless {
-            leave(work, delayed.side(), 1)?;
-            fail(work, std::slice::from_ref(delayed), &body_lost())?;
-        }
-        let (mut moved, mut due) = (0, Vec::with_capacity(self.messages.len()));
-        for delayed in self.messages {
-            match delayed.countdown.and_then(|countdown| countdown.restored(delayed.place.at, work.now)) {
-                Some((time, countdown)) => {
-                    _ = put_back(work, Delayed { time, countdown: Some(countdown), ..delayed }, time)?
-                }
-                None => due.push(delayed),
-            }
-        }
-        for together in due.chunk_by(|one, other| one.to == other.to) {
-            moved += send(work, together)?;
-        }
-        if has_lost {
-            repair::dependencies::hold_dependents_of_lost(work, true)?;
-        }
-        Ok(moved)
     }
+}
+
+fn fail_bodiless(work: &mut UnitOfWork<'_>, messages: &[Delayed]) -> Outcome<()> {
+    for delayed in messages {
+        leave(work, delayed.side(), 1)?;
+        fail(work, std::slice::from_ref(delayed), &body_lost())?;
+    }
+    Ok(())
+}
+
+/// Reschedules the messages that are due only because the clock was set back and then corrected. Returns the others.
+fn put_back_early(work: &mut UnitOfWork<'_>, messages: Vec<Delayed>) -> Outcome<Vec<Delayed>> {
+    let mut due = Vec::with_capacity(messages.len());
+    for delayed in messages {
+        match delayed.countdown.and_then(|countdown| countdown.restored(delayed.place.at, work.now)) {
+            Some((time, countdown)) => {
+                put_back(work, Delayed { time, countdown: Some(countdown), ..delayed }, time)?;
+            }
+            None => due.push(delayed),
+        }
+    }
+    Ok(due)
 }
 
 /// Deletes a message's name record and large body.

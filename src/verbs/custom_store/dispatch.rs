@@ -1,5 +1,6 @@
 //! Dispatches a message that was fetched from the custom store, unless it was already dispatched, cancelled or rescheduled.
 
+use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use uuid::Uuid;
@@ -57,9 +58,7 @@ pub(crate) enum Arrived {
 impl Arrive {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Arrived> {
         work.after_others()?;
-        let (fetched_at, closings) = self.fetched;
-        let held_for = work.context.host.pulse.clock.now() - fetched_at;
-        if work.context.gate.closings() != closings || held_for.abs() > SURELY_HELD {
+        if self.is_stale(work) {
             return Ok(Arrived::Stale);
         }
         let delayed = match &self.incoming {
@@ -71,51 +70,19 @@ impl Arrive {
         let (known, name) = (recall(work, id), handoff::find_name(work, id));
         let (known, name) = (known?, name?);
         self.removed.run(work)?;
-        match known {
-            Some(Known::Gone(Removal::Cancelled | Removal::Asking, time)) => {
+        if let Some(known) = known {
+            if let Known::Gone(Removal::Cancelled | Removal::Asking, time) = known {
                 remember(work, id, Removal::Spared, time);
-                return Ok(Arrived::Done(0));
             }
-            Some(_) => return Ok(Arrived::Done(0)),
-            None => {}
-        }
-        let due = name.as_ref().filter(|name| name.is_in_store).map(|name| name.place.at).filter(|at| *at > work.now);
-        if let Some(at) = due.filter(|_| self.was_postponed) {
-            return Ok(Arrived::Early(at));
-        }
-        if delayed.time > work.now || due.is_some() {
-            // The clock was set back, or the message was rescheduled, after the fetch.
-            return Ok(Arrived::Moved);
-        }
-        if let Some(name) = name.as_ref().filter(|name| !name.is_in_store) {
-            // It is also in the handoff: the forwarder has not yet recorded that the store has it, or it was rescheduled.
-            let Some(row) = handoff::find(work, name.place.stamp)? else { return Ok(Arrived::Done(0)) };
-            if row.handoff.is_some_and(|handoff| handoff.replaces) {
-                return Ok(Arrived::Moved);
-            }
-            handoff::withdraw(work, &row, true);
-            work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
-        } else if let Some(handle) = delayed.handle()
-            && name.is_none()
-            && work.find(handle)?.is_some()
-        {
-            // A pending message of a conversation always has a location record, so this one was already dispatched or cancelled.
             return Ok(Arrived::Done(0));
         }
-        let stamp = name.as_ref().map(|name| name.place.stamp);
-        stamp.into_iter().for_each(|stamp| handoff::forget(work, id, delayed.side(), stamp));
-        let moved = match &self.refused {
-            Some((error, attempts)) => {
-                leave_all(work, &delayed)?;
-                fail_one(work, &delayed, error, *attempts)?;
-                0
-            }
-            None => {
-                let own = lane_of(work, &delayed.to).map(|(lane, _)| lane);
-                lane::read_ahead(work, own.iter())?;
-                dispatch(work, std::slice::from_ref(&*delayed))?
-            }
-        };
+        if let Some(answer) = self.not_due(&delayed, name.as_ref(), work.now) {
+            return Ok(answer);
+        }
+        if let ControlFlow::Break(answer) = claim(work, &delayed, name.as_ref())? {
+            return Ok(answer);
+        }
+        let moved = self.deliver(work, &delayed)?;
         if self.mode.remembers() {
             remember(work, id, Removal::Dispatched, delayed.time);
         } else {
@@ -125,14 +92,49 @@ impl Arrive {
         Ok(Arrived::Done(moved))
     }
 
+    fn is_stale(&self, work: &UnitOfWork<'_>) -> bool {
+        let (fetched_at, closings) = self.fetched;
+        let held_for = work.context.host.pulse.clock.now() - fetched_at;
+        work.context.gate.closings() != closings || held_for.abs() > SURELY_HELD
+    }
+
+    /// The answer for a message that is not due after all.
+    fn not_due(&self, delayed: &Delayed, name: Option<&handoff::Location>, now: Instant) -> Option<Arrived> {
+        let due = name.filter(|name| name.is_in_store).map(|name| name.place.at).filter(|at| *at > now);
+        if let Some(at) = due.filter(|_| self.was_postponed) {
+            return Some(Arrived::Early(at));
+        }
+        if delayed.time > now || due.is_some() {
+            // The clock was set back, or the message was rescheduled, after the fetch.
+            return Some(Arrived::Moved);
+        }
+        None
+    }
+
+    /// Dispatches or dead-letters the message. Returns how many messages were delivered.
+    fn deliver(&self, work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<u64> {
+        if let Some((error, attempts)) = &self.refused {
+            leave_all(work, delayed)?;
+            fail_one(work, delayed, error, *attempts)?;
+            return Ok(0);
+        }
+        let own = lane_of(work, &delayed.to).map(|(lane, _)| lane);
+        lane::read_ahead(work, own.iter())?;
+        dispatch(work, std::slice::from_ref(delayed))
+    }
+
     fn quarantine(&self, work: &mut UnitOfWork<'_>, raw: &Body, id: Option<Uuid>, problem: &str) -> Outcome<Arrived> {
-        let known = id.map(|id| recall(work, id)).transpose()?.flatten();
+        let known = if let Some(id) = id { recall(work, id)? } else { None };
         self.removed.run(work)?;
         if known.is_none() {
-            let name = id.map(|id| handoff::find_name(work, id)).transpose()?.flatten();
-            if let (Some(id), Some(name)) = (id, name.filter(|name| name.is_in_store)) {
+            if let Some(id) = id
+                && let Some(name) = handoff::find_name(work, id)?
+                && name.is_in_store
+            {
                 handoff::forget(work, id, name.side, name.place.stamp);
-                name.side.map_or(Ok(()), |side| leave_side(work, side))?;
+                if let Some(side) = name.side {
+                    leave_side(work, side)?;
+                }
             }
             crate::rules::repair::quarantine_foreign(work, raw, problem)?;
             if let Some(id) = id.filter(|_| self.mode.remembers()) {
@@ -141,6 +143,33 @@ impl Arrive {
         }
         Ok(Arrived::Done(0))
     }
+}
+
+/// Deletes the broker's records of a pending message. Breaks if they show that the fetched copy is out of date.
+fn claim(
+    work: &mut UnitOfWork<'_>,
+    delayed: &Delayed,
+    name: Option<&handoff::Location>,
+) -> Outcome<ControlFlow<Arrived>> {
+    if let Some(name) = name.filter(|name| !name.is_in_store) {
+        // It is also in the handoff: the forwarder has not yet recorded that the store has it, or it was rescheduled.
+        let Some(row) = handoff::find(work, name.place.stamp)? else { return Ok(ControlFlow::Break(Arrived::Done(0))) };
+        if row.handoff.is_some_and(|handoff| handoff.replaces) {
+            return Ok(ControlFlow::Break(Arrived::Moved));
+        }
+        handoff::withdraw(work, &row, true);
+        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+    } else if let Some(handle) = delayed.handle()
+        && name.is_none()
+        && work.find(handle)?.is_some()
+    {
+        // A pending message of a conversation always has a location record, so this one was already dispatched or cancelled.
+        return Ok(ControlFlow::Break(Arrived::Done(0)));
+    }
+    if let Some(name) = name {
+        handoff::forget(work, delayed.id, delayed.side(), name.place.stamp);
+    }
+    Ok(ControlFlow::Continue(()))
 }
 
 /// Decrements an endpoint's count of delayed messages.
@@ -155,7 +184,6 @@ pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> Outcome
 
 /// Decrements that count for the endpoint that sends this message, if there is one.
 pub(crate) fn leave_all(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
-    delayed
-        .handle()
-        .map_or(Ok(()), |handle| leave(work, delayed.side(), 1).map_err(|interrupt| interrupt.about(handle)))
+    let Some(handle) = delayed.handle() else { return Ok(()) };
+    leave(work, delayed.side(), 1).map_err(|interrupt| interrupt.about(handle))
 }
