@@ -114,14 +114,20 @@ fn read_members(work: &mut UnitOfWork<'_>, group: &str, limit: Option<u32>) -> O
     Ok(sides)
 }
 
-/// The endpoint that is stored as alone in this group, and whether it is in a retry wait. Ignores members that the
-/// transaction has added.
-pub(crate) fn stored_alone(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Option<(EndpointId, bool)>> {
+/// The only endpoint of a group.
+pub(crate) enum Alone {
+    Ready(EndpointId),
+    AwaitingRetry,
+}
+
+/// The endpoint that is stored as alone in this group. Ignores members that the transaction has added.
+pub(crate) fn stored_alone(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Option<Alone>> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group) else { return Ok(None) };
     // If it is unreadable, the caller has already skipped it for another member.
     let conversation = pass_over(work.stored(own.side.conversation), &mut None)?.flatten();
-    let alone = conversation.filter(|conversation| is_alone(conversation, own));
-    Ok(alone.map(|alone| (own.side, alone.side(own.side.role).is_some_and(EndpointRecord::waits))))
+    let Some(alone) = conversation.filter(|conversation| is_alone(conversation, own)) else { return Ok(None) };
+    let waits = alone.side(own.side.role).is_some_and(EndpointRecord::waits);
+    Ok(Some(if waits { Alone::AwaitingRetry } else { Alone::Ready(own.side) }))
 }
 
 fn is_alone(conversation: &Conversation, own: Decoded) -> bool {

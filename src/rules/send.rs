@@ -30,20 +30,14 @@ pub(crate) fn send(
     if (is_local || has_final_error) && is_late(work, side.state) {
         // Detects a stale catalog. No other queue record is read on this path.
         work.queue_of(side.service)?;
-        drop_rows(
-            work,
-            &conversation,
-            role,
-            &rows,
-            "the far side ended the conversation before the transaction committed",
-        );
+        let reason = "the far side ended the conversation before the transaction committed";
+        drop_rows(work, &conversation, role, &rows, reason);
         return Ok(());
     }
 
     let sequence = side.next_send;
-    let end = sequence + count(rows.len());
     if let Some(sender) = conversation.side_mut(role) {
-        sender.next_send = end;
+        sender.next_send = sequence + count(rows.len());
     }
     keep_copies(work, &mut conversation, role, sequence, &rows, is_local)?;
     if side.state == State::StartedOutbound {

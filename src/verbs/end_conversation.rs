@@ -58,6 +58,12 @@ pub(crate) struct End {
     pub(crate) options: EndOptions,
 }
 
+/// Whether messages of an ended endpoint still wait, for transmission or because the peer's queue is off.
+enum Outbound {
+    Waiting,
+    Drained,
+}
+
 impl EndOptions {
     pub(crate) fn check(&self) -> Result<()> {
         let Some(error) = &self.error else { return Ok(()) };
@@ -90,12 +96,8 @@ impl End {
         if !side.state.may_end() && !cleanup {
             return work.reject(errors::may_not_end(&conversation, role, side.state));
         }
-        let queue = work.queue_of(side.service)?;
 
-        let mut archived = 0;
-        if self.options.archive.unwrap_or(queue.archive) {
-            archived = archive::copy(work, &conversation, role, &queue.name, conversation.lane.is_some() && !cleanup)?;
-        }
+        let archived = self.archive(work, &conversation, role, side.service)?;
         if conversation.lane.is_some() {
             if cleanup {
                 finish::discarded(work, &conversation)?;
@@ -104,45 +106,61 @@ impl End {
         }
         let discarded = discard_pending(work, &mut conversation, role, &side)?;
         remove_rows(work, &mut conversation, role, &side)?;
-        let has_undelivered = self.notify_peer(work, &mut conversation, role, &side)?;
-        if role == Role::Initiator {
-            reuse::forget(work, &mut conversation);
-        }
-        if has_undelivered {
-            change_state(work, &mut conversation, role, State::DisconnectedOutbound)?;
-        } else if cleanup {
-            closed::remove(work, &mut conversation, role)?;
-        } else {
-            closed::finish(work, &mut conversation, role)?;
-        }
-        work.changes.ended.push(conversation.id_of(role));
+        let outbound = self.notify_peer(work, &mut conversation, role, &side)?;
+        self.close(work, &mut conversation, role, outbound)?;
         work.save(conversation);
         Ok(EndResult { discarded, archived })
     }
 
-    /// Drops what can no longer arrive, and sends the EndDialog or Error. `side` is the endpoint as it was before END.
-    /// Returns whether any of its messages still wait, for transmission or because the peer's queue is off.
-    fn notify_peer(
+    /// Copies the endpoint's rows to the archive, if the call or the queue asks for that. Returns how many.
+    fn archive(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        conversation: &Conversation,
+        role: Role,
+        service: u32,
+    ) -> Outcome<u64> {
+        let queue = work.queue_of(service)?;
+        if !self.options.archive.unwrap_or(queue.archive) {
+            return Ok(0);
+        }
+        archive::copy(work, conversation, role, &queue.name, conversation.lane.is_some() && !self.options.cleanup)
+    }
+
+    fn drop_undeliverable(
         &self,
         work: &mut UnitOfWork<'_>,
         conversation: &mut Conversation,
         role: Role,
         side: &EndpointRecord,
-    ) -> Outcome<bool> {
-        let (peer, is_error, cleanup) = (role.other(), self.options.error.is_some(), self.options.cleanup);
-        let reason = if conversation.side(peer).is_some() { HAS_ENDED } else { IS_GONE };
+    ) -> Outcome<()> {
+        let peer = role.other();
         // The peer's held messages were removed with this endpoint's rows, so a peer in state DO has nothing to wait for.
         work.changes.notification.transmission |= side.held_count() > 0;
         if conversation.side(peer).is_some_and(|side| side.state == State::DisconnectedOutbound) {
             drop_outgoing(work, conversation, peer, HAS_ENDED)?;
             arrival::finish_outbound(work, conversation, peer)?;
         }
-        if is_error || cleanup {
+        if self.options.error.is_some() || self.options.cleanup {
             drop_held(work, conversation, peer, self.why_dropped())?;
         }
+        Ok(())
+    }
+
+    /// Drops what can no longer arrive, and sends the EndDialog or Error. `side` is the endpoint as it was before END.
+    fn notify_peer(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        conversation: &mut Conversation,
+        role: Role,
+        side: &EndpointRecord,
+    ) -> Outcome<Outbound> {
+        let (peer, is_error, cleanup) = (role.other(), self.options.error.is_some(), self.options.cleanup);
+        let reason = if conversation.side(peer).is_some() { HAS_ENDED } else { IS_GONE };
+        self.drop_undeliverable(work, conversation, role, side)?;
         if side.has_last_word() && !cleanup {
             // The Error that failed this endpoint, for example over an invalid body, must still be transmitted.
-            return Ok(true);
+            return Ok(Outbound::Waiting);
         }
         let (notifies, peer_is_here) = (side.state == State::Conversing && !cleanup, conversation.side(peer).is_some());
         // The peer is remote, or its service is unknown or was defined late. A local peer that is gone is not notified.
@@ -150,7 +168,7 @@ impl End {
             let notifies = notifies && (conversation.local == Some(false) || peer_is_here);
             let row = notifies.then_some(self.last_row(work));
             append_last_word(work, conversation, role, row, !notifies || is_error, self.why_dropped())?;
-            return Ok(notifies);
+            return Ok(if notifies { Outbound::Waiting } else { Outbound::Drained });
         }
         // An EndDialog for a peer that is gone is no loss, but an Error is reported as dropped.
         if notifies && (peer_is_here || is_error) {
@@ -161,7 +179,28 @@ impl End {
                 (false, _) => drop_rows(work, conversation, role, &[row], reason),
             }
         }
-        Ok(conversation.side(peer).is_some_and(|side| side.held_from_far() > 0))
+        let is_held = conversation.side(peer).is_some_and(|side| side.held_from_far() > 0);
+        Ok(if is_held { Outbound::Waiting } else { Outbound::Drained })
+    }
+
+    /// Closes the endpoint, or leaves it in state DO until its last messages have arrived.
+    fn close(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        conversation: &mut Conversation,
+        role: Role,
+        outbound: Outbound,
+    ) -> Outcome<()> {
+        if role == Role::Initiator {
+            reuse::forget(work, conversation);
+        }
+        match outbound {
+            Outbound::Waiting => change_state(work, conversation, role, State::DisconnectedOutbound)?,
+            Outbound::Drained if self.options.cleanup => closed::remove(work, conversation, role)?,
+            Outbound::Drained => closed::finish(work, conversation, role)?,
+        }
+        work.changes.ended.push(conversation.id_of(role));
+        Ok(())
     }
 
     fn last_row(&self, work: &UnitOfWork<'_>) -> Row {

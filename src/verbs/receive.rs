@@ -81,21 +81,8 @@ pub(crate) fn receive(
     span: &Span,
 ) -> Outcome<Received> {
     work.after_others()?;
-    let queue = match (name, &options.conversation) {
-        ("", Some(handle)) => own_queue(work, handle)?,
-        _ => work.look_up(|catalog| catalog.queue(name))?,
-    };
-    receivable(work, &queue)?;
-    if options.activated && !queue.activation {
-        return Err(errors::activation_is_off(&queue.name).into());
-    }
-
-    let top = options.top.and_then(|top| top.to_u64());
-    let mut received = match span {
-        Span::Group => select(work, &queue, options, top),
-        Span::Keys => receive_batch::next(work, &queue, top),
-        Span::Part(reservation) => receive_batch::part(work, reservation, top),
-    }?;
+    let queue = find_queue(work, name, options)?;
+    let mut received = select_rows(work, &queue, options, span)?;
     if options.activated {
         add_history(work, &queue, &mut received)?;
         add_precedents(work, &queue, &mut received)?;
@@ -104,6 +91,33 @@ pub(crate) fn receive(
         note_received(work.changes, &received.consumes);
     }
     Ok(received)
+}
+
+/// The queue to receive from, unless it is off for this caller.
+fn find_queue(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOptions) -> Outcome<QueueDefinition> {
+    let queue = match (name, &options.conversation) {
+        ("", Some(handle)) => own_queue(work, handle)?,
+        _ => work.look_up(|catalog| catalog.queue(name))?,
+    };
+    receivable(work, &queue)?;
+    if options.activated && !queue.activation {
+        return Err(errors::activation_is_off(&queue.name).into());
+    }
+    Ok(queue)
+}
+
+fn select_rows(
+    work: &mut UnitOfWork<'_>,
+    queue: &QueueDefinition,
+    options: &ReceiveOptions,
+    span: &Span,
+) -> Outcome<Received> {
+    let top = options.top.and_then(|top| top.to_u64());
+    match span {
+        Span::Group => select(work, queue, options, top),
+        Span::Keys => receive_batch::next(work, queue, top),
+        Span::Part(reservation) => receive_batch::part(work, reservation, top),
+    }
 }
 
 /// Refuses a queue that is off.
@@ -133,6 +147,7 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
     Ok(())
 }
 
+/// Adds what a handler needs to judge its attempt: earlier failures, outages, and which rows may have been applied.
 fn add_precedents(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> Outcome<()> {
     let mut precedents = Precedents::default();
     let mut index = 0;
@@ -151,7 +166,9 @@ fn add_precedents(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: 
             precedents.outages = record.outages.iter().map(|outage| Rc::clone(&outage.destination)).collect();
         }
         for (_, row) in rows.addresses().flatten() {
-            precedents.applied.extend(side.may_be_applied(row).then_some(index));
+            if side.may_be_applied(row) {
+                precedents.applied.push(index);
+            }
             index += 1;
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::base::{Error, Role};
 use crate::model::{Conversation, Owner, QueueDefinition};
-use crate::rules::membership;
+use crate::rules::membership::{self, Alone};
 use crate::rules::message_reader::{Allowance, read_rows};
 use crate::rules::receive_order::{ReceiveOrder, Sides, ready_members};
 use crate::verbs::errors;
@@ -46,8 +46,8 @@ fn one_group(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: &str) -> Ou
     }
     match membership::stored_alone(work, &group)? {
         // A conversation in delayed retry is skipped here too: only naming its handle receives from it.
-        Some((_, true)) => Ok(Sides::default()),
-        Some((side, false)) => Ok(side.into()),
+        Some(Alone::AwaitingRetry) => Ok(Sides::default()),
+        Some(Alone::Ready(side)) => Ok(side.into()),
         None => ready_members(work, queue.number, &group),
     }
 }

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::base::{EndpointId, Error, Instant, Role};
 use crate::model::message::{count, system};
-use crate::model::{Catalog, Delay, FIRST_QUEUE, NEVER, OutgoingMessage, Row, To};
+use crate::model::{Catalog, Conversation, Delay, EndpointRecord, FIRST_QUEUE, NEVER, OutgoingMessage, Row, To};
 use crate::rules::delayed::schedule::{check_lifetime, schedule};
 use crate::rules::send::{is_late, send};
 use crate::verbs::errors;
@@ -32,7 +32,18 @@ impl Send {
     /// All or none: every conversation is checked before the first effect. Returns the messages' ids if they are delayed.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Vec<Uuid>>> {
         // Checked again with the current time, which may push the due time beyond the range of a Date.
-        self.delay.map_or(Ok(()), |delay| delay.check(work.now))?;
+        if let Some(delay) = self.delay {
+            delay.check(work.now)?;
+        }
+        let shares = self.check_conversations(work)?;
+        match self.delay {
+            Some(delay) => self.send_later(work, delay, &shares).map(Some),
+            None => send_now(work, &shares).map(|()| None),
+        }
+    }
+
+    /// Pairs each endpoint with its messages, and checks that it may send them.
+    fn check_conversations(&self, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Share<'_>>> {
         let shares =
             if self.to.len() == 1 { vec![self.messages.as_slice()] } else { self.messages.chunks(1).collect() };
         let mut checked: Vec<Share<'_>> = Vec::with_capacity(self.to.len());
@@ -43,32 +54,32 @@ impl Send {
                 let problem = "names a conversation twice: each gets the message once";
                 return Err(Error::invalid_argument("to", problem).into());
             }
-            let Some(side) = conversation.side(role) else {
-                return Err(work.not_found(&conversation.handle(role)).into());
-            };
-            if conversation.lane.is_some() {
-                return work.reject(errors::send_on_lane(&conversation, role, side.state));
-            }
-            if !side.state.may_send() && !is_late(work, side.state) {
-                return work.reject(errors::may_not_send(&conversation, role, side.state));
-            }
-            let mut last = None;
-            for OutgoingMessage { message_type, .. } in messages {
-                if last.replace(message_type) != Some(message_type) {
-                    self.check_type(work, &conversation.contract, role, message_type)?;
-                }
-            }
+            let side = sending_side(work, &conversation, role)?;
+            self.check_types(work, &conversation.contract, role, messages)?;
             check_retention(work, side.service)?;
             if let Some(delay) = self.delay {
                 check_lifetime(work, &conversation, handle, delay.due(work.now), "The message would be delivered")?;
             }
             checked.push((id, messages));
         }
+        Ok(checked)
+    }
 
-        match self.delay {
-            Some(delay) => self.send_later(work, delay, &checked).map(Some),
-            None => send_now(work, &checked).map(|()| None),
+    /// Consecutive messages of one type are checked once.
+    fn check_types(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        contract: &str,
+        role: Role,
+        messages: &[OutgoingMessage],
+    ) -> Outcome<()> {
+        let mut last = None;
+        for OutgoingMessage { message_type, .. } in messages {
+            if last.replace(message_type) != Some(message_type) {
+                self.check_type(work, contract, role, message_type)?;
+            }
         }
+        Ok(())
     }
 
     /// Checks that the contract lets this end send the message type.
@@ -87,7 +98,9 @@ impl Send {
             return work.reject(errors::wrong_direction(contract, message_type, *sent_by, role));
         }
         // A type that was defined after the bodies were validated counts as unknown: its validation has not run.
-        self.validated_by.as_ref().map(|catalog| catalog.message_type(message_type)).transpose()?;
+        if let Some(catalog) = &self.validated_by {
+            catalog.message_type(message_type)?;
+        }
         Ok(())
     }
 
@@ -106,6 +119,20 @@ impl Send {
         }
         schedule(work, (delay, NEVER), None, delayed)
     }
+}
+
+/// The endpoint, unless it is a lane or its state forbids SEND.
+fn sending_side<'a>(work: &UnitOfWork<'_>, conversation: &'a Conversation, role: Role) -> Outcome<&'a EndpointRecord> {
+    let Some(side) = conversation.side(role) else {
+        return Err(work.not_found(&conversation.handle(role)).into());
+    };
+    if conversation.lane.is_some() {
+        return work.reject(errors::send_on_lane(conversation, role, side.state));
+    }
+    if !side.state.may_send() && !is_late(work, side.state) {
+        return work.reject(errors::may_not_send(conversation, role, side.state));
+    }
+    Ok(side)
 }
 
 /// A queue with retention keeps a copy of each sent message, which it can't do while it is off.
