@@ -96,7 +96,9 @@ impl<K: Ord, V> Map<K, V> {
     }
 
     pub(crate) fn extend(&mut self, entries: impl Iterator<Item = (K, V)>) {
-        entries.for_each(|(key, value)| _ = self.insert(key, value));
+        for (key, value) in entries {
+            self.insert(key, value);
+        }
     }
 
     /// The slot of a key, which the caller must fill. Never `None`.

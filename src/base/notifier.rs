@@ -23,7 +23,9 @@ impl Notifier {
     }
 
     pub(crate) fn notify(&self) {
-        self.0.take().into_iter().for_each(|listener| _ = listener.send(()));
+        for listener in self.0.take() {
+            _ = listener.send(());
+        }
     }
 }
 
@@ -35,7 +37,9 @@ mod tests {
     fn dropped_listeners_do_not_accumulate() {
         let notifier = Notifier::default();
         let listener = notifier.listen();
-        (0..100).for_each(|_| drop(notifier.listen()));
+        for _ in 0..100 {
+            drop(notifier.listen());
+        }
         assert!(notifier.0.borrow().len() <= 2, "{}", notifier.0.borrow().len());
         notifier.notify();
         assert_eq!(futures_util::FutureExt::now_or_never(listener), Some(Ok(())));

@@ -227,7 +227,9 @@ impl Broker {
     /// Storage errors. `StorageCorrupt` and `QuotaExceeded` are reported after the other due work is done.
     pub async fn poll(&self) -> Result<u64> {
         let (mut moved, problem) = self.poll_due().await?;
-        problem.map_or(Ok(()), Err)?;
+        if let Some(problem) = problem {
+            return Err(problem);
+        }
         let round = poll_store(&self.core, true).await;
         moved += round.moved + self.transmit_due().await;
         round.problem.map_or(Ok(moved), Err)
@@ -275,10 +277,9 @@ impl Broker {
             self.core.forget(number);
         }
         let transactions = self.core.transactions();
-        transactions
-            .iter()
-            .filter(|transaction| transaction.is_of(&self.tally))
-            .for_each(|transaction| transaction.close());
+        for transaction in transactions.iter().filter(|transaction| transaction.is_of(&self.tally)) {
+            transaction.close();
+        }
         // Wakes waiting verbs, which then find the broker closed.
         self.core.locks.wake();
         self.core.wake.notify_all();

@@ -59,7 +59,9 @@ impl Broker {
     }
 
     pub(super) fn remove_routes(&self) {
-        self.routes.take().into_iter().for_each(|number| self.core.transmission.remove(number));
+        for number in self.routes.take() {
+            self.core.transmission.remove(number);
+        }
     }
 
     /// Tries once to transmit every waiting message, including those in a back-off. If another context leads a route,

@@ -190,12 +190,16 @@ impl Transmission {
     }
 
     pub(crate) fn notify(&self) {
-        self.routes().iter().for_each(|route| route.notify());
+        for route in &self.routes() {
+            route.notify();
+        }
     }
 
     /// Signals new work to every route.
     pub(crate) fn want(&self) {
-        self.routes().iter().for_each(|route| route.want());
+        for route in &self.routes() {
+            route.want();
+        }
     }
 
     /// On suspension, or when the last broker closes: leaves the roles to other contexts and abandons the calls in flight.

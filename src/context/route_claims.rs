@@ -56,7 +56,9 @@ impl Claims {
     }
 
     pub(crate) fn release(&self) {
-        self.held.take().iter().for_each(|(_, role)| role.release());
+        for (_, role) in &self.held.take() {
+            role.release();
+        }
     }
 
     pub(crate) fn forget_denied(&self) {

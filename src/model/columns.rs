@@ -92,7 +92,9 @@ impl Columns {
             Value::list(rows.iter().map(body).collect())
         };
         let mut ids = Vec::with_capacity(rows.len() * 16);
-        rows.iter().for_each(|row| ids.extend_from_slice(row.id.as_bytes()));
+        for row in rows {
+            ids.extend_from_slice(row.id.as_bytes());
+        }
         let headers: Vec<&Part> = rows.iter().filter_map(|row| row.headers.as_ref()).collect();
         Self {
             types: Column::of(rows.iter().map(|row| Rc::clone(&row.message_type)).collect()),
@@ -175,7 +177,9 @@ impl Columns {
         };
         let mut rows: Vec<Row> = ids.chunks_exact(16).enumerate().map(row).collect();
         for (index, size) in self.large {
-            rows.get_mut(index).into_iter().for_each(|row| row.body.size = size);
+            if let Some(row) = rows.get_mut(index) {
+                row.body.size = size;
+            }
         }
         rows
     }

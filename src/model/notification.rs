@@ -84,7 +84,9 @@ impl Notification {
 
     /// Keeps only the last state of each endpoint and queue. Called before publishing.
     pub(crate) fn settle(&mut self) {
-        [&mut self.states, &mut self.disabled].into_iter().for_each(keep_last);
+        for list in [&mut self.states, &mut self.disabled] {
+            keep_last(list);
+        }
     }
 
     /// Moves the states beyond [`STATES`] to further notifications.
@@ -112,8 +114,12 @@ impl Notification {
 
     /// Adds the notification of another commit.
     pub fn merge(&mut self, other: &Self) {
-        other.queues.iter().for_each(|queue| self.touch(queue));
-        other.enqueued.iter().for_each(|queue| self.enqueue(queue));
+        for queue in &other.queues {
+            self.touch(queue);
+        }
+        for queue in &other.enqueued {
+            self.enqueue(queue);
+        }
         self.conversations |= other.conversations;
         self.delayed |= other.delayed;
         self.transmission |= other.transmission;
@@ -127,7 +133,9 @@ impl Notification {
         self.transmitted.extend(other.transmitted.iter().cloned());
         self.unsent.extend(other.unsent.iter().cloned());
         self.critical.extend(other.critical.iter().cloned());
-        other.due.into_iter().for_each(|at| self.due_by(at));
+        if let Some(at) = other.due {
+            self.due_by(at);
+        }
     }
 
     /// Whether there is nothing to publish.

@@ -79,7 +79,9 @@ impl Counters {
         self.outgoing += other.outgoing;
         self.from_outside += other.from_outside;
         self.failed += other.failed;
-        self.states.iter_mut().zip(other.states).for_each(|(count, more)| *count += more);
+        for (count, more) in self.states.iter_mut().zip(other.states) {
+            *count += more;
+        }
     }
 
     /// Moves an endpoint from one count of consecutive rollbacks to another.
@@ -205,10 +207,10 @@ impl Queue {
 
     /// Resets the rollback counts of all endpoints.
     pub(crate) fn forget_trials(&mut self) {
-        self.services.iter_mut().for_each(|(_, counters)| {
+        for (_, counters) in self.services.iter_mut() {
             counters.trials.clear();
             counters.epoch += 1;
-        });
+        }
     }
 
     /// Reads the record with this key.

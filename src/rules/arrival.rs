@@ -25,7 +25,9 @@ pub(crate) fn arrive(
     let added = count(rows.len());
     let first = side.next_expected;
     side.next_expected += added;
-    (first..).zip(&rows).for_each(|(number, row)| Expiry::add(&mut side.expiry, number, row.expires));
+    for (number, row) in (first..).zip(&rows) {
+        Expiry::add(&mut side.expiry, number, row.expires);
+    }
     if queue.enqueue_enabled {
         side.unread += added;
         work.changes.counts.enqueued += added;
@@ -182,7 +184,9 @@ pub(crate) fn release(work: &mut UnitOfWork<'_>, conversation: &mut Conversation
     let released = side.held_count();
     let ends = side.held.take().is_some_and(|held| held.ends);
     let fails = side.system.iter().any(|row| row.held && row.kind == System::Error);
-    side.system.iter_mut().for_each(|row| row.held = false);
+    for row in &mut side.system {
+        row.held = false;
+    }
     side.unread += released;
     let held_entry = side.held_entry.take();
     side.entry = side.entry.or(held_entry);

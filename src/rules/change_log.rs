@@ -55,7 +55,11 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let mut changes: Vec<Changed> = all.extract_if(.., |(own, _)| *own == name).map(|(_, one)| one).collect();
         changes.dedup();
         if work.queue(number_of(&name))?.log.is_some() && catalog.queues.contains_key(&name) {
-            work.change_queue(number_of(&name), |queue| queue.log.iter_mut().for_each(|log| log.add(&changes)));
+            work.change_queue(number_of(&name), |queue| {
+                if let Some(log) = &mut queue.log {
+                    log.add(&changes);
+                }
+            });
             work.changes.notification.touch(&name);
         }
     }

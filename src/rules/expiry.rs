@@ -82,7 +82,9 @@ pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<()> {
     for (id, lane, expired, rest) in scans {
         dead_letter(work, &lane, id, expired)?;
         let Some(mut lane) = work.conversation(id.conversation)? else { continue };
-        lane.side_mut(id.role).iter_mut().for_each(|side| side.expiry = rest);
+        if let Some(side) = lane.side_mut(id.role) {
+            side.expiry = rest;
+        }
         work.save(lane);
     }
     Ok(())
@@ -117,7 +119,9 @@ fn scan(
             let is_full = found.expired.len() >= ROWS || bytes >= BYTES;
             if at <= now && number < free {
                 Expiry::add(&mut found.rest, number, now + RECHECK);
-                found.rest.iter_mut().for_each(|rest| rest.is_deferred = true);
+                if let Some(rest) = &mut found.rest {
+                    rest.is_deferred = true;
+                }
             } else if at <= now && !is_full {
                 bytes += run.size_of(index);
                 found.expired.push((number, copy_row(run, work, index)?));
@@ -132,7 +136,9 @@ fn scan(
     }
     // A long lane in mixed order is read whole each time. Leave a millisecond for each further run until the next time.
     let earliest: Instant = now + float(scanned.saturating_sub(RUNS));
-    found.rest.iter_mut().for_each(|rest| rest.at = rest.at.max(earliest));
+    if let Some(rest) = &mut found.rest {
+        rest.at = rest.at.max(earliest);
+    }
     Ok(found)
 }
 
@@ -157,7 +163,9 @@ fn dead_letter(
         let retry = side.retry_of((Class::Received, number));
         if let Some(retry) = retry {
             row = row.with_headers(&retry.headers);
-            retry.error.iter().for_each(|error| message.extend([" The last attempt failed with: ", error]));
+            if let Some(error) = &retry.error {
+                message.extend([" The last attempt failed with: ", error]);
+            }
         }
         let failed = FailedAt {
             queue: Rc::clone(lane.service(id.role)),

@@ -113,7 +113,9 @@ pub(crate) fn settle_as_of(work: &mut UnitOfWork<'_>, staged_at: Option<Instant>
     }
     // A copy, because the earlier pages of a verb do not run again after an interrupt.
     let finished = work.changes.finished.clone();
-    finished.iter().for_each(|one| outcomes::set(work, &one.message, Some(one.state.clone())));
+    for one in &finished {
+        outcomes::set(work, &one.message, Some(one.state.clone()));
+    }
     // Both run before the `?`, so that they share a read phase.
     let noted = cancellations::note(work, &finished, staged_at);
     release::dependents_of(work, &finished).and(noted)?;

@@ -58,7 +58,10 @@ fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
     let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
-    empty.into_iter().try_for_each(|conversation| lane::remove(work, conversation))
+    for conversation in empty {
+        lane::remove(work, conversation)?;
+    }
+    Ok(())
 }
 
 /// Writes pending rows as runs. Returns the order of each endpoint's first new row to receive, held or not.
@@ -179,8 +182,12 @@ fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointI
     work.changes.writes.extend(writes);
     let transmit = [&outgoing.0, &outgoing.1].map(|entry| entry.as_ref().and_then(Due::transmit));
     for [old, new] in [transmit, expiry].into_iter().filter(|[old, new]| old != new) {
-        old.iter().for_each(|due| work.drop_due(due));
-        new.iter().for_each(|due| work.put_due(due, record::empty()));
+        if let Some(due) = &old {
+            work.drop_due(due);
+        }
+        if let Some(due) = &new {
+            work.put_due(due, record::empty());
+        }
     }
     if entries.0 != entries.1 {
         for (entry, is_added) in [(entries.0, false), (entries.1, true)] {

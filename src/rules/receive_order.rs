@@ -48,7 +48,9 @@ pub(crate) fn ready_members(work: &mut UnitOfWork<'_>, queue: u32, group: &str) 
         entries.retain(|entry| entry.side != id);
         let conversation = pass_over(work.stored(id.conversation), &mut problem)?.flatten();
         let entry = conversation.and_then(|conversation| ReadyEntry::of(&conversation, id, queue));
-        entry.filter(|entry| *entry.group == *group).into_iter().for_each(|entry| put(&mut entries, entry));
+        if let Some(entry) = entry.filter(|entry| *entry.group == *group) {
+            put(&mut entries, entry);
+        }
     }
     work.need(entries.iter().map(|entry| entry.side.conversation), [])?;
     Ok(Sides { sides: entries.iter().map(|entry| entry.side).collect(), problem })
@@ -264,7 +266,9 @@ impl ReceiveOrder {
         if self.entries.is_empty() {
             self.entries = entries.into();
         } else {
-            entries.into_iter().for_each(|entry| put(&mut self.entries, entry));
+            for entry in entries {
+                put(&mut self.entries, entry);
+            }
         }
         Ok(())
     }

@@ -285,7 +285,9 @@ pub(crate) fn keep(
 /// Removes and returns an endpoint's retry state, and cancels its wait.
 pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord) -> Option<Retry> {
     let retry = side.retry.take()?;
-    retry.until.into_iter().for_each(|until| work.drop_due(&Due::retry(id, until)));
+    if let Some(until) = retry.until {
+        work.drop_due(&Due::retry(id, until));
+    }
     Some(*retry)
 }
 

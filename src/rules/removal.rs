@@ -35,7 +35,9 @@ impl Marks {
             let Some(side) = lane.side_mut(id.role) else { continue };
             if side.attempt_counts.in_flight.reader == self.reader {
                 side.clear_in_flight(self.applied);
-                side.expiry.iter_mut().filter(|expiry| expiry.is_deferred).for_each(|expiry| expiry.at = work.now);
+                if let Some(expiry) = side.expiry.as_mut().filter(|expiry| expiry.is_deferred) {
+                    expiry.at = work.now;
+                }
                 // Not `save`: nothing visible has changed, so there is no notification.
                 work.changes.set_conversation(id.conversation, Some(lane));
             }

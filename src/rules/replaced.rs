@@ -77,7 +77,9 @@ pub(crate) fn end(work: &mut UnitOfWork<'_>, lane: &Conversation) -> Outcome<boo
     for (class, to) in rows {
         discard::rows(work, lane, class, 0, to)?;
     }
-    old.into_iter().for_each(|one| outcomes::set(work, &one.message, Some(one.state)));
+    for one in old {
+        outcomes::set(work, &one.message, Some(one.state));
+    }
     Ok(true)
 }
 

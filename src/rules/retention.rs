@@ -70,7 +70,9 @@ fn bound_queue(
         return Ok(());
     }
     if next != due {
-        due.into_iter().for_each(|due| work.drop_due(&Queue::due(queue.number, due)));
+        if let Some(due) = due {
+            work.drop_due(&Queue::due(queue.number, due));
+        }
         if let Some(at) = next {
             work.put_due(&Queue::due(queue.number, at), crate::base::Value::list(vec![crate::base::Value::from(1u32)]));
         }

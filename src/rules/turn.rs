@@ -22,14 +22,18 @@ pub(crate) struct SetWaiting {
 
 impl SetWaiting {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
-        self.received.iter().try_for_each(|consume| self.check(work, consume))?;
+        for consume in &self.received {
+            self.check(work, consume)?;
+        }
         for Consume { side: id, .. } in &self.received {
             if self.is_marked_by_another(work, *id)? {
                 continue;
             }
             if !self.is_waiting {
                 let mut taken = Taken::default();
-                self.received.iter().filter(|other| other.side == *id).for_each(|other| other.add_to(&mut taken));
+                for other in self.received.iter().filter(|other| other.side == *id) {
+                    other.add_to(&mut taken);
+                }
                 removal::mark(work, *id, &taken, self.reader)?;
             }
             let Some(mut lane) = work.conversation(id.conversation)? else { continue };

@@ -33,7 +33,9 @@ pub(crate) async fn upgrade(tx: &Tx) -> Result<()> {
             let keys = tx.get_keys(store, &range, Some(PAGE)).await?;
             let records = tx.get_range(store, &range, Some(PAGE), Direction::Forward).await?;
             let lookups = keys.iter().zip(&records).filter_map(|(key, record)| lookup(&key.to_value(), record));
-            lookups.for_each(|(key, record)| tx.put(StoreName::Members, key, record));
+            for (key, record) in lookups {
+                tx.put(StoreName::Members, key, record);
+            }
             let Some(last) = keys.last() else { break };
             range = range.behind(last.clone());
         }

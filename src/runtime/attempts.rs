@@ -21,7 +21,9 @@ use crate::work::{Cached, ChangeSet, Outcome, Purpose, ReadSet, UnitOfWork};
 /// would cost one storage transaction per group.
 pub(crate) async fn lock_next_ready(core: &Core, queue: u32, caller: Caller) {
     // Keeps the locks that were requested during the previous batch, which would be released in the next task.
-    core.heads.predict_groups(queue).iter().for_each(|group| core.locks.share(group, caller.call));
+    for group in &core.heads.predict_groups(queue) {
+        core.locks.share(group, caller.call);
+    }
     while let Some(entry) = core.heads.predict(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
         if !core.locks.is_held_by_another(&entry.group, caller) {
             core.locks.ask(&entry.group, caller.call).await;
@@ -55,6 +57,13 @@ pub(crate) struct Attempts {
     /// How the start of an attempt is counted.
     pub(crate) start: Cell<Attempt>,
     pub(crate) assessment: RefCell<Assessment>,
+}
+
+/// A queue's first attempt in this transaction, once it is counted.
+#[derive(Clone, Copy)]
+struct Counted {
+    queue: u32,
+    is_poison: bool,
 }
 
 impl Attempts {
@@ -107,11 +116,15 @@ impl Attempts {
         let mut driver = Driver { catalog, ..Driver::new(reader.core, reader.tx, &mut reads, &mut changes) };
         let begin = |work: &mut UnitOfWork<'_>| {
             work.need(late.iter().map(|(late, _)| late.conversation), [])?;
-            late.iter().try_for_each(|(late, order)| receive_order::correct(work, *late, *order))?;
+            for (late, order) in late {
+                receive_order::correct(work, *late, *order)?;
+            }
             let counted = self.count_begin(work, side)?;
-            if counted.is_none_or(|(_, is_poison)| !is_poison) {
-                let mut taken = removal::to_mark(consumes).filter_map(|id| Some((id, reader.changes.taken.get(&id)?)));
-                taken.try_for_each(|(id, taken)| removal::mark(work, id, taken, self.reader))?;
+            if counted.is_none_or(|counted| !counted.is_poison) {
+                let taken = removal::to_mark(consumes).filter_map(|id| Some((id, reader.changes.taken.get(&id)?)));
+                for (id, taken) in taken {
+                    removal::mark(work, id, taken, self.reader)?;
+                }
             }
             Ok(counted)
         };
@@ -119,12 +132,12 @@ impl Attempts {
         driver.hand_over().await?;
         reader.core.speculation.forget();
         self.note_marks(consumes);
-        let Some((queue, is_poison)) = counted else { return Ok(None) };
+        let Some(Counted { queue, is_poison }) = counted else { return Ok(None) };
         let catalog = driver.catalog;
         Ok(Some(Begun { queue, side, is_poison, notification: changes.notification, catalog }))
     }
 
-    fn count_begin(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<Option<(u32, bool)>> {
+    fn count_begin(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<Option<Counted>> {
         let conversation = work.conversation(id.conversation)?;
         let Some(service) = conversation.and_then(|conversation| Some(conversation.side(id.role)?.service)) else {
             return Ok(None);
@@ -133,7 +146,7 @@ impl Attempts {
         if self.first.borrow().contains_key(&queue) {
             return Ok(None);
         }
-        Ok(Some((queue, count(work, id, self.start.get())?)))
+        Ok(Some(Counted { queue, is_poison: count(work, id, self.start.get())? }))
     }
 
     /// Called once [`Self::begin`] is committed. Fails if the messages were poison and the queue was switched off.
@@ -152,7 +165,9 @@ impl Attempts {
 
     /// Records the attempt that a `ReceiveNext` on `queue` has stored.
     pub(crate) fn begun_next(&self, queue: u32, consumes: &[Consume]) {
-        consumes.first().into_iter().for_each(|first| _ = self.first.borrow_mut().insert(queue, first.side));
+        if let Some(first) = consumes.first() {
+            self.first.borrow_mut().insert(queue, first.side);
+        }
         self.note_marks(consumes);
     }
 

@@ -52,12 +52,16 @@ impl Core {
     ) -> Outcome<(Vec<Done>, Box<ChangeSet>, Rc<Catalog>)> {
         self.check_database(tx).await?;
         let (mut reads, mut changes) = (ReadSet::default(), Box::<ChangeSet>::default());
-        forecasts.iter().for_each(|forecast| forecast.prefetch(&mut reads));
+        for forecast in forecasts {
+            forecast.prefetch(&mut reads);
+        }
         for command in batch {
             command.verb.prefetch(self, &mut reads);
             if let Purpose::CommitOf(transaction) = command.purpose {
                 let leased = self.locks.leases_of(transaction);
-                leased.iter().for_each(|(group, _)| reads.want(StoreName::Meta, lease::key(group)));
+                for (group, _) in &leased {
+                    reads.want(StoreName::Meta, lease::key(group));
+                }
             }
         }
         let bytes = batch.iter().map(|command| command.verb.size()).sum();

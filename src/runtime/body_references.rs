@@ -63,7 +63,9 @@ fn references_after(writes: &[Change], locations: &Map<Key, Key>) -> Vec<Referen
             && let Some((first, last)) = range.ends()
         {
             let inside = rows.range(first..=last).map(|(row, _)| row).filter(|row| range.contains(row));
-            inside.cloned().collect::<Vec<_>>().iter().for_each(|row| _ = rows.remove(row));
+            for row in &inside.cloned().collect::<Vec<_>>() {
+                rows.remove(row);
+            }
         }
     }
     rows.iter().map(|(row, location)| Reference { row: row.clone(), location: location.clone() }).collect()

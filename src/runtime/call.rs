@@ -80,7 +80,7 @@ pub(crate) async fn with_groups<T>(
             Interrupt::GroupHeld(_) => {}
             _ => return Err(interrupt.into()),
         }
-        let elsewhere = core.locks.passed(call).filter(|(_, elsewhere)| *elsewhere);
+        let elsewhere = core.locks.passed_elsewhere(call);
         core.watch_holders(call);
         // A waiting call keeps no groups except those of its transaction.
         core.locks.finish(call);
@@ -89,7 +89,7 @@ pub(crate) async fn with_groups<T>(
         let is_over = if core.locks.releases() == releases {
             let released = core.locks.released().map(|_| false).boxed_local();
             let mut wakers = vec![deadline.map(|()| true).boxed_local(), released];
-            if let Some((group, _)) = &elsewhere {
+            if let Some(group) = &elsewhere {
                 wakers.push(core.locks.wait(group, call).map(|()| false).boxed_local());
             }
             select_all(wakers).await.0

@@ -167,7 +167,9 @@ impl Core {
                     {
                         parts.push(part);
                     } else if part.len() == 1 || (error.is_storage() && !error.may_be_file()) {
-                        part.into_iter().for_each(|command| drop(command.answer.send(Err(error.clone().into()))));
+                        for command in part {
+                            drop(command.answer.send(Err(error.clone().into())));
+                        }
                     } else {
                         // In order: what was issued first is committed first.
                         let second = part.split_off(part.len() / 2);
@@ -251,7 +253,9 @@ impl Core {
                     retried = true;
                     // The successors' reads may be the cause, and must not fail the commits before them.
                     forecasts.clear();
-                    batch.iter().for_each(|command| command.is_skipped.set(command.is_successor()));
+                    for command in batch {
+                        command.is_skipped.set(command.is_successor());
+                    }
                 }
                 Err(interrupt) => return Err(interrupt.into()),
             }

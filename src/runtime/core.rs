@@ -113,7 +113,9 @@ impl Core {
         }
         crate::runtime::sweeper::resume(self);
         self.start_reserve();
-        due.into_iter().for_each(|at| self.poll_by(at));
+        if let Some(at) = due {
+            self.poll_by(at);
+        }
     }
 
     /// After a reconnection, checks that the database is still the one that was opened. The browser may have evicted it.
@@ -132,7 +134,9 @@ impl Core {
         let on_lost = self.on_lost.take();
         // A suspended page has no connection, so it gets no event when another context deletes the database.
         let was_deleted = known_closings != closings;
-        on_lost.into_iter().for_each(|lost| lost(was_deleted));
+        if let Some(lost) = on_lost {
+            lost(was_deleted);
+        }
         if was_deleted {
             return Err(Error::closed());
         }
@@ -182,7 +186,9 @@ impl Core {
     /// Rolls back the matching transactions, which can no longer commit.
     pub(crate) fn lose(&self, loss: Loss, is_meant: impl Fn(&Transaction) -> bool) {
         let lost = self.transactions();
-        lost.iter().filter(|transaction| is_meant(transaction)).for_each(|transaction| transaction.lose(loss));
+        for transaction in lost.iter().filter(|transaction| is_meant(transaction)) {
+            transaction.lose(loss);
+        }
     }
 
     pub(crate) fn listen(&self, listener: Listener) -> u64 {
@@ -201,7 +207,9 @@ impl Core {
         self.wake.notify(&notification.queues);
         // A copy: a listener may open or close brokers.
         let listeners = self.listeners.borrow().clone();
-        listeners.iter().for_each(|(_, listener)| listener(notification));
+        for (_, listener) in &listeners {
+            listener(notification);
+        }
     }
 
     /// Reports a critical error, one that no message caused, to the brokers of all contexts.
@@ -215,7 +223,9 @@ impl Core {
         if !notification.is_empty() {
             (self.host.wake)(notification);
             self.publish_locally(notification);
-            notification.due.into_iter().for_each(|at| self.poll_by(at));
+            if let Some(at) = notification.due {
+                self.poll_by(at);
+            }
             if notification.hop {
                 self.wake_store_poller();
             }
@@ -238,7 +248,11 @@ impl Core {
     pub(crate) fn count(&self, whose: Option<&Rc<Tally>>, counts: &Counts) {
         match whose {
             Some(tally) => tally.add(counts),
-            None => self.tallies.borrow().iter().filter_map(Weak::upgrade).for_each(|tally| tally.add(counts)),
+            None => {
+                for tally in self.tallies.borrow().iter().filter_map(Weak::upgrade) {
+                    tally.add(counts);
+                }
+            }
         }
     }
 }

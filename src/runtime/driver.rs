@@ -57,7 +57,9 @@ impl<'a> Driver<'a> {
         self.run(Purpose::Commit, flush).await?;
         let writes = body_references::resolve(self.tx, std::mem::take(&mut self.changes.writes)).await?;
         let writes = range_deletes::merge(self.tx, writes).await?;
-        writes.into_iter().for_each(|change| self.tx.apply(change));
+        for change in writes {
+            self.tx.apply(change);
+        }
         self.changes.handed_over();
         self.reads.clear();
         Ok(())

@@ -160,7 +160,9 @@ impl Core {
 
     /// Asks hidden leaders to hand over the roles that this context waits for, if it is visible.
     pub(crate) fn ask_for_roles(&self) {
-        self.roles().iter().for_each(|role| self.ask_for(role));
+        for role in &self.roles() {
+            self.ask_for(role);
+        }
     }
 
     fn ask_for(&self, role: &Election) {
@@ -172,7 +174,9 @@ impl Core {
 
     /// Offers this context's roles to visible candidates, if it is hidden.
     pub(crate) fn offer_roles(&self) {
-        self.roles().iter().for_each(|role| self.offer(role));
+        for role in &self.roles() {
+            self.offer(role);
+        }
     }
 
     fn offer(&self, role: &Election) {

@@ -40,7 +40,9 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forec
             let is_wanted = |group: &&Rc<str>| core.locks.is_wanted(group, Caller { call, transaction: None });
             let wanted: Vec<_> = groups.filter(is_wanted).filter(|group| !asked.contains(group)).cloned().collect();
             if wanted.is_empty() || !core.locks.are_asked_for_cheaply() {
-                forecast.candidates.iter().for_each(|candidate| core.locks.share(&candidate.group, call));
+                for candidate in &forecast.candidates {
+                    core.locks.share(&candidate.group, call);
+                }
                 forecasts.push(forecast);
                 break;
             }

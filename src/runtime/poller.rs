@@ -180,7 +180,9 @@ impl Core {
         // A failed read is repeated after the next sleep. Only polls report errors.
         let Ok((due, stamp)) = first.await else { return };
         self.stamp_ages.note(stamp, &*self.host.clock);
-        due.into_iter().for_each(|at| self.poll_by(at));
+        if let Some(at) = due {
+            self.poll_by(at);
+        }
     }
 
     async fn poll_some(self: &Rc<Self>, which: Which, rows: usize) -> Result<Polled> {
@@ -271,7 +273,9 @@ async fn run(core: Weak<Core>) {
                 pause = 0.0;
                 // Skip the sleep between two productive polls: on a hidden page it may last a minute.
                 is_more = polled.moved > 0 && polled.next.is_some_and(|next| next <= this.host.clock.now());
-                polled.next.into_iter().for_each(|next| this.poll_by(next));
+                if let Some(next) = polled.next {
+                    this.poll_by(next);
+                }
                 match polled.problem {
                     // The other rows go on meanwhile.
                     Some(problem) => {

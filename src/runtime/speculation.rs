@@ -29,10 +29,14 @@ impl Records {
     /// Adds the stored records of `changes`.
     fn with(mut self, changes: &ChangeSet) -> Self {
         for (number, cached) in changes.conversations.iter() {
-            cached.stored.iter().for_each(|stored| _ = self.conversations.insert(*number, stored.clone()));
+            if let Some(stored) = &cached.stored {
+                self.conversations.insert(*number, stored.clone());
+            }
         }
         for (number, cached) in changes.queues.iter() {
-            cached.stored.iter().for_each(|stored| _ = self.queues.insert(*number, stored.clone()));
+            if let Some(stored) = &cached.stored {
+                self.queues.insert(*number, stored.clone());
+            }
         }
         self
     }

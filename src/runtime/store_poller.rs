@@ -112,7 +112,9 @@ impl StorePoller {
     /// Wakes all tasks, whatever they are waiting for.
     pub(crate) fn notify(&self) {
         self.wake.notify();
-        Job::ALL.into_iter().for_each(|job| self.state(job).wake.notify());
+        for job in Job::ALL {
+            self.state(job).wake.notify();
+        }
     }
 
     /// Wakes the fetch job, because the store has new messages.

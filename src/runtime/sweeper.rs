@@ -87,7 +87,9 @@ async fn sweep_slice(tx: &Tx) -> Result<bool> {
 
 async fn delete_bodies(tx: &Tx, rows: Range) -> Result<()> {
     let writes = body_references::resolve(tx, vec![Change::DeleteRange(StoreName::Bodies, rows)]).await?;
-    writes.into_iter().for_each(|change| tx.apply(change));
+    for change in writes {
+        tx.apply(change);
+    }
     Ok(())
 }
 

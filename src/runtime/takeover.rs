@@ -30,7 +30,9 @@ impl Core {
     pub(crate) fn watch_holders(self: &Rc<Self>, call: u64) {
         // Another call of this context may have got the group since.
         let elsewhere = self.locks.elsewhere(call).into_iter().filter(|group| !self.locks.is_held_here(group));
-        elsewhere.for_each(|group| self.watch_holder(group));
+        for group in elsewhere {
+            self.watch_holder(group);
+        }
     }
 
     /// Watches the holder of a group's or a role's lock, unless that is done already.

@@ -42,7 +42,9 @@ impl QueueNotifier {
         let (woken, others) = self.0.take().into_iter().partition(|(queue, _)| is_meant(queue));
         self.0.replace(others);
         let woken: Vec<(Rc<str>, oneshot::Sender<()>)> = woken;
-        woken.into_iter().for_each(|(_, listener)| _ = listener.send(()));
+        for (_, listener) in woken {
+            _ = listener.send(());
+        }
     }
 }
 
@@ -68,7 +70,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
         if cancelled.is_some_and(|cancelled| cancelled()) {
             return Err(aborted());
         }
-        let passed = core.locks.passed(call);
+        let elsewhere = core.locks.passed_elsewhere(call);
         core.locks.finish(call);
         let deadline = deadline.get_or_insert_with(|| core.host.timer.sleep(wait.timeout));
         let mut wakers: Vec<LocalBoxFuture<'_, bool>> = vec![
@@ -77,7 +79,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
             released.map(|_| false).boxed_local(),
             core.host.timer.sleep(POLL).map(|()| false).boxed_local(),
         ];
-        if let Some((group, true)) = &passed {
+        if let Some(group) = &elsewhere {
             wakers.push(core.locks.wait(group, call).map(|()| false).boxed_local());
         }
         if select_all(wakers).await.0 {

@@ -101,7 +101,10 @@ impl Tx {
     /// Issues the writes now, instead of before the next read or the commit.
     pub(crate) fn flush(&self) -> Result<()> {
         let changes = self.changes.take();
-        changes.into_iter().try_for_each(|change| self.session.write(change))
+        for change in changes {
+            self.session.write(change)?;
+        }
+        Ok(())
     }
 
     async fn counted<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {

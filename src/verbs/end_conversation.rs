@@ -229,7 +229,9 @@ fn discard_pending(
 ) -> Outcome<u64> {
     let id = conversation.id_of(role);
     let received = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
-    side.timers.iter().for_each(|timer| work.drop_timer(&Due::timer(id, timer), side.has_bodies));
+    for timer in &side.timers {
+        work.drop_timer(&Due::timer(id, timer), side.has_bodies);
+    }
     if let Some(side) = conversation.side_mut(role) {
         poison::settle(work, side)?;
         recoverability::forget(work, id, side);

@@ -26,7 +26,9 @@ pub(crate) fn end_lane(
         poison::settle(work, side)?;
     }
     side.clear_in_flight(None);
-    side.timers.iter().for_each(|timer| work.drop_timer(&Due::timer(id, timer), side.has_bodies));
+    for timer in &side.timers {
+        work.drop_timer(&Due::timer(id, timer), side.has_bodies);
+    }
     let taken = work.changes.taken.get(&id).cloned().unwrap_or_default();
     // DialogTimers end with this conversation. Rows redriven from the error queue count as unread.
     let (returned, timers): (Vec<_>, Vec<_>) =

@@ -32,6 +32,7 @@ pub(crate) mod relay;
 pub(crate) mod send;
 pub(crate) mod timer;
 pub(crate) mod transmit;
+mod wait;
 
 pub(crate) use begin_dialog::{BeginDialog, Begun, ConversationInfo};
 pub(crate) use change_delayed::{Cancel, Reschedule};
@@ -46,6 +47,7 @@ pub(crate) use receive::ReceiveOptions;
 pub(crate) use redrive::{FailedFilter, Redrive};
 pub(crate) use send::Send;
 pub(crate) use timer::{BeginTimer, TimerOptions};
+pub(crate) use wait::{MaybeNothing, Wait};
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -178,22 +180,12 @@ pub(crate) enum Answer {
     More(Rc<Verb>),
 }
 
-impl MaybeNothing for Answer {
-    fn is_nothing(&self) -> bool {
-        match self {
-            Self::Received(rows, _) => rows.is_empty(),
-            Self::Group(group) => group.is_none(),
-            _ => false,
-        }
-    }
-}
-
 impl Verb {
     /// Validates the arguments, without reading anything.
     pub(crate) fn check(&self) -> Result<()> {
         match self {
             Self::Receive(_, options, _) => options.check(),
-            Self::Send(send) => send.delay.map_or(Ok(()), |delay| delay.check(0.0)),
+            Self::Send(Send { delay: Some(delay), .. }) => delay.check(0.0),
             Self::Enqueue(enqueue) => enqueue.check(),
             Self::Cancel(cancel) => cancel.check(),
             Self::Reschedule(reschedule) => reschedule.check(),
@@ -386,17 +378,4 @@ impl Verb {
             _ => 0.0,
         }
     }
-}
-
-/// A long poll on a queue.
-#[derive(Clone, Debug)]
-pub(crate) struct Wait {
-    pub(crate) queue: Rc<str>,
-    /// In milliseconds.
-    pub(crate) timeout: f64,
-}
-
-/// A result that may be empty, in which case a long poll keeps waiting.
-pub(crate) trait MaybeNothing {
-    fn is_nothing(&self) -> bool;
 }

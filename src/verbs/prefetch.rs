@@ -26,7 +26,9 @@ impl Verb {
                     let retains =
                         |queue: &u32| context.catalog().queue_by_number(*queue).is_some_and(|own| own.retention);
                     let own = own.filter(|queue| peer.is_none() || retains(queue));
-                    own.into_iter().chain(peer).for_each(|queue| reads.want_queue(queue));
+                    for queue in own.into_iter().chain(peer) {
+                        reads.want_queue(queue);
+                    }
                 }
             }
             Self::Enqueue(enqueue) => enqueue.prefetch(context, reads),
@@ -36,30 +38,35 @@ impl Verb {
                     .records
                     .first()
                     .and_then(|first| Some(context.catalog().queues.get(&first.record.queue)?.number));
-                first.into_iter().for_each(|queue| reads.want_queue(queue));
+                if let Some(queue) = first {
+                    reads.want_queue(queue);
+                }
             }
             Self::Pending(change) => {
-                context
-                    .catalog()
-                    .queues
-                    .get(&change.queue)
-                    .into_iter()
-                    .for_each(|queue| reads.want_queue(queue.number));
+                if let Some(queue) = context.catalog().queues.get(&change.queue) {
+                    reads.want_queue(queue.number);
+                }
             }
             Self::Move(Move { handle, to: Destination::Conversation(to) | Destination::Named(to) }) => {
                 for side in [handle, to].into_iter().filter_map(|handle| named(handle)) {
                     reads.want_conversation(side.conversation);
-                    context.endpoint_queues.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
+                    if let Some(queue) = context.endpoint_queues.get(side) {
+                        reads.want_queue(queue);
+                    }
                 }
             }
             Self::BeginTimer(timer) => {
-                named(timer.handle()).into_iter().for_each(|side| reads.want_conversation(side.conversation));
+                if let Some(side) = named(timer.handle()) {
+                    reads.want_conversation(side.conversation);
+                }
             }
             Self::End(end) => {
                 if let Some(side) = named(&end.handle) {
                     reads.want_conversation(side.conversation);
                     let queues = [side, side.peer()].map(|side| context.endpoint_queues.get(side));
-                    queues.into_iter().flatten().for_each(|queue| reads.want_queue(queue));
+                    for queue in queues.into_iter().flatten() {
+                        reads.want_queue(queue);
+                    }
                 }
             }
             Self::Receive(name, options, _) => {
@@ -69,21 +76,35 @@ impl Verb {
                     None => queue.and_then(|queue| context.heads.predict(queue)).map(|entry| entry.side),
                 };
                 let own = side.and_then(|side| context.endpoint_queues.get(side));
-                queue.or(own).into_iter().for_each(|queue| reads.want_queue(queue));
-                side.into_iter().for_each(|side| reads.want_conversation(side.conversation));
+                if let Some(queue) = queue.or(own) {
+                    reads.want_queue(queue);
+                }
+                if let Some(side) = side {
+                    reads.want_conversation(side.conversation);
+                }
             }
             Self::CheckGroupState(read) => reads.want(StoreName::Members, membership::state_key(&read.group)),
             Self::Consume(consumes, _) => {
-                consumes.iter().for_each(|consume| prefetch_endpoint(context, reads, consume.side))
+                for consume in consumes {
+                    prefetch_endpoint(context, reads, consume.side);
+                }
             }
             Self::Verdicts(verdicts, _) => {
                 for item in &verdicts.items {
                     prefetch_endpoint(context, reads, item.row.side);
                 }
             }
-            Self::Attempts(sides, ..) => sides.iter().for_each(|side| prefetch_endpoint(context, reads, *side)),
+            Self::Attempts(sides, ..) => {
+                for side in sides {
+                    prefetch_endpoint(context, reads, *side);
+                }
+            }
             Self::Deliver(deliver) => deliver.prefetch(&context.catalog(), reads),
-            Self::All(verbs, _) => verbs.iter().for_each(|verb| verb.prefetch(context, reads)),
+            Self::All(verbs, _) => {
+                for verb in verbs {
+                    verb.prefetch(context, reads);
+                }
+            }
             _ => {}
         }
     }
@@ -121,5 +142,7 @@ impl Verb {
 
 fn prefetch_endpoint(context: &Context, reads: &mut ReadSet, side: EndpointId) {
     reads.want_conversation(side.conversation);
-    context.endpoint_queues.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
+    if let Some(queue) = context.endpoint_queues.get(side) {
+        reads.want_queue(queue);
+    }
 }

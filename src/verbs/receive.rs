@@ -180,7 +180,9 @@ fn add_precedents(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: 
 
 /// Records what a transaction has received, so that its later calls do not get the same rows.
 pub(crate) fn note_received(changes: &mut ChangeSet, consumes: &[Consume]) {
-    consumes.iter().for_each(|consume| changes.taken.change(consume.side, |taken| consume.add_to(taken)));
+    for consume in consumes {
+        changes.taken.change(consume.side, |taken| consume.add_to(taken));
+    }
 }
 
 fn own_queue(work: &mut UnitOfWork<'_>, handle: &str) -> Outcome<QueueDefinition> {

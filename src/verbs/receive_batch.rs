@@ -146,7 +146,9 @@ impl Plan {
             }
             Ok(())
         })?;
-        received.consumes.iter().try_for_each(|consume| work.lock(&consume.group))?;
+        for consume in &received.consumes {
+            work.lock(&consume.group)?;
+        }
         Ok(received)
     }
 }

@@ -46,7 +46,9 @@ impl ReceiveNext {
         poison::count(work, first, Attempt::Begun)?;
         for side in removal::to_mark(&received.consumes) {
             let mut taken = Taken::default();
-            received.consumes.iter().filter(|of| of.side == side).for_each(|consume| consume.add_to(&mut taken));
+            for consume in received.consumes.iter().filter(|of| of.side == side) {
+                consume.add_to(&mut taken);
+            }
             removal::mark(work, side, &taken, self.reader)?;
         }
         Ok(received)
@@ -126,7 +128,9 @@ impl Forecast {
         reads.want_queue(self.queue);
         for Candidate { side, runs, .. } in self.candidates.iter().chain(&self.later) {
             reads.want_conversation(side.conversation);
-            runs.iter().for_each(|(from, count)| run_reader::want_runs(reads, *side, *from, *count));
+            if let Some((from, count)) = runs {
+                run_reader::want_runs(reads, *side, *from, *count);
+            }
         }
     }
 

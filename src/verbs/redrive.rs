@@ -199,7 +199,9 @@ impl Candidate {
             work.changes.notification.failed.push(failed.notification(text(row.id)));
             return Ok(false);
         };
-        conversation.message(row.id).iter().for_each(|message| outcomes::set(work, message, None));
+        if let Some(message) = &conversation.message(row.id) {
+            outcomes::set(work, message, None);
+        }
         end_lane(work, conversation, 0, true)?;
         match (failed.was_delayed, Lane::of(&target)) {
             // A message that never arrived is sent again.

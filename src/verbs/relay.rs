@@ -204,7 +204,9 @@ impl Relay {
             handoff::names(work)?;
         }
         let awaited: Vec<_> = self.records.iter().flat_map(|staged| &staged.after).collect();
-        awaited.iter().for_each(|key| cancellations::prefetch(work, &key.queue));
+        for key in &awaited {
+            cancellations::prefetch(work, &key.queue);
+        }
         link::read_ahead(work, &awaited)?;
         work.need([], [])
     }
@@ -335,14 +337,17 @@ fn is_refusal(error: &Error) -> bool {
 fn cancel_key(work: &mut UnitOfWork<'_>, staged: &Staged, enqueue: &Enqueue) -> Outcome<bool> {
     let problem = match cancel::check_store(work).and_then(|()| Scope::of(work, &enqueue.queue)) {
         Ok(scope) => {
-            enqueue.options.key.iter().try_for_each(|key| cancel::key(work, &scope, key).map(drop))?;
+            if let Some(key) = &enqueue.options.key {
+                cancel::key(work, &scope, key)?;
+            }
             None
         }
         Err(Interrupt::Failed(error)) if is_refusal(&error) => Some(Thrown::from(&error)),
         Err(interrupt) => return Err(interrupt),
     };
     finish::settle_as_of(work, Some(staged.at))?;
-    problem.map_or(Ok(true), |problem| dead_letter(work, enqueue, &problem, false))
+    let Some(problem) = problem else { return Ok(true) };
+    dead_letter(work, enqueue, &problem, false)
 }
 
 /// Moves the messages to the error queue. An invalid one is quarantined, because a redrive would skip its validation.

@@ -98,7 +98,9 @@ impl BeginTimer {
         if before.is_none() && begun.is_none() {
             return Ok(());
         }
-        before.iter().for_each(|timer| work.drop_timer(&Due::timer(id, timer), side.has_bodies));
+        if let Some(timer) = &before {
+            work.drop_timer(&Due::timer(id, timer), side.has_bodies);
+        }
         if let Some(timer) = &begun {
             side.has_bodies |= self.options.body.is_large();
             work.put_timer(id, timer, &self.options.body, Countdown::new(timer.at - work.now));

@@ -94,7 +94,9 @@ pub(super) fn enqueue(
 ) -> Result<(Verb, JsValue)> {
     let mut messages = columns.messages(&mut || core.host.ids.uuid())?;
     let headers = (!headers.is_undefined()).then(|| Part::from(Value(headers)));
-    messages.iter_mut().for_each(|message| message.headers.clone_from(&headers));
+    for message in &mut messages {
+        message.headers.clone_from(&headers);
+    }
     let ids = ids(&messages);
     let (options, pending, after) = enqueue_options(options)?;
     let enqueue = Enqueue::new(queue.into(), messages, (options, pending), after);

@@ -24,7 +24,9 @@ impl RawBroker {
     /// Removes a route.
     #[wasm_bindgen(js_name = removeRoute)]
     pub fn remove_route(&self, number: f64) {
-        number.to_u64().into_iter().for_each(|number| self.member.remove_route(number));
+        if let Some(number) = number.to_u64() {
+            self.member.remove_route(number);
+        }
     }
 
     /// Makes a route resend the messages that were accepted but not acknowledged.

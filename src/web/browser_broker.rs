@@ -39,7 +39,11 @@ impl BrowserBroker {
             let Some(listeners) = weak.upgrade().filter(|_| !queues.is_empty()) else { return };
             let listeners = listeners.borrow().clone();
             // In a separate task, so that no application code runs inside a commit.
-            spawn_local(async move { listeners.iter().for_each(|listener| listener(&queues)) });
+            spawn_local(async move {
+                for listener in &listeners {
+                    listener(&queues);
+                }
+            });
         };
         let callbacks = Callbacks::new(on_notification, drop);
         let member = registry::join(name, &Settings::default(), Given::default(), callbacks).await?;

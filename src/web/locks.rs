@@ -77,7 +77,9 @@ struct Waiting(Option<AbortController>);
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        self.0.iter().for_each(AbortController::abort);
+        if let Some(controller) = &self.0 {
+            controller.abort();
+        }
     }
 }
 
@@ -143,7 +145,9 @@ impl WebLocks {
                 drop(sender.take());
                 is_over.set(true);
                 let waiting = releasing.borrow_mut().remove(&*name);
-                waiting.into_iter().flatten().for_each(|waiter| _ = waiter.send(()));
+                for waiter in waiting.into_iter().flatten() {
+                    _ = waiter.send(());
+                }
                 let on_lost = on_lost.borrow().clone();
                 if let Some(on_lost) = on_lost.filter(|_| outcome.is_err() && was_granted.get()) {
                     on_lost(&name);

@@ -36,12 +36,16 @@ impl Page {
 
     fn wake(&self) {
         let connection = self.connection.borrow().upgrade();
-        connection.into_iter().for_each(|connection| connection.wake_up());
+        if let Some(connection) = connection {
+            connection.wake_up();
+        }
     }
 
     fn set(&self, is_suspended: bool) {
         self.is_suspended.set(is_suspended);
         let connection = self.connection.borrow().upgrade();
-        connection.iter().for_each(|connection| if is_suspended { connection.suspend() } else { connection.restore() });
+        if let Some(connection) = &connection {
+            if is_suspended { connection.suspend() } else { connection.restore() }
+        }
     }
 }

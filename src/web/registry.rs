@@ -95,7 +95,11 @@ pub(crate) async fn join(name: &str, settings: &Settings, given: Given, callback
                 connection.check_same(settings, &given)?;
                 return Ok(connection.join(settings, callbacks));
             }
-            Some(Err(receiver)) => receiver.await.map_or(Ok(()), Err)?,
+            Some(Err(receiver)) => {
+                if let Ok(error) = receiver.await {
+                    return Err(error);
+                }
+            }
             None => {
                 // Listen first, because the page may be suspended while the connection opens.
                 let page = Rc::new(Page::default());
@@ -111,7 +115,9 @@ pub(crate) async fn join(name: &str, settings: &Settings, given: Given, callback
                 if let (Some(Entry::Opening(waiting)), Err(error)) = (before, &connection)
                     && matches!(error.code(), ErrorCode::UpgradeBlocked | ErrorCode::StorageUnavailable)
                 {
-                    waiting.into_iter().for_each(|waiter| _ = waiter.send(error.clone()));
+                    for waiter in waiting {
+                        _ = waiter.send(error.clone());
+                    }
                 }
                 return Ok(connection?.join(settings, callbacks));
             }
@@ -144,7 +150,7 @@ impl Connection {
         };
         let is_shared = settings.storage != Storage::Memory;
         let database = name.to_owned();
-        let wake = Rc::new(RefCell::new(is_shared.then(|| open_channel(name))));
+        let wake = Rc::new(RefCell::new(if is_shared { Some(open_channel(name)) } else { None }));
         let notified = Rc::clone(&wake);
         let host = Host {
             name: name.into(),
@@ -262,7 +268,9 @@ impl Connection {
     /// Publishes pending notifications and processes whatever is due.
     pub(crate) fn wake_up(&self) {
         // A page that is hidden may be about to close.
-        self.wake.borrow().iter().for_each(Wake::flush);
+        if let Some(wake) = &*self.wake.borrow() {
+            wake.flush();
+        }
         self.root.wake();
     }
 

@@ -89,11 +89,13 @@ impl Wake {
 impl Outbox {
     fn post(self: &Rc<Self>) {
         let notification = self.waiting.take();
-        let pause = (!notification.is_empty()).then(|| {
+        let pause = if notification.is_empty() {
+            None
+        } else {
             self.send(&notification);
             let (outbox, length) = (Rc::clone(self), merge_delay(&notification));
-            (Timeout::new(length, move || outbox.post()), length)
-        });
+            Some((Timeout::new(length, move || outbox.post()), length))
+        };
         self.pause.replace(pause);
     }
 

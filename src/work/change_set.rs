@@ -174,8 +174,12 @@ impl ChangeSet {
 
     /// Marks all changes as stored, after they were applied to the storage transaction.
     pub(crate) fn handed_over(&mut self) {
-        self.conversations.values_mut().for_each(Cached::handed_over);
-        self.queues.iter_mut().for_each(|(_, cached)| cached.handed_over());
+        for cached in self.conversations.values_mut() {
+            cached.handed_over();
+        }
+        for (_, cached) in self.queues.iter_mut() {
+            cached.handed_over();
+        }
         self.delayed.clear();
         self.members.clear();
         self.outcomes.clear();

@@ -25,7 +25,10 @@ impl UnitOfWork<'_> {
         if let Some(wanted) = groups.iter().find(wanted) {
             return Err(Interrupt::NeedsLock(Rc::clone(wanted).into()));
         }
-        groups.iter().try_for_each(|group| self.lock(group))
+        for group in groups {
+            self.lock(group)?;
+        }
+        Ok(())
     }
 
     /// Interrupts until the origin-wide locks of these groups have been requested.
@@ -37,7 +40,9 @@ impl UnitOfWork<'_> {
 
     /// [`Self::is_free`], after the transaction has borrowed the group if `reservation` holds it.
     pub(crate) fn borrow(&self, group: &Rc<str>, reservation: u64) -> bool {
-        self.caller().transaction.into_iter().for_each(|part| self.context.locks.lend(group, reservation, part));
+        if let Some(part) = self.caller().transaction {
+            self.context.locks.lend(group, reservation, part);
+        }
         self.is_free(group)
     }
 

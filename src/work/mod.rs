@@ -128,14 +128,12 @@ impl UnitOfWork<'_> {
         conversations: impl IntoIterator<Item = u64>,
         queues: impl IntoIterator<Item = u32>,
     ) -> Outcome<()> {
-        conversations
-            .into_iter()
-            .filter(|number| !self.changes.has_read(*number))
-            .for_each(|number| self.reads.want_conversation(number));
-        queues
-            .into_iter()
-            .filter(|number| !self.changes.queues.contains_key(number))
-            .for_each(|number| self.reads.want_queue(number));
+        for number in conversations.into_iter().filter(|number| !self.changes.has_read(*number)) {
+            self.reads.want_conversation(number);
+        }
+        for number in queues.into_iter().filter(|number| !self.changes.queues.contains_key(number)) {
+            self.reads.want_queue(number);
+        }
         if self.reads.is_complete() { Ok(()) } else { Err(Interrupt::NeedsRead) }
     }
 

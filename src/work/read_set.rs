@@ -184,8 +184,12 @@ impl ReadSet {
         let others = all.len();
         all.extend(span.map(|span| Request::Range(StoreName::Conversations.into(), span, None, Direction::Forward)));
         let spans = all.len() - others;
-        conversations.iter().for_each(|number| all.push(Request::Get(StoreName::Conversations, float(*number).into())));
-        queues.iter().for_each(|number| all.push(Request::Get(StoreName::Queues, Key::from(*number))));
+        for number in &conversations {
+            all.push(Request::Get(StoreName::Conversations, float(*number).into()));
+        }
+        for number in &queues {
+            all.push(Request::Get(StoreName::Queues, Key::from(*number)));
+        }
 
         let mut answers = pipeline(all.iter().map(|request| ask(tx, request))).await?.into_iter();
         let mut next = || answers.next().unwrap_or_default();
@@ -203,7 +207,9 @@ impl ReadSet {
             }
             self.has_tried_span = !self.conversations.is_empty();
         }
-        conversations.iter().for_each(|number| changes.read_conversation(*number, next().first()));
+        for number in &conversations {
+            changes.read_conversation(*number, next().first());
+        }
         for number in queues {
             let queue = next().first().map(|record| Queue::from_record(number, record)).transpose()?;
             changes.queues.insert(number, Cached::read(queue));
@@ -273,7 +279,9 @@ async fn walk(tx: &Tx, passes: bool, see: &mut dyn FnMut(&Conversation, Role, &E
                 conversation => conversation?,
             };
             for role in [Role::Initiator, Role::Target] {
-                conversation.side(role).into_iter().for_each(|side| see(&conversation, role, side));
+                if let Some(side) = conversation.side(role) {
+                    see(&conversation, role, side);
+                }
             }
         }
         match keys.last() {

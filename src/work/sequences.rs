@@ -33,7 +33,10 @@ impl UnitOfWork<'_> {
                 *wanted.entry(self.queue_of(service)?.number).or_default() += rows;
             }
         }
-        wanted.iter().try_for_each(|(number, count)| self.reserve_orders(*number, *count))
+        for (number, count) in wanted.iter() {
+            self.reserve_orders(*number, *count)?;
+        }
+        Ok(())
     }
 
     /// Ensures that a queue has `count` order numbers left.

@@ -45,7 +45,11 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
 /// The reference is weak, because only the garbage collector frees a callback.
 fn forward(signals: &Rc<Signals>, to: fn(&Signals, &Value)) -> impl Fn(JsValue) + use<> {
     let signals = Rc::downgrade(signals);
-    move |value| signals.upgrade().into_iter().for_each(|signals| to(&signals, &Value(value.clone())))
+    move |value| {
+        if let Some(signals) = signals.upgrade() {
+            to(&signals, &Value(value.clone()));
+        }
+    }
 }
 
 fn on_notification(signals: &Signals, notification: &Value) {

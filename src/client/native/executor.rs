@@ -42,7 +42,9 @@ impl Wake for Readiness {
     fn wake(self: Arc<Self>) {
         self.is_ready.store(true, Ordering::SeqCst);
         let drivers = std::mem::take(&mut *self.drivers());
-        drivers.into_iter().for_each(Waker::wake);
+        for waker in drivers {
+            waker.wake();
+        }
     }
 }
 

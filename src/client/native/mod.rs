@@ -93,6 +93,8 @@ impl Ids for System {
     fn fill(&self, bytes: &mut [u8]) {
         // Each `RandomState` has other keys, which the operating system has seeded.
         let random = std::iter::repeat_with(|| RandomState::new().hash_one(()).to_le_bytes()).flatten();
-        bytes.iter_mut().zip(random).for_each(|(byte, random)| *byte = random);
+        for (byte, random) in bytes.iter_mut().zip(random) {
+            *byte = random;
+        }
     }
 }

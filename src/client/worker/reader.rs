@@ -293,7 +293,10 @@ impl Readers {
             tx.engine.fail_message(failure, policy, Report::default(), holds)?;
         }
         let successor = async {
-            let next = self.options.top.is_none().then(|| self.begin())??;
+            if self.options.top.is_some() {
+                return None;
+            }
+            let next = self.begin()?;
             // After an error, the ordinary receive meets it again and deals with it.
             let rows = next.engine.receive_after(&tx.engine, &self.queue, Some(1.0)).await.ok()?;
             Taken::new(next, &rows, true)

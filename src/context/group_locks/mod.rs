@@ -146,7 +146,9 @@ impl GroupLocks {
         let mut groups = self.groups.borrow_mut();
         let holders =
             groups.get_mut(group).filter(|holders| holders.transaction.is_none() && !holders.calls.contains(&call));
-        holders.into_iter().for_each(|holders| holders.calls.push(call));
+        if let Some(holders) = holders {
+            holders.calls.push(call);
+        }
     }
 
     /// Claims a group for a committing transaction, without the origin-wide lock. Either it held the group all along,
@@ -222,13 +224,11 @@ impl GroupLocks {
             .change(call, |contention| _ = contention.passed.get_or_insert_with(|| Rc::clone(group)));
     }
 
-    /// The first group that a call could not get, and whether another context holds it.
-    pub(crate) fn passed(&self, call: u64) -> Option<(Rc<str>, bool)> {
+    /// The first group that a call could not get, if another context holds it.
+    pub(crate) fn passed_elsewhere(&self, call: u64) -> Option<Rc<str>> {
         let calls = self.calls.borrow();
         let contention = calls.get(&call)?;
-        let group = contention.passed.clone()?;
-        let elsewhere = contention.elsewhere.contains(&group);
-        Some((group, elsewhere))
+        contention.passed.clone().filter(|group| contention.elsewhere.contains(group))
     }
 
     /// The groups that a call found held by other contexts.

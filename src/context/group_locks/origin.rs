@@ -151,7 +151,9 @@ impl GroupLocks {
     /// Dates the holdings that began after `now` back to `since`. The clock was set back, and they would get no heartbeat.
     pub(crate) fn backdate(&self, now: Instant, since: Instant) {
         let mut groups = self.groups.borrow_mut();
-        groups.values_mut().filter(|holders| holders.since > now).for_each(|holders| holders.since = since);
+        for holders in groups.values_mut().filter(|holders| holders.since > now) {
+            holders.since = since;
+        }
     }
 
     pub(crate) fn is_any_held(&self) -> bool {
@@ -179,7 +181,7 @@ impl GroupLocks {
     /// Records that the commit of a transaction deleted its leases.
     pub(crate) fn given_back(&self, transaction: u64) {
         let mut had_lease = false;
-        self.groups.borrow_mut().values_mut().for_each(|holders| {
+        for holders in self.groups.borrow_mut().values_mut() {
             if holders.transaction == Some(transaction) && std::mem::take(&mut holders.has_lease) {
                 had_lease = true;
                 // A reservation must not get the group back without its lease.
@@ -189,8 +191,10 @@ impl GroupLocks {
                     holders.calls.clear();
                 }
             }
-        });
-        self.leases.iter().filter(|_| had_lease).for_each(|leases| leases.publish_release());
+        }
+        if had_lease && let Some(leases) = &self.leases {
+            leases.publish_release();
+        }
     }
 
     /// Records that a group was stolen; with `number`, only from that holding. Returns the transaction that held the
@@ -222,6 +226,8 @@ struct Asking<'a> {
 impl Drop for Asking<'_> {
     fn drop(&mut self) {
         let others = self.locks.asking.borrow_mut().remove(&**self.group);
-        others.into_iter().flatten().for_each(|other| _ = other.send(()));
+        for other in others.into_iter().flatten() {
+            _ = other.send(());
+        }
     }
 }

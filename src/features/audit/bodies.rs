@@ -15,7 +15,9 @@ impl Audit {
         let meta = keys(tx, StoreName::Meta).await?;
         let references: BTreeSet<Reference> = meta.iter().filter_map(Reference::from_key).collect();
         let stored = self.bodies.clone();
-        references.iter().for_each(|reference| _ = self.bodies.remove(&reference.location));
+        for reference in &references {
+            self.bodies.remove(&reference.location);
+        }
         for reference in &references {
             if !reference.keys().iter().all(|key| meta.contains(key)) {
                 self.find("body", reference, "it is not found from both ends");

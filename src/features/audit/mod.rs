@@ -292,10 +292,14 @@ impl Audit {
         let is_there = |side: &EndpointId| state(side).is_some();
         let gone: Vec<EndpointId> =
             self.runs.keys().filter(|side| !is_there(side) && !self.swept.contains(side)).copied().collect();
-        gone.iter().for_each(|side| self.find("runs", side, "the side is gone and not listed for the sweep"));
+        for side in &gone {
+            self.find("runs", side, "the side is gone and not listed for the sweep");
+        }
         let has_rows = |side: &EndpointId| state(side).is_some_and(|state| !state.is_over());
         let swept: Vec<EndpointId> = self.swept.iter().filter(|side| has_rows(side)).copied().collect();
-        swept.iter().for_each(|side| self.find("sweep", side, "the side has not ended"));
+        for side in &swept {
+            self.find("sweep", side, "the side has not ended");
+        }
         self.check_bodies(conversations);
     }
 
@@ -373,7 +377,9 @@ impl Expected {
         sum.from_outside += u64::from(conversation.is_from_outside(id.role));
         sum.failed += u64::from(conversation.has_failed());
         sum.moved(None, Some(side.state));
-        counters.trials.keys().for_each(|rollbacks| sum.tried(0, *rollbacks));
+        for rollbacks in counters.trials.keys() {
+            sum.tried(0, *rollbacks);
+        }
     }
 }
 

@@ -39,13 +39,13 @@ impl Audit {
             for interval in needed(side, class) {
                 check_interval(class, interval, &runs, &mut problems);
             }
-            runs.iter()
-                .filter(|run| !is_needed(side, run))
-                .for_each(|run| problems.push(format!("nobody needs the run {:?}", run.key())));
+            for run in runs.iter().filter(|run| !is_needed(side, run)) {
+                problems.push(format!("nobody needs the run {:?}", run.key()));
+            }
             let hidden = runs.iter().filter(|run| run.service.is_none() && !segments(side, run).is_empty());
-            hidden.for_each(|run| {
+            for run in hidden {
                 problems.push(format!("the run {:?} has rows in the queue and is not in the index", run.key()))
-            });
+            }
         }
         check_entries(side, &runs, &mut problems);
         check_system(side, &runs, &mut problems);
@@ -62,9 +62,9 @@ impl Audit {
             problems.push("it has ended and has rows".to_owned());
         }
         let handle = conversation.handle(id.role);
-        problems.into_iter().for_each(|problem| {
+        for problem in problems {
             self.found.push(format!("{:?} of conversation {} ({handle}): {problem}", id.role, id.conversation))
-        });
+        }
         counters
     }
 
@@ -260,7 +260,9 @@ fn check_entries(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>
 fn check_system(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
     let stored = |number: u64| runs.iter().any(|run| run.class == Class::System && run.last == number);
     let missing = side.system.iter().filter(|row| !stored(row.number));
-    missing.for_each(|row| problems.push(format!("the unread system row {} is missing", row.number)));
+    for row in missing {
+        problems.push(format!("the unread system row {} is missing", row.number));
+    }
     if side.next_system <= side.system.iter().map(|row| row.number).max().unwrap_or(0) && !side.system.is_empty() {
         problems.push("the next number of class system is given already".to_owned());
     }

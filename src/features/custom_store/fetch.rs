@@ -211,7 +211,9 @@ async fn remove(
             note_lingering(core, id, false);
             core.store_poller.dispatch.success();
             removed.0.extend(id);
-            id.into_iter().for_each(|id| _ = core.store_poller.attempts.borrow_mut().remove(&id));
+            if let Some(id) = id {
+                core.store_poller.attempts.borrow_mut().remove(&id);
+            }
             Ok(())
         }
         Err(error) => {

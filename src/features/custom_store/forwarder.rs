@@ -99,7 +99,9 @@ pub(crate) async fn forward(
                 if is_postponed {
                     again_at(&mut again, handoff.not_before);
                 }
-                claimed.into_iter().for_each(|until| again_at(&mut again, until));
+                if let Some(until) = claimed {
+                    again_at(&mut again, until);
+                }
                 waiting.push(own);
                 continue;
             }

@@ -166,8 +166,11 @@ pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
 async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: &mut Round) -> Option<f64> {
     let failed = |round: &mut Round, error: Error| {
         let is_closed = error.code() == ErrorCode::Closed;
-        let wait = (!is_closed)
-            .then(|| pause(core, &core.store_poller.fetch, core.host.delayed.fetch_breaker, "fetch", &error));
+        let wait = if is_closed {
+            None
+        } else {
+            Some(pause(core, &core.store_poller.fetch, core.host.delayed.fetch_breaker, "fetch", &error))
+        };
         round.problem = round.problem.take().or(Some(error));
         wait
     };
@@ -179,7 +182,9 @@ async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: 
     match ask(core, "next", store.next()).await {
         Ok(next) => {
             core.store_poller.fetch.success();
-            next.into_iter().for_each(|next| again_at(&mut round.again, look_again(core, next)));
+            if let Some(next) = next {
+                again_at(&mut round.again, look_again(core, next));
+            }
             None
         }
         Err(error) => failed(round, error),
@@ -192,7 +197,9 @@ struct RunningRound<'a>(&'a State);
 impl Drop for RunningRound<'_> {
     fn drop(&mut self) {
         let waiting = self.0.waiters.take();
-        waiting.into_iter().flatten().for_each(|waiter| _ = waiter.send(()));
+        for waiter in waiting.into_iter().flatten() {
+            _ = waiter.send(());
+        }
     }
 }
 

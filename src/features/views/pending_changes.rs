@@ -55,7 +55,9 @@ impl PendingChanges {
         list.retain(|row| !changed.iter().any(|changed| row.place.is_at(*changed)));
         for (lane, head) in self.heads {
             let waiting = list.iter_mut().filter(|row| row.place.is_in(lane) && row.blocked_by.is_some());
-            waiting.for_each(|row| row.blocked_by = Some(Rc::clone(&head)));
+            for row in waiting {
+                row.blocked_by = Some(Rc::clone(&head));
+            }
         }
         for row in list.iter_mut().filter(|row| matches!(row.state, PendingState::Ready | PendingState::Retrying)) {
             row.obstacles.clone_from(&self.obstacles);

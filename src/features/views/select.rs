@@ -69,7 +69,9 @@ impl Cursor {
         let left = whole(1).or(filter.limit()).unwrap_or(u64::MAX);
         let places = position.and_then(|position| position.get(2..)).unwrap_or_default();
         let mut streams = driver.look(|work| streams(work, selection, &filter, places, reached)).await?;
-        streams.iter_mut().for_each(|stream| stream.reads_all = extent == Extent::All && left == u64::MAX);
+        for stream in &mut streams {
+            stream.reads_all = extent == Extent::All && left == u64::MAX;
+        }
         read_ahead(driver.tx, &mut streams, filter.direction()).await?;
         Ok(Self { streams, filter, shows_held: selection.shows_held, reached, left })
     }
@@ -159,7 +161,9 @@ fn wanted(
     let released = (shows_held && side.held_count() > 0).then(|| {
         let mut side = side.clone();
         side.held = None;
-        side.system.iter_mut().for_each(|row| row.held = false);
+        for row in &mut side.system {
+            row.held = false;
+        }
         side
     });
     let is_other = |group: &Rc<str>| !group.eq_ignore_ascii_case(&conversation.group(run.side.role));

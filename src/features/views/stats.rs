@@ -54,8 +54,12 @@ pub(crate) fn gauges(work: &mut UnitOfWork<'_>) -> Outcome<Gauges> {
     let (mut ready, mut outside) = (Oldest::default(), Oldest::default());
     for queue in catalog.queues.values() {
         let mut sum = Counters::default();
-        work.queue(queue.number)?.services.values().for_each(|counters| sum.add(counters));
-        gauges.open_conversations.iter_mut().zip(sum.states).for_each(|(all, some)| *all += some);
+        for counters in work.queue(queue.number)?.services.values() {
+            sum.add(counters);
+        }
+        for (all, some) in gauges.open_conversations.iter_mut().zip(sum.states) {
+            *all += some;
+        }
         gauges.transmission_queued += sum.held + sum.outgoing;
         outgoing += sum.outgoing;
         // A lane that was received may stay, retained.

@@ -96,8 +96,11 @@ impl Stream {
             }
             let are_small = self.runs.iter().all(|run| run.columns.size * f64::from(SMALL_RUNS) <= PAGE_BYTES);
             self.batch = if self.reads_all && self.batch >= RUNS && are_small { SMALL_RUNS } else { RUNS };
-            let ahead = (self.batch == SMALL_RUNS && !self.is_complete)
-                .then(|| tx.get_range(self.source, &self.range, Some(self.batch), direction));
+            let ahead = if self.batch == SMALL_RUNS && !self.is_complete {
+                Some(tx.get_range(self.source, &self.range, Some(self.batch), direction))
+            } else {
+                None
+            };
             let conversations = driver.look(|work| work.need(self.runs.iter().map(|run| run.side.conversation), []));
             let (conversations, ahead) = join(conversations, OptionFuture::from(ahead)).await;
             self.ahead = conversations.map(|()| ahead)?.transpose()?;
@@ -156,7 +159,9 @@ pub(super) fn streams(
     let queue = selection.queue.map(|name| work.look_up(|catalog| catalog.queue(name))).transpose()?;
     let service = selection.queue.and_then(|name| work.catalog.service(name).ok()).map(|service| service.number);
     let number = queue.map(|queue| queue.number);
-    number.into_iter().for_each(|number| _ = work.need([], [number]));
+    if let Some(number) = number {
+        _ = work.need([], [number]);
+    }
     let endpoints = match (&filter.conversation, &filter.key) {
         (Some(handle), _) if number.is_some() => {
             work.find(handle)?.map(|(conversation, role)| (*conversation, role)).into_iter().collect()
@@ -172,7 +177,9 @@ pub(super) fn streams(
             return Ok(streams);
         }
     };
-    number.map(|number| work.queue(number)).transpose()?;
+    if let Some(number) = number {
+        work.queue(number)?;
+    }
     let mut streams = Vec::new();
     for (conversation, role) in endpoints {
         let Some(side) = conversation.side(role) else { continue };

@@ -121,7 +121,9 @@ impl EndpointRecord {
     pub(crate) fn clear_in_flight(&mut self, applied: Option<u64>) {
         let applied = applied.and_then(|count| usize::try_from(count).ok()).unwrap_or(usize::MAX);
         let rows: Vec<_> = self.rows_in_flight().take(applied).collect();
-        rows.into_iter().for_each(|row| self.set_may_be_applied(row));
+        for row in rows {
+            self.set_may_be_applied(row);
+        }
         self.attempt_counts.in_flight = Default::default();
     }
 

@@ -33,7 +33,9 @@ impl EndpointRecord {
     pub(crate) fn advance(&mut self, number: u64) {
         let cursor = self.skip_gap(number);
         self.cursor = cursor;
-        self.links.iter_mut().for_each(|links| links.set(0, cursor, None));
+        if let Some(links) = &mut self.links {
+            links.set(0, cursor, None);
+        }
         self.gaps.retain(|gap| gap.from > cursor);
     }
 
@@ -44,7 +46,9 @@ impl EndpointRecord {
             return;
         }
         self.unread = self.unread.saturating_sub(self.count_between(from, to.min(self.visible_end())));
-        self.links.iter_mut().for_each(|links| links.set(from, to, None));
+        if let Some(links) = &mut self.links {
+            links.set(from, to, None);
+        }
         self.gaps.retain(|gap| {
             let touches = gap.from <= to && from <= gap.to;
             if touches {
@@ -55,7 +59,9 @@ impl EndpointRecord {
         self.gaps.insert(self.gaps.partition_point(|gap| gap.from < from), Interval { from, to });
         let first_held = self.skip_gap(self.visible_end());
         self.held = self.held.filter(|_| first_held < self.next_expected);
-        self.held.iter_mut().for_each(|held| held.from = first_held);
+        if let Some(held) = &mut self.held {
+            held.from = first_held;
+        }
         self.advance(self.cursor);
     }
 }

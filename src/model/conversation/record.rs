@@ -265,7 +265,9 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
         // An older build has stored only whether a row may have been sent.
         let sent = side.retry.as_ref().filter(|retry| !retry.is_unsent).map(|retry| retry.row);
         let begun = side.attempt_counts.was_begun.then(|| side.first_message());
-        sent.into_iter().chain(begun).for_each(|row| side.set_may_be_applied(row));
+        for row in sent.into_iter().chain(begun) {
+            side.set_may_be_applied(row);
+        }
     } else {
         side.attempted = Attempted::read(&attempted)?;
     }

@@ -36,7 +36,9 @@ impl Ahead {
                 let to = interval.to;
                 if let Some(next) = self.parked.get(index + 1).copied().filter(|next| next.from == to) {
                     self.parked.remove(index + 1);
-                    self.parked.iter_mut().skip(index).take(1).for_each(|interval| interval.to = next.to);
+                    if let Some(interval) = self.parked.get_mut(index) {
+                        interval.to = next.to;
+                    }
                 }
             }
             Some(interval) if interval.from == number + 1 => interval.from = number,
@@ -105,7 +107,9 @@ mod tests {
 
     fn of(numbers: &[u64]) -> Ahead {
         let mut ahead = Ahead::default();
-        numbers.iter().for_each(|number| ahead.park(*number, 10.0));
+        for number in numbers {
+            ahead.park(*number, 10.0);
+        }
         ahead
     }
 

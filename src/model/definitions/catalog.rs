@@ -225,12 +225,16 @@ impl Catalog {
 
     pub(crate) fn drop_queue(&mut self, name: &str) {
         let dropped = self.queues.remove(name);
-        dropped.iter().for_each(|queue| _ = self.queue_names.remove(&queue.number));
+        if let Some(queue) = &dropped {
+            self.queue_names.remove(&queue.number);
+        }
     }
 
     pub(crate) fn drop_service(&mut self, name: &str) {
         self.dropped = self.services.remove(name);
-        self.dropped.iter().for_each(|service| _ = self.service_names.remove(&service.number));
+        if let Some(service) = &self.dropped {
+            self.service_names.remove(&service.number);
+        }
     }
 
     /// Whether a service has the name of its own queue.

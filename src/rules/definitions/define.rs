@@ -282,8 +282,12 @@ impl Defining {
             work.changes.remove_queue(queue.number);
             work.changes.notification.touch(&queue.name);
         }
-        self.changes.into_iter().for_each(|change| work.write(change));
-        self.catalog.queues.keys().for_each(|name| work.changes.notification.touch(name));
+        for change in self.changes {
+            work.write(change);
+        }
+        for name in self.catalog.queues.keys() {
+            work.changes.notification.touch(name);
+        }
         work.catalog = Rc::new(self.catalog);
         Ok(())
     }

@@ -58,7 +58,9 @@ fn on_conversation(work: &mut UnitOfWork<'_>, handle: &Rc<str>, run: &[Delayed])
     }
     if own.retention && !own.enqueue_enabled {
         // SEND would be refused, because the queue cannot store the copy. Retry until the queue is on again.
-        run.iter().try_for_each(|delayed| postpone(work, delayed))?;
+        for delayed in run {
+            postpone(work, delayed)?;
+        }
         return Ok(0);
     }
     let rows = rows(work, run);
@@ -127,7 +129,9 @@ pub(super) fn put_back(work: &mut UnitOfWork<'_>, delayed: Delayed, at: Instant)
 
 /// Dead-letters undeliverable messages without a retry. Returns 0, the number delivered.
 pub(crate) fn fail(work: &mut UnitOfWork<'_>, run: &[Delayed], error: &Error) -> Outcome<u64> {
-    run.iter().try_for_each(|delayed| fail_one(work, delayed, error, 1))?;
+    for delayed in run {
+        fail_one(work, delayed, error, 1)?;
+    }
     Ok(0)
 }
 

@@ -97,7 +97,9 @@ impl Remains {
                     work.write(Change::DeleteRange(StoreName::Bodies, run.bodies()));
                 }
             }
-            self.lookup.into_iter().for_each(|lookup| work.write(Change::Delete(StoreName::Members, lookup)));
+            if let Some(lookup) = self.lookup {
+                work.write(Change::Delete(StoreName::Members, lookup));
+            }
             leave(work, run.side, run.count)?;
         }
         let count = self.run.map_or(1, |run| run.count);
@@ -243,7 +245,9 @@ impl DueMessages {
         nodes_of(work, &self.messages)?;
         let has_lost = !self.unreadable.is_empty();
         self.delete_records(work, Range::between(first, last));
-        self.unreadable.into_iter().try_for_each(|remains| remains.quarantine(work))?;
+        for remains in self.unreadable {
+            remains.quarantine(work)?;
+        }
         fail_bodiless(work, &self.bodiless)?;
         let due = put_back_early(work, self.messages)?;
         let mut moved = 0;
@@ -265,7 +269,9 @@ impl DueMessages {
             let range = Range { upper: Bound::Including(mark), ..marks_of(side) };
             work.write(Change::DeleteRange(StoreName::Members, range));
         }
-        self.lookups.iter().for_each(|lookup| work.write(Change::Delete(StoreName::Members, lookup.clone())));
+        for lookup in &self.lookups {
+            work.write(Change::Delete(StoreName::Members, lookup.clone()));
+        }
         for delayed in self.messages.iter().chain(&self.bodiless) {
             forget(work, delayed);
             note_delayed(work, delayed);

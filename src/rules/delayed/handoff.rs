@@ -205,7 +205,9 @@ pub(crate) fn withdraw(work: &mut UnitOfWork<'_>, delayed: &Delayed, all: bool) 
 /// Deletes the name and mark of a dispatched or cancelled message.
 pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: Uuid, side: Option<EndpointId>, stamp: u64) {
     work.write(Change::Delete(StoreName::Members, name(id)));
-    side.into_iter().for_each(|side| work.write(Change::Delete(StoreName::Members, mark(side, stamp))));
+    if let Some(side) = side {
+        work.write(Change::Delete(StoreName::Members, mark(side, stamp)));
+    }
 }
 
 /// Cancels an ending endpoint's messages in the handoff and the custom store, which keeps them until it is asked to

@@ -37,7 +37,9 @@ pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     let mut rest = stored.as_slice();
     while !rest.is_empty() {
         let (together, others) = rest.split_at(length(rest));
-        together.iter().for_each(|delayed| put_apart(work, delayed));
+        for delayed in together {
+            put_apart(work, delayed);
+        }
         runs::put(work, together);
         rest = others;
     }

@@ -40,7 +40,9 @@ pub(crate) fn put(work: &mut UnitOfWork<'_>, messages: &[Rc<Delayed>]) {
     if let Some(lookup) = messages.first().and_then(|first| key.lookup(&first.to)) {
         work.write(Change::Put(StoreName::Members, lookup, empty()));
     }
-    messages.iter().for_each(|delayed| note_delayed(work, delayed));
+    for delayed in messages {
+        note_delayed(work, delayed);
+    }
     work.write(Change::Put(StoreName::Delayed, key.key(), record(messages)));
 }
 
@@ -49,7 +51,9 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run) {
     if let Some(mark) = run.key.mark().or_else(|| run.lookup()) {
         work.write(Change::Delete(StoreName::Members, mark));
     }
-    run.messages.iter().for_each(|delayed| note_delayed(work, delayed));
+    for delayed in &run.messages {
+        note_delayed(work, delayed);
+    }
     work.write(Change::Delete(StoreName::Delayed, run.key.key()));
 }
 

@@ -51,7 +51,7 @@ pub(crate) fn arrive(
             _ => lane::open(to, work, queue)?,
         };
         let dependent = first.node.as_ref().map(|node| first_dependent(work, &lane, node)).transpose()?.flatten();
-        let overtaken = dependent.map_or(Ok(Vec::new()), |(from, _)| take_rows(work, &mut lane, from))?;
+        let overtaken = if let Some((from, _)) = dependent { take_rows(work, &mut lane, from)? } else { Vec::new() };
         // The next rows that it waits for go along, so that the overtaken ones move only once.
         let ranks = first.rank().zip(dependent).map_or(0..0, |(lowest, (_, highest))| lowest..highest + 1);
         append(work, &mut lane, first)?;
@@ -83,7 +83,9 @@ pub(crate) fn replace_body(work: &mut UnitOfWork<'_>, node: &Node, body: &Body) 
 fn append_again(work: &mut UnitOfWork<'_>, lane: &mut Conversation, rows: Vec<Arriving>) -> Outcome<()> {
     // They were counted when they first arrived.
     let counts = work.changes.counts;
-    rows.into_iter().try_for_each(|arriving| append(work, lane, arriving))?;
+    for arriving in rows {
+        append(work, lane, arriving)?;
+    }
     work.changes.counts = counts;
     Ok(())
 }
@@ -136,6 +138,8 @@ fn take_rows(work: &mut UnitOfWork<'_>, lane: &mut Box<Conversation>, from: u64)
     })?;
     work.changes.drop_rows_from(lane.id_of(ROLE), from);
     removal::remove(work, lane.id_of(ROLE), Class::Received, from, u64::MAX)?;
-    work.conversation(lane.number)?.into_iter().for_each(|changed| *lane = changed);
+    if let Some(changed) = work.conversation(lane.number)? {
+        *lane = changed;
+    }
     Ok(taken)
 }

@@ -40,7 +40,9 @@ pub(crate) fn hand_over(work: &mut UnitOfWork<'_>, old: &[Finished], unfinished:
     let ahead = all.iter().filter(|node| !unfinished.contains(&node.message.id) && node.row().is_some_and(is_ahead));
     let mut search = Search::default();
     for node in new.iter().chain(ahead) {
-        if lowest.map_or(Ok(None), |lowest| search.reaches(work, node, lowest))?.is_some() {
+        if let Some(lowest) = lowest
+            && search.reaches(work, node, lowest)?.is_some()
+        {
             work.changes.back_to(&start);
             return Ok(false);
         }
@@ -49,7 +51,9 @@ pub(crate) fn hand_over(work: &mut UnitOfWork<'_>, old: &[Finished], unfinished:
     let mut old = old.to_vec();
     // A replacement that is neither done nor pending was cancelled.
     if new.len() < unfinished.len() {
-        old.iter_mut().for_each(|one| one.state = OutcomeState::Cancelled { may_be_applied: true });
+        for one in &mut old {
+            one.state = OutcomeState::Cancelled { may_be_applied: true };
+        }
     }
     release::update_rows(work, new)?;
     release::dependents_of(work, &old).map(|()| true)

@@ -24,7 +24,9 @@ pub(crate) fn node(
         if old.rank.is_some_and(|rank| node.rank.is_none_or(|lowest| rank < lowest)) {
             (node.rank, earlier) = (old.rank, old.waits.clone());
         }
-        old.waits.into_iter().for_each(|wait| add(&mut node, wait));
+        for wait in old.waits {
+            add(&mut node, wait);
+        }
     }
     // Met waits only keep outcomes, and must not pile up over many replacements.
     if node.waits.len() > MAX_DEPENDENCIES {
@@ -73,7 +75,9 @@ fn wait_for(work: &mut UnitOfWork<'_>, key: &Dependency) -> Outcome<Wait> {
     let first = if unranked.is_empty() { 0 } else { work.claim(Number::Stamp, count(unranked.len()))? };
     for (rank, (mut node, location)) in (first..).zip(unranked) {
         node.rank = Some(rank);
-        node.rank_lookup().into_iter().for_each(|lookup| work.set_member(lookup, Some(record::empty())));
+        if let Some(lookup) = node.rank_lookup() {
+            work.set_member(lookup, Some(record::empty()));
+        }
         nodes::move_to(work, &mut node, location)?;
     }
     for mut lane in pending.lanes {

@@ -55,7 +55,9 @@ pub(crate) fn move_to(work: &mut UnitOfWork<'_>, node: &mut Node, to: Location) 
         work.change_numbers(|numbers| numbers.delayed_nodes = (numbers.delayed_nodes + is).saturating_sub(was))?;
     }
     if from == Location::Nowhere || to == Location::Nowhere {
-        node.lookups().for_each(|key| work.set_member(key, (to != Location::Nowhere).then(record::empty)));
+        for key in node.lookups() {
+            work.set_member(key, (to != Location::Nowhere).then(record::empty));
+        }
     }
     save(work, node);
     Ok(())
@@ -84,7 +86,9 @@ pub(super) fn remove<'a>(work: &mut UnitOfWork<'_>, finished: &'a [Finished]) ->
     for_all(finished.iter().filter(|one| one.is_linked), &mut |one| {
         let Some(mut node) = get(work, &one.message)? else { return Ok(()) };
         move_to(work, &mut node, Location::Nowhere)?;
-        node.waits.iter().for_each(|wait| outcomes::unused(work, &wait.on));
+        for wait in &node.waits {
+            outcomes::unused(work, &wait.on);
+        }
         removed.push((one, node));
         Ok(())
     })?;

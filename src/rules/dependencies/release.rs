@@ -46,7 +46,9 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
         let hold = (!is_done).then(|| hold_reason(&key));
         for_all(waits.iter(), &mut |lookup| {
             let Some(mut node) = nodes::get(work, &lookup.message)? else { return Ok(()) };
-            node.waits.iter_mut().filter(|wait| wait.on == key).for_each(|wait| wait.is_met = wait.rank < left);
+            for wait in node.waits.iter_mut().filter(|wait| wait.on == key) {
+                wait.is_met = wait.rank < left;
+            }
             node.hold = node.hold.or_else(|| hold.clone());
             node.waited_until = (node.location == Location::Delayed).then_some(work.now);
             nodes::save(work, &node);
@@ -67,7 +69,9 @@ pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank
     } else {
         work.catalog.queues.keys().cloned().collect()
     };
-    queues.iter().for_each(|queue| work.changes.notification.touch(queue));
+    for queue in &queues {
+        work.changes.notification.touch(queue);
+    }
     if waits.is_empty() || !work.numbers()?.has_logs {
         return Ok(());
     }
@@ -75,11 +79,14 @@ pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank
         waits = nodes::lookups(work, range, u32::try_from(LONGEST + 1).ok())?;
     }
     if waits.len() > LONGEST {
-        queues.iter().for_each(|queue| change_log::note(work, queue, Changed::Anywhere));
+        for queue in &queues {
+            change_log::note(work, queue, Changed::Anywhere);
+        }
         return Ok(());
     }
     for_all(waits.iter(), &mut |wait| {
-        pass_over(nodes::get(work, &wait.message), &mut None)?.flatten().map_or(Ok(()), |node| announce(work, &node))
+        let Some(node) = pass_over(nodes::get(work, &wait.message), &mut None)?.flatten() else { return Ok(()) };
+        announce(work, &node)
     })
 }
 
@@ -112,7 +119,9 @@ pub(crate) fn end_holds(work: &mut UnitOfWork<'_>, lanes: &[Conversation], rows:
             Ok(())
         })
     })?;
-    changed.iter().for_each(|node| nodes::save(work, node));
+    for node in &changed {
+        nodes::save(work, node);
+    }
     let ended = count(changed.len());
     update_rows(work, changed).map(|()| ended)
 }
@@ -127,7 +136,9 @@ pub(super) fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> 
         let lane = nodes.first().and_then(lane_of).map(|number| work.conversation(number)).transpose()?;
         // A row of the error queue is updated when it returns.
         let Some(mut lane) = lane.flatten().filter(|lane| !lane.has_failed()) else { continue };
-        nodes.iter().try_for_each(|node| update_row(work, &mut lane, node))?;
+        for node in nodes {
+            update_row(work, &mut lane, node)?;
+        }
         work.save(lane);
     }
     Ok(())

@@ -68,11 +68,17 @@ fn walk(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, list: Option<&Rc<str
         entries.first().map(|first| ((since + keep).max(now + keep * PAUSE), first.stamp))
     };
     let due = |(at, from)| (at < NEVER).then(|| Due::outcomes(queue.number, list.cloned(), at, from));
-    next(&future).and_then(due).iter().for_each(|due| work.put_due(due, record::empty()));
+    if let Some(due) = &next(&future).and_then(due) {
+        work.put_due(due, record::empty());
+    }
     let due = next(&later).or(more).and_then(due);
     match list {
         None => schedule(work, keys, due),
-        Some(_) => due.iter().for_each(|due| work.put_due(due, record::empty())),
+        Some(_) => {
+            if let Some(due) = &due {
+                work.put_due(due, record::empty());
+            }
+        }
     }
     Ok(())
 }

@@ -27,7 +27,9 @@ pub(crate) fn set(work: &mut UnitOfWork<'_>, message: &MessageRef, state: Option
         let is_final = !matches!(state, None | Some(OutcomeState::Failed { .. }));
         work.changes.note_outcome(OutcomeChange::Set(message.clone(), state));
         work.changes.notification.touch(&message.queue);
-        message.dependency().filter(|_| is_final).iter().for_each(|key| unused(work, key));
+        if let Some(key) = &message.dependency().filter(|_| is_final) {
+            unused(work, key);
+        }
     }
 }
 
@@ -99,7 +101,9 @@ fn write(
     let outcome = MessageOutcome { message_id, key: message.key, at: work.now, state, stamp };
     let entry = outcome.entry();
     work.set_member(keys.outcome(&entry.id), Some(outcome.record()));
-    keys.entries(&entry).into_iter().for_each(|key| work.set_member(key, Some(record::empty())));
+    for key in keys.entries(&entry) {
+        work.set_member(key, Some(record::empty()));
+    }
     let expires = entry.since + queue.keep_outcomes;
     match due.as_ref().and_then(Due::read) {
         None if expires < NEVER => schedule(work, keys, Some(Due::outcomes(queue.number, None, expires, stamp))),
@@ -117,13 +121,17 @@ fn delete(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, entry: &Entry) {
     let keys = OutcomeKeys(queue.number);
     change_log::note(work, &queue.name, Changed::Outcome(entry.stamp));
     work.set_member(keys.outcome(&entry.id), None);
-    keys.entries(entry).into_iter().for_each(|key| work.set_member(key, None));
+    for key in keys.entries(entry) {
+        work.set_member(key, None);
+    }
 }
 
 /// Sets the due row of the queue's list.
 fn schedule(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, due: Option<Due>) {
     work.set_member(keys.due(None), due.as_ref().map(|due| due.key().to_value()));
-    due.iter().for_each(|due| work.put_due(due, record::empty()));
+    if let Some(due) = &due {
+        work.put_due(due, record::empty());
+    }
 }
 
 /// A page of a list, from a stamp on.
@@ -148,7 +156,9 @@ pub(crate) fn reconfigure(work: &mut UnitOfWork<'_>, new: &Catalog) -> Outcome<(
             continue;
         }
         let keys = OutcomeKeys(old.number);
-        work.member(keys.due(None))?.and_then(|key| Due::read(&key)).iter().for_each(|due| work.drop_due(due));
+        if let Some(due) = &work.member(keys.due(None))?.and_then(|key| Due::read(&key)) {
+            work.drop_due(due);
+        }
         schedule(work, keys, (keep > 0.0).then(|| Due::outcomes(old.number, None, work.now, 0)));
         if keep == 0.0 {
             work.write(Change::DeleteRange(StoreName::Members, keys.all()));

@@ -61,7 +61,9 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, conversation: &mut Conversation,
     if conversation.is_gone() {
         let closes = conversation.closes.take();
         let due = closes.map(|closes| Due::closes(conversation.number, closes));
-        due.or_else(|| Due::lifetime(conversation)).into_iter().for_each(|due| work.drop_due(&due));
+        if let Some(due) = due.or_else(|| Due::lifetime(conversation)) {
+            work.drop_due(&due);
+        }
     }
     Ok(())
 }
@@ -74,7 +76,9 @@ fn close(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Outcome<
     membership::leave(work, conversation, role)?;
     work.count(side.service, |counters| counters.from_outside = counters.from_outside.saturating_sub(1))?;
     work.move_state(conversation, role, side.service, Some(side.state), Some(State::Closed))?;
-    Due::lifetime(conversation).into_iter().for_each(|due| work.drop_due(&due));
+    if let Some(due) = Due::lifetime(conversation) {
+        work.drop_due(&due);
+    }
     conversation.lifetime = conversation.lifetime.map(|(at, _)| (at, None));
     let mut closed = EndpointRecord::new(side.service, State::Closed, side.priority, None);
     (closed.next_send, closed.next_expected, closed.cursor) = (side.next_send, side.next_expected, side.next_expected);

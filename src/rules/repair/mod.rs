@@ -78,7 +78,8 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &RecordAddress) -> Outcom
 
 /// Repairs the record that `error` names, within the current verb. Returns false if it cannot, as for a conversation.
 pub(crate) fn quarantine(work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<bool> {
-    place_of(error).map_or(Ok(false), |place| quarantine_at(work, &place))
+    let Some(place) = place_of(error) else { return Ok(false) };
+    quarantine_at(work, &place)
 }
 
 fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &RecordAddress) -> Outcome<bool> {

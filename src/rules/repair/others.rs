@@ -64,7 +64,8 @@ pub(crate) fn repair_member(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<boo
                 Key::Text(name) => work.catalog.service(name).ok().map(|service| service.number),
                 number => crate::rules::repair::number(number).and_then(|number| u32::try_from(number).ok()),
             };
-            service.map_or(Ok(false), |service| repair_name(work, key, &record, service))
+            let Some(service) = service else { return Ok(false) };
+            repair_name(work, key, &record, service)
         }
         _ => Ok(false),
     }
@@ -160,7 +161,9 @@ pub(crate) fn repair_dedupe_key(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome
         .filter_map(Due::read)
         .filter(|due| due.kind == kind && due.number == u64::from(dedupe_key.queue))
         .collect();
-    due.iter().for_each(|due| work.drop_due(due));
+    for due in &due {
+        work.drop_due(due);
+    }
     work.write(Change::Delete(StoreName::Seen, key.clone()));
     let row = raw_row(work, StoreName::Seen, key, record, Vec::new());
     let queue = work.catalog.queue_by_number(dedupe_key.queue).map(|queue| std::rc::Rc::clone(&queue.name));

@@ -112,7 +112,9 @@ pub(crate) fn quarantine_some(work: &mut UnitOfWork<'_>, id: EndpointId, max: u3
         let failed = lost_in(work, service, "".into(), from, problem);
         error_queue::put(work, failed, row)?;
         work.write(Change::Delete(StoreName::Messages, key));
-        rows.iter().for_each(|rows| work.write(Change::DeleteRange(StoreName::Bodies, rows.range())));
+        if let Some(rows) = &rows {
+            work.write(Change::DeleteRange(StoreName::Bodies, rows.range()));
+        }
         work.changes.notification.dropped.push(Dropped {
             reason: "corrupt".into(),
             message: Vec::new(),

@@ -224,7 +224,9 @@ impl Transaction {
             self.core.runs.clear();
             let lost = self.on_lost.take();
             self.end(Phase::Lost(loss));
-            lost.into_iter().for_each(|lost| lost(&loss.error()));
+            if let Some(lost) = lost {
+                lost(&loss.error());
+            }
         }
     }
 
@@ -269,6 +271,8 @@ impl Transaction {
         self.attempts.withdraw(&self.core, Attempt::Withdrawn);
         self.core.locks.release(self.number);
         self.core.wake.notify_all();
-        self.waiting.take().into_iter().for_each(|waiter| _ = waiter.send(()));
+        for waiter in self.waiting.take() {
+            _ = waiter.send(());
+        }
     }
 }

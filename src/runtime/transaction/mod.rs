@@ -311,7 +311,9 @@ impl Transaction {
             let mut reads = ReadSet::default();
             if let Some(queue) = verb.unfiltered_queue(&self.core) {
                 reads.want_queue(queue);
-                self.core.heads.predict(queue).into_iter().for_each(|entry| reads.want_stored(entry.side.conversation));
+                if let Some(entry) = self.core.heads.predict(queue) {
+                    reads.want_stored(entry.side.conversation);
+                }
             }
             let mut driver = Driver { call, ..Driver::new(&self.core, tx, &mut reads, changes) };
             let purpose = Purpose::DryRun(self.number);

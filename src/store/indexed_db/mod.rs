@@ -83,7 +83,9 @@ struct Opening<'a>(&'a RefCell<Waiting>);
 impl Opening<'_> {
     fn finish(self, opened: &Result<()>) {
         // The receiver is gone if its future was dropped.
-        self.0.take().into_iter().flatten().for_each(|waiting| _ = waiting.send(opened.clone()));
+        for waiting in self.0.take().into_iter().flatten() {
+            _ = waiting.send(opened.clone());
+        }
     }
 }
 
@@ -149,7 +151,9 @@ impl IndexedDbStore {
             _ => None,
         };
         if let Some(reason) = reason {
-            self.options.on_close.iter().for_each(|notify| notify(reason));
+            if let Some(notify) = &self.options.on_close {
+                notify(reason);
+            }
             return Err(Error::closed());
         }
         // The caller requested no upgrade, so this is reported as unavailable storage.

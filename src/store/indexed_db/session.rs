@@ -129,7 +129,9 @@ impl IndexedDbSession {
         let store = self.store(change.store())?;
         if !self.wrote.replace(true) {
             // The work may still have to check what an earlier read finds.
-            self.connection.requests.last_of(&self.running).iter().for_each(stall::guard);
+            if let Some(request) = &self.connection.requests.last_of(&self.running) {
+                stall::guard(request);
+            }
             if self.connection.needs_sentinel && self.expects_commit.get() {
                 self.connection.requests.add_sentinel(store.clone().into(), &self.running)?;
             }

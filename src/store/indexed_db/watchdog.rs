@@ -51,7 +51,11 @@ impl Connection {
 
     fn wind(self: &Rc<Self>) {
         let connection = Rc::downgrade(self);
-        let timer = Timeout::new(TICK, move || connection.upgrade().iter().for_each(Self::tick));
+        let timer = Timeout::new(TICK, move || {
+            if let Some(connection) = &connection.upgrade() {
+                Self::tick(connection);
+            }
+        });
         self.watchdog.timer.replace(Some(timer));
     }
 

@@ -95,7 +95,9 @@ impl Engine {
         }
         let waiting = mem::take(&mut state.waiting);
         drop(state);
-        waiting.into_iter().for_each(Waker::wake);
+        for waker in waiting {
+            waker.wake();
+        }
     }
 
     /// Asks for the commit; the receiver learns of it. A transaction that has closed itself has committed already.

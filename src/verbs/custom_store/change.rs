@@ -147,7 +147,9 @@ impl Recall {
             numbers.delayed += 1;
             numbers.claim(Number::Stamp, 1)
         })?;
-        name.into_iter().for_each(|name| handoff::forget(work, id, name.side, name.place.stamp));
+        if let Some(name) = name {
+            handoff::forget(work, id, name.side, name.place.stamp);
+        }
         let handoff = Some(Handoff::default().moved());
         let moved =
             Delayed { place: Place { at, stamp }, handoff, ..Delayed::clone(&self.message).rescheduled(at, work.now) };

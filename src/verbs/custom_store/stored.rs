@@ -16,7 +16,9 @@ impl Stored {
     /// Deletes the rows. A message that was cancelled meanwhile has no row, and already has its tombstone.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         work.after_others()?;
-        self.0.iter().for_each(|(stamp, _)| work.reads.want(StoreName::Delayed, key(*stamp)));
+        for (stamp, _) in &self.0 {
+            work.reads.want(StoreName::Delayed, key(*stamp));
+        }
         let mut taken = 0;
         for (stamp, claimed) in &self.0 {
             let Some(delayed) = find(work, *stamp)? else {

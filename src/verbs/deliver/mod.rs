@@ -64,7 +64,9 @@ impl Deliver {
             Envelope::Message(message, _) => {
                 reads.want(StoreName::Members, key(&message.conversation_id, receiver(message)));
                 let service = catalog.services.get(&message.to_service);
-                service.into_iter().for_each(|service| reads.want_queue(service.queue));
+                if let Some(service) = service {
+                    reads.want_queue(service.queue);
+                }
                 if message.from_initiator && message.sequence == 0 {
                     reads.want(StoreName::Seen, closed::key(&message.conversation_id));
                 }

@@ -191,9 +191,13 @@ impl Enqueue {
         let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
         reads.want_queue(queue.number);
         for key in &self.after {
-            catalog.services.get(&key.queue).into_iter().for_each(|of| by_key::prefetch(reads, of.number, key));
+            if let Some(of) = catalog.services.get(&key.queue) {
+                by_key::prefetch(reads, of.number, key);
+            }
         }
-        self.dedupe_key(queue.number).into_iter().for_each(|id| reads.want(StoreName::Seen, id.key()));
+        if let Some(id) = self.dedupe_key(queue.number) {
+            reads.want(StoreName::Seen, id.key());
+        }
         for (lane, _) in self.shares(service.number) {
             match context.lanes.get(&lane) {
                 Some(number) => reads.want_conversation(number),

@@ -214,7 +214,9 @@ impl Enqueue {
         let stored = schedule(work, when, dedupe.map(|key| &key.id), lanes)?;
         let mut ids = stored.clone();
         for ((index, _), id) in messages.into_iter().zip(stored) {
-            ids.get_mut(index).into_iter().for_each(|place| *place = id);
+            if let Some(place) = ids.get_mut(index) {
+                *place = id;
+            }
         }
         Ok(ids)
     }

@@ -154,7 +154,9 @@ fn remove(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, from: u6
 fn delayed_runs(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, stored: &[Run]) -> Outcome<u64> {
     let queue = work.look_up(|catalog| catalog.queue(scope.queue))?.number;
     let mut count = 0;
-    stored.iter().for_each(|run| runs::delete(work, run));
+    for run in stored {
+        runs::delete(work, run);
+    }
     for_all(stored.iter().flat_map(|run| &run.messages), &mut |delayed| {
         if work.changes.delayed.contains_key(&delayed.id) {
             return Ok(());
@@ -162,7 +164,10 @@ fn delayed_runs(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, stored: &[Run]) ->
         due::forget(work, delayed);
         finish::cancelled_delayed(work, delayed.message(), delayed.headers.as_ref())?;
         count += 1;
-        delayed.seen.iter().try_for_each(|id| DedupeKey { queue, id: Rc::clone(id) }.forget(work, delayed.id))
+        if let Some(id) = &delayed.seen {
+            DedupeKey { queue, id: Rc::clone(id) }.forget(work, delayed.id)?;
+        }
+        Ok(())
     })?;
     if count > 0 {
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(count))?;

@@ -1,0 +1,28 @@
+//! What `runtime::wait_for` needs to know of a verb that can wait.
+
+use std::rc::Rc;
+
+use crate::verbs::Answer;
+
+/// A long poll on a queue.
+#[derive(Clone, Debug)]
+pub(crate) struct Wait {
+    pub(crate) queue: Rc<str>,
+    /// In milliseconds.
+    pub(crate) timeout: f64,
+}
+
+/// A result that may be empty, in which case a long poll keeps waiting.
+pub(crate) trait MaybeNothing {
+    fn is_nothing(&self) -> bool;
+}
+
+impl MaybeNothing for Answer {
+    fn is_nothing(&self) -> bool {
+        match self {
+            Self::Received(rows, _) => rows.is_empty(),
+            Self::Group(group) => group.is_none(),
+            _ => false,
+        }
+    }
+}
