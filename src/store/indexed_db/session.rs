@@ -18,7 +18,7 @@ use super::error::{from_exception, from_idb, is_over};
 use super::lost::Read;
 use super::request::Answer;
 use super::sys::Readable;
-use super::transaction::{Outcome, Running};
+use super::transaction::{Completion, Running};
 use super::{keys, stall, sys};
 use crate::base::body::Value;
 use crate::base::error::{Error, Result};
@@ -27,7 +27,7 @@ pub(super) struct IndexedDbSession {
     connection: Rc<Connection>,
     running: Rc<Running>,
     /// Of a read-write transaction.
-    outcome: Option<Outcome>,
+    outcome: Option<Completion>,
     /// One handle per object store.
     stores: RefCell<Vec<(StoreName, ObjectStore)>>,
     wrote: Cell<bool>,

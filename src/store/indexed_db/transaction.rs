@@ -12,7 +12,7 @@ use super::lost::Read;
 use crate::base::error::{Error, Result};
 
 /// What comes of a transaction.
-pub(super) type Outcome = oneshot::Receiver<Result<()>>;
+pub(super) type Completion = oneshot::Receiver<Result<()>>;
 
 /// The unfinished read-write transactions of a connection, and the event handlers that they share.
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl Transactions {
     }
 
     /// Follows a transaction until it completes or aborts.
-    pub(super) fn follow(&self, transaction: IdbTransaction) -> (Rc<Running>, Outcome) {
+    pub(super) fn follow(&self, transaction: IdbTransaction) -> (Rc<Running>, Completion) {
         transaction.set_oncomplete(Some(self.on_complete.as_ref().unchecked_ref()));
         transaction.set_onabort(Some(self.on_abort.as_ref().unchecked_ref()));
         let (sender, outcome) = oneshot::channel();
