@@ -13,7 +13,7 @@ use crate::model::visibility::segments;
 use crate::model::{Class, Columns, Conversation, Fields, LaneKey, NEVER, Number, Owner, Read, Rows, Run, Status};
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Interrupt, UnitOfWork, VerbResult};
 
 /// The first part of the keys of archived large bodies. Before format 4, they were inside the archive record.
 const BODIES: &str = "archive";
@@ -25,7 +25,7 @@ pub(crate) fn copy(
     role: Role,
     queue: &Rc<str>,
     only_received: bool,
-) -> Outcome<u64> {
+) -> VerbResult<u64> {
     let Some(side) = conversation.side(role) else { return Ok(0) };
     let id = conversation.id_of(role);
     // The transaction's commit deletes the rows it has received, unless the queue retains them.
@@ -122,13 +122,13 @@ fn read_runs(
     role: Role,
     range: Range,
     limit: Option<u32>,
-) -> Outcome<Vec<Run>> {
+) -> VerbResult<Vec<Run>> {
     let runs = work.read_range(StoreName::Messages, range, limit, Run::read);
     runs.map_err(|interrupt| interrupt.about(&conversation.handle(role)))
 }
 
 /// Reads the bodies that have their own records, and returns them with their class and number.
-fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> Outcome<Vec<((Class, u64), Part)>> {
+fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> VerbResult<Vec<((Class, u64), Part)>> {
     let places =
         runs.iter().flat_map(|run| run.large_between(0, run.count).map(move |index| (run, run.first() + count(index))));
     let mut bodies = Vec::new();
@@ -235,7 +235,7 @@ impl Archived {
 }
 
 /// Deletes what was archived before `before`. Returns the row count, which the keys hold.
-pub(crate) fn purge(work: &mut UnitOfWork<'_>, before: Instant) -> Outcome<u64> {
+pub(crate) fn purge(work: &mut UnitOfWork<'_>, before: Instant) -> VerbResult<u64> {
     // Earlier verbs of this storage transaction may have archived rows.
     work.after_others()?;
     let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };

@@ -8,7 +8,7 @@ use crate::model::message::{count, system};
 use crate::model::{Class, Conversation, Expiry, Held, NEVER, Row, State, System, SystemRow};
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
-use crate::work::{Outcome, Pending, UnitOfWork};
+use crate::work::{Pending, UnitOfWork, VerbResult};
 
 /// Appends rows in sequence, held if the queue is off. `ends`: the last row is an EndDialog.
 pub(crate) fn arrive(
@@ -17,7 +17,7 @@ pub(crate) fn arrive(
     role: Role,
     rows: Vec<Row>,
     ends: bool,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let id = conversation.id_of(role);
     let Some(service) = conversation.side(role).map(|side| side.service) else { return Ok(()) };
     let queue = work.queue_of(service)?;
@@ -53,7 +53,7 @@ pub(crate) fn fail(
     role: Role,
     code: i32,
     description: &str,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     work.queue_of(side.service)?;
     if side.system.iter().any(|row| row.kind == System::Error && row.held) {
@@ -70,7 +70,7 @@ pub(crate) fn fail_anew(
     role: Role,
     code: i32,
     description: &str,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let row = error_row(work, f64::from(code), description);
     arrive_own(work, conversation, role, System::Error, row)
 }
@@ -81,7 +81,7 @@ pub(crate) fn time_out(
     conversation: &mut Conversation,
     role: Role,
     body: Body,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let row = system_row(work, system::DIALOG_TIMER, body);
     arrive_own(work, conversation, role, System::DialogTimer, row)
 }
@@ -110,7 +110,7 @@ fn arrive_own(
     role: Role,
     kind: System,
     row: Row,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let sequence = conversation.side(role).map_or(0, |side| side.next_expected);
     arrive_system(work, conversation, role, (kind, true), row, sequence)
 }
@@ -122,7 +122,7 @@ pub(crate) fn arrive_error(
     role: Role,
     row: Row,
     sequence: u64,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     arrive_system(work, conversation, role, (System::Error, false), row, sequence)
 }
 
@@ -133,7 +133,7 @@ pub(crate) fn give_back(
     role: Role,
     row: Row,
     sequence: u64,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     arrive_system(work, conversation, role, (System::Returned, true), row, sequence)
 }
 
@@ -145,7 +145,7 @@ fn arrive_system(
     (kind, own): (System, bool),
     row: Row,
     sequence: u64,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let id = conversation.id_of(role);
     let Some(service) = conversation.side(role).map(|side| side.service) else { return Ok(()) };
     let queue = work.queue_of(service)?;
@@ -179,7 +179,7 @@ fn arrive_system(
 }
 
 /// Moves held rows into a queue that is on again. A peer that has ENDed and has nothing else to send is finished.
-pub(crate) fn release(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn release(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let released = side.held_count();
     let ends = side.held.take().is_some_and(|held| held.ends);
@@ -212,7 +212,11 @@ pub(crate) fn release(work: &mut UnitOfWork<'_>, conversation: &mut Conversation
 }
 
 /// Finishes an endpoint if it is in state DO. Call it when none of its rows is held or awaits transmission.
-pub(crate) fn finish_outbound(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn finish_outbound(
+    work: &mut UnitOfWork<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+) -> VerbResult<()> {
     let is_over = conversation.side(role).is_some_and(|side| side.state == State::DisconnectedOutbound);
     if is_over { closed::finish(work, conversation, role) } else { Ok(()) }
 }

@@ -13,10 +13,10 @@ use crate::model::pending::{delayed_lookups, failed_lookups};
 use crate::model::{Conversation, Dependency, EndpointRecord, Lane, LaneKey, RunKey};
 use crate::rules::delayed::handoff;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{Outcome, ReadSet, Request, UnitOfWork, for_all};
+use crate::work::{ReadSet, Request, UnitOfWork, VerbResult, for_all};
 
 /// The lanes of a key: those of `service`, and those in the error queue, wherever their messages failed.
-pub(crate) fn lanes(work: &mut UnitOfWork<'_>, service: Option<u32>, key: &Rc<str>) -> Outcome<Vec<Conversation>> {
+pub(crate) fn lanes(work: &mut UnitOfWork<'_>, service: Option<u32>, key: &Rc<str>) -> VerbResult<Vec<Conversation>> {
     // Both are requested before the first `?`, so that they share one read phase.
     let own = service.map(|service| work.read_range(StoreName::Members, names_of_key(service, key), None, named));
     let failed = work.member_keys(failed_lookups(Some(key)), None);
@@ -38,7 +38,7 @@ pub(crate) fn failed_lane(lookup: &Value) -> Option<u64> {
 }
 
 /// Those of the conversations that exist, read in one phase.
-pub(crate) fn read_all(work: &mut UnitOfWork<'_>, numbers: &[u64]) -> Outcome<Vec<Conversation>> {
+pub(crate) fn read_all(work: &mut UnitOfWork<'_>, numbers: &[u64]) -> VerbResult<Vec<Conversation>> {
     // `need` also waits for unrelated reads, which would keep a caller from collecting those of many keys.
     if !numbers.iter().all(|number| work.changes.has_read(*number)) {
         work.need(numbers.iter().copied(), [])?;
@@ -51,7 +51,7 @@ pub(crate) fn read_all(work: &mut UnitOfWork<'_>, numbers: &[u64]) -> Outcome<Ve
 }
 
 /// The runs of the built-in delayed store for a key of a queue, in due order.
-pub(crate) fn delayed(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> Outcome<Vec<Run>> {
+pub(crate) fn delayed(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Run>> {
     let lookups = work.get_keys(StoreName::Members, delayed_lookups(Some((key, queue))), None)?.to_vec();
     let mut runs = Vec::new();
     for_all(lookups.iter().filter_map(RunKey::of_lookup), &mut |run| {
@@ -78,7 +78,7 @@ impl KeyMessages {
 }
 
 /// Finds the pending messages of a key, with the changes of this unit of work.
-pub(crate) fn pending(work: &mut UnitOfWork<'_>, Dependency { queue, key }: &Dependency) -> Outcome<KeyMessages> {
+pub(crate) fn pending(work: &mut UnitOfWork<'_>, Dependency { queue, key }: &Dependency) -> VerbResult<KeyMessages> {
     let service = work.catalog.services.get(queue).map(|service| service.number);
     // All are requested before the first `?`, so that they share their read phases.
     let names = if work.context.host.delayed_store.is_some() { handoff::names(work) } else { Ok(Vec::new()) };
@@ -100,7 +100,7 @@ pub(crate) fn pending(work: &mut UnitOfWork<'_>, Dependency { queue, key }: &Dep
 }
 
 /// Reads which lookups exist near these keys of a service, so that most of the keys that have none need no request.
-pub(crate) fn read_near(reads: &mut ReadSet, service: u32, keys: &[&Rc<str>]) -> Outcome<()> {
+pub(crate) fn read_near(reads: &mut ReadSet, service: u32, keys: &[&Rc<str>]) -> VerbResult<()> {
     let order = |key: &&&Rc<str>| Key::Text(Rc::clone(key));
     let Some((first, last)) = keys.iter().min_by_key(order).zip(keys.iter().max_by_key(order)) else { return Ok(()) };
     let names = names_of_key(service, last).ends().map(|(_, end)| end.clone());

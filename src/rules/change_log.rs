@@ -8,10 +8,10 @@ use std::rc::Rc;
 use crate::base::Role;
 use crate::model::change_log::{ChangeLog, Changed};
 use crate::model::{Conversation, Delayed, EndpointRecord, FIRST_QUEUE, Interval};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// The log of a queue. It counts only while the sequences' record knows of logs, because the flush relies on that.
-pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<ChangeLog>> {
+pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Option<ChangeLog>> {
     // Both are requested before the first `?`, so that they share one read phase.
     let (numbers, log) = (work.numbers(), work.queue(queue).map(|queue| queue.log.clone()));
     let has_logs = numbers?.has_logs;
@@ -19,7 +19,7 @@ pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<Change
 }
 
 /// Gives a queue a log, unless it has one.
-pub(crate) fn begin(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<()> {
+pub(crate) fn begin(work: &mut UnitOfWork<'_>, queue: &str) -> VerbResult<()> {
     let (number, now) = (work.look_up(|catalog| catalog.queue(queue))?.number, work.now);
     if of(work, number)?.is_none() {
         work.change_numbers(|numbers| numbers.has_logs = true)?;
@@ -41,7 +41,7 @@ pub(crate) fn note_delayed(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
     }
 }
 
-pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
     // Changes of delayed messages have read this record, and often no queue's.
     if work.changes.numbers.is_some_and(|numbers| !numbers.has_logs) {
         return Ok(());

@@ -13,7 +13,7 @@ use crate::model::{Class, Conversation, EndpointRecord, Interval, System, messag
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// The rows received from one endpoint, up to its next gap.
 #[derive(Clone, Debug)]
@@ -107,7 +107,7 @@ impl Consume {
     }
 
     /// Its conversation. Fails if the endpoint has changed since the read, so no row is received twice.
-    pub(crate) fn unchanged(&self, work: &mut UnitOfWork<'_>) -> Outcome<Box<Conversation>> {
+    pub(crate) fn unchanged(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Box<Conversation>> {
         let conversation = work.conversation(self.side.conversation)?;
         let Some(conversation) = conversation.filter(|conversation| conversation.side(self.side.role).is_some()) else {
             let ended = "A conversation that messages were received from was ended before the transaction committed. It was rolled back.";
@@ -140,7 +140,7 @@ impl Consume {
     }
 
     /// Moves the cursor.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
         let mut conversation = self.unchanged(work)?;
         let Some(side) = conversation.side_mut(self.side.role).as_mut() else { return Ok(()) };
         let service = side.service;

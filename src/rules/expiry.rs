@@ -13,7 +13,7 @@ use crate::model::{Class, Conversation, Due, DueKind, Expiry, FailedAt, InFlight
 use crate::rules::dependencies::nodes;
 use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{error_queue, removal, replaced};
-use crate::work::{Expired, Outcome, UnitOfWork, for_all};
+use crate::work::{Expired, UnitOfWork, VerbResult, for_all};
 
 /// The most messages that expire in one commit, and the most bytes of one lane's.
 const ROWS: usize = 256;
@@ -36,7 +36,7 @@ struct Scan {
 pub(crate) struct Expire(pub(crate) Expired);
 
 impl Expire {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
         work.after_others()?;
         let Expired { side: id, row, is_locked } = self.0;
         let Some(lane) = work.conversation(id.conversation)? else { return Ok(()) };
@@ -53,7 +53,7 @@ impl Expire {
 }
 
 /// Handles the due rows of lanes. The flush moves or deletes them. Earlier steps must not have added rows to the lanes.
-pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<()> {
+pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<()> {
     let mut scans = Vec::new();
     let mut room = ROWS;
     let rows = rows.iter().filter(|due| due.kind == DueKind::Expiry);
@@ -103,7 +103,7 @@ fn scan(
     id: EndpointId,
     (from, free): (u64, u64),
     is_sorted: bool,
-) -> Outcome<Scan> {
+) -> VerbResult<Scan> {
     let mut found = Scan::default();
     let Some(side) = lane.side(id.role) else { return Ok(found) };
     let now = work.now;
@@ -142,7 +142,7 @@ fn scan(
     Ok(found)
 }
 
-fn read_nodes(work: &mut UnitOfWork<'_>, lane: &Conversation, scan: &Scan) -> Outcome<()> {
+fn read_nodes(work: &mut UnitOfWork<'_>, lane: &Conversation, scan: &Scan) -> VerbResult<()> {
     for_all(scan.expired.iter(), &mut |(_, row)| nodes::of_row(work, lane, row.id).map(drop))
 }
 
@@ -151,7 +151,7 @@ fn dead_letter(
     lane: &Conversation,
     id: EndpointId,
     expired: Vec<(u64, Row)>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let Some(side) = lane.side(id.role) else { return Ok(()) };
     for together in expired.chunk_by(|(one, _), (next, _)| side.skip_gap(one + 1) == *next) {
         if let Some(((first, _), (last, _))) = together.first().zip(together.last()) {

@@ -13,10 +13,10 @@ use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState, Syst
 use crate::rules::consume::Consume;
 use crate::rules::dependencies::{cancellations, release};
 use crate::rules::{lane_rows, outcomes};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Interrupt, UnitOfWork, VerbResult};
 
 /// Consumes received rows, which are then done. `results` is sorted by message id.
-pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[(Uuid, Body)]) -> Outcome<()> {
+pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[(Uuid, Body)]) -> VerbResult<()> {
     consume.run(work)?;
     if consume.ids.is_empty() {
         return Ok(());
@@ -41,7 +41,12 @@ pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[
 }
 
 /// Notes unread rows of a lane as cancelled. The caller removes them afterwards.
-pub(crate) fn cancelled(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> Outcome<()> {
+pub(crate) fn cancelled(
+    work: &mut UnitOfWork<'_>,
+    lane: &Conversation,
+    class: Class,
+    rows: Range<u64>,
+) -> VerbResult<()> {
     let Some(side) = lane.side(ROLE).filter(|_| !work.is_dry_run()) else { return Ok(()) };
     if !is_tracked(work, lane) {
         // Only the key matters, to dependents that are still staged. So no row is read.
@@ -70,7 +75,7 @@ pub(crate) fn unsent(work: &mut UnitOfWork<'_>, message: MessageRef) {
 }
 
 /// [`cancelled`] for all rows.
-pub(crate) fn discarded(work: &mut UnitOfWork<'_>, lane: &Conversation) -> Outcome<()> {
+pub(crate) fn discarded(work: &mut UnitOfWork<'_>, lane: &Conversation) -> VerbResult<()> {
     cancelled(work, lane, Class::System, lane_rows::ALL)?;
     cancelled(work, lane, Class::Received, lane_rows::ALL)
 }
@@ -80,7 +85,7 @@ pub(crate) fn cancelled_delayed(
     work: &mut UnitOfWork<'_>,
     message: Option<MessageRef>,
     headers: Option<&Part>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let Some(message) = message.filter(|_| !work.is_dry_run()) else { return Ok(()) };
     let numbers = work.numbers()?;
     if numbers.outcomes_stamp > work.catalog.stamp && !work.is_fresh {
@@ -102,12 +107,12 @@ fn is_tracked(work: &UnitOfWork<'_>, lane: &Conversation) -> bool {
     !work.is_dry_run() && (lane.is_linked() || lane.enqueued_to().is_some_and(|queue| outcomes::are_kept(work, queue)))
 }
 
-pub(crate) fn settle(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+pub(crate) fn settle(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
     settle_as_of(work, None)
 }
 
 /// `staged_at`: the time of a staged cancel.
-pub(crate) fn settle_as_of(work: &mut UnitOfWork<'_>, staged_at: Option<Instant>) -> Outcome<()> {
+pub(crate) fn settle_as_of(work: &mut UnitOfWork<'_>, staged_at: Option<Instant>) -> VerbResult<()> {
     if work.changes.finished.is_empty() {
         return Ok(());
     }

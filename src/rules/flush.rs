@@ -8,9 +8,9 @@ use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::remote::name::flush_names;
 use crate::rules::{change_log, lane, outcomes};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Outcome, Pending, UnitOfWork};
+use crate::work::{Pending, UnitOfWork, VerbResult};
 
-pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
     outcomes::flush(work)?;
     flush_delayed(work)?;
     remove_empty_lanes(work)?;
@@ -54,7 +54,7 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
 }
 
 /// Removes lanes that are now empty. RECEIVE does not, because a timer or message may follow in the same transaction.
-fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
     let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
@@ -65,7 +65,7 @@ fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> Outcome<()> {
 }
 
 /// Writes pending rows as runs. Returns the order of each endpoint's first new row to receive, held or not.
-fn flush_rows(work: &mut UnitOfWork<'_>) -> Outcome<Map<EndpointId, u64>> {
+fn flush_rows(work: &mut UnitOfWork<'_>) -> VerbResult<Map<EndpointId, u64>> {
     let mut arrivals = Map::default();
     for pending in std::mem::take(&mut work.changes.pending).into_iter().filter(|pending| !pending.rows.is_empty()) {
         let order = work.orders(pending.service, message::count(pending.rows.len()))?;

@@ -7,7 +7,7 @@ use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Class, Conversation, MessageRef, Row, Run, System};
 use crate::rules::run_reader::{copy_row, missing, read_runs};
-use crate::work::{Outcome, UnitOfWork, for_all};
+use crate::work::{UnitOfWork, VerbResult, for_all};
 
 /// The numbers of all rows.
 pub(crate) const ALL: Range<u64> = 0..u64::MAX;
@@ -18,7 +18,7 @@ pub(crate) fn messages(
     lane: &Conversation,
     class: Class,
     numbers: Range<u64>,
-) -> Outcome<Vec<(u64, MessageRef)>> {
+) -> VerbResult<Vec<(u64, MessageRef)>> {
     let rows = without_bodies(work, lane, class, numbers)?;
     Ok(rows.into_iter().filter_map(|(number, row)| Some((number, lane.message(row.id)?))).collect())
 }
@@ -29,12 +29,12 @@ pub(crate) fn without_bodies(
     lane: &Conversation,
     class: Class,
     numbers: Range<u64>,
-) -> Outcome<Vec<(u64, Row)>> {
+) -> VerbResult<Vec<(u64, Row)>> {
     read(work, lane, class, numbers, &|run, _, index| Ok(run.row_with(index, Body::none())))
 }
 
 /// Copies of the rows in sequence from a number on.
-pub(crate) fn copies(work: &mut UnitOfWork<'_>, lane: &Conversation, from: u64) -> Outcome<Vec<(u64, Row)>> {
+pub(crate) fn copies(work: &mut UnitOfWork<'_>, lane: &Conversation, from: u64) -> VerbResult<Vec<(u64, Row)>> {
     read(work, lane, Class::Received, from..u64::MAX, &copy_row)
 }
 
@@ -43,8 +43,8 @@ fn read(
     lane: &Conversation,
     class: Class,
     numbers: Range<u64>,
-    row: &dyn Fn(&Run, &mut UnitOfWork<'_>, usize) -> Outcome<Row>,
-) -> Outcome<Vec<(u64, Row)>> {
+    row: &dyn Fn(&Run, &mut UnitOfWork<'_>, usize) -> VerbResult<Row>,
+) -> VerbResult<Vec<(u64, Row)>> {
     let (id, Some(side)) = (lane.id_of(ROLE), lane.side(ROLE)) else { return Ok(Vec::new()) };
     let mut wanted = Vec::new();
     if class == Class::System {

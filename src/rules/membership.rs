@@ -11,7 +11,7 @@ use crate::base::{Body, Decoded, EndpointId, Error, ErrorCode, Result, Role, Val
 use crate::model::record::{float, value};
 use crate::model::{Conversation, EndpointRecord, Fields, Read};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{Outcome, UnitOfWork, pass_over};
+use crate::work::{UnitOfWork, VerbResult, pass_over};
 
 pub(crate) fn member_key(group: &str, side: EndpointId) -> Key {
     Key::list(["g".into(), group.into(), float(side.number()).into()])
@@ -46,7 +46,7 @@ pub(crate) fn open(
     group: &Rc<str>,
     mut conversation: Box<Conversation>,
     role: Role,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let id = conversation.id_of(role);
     let Some(side) = conversation.side_mut(role).as_mut().filter(|side| side.group.is_none()) else { return Ok(()) };
     side.group = Some(Rc::clone(group));
@@ -58,12 +58,12 @@ pub(crate) fn open(
 }
 
 /// Reads what [`leave`] needs for a group with member records.
-pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<()> {
+pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<()> {
     some_members(work, group).map(drop)
 }
 
 /// Removes an endpoint from its group when it ends or moves. The last member to leave deletes the group's state.
-pub(crate) fn leave(work: &mut UnitOfWork<'_>, conversation: &Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn leave(work: &mut UnitOfWork<'_>, conversation: &Conversation, role: Role) -> VerbResult<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     let id = conversation.id_of(role);
     match &side.group {
@@ -86,17 +86,17 @@ fn forget_state(work: &mut UnitOfWork<'_>, group: &str) {
 }
 
 /// The endpoints with a member record in the group.
-pub(crate) fn members(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<EndpointId>> {
+pub(crate) fn members(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
     read_members(work, group, None)
 }
 
 /// Some members; none only if the group has none. Reads more than can have left in this unit of work.
-fn some_members(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<EndpointId>> {
+fn some_members(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
     let known = (work.changes.conversations.len() * 2 + 2).next_power_of_two();
     read_members(work, group, u32::try_from(known).ok())
 }
 
-fn read_members(work: &mut UnitOfWork<'_>, group: &str, limit: Option<u32>) -> Outcome<Vec<EndpointId>> {
+fn read_members(work: &mut UnitOfWork<'_>, group: &str, limit: Option<u32>) -> VerbResult<Vec<EndpointId>> {
     let range = Range::prefix(vec!["g".into(), group.into()]);
     let keys = work.get_keys(StoreName::Members, range, limit)?.iter().filter_map(Key::from_value);
     let mut sides: Vec<_> = keys.filter_map(|key| read_member(&key)).map(|(_, side)| side).collect();
@@ -121,7 +121,7 @@ pub(crate) enum Alone {
 }
 
 /// The endpoint that is stored as alone in this group. Ignores members that the transaction has added.
-pub(crate) fn stored_alone(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Option<Alone>> {
+pub(crate) fn stored_alone(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Option<Alone>> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group) else { return Ok(None) };
     // If it is unreadable, the caller has already skipped it for another member.
     let conversation = pass_over(work.stored(own.side.conversation), &mut None)?.flatten();
@@ -135,7 +135,7 @@ fn is_alone(conversation: &Conversation, own: Decoded) -> bool {
 }
 
 /// Any readable member: the endpoint whose own group this is, or one that has joined it.
-pub(crate) fn any_member(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Option<(Box<Conversation>, Role)>> {
+pub(crate) fn any_member(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Option<(Box<Conversation>, Role)>> {
     let mut problem = None;
     if let Some(own) = Decoded::parse(group).filter(|own| own.is_group) {
         let conversation = pass_over(work.conversation(own.side.conversation), &mut problem)?.flatten();
@@ -154,7 +154,7 @@ pub(crate) fn any_member(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Opti
 }
 
 /// Checks the id of a new group. Refuses the own group of a target that does not exist yet, which must start alone in it.
-pub(crate) fn check_new(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<()> {
+pub(crate) fn check_new(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<()> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group && own.side.role == Role::Target) else {
         return Ok(());
     };
@@ -176,7 +176,7 @@ pub(crate) fn is_kept(work: &UnitOfWork<'_>, group: &str) -> Error {
     work.at_commit(Error::new(ErrorCode::GroupInvalid, text).with("group", group))
 }
 
-pub(crate) fn state(work: &mut UnitOfWork<'_>, group: &Rc<str>) -> Outcome<Option<Body>> {
+pub(crate) fn state(work: &mut UnitOfWork<'_>, group: &Rc<str>) -> VerbResult<Option<Body>> {
     if let Some(state) = work.changes.group_states.get(group) {
         // Return a copy, so that the caller cannot change the pending value.
         return Ok(state.as_ref().map(copy).transpose()?);
@@ -195,7 +195,7 @@ fn copy(body: &Body) -> Result<Body> {
 }
 
 /// The number of commits that have set the group's state; 0 if it has none.
-pub(crate) fn state_revision(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<u64> {
+pub(crate) fn state_revision(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<u64> {
     let record = work.get(StoreName::Members, state_key(group))?;
     Ok(record.and_then(|record| record.item(4).number()?.to_u32()).map_or(0, u64::from))
 }

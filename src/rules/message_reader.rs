@@ -12,7 +12,7 @@ use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::run_reader::{END, cache_runs, missing, no_body, read_system};
 use crate::store::{StoreName, Tx};
 use crate::work::bodies::read_body;
-use crate::work::{Expired, Interrupt, Outcome, UnitOfWork};
+use crate::work::{Expired, Interrupt, UnitOfWork, VerbResult};
 
 /// The most rows and body bytes that RECEIVE returns without `top`. A single larger row is returned alone.
 pub(crate) const ROWS: u64 = 10_000;
@@ -94,11 +94,11 @@ pub(crate) fn ready_count(work: &UnitOfWork<'_>, conversation: &Conversation, id
 }
 
 /// The order of the oldest unread row.
-pub(crate) fn first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Outcome<u64> {
+pub(crate) fn first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> VerbResult<u64> {
     find_first_order(work, conversation, id).map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))
 }
 
-fn find_first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Outcome<u64> {
+fn find_first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> VerbResult<u64> {
     let Some(readable) = readable(work, conversation, id) else { return Ok(END) };
     let mut first = END;
     // Blocked rows count too, so that the order stays a lower bound after their release.
@@ -125,7 +125,7 @@ pub(crate) fn read_rows(
     owner: &Owner,
     allowance: &mut Allowance,
     rows: &mut Vec<Rows>,
-) -> Outcome<Vec<Consume>> {
+) -> VerbResult<Vec<Consume>> {
     let mut consumes = Vec::new();
     let (Some(Readable { mut from, to: end, mut system }), Some(side)) =
         (readable(work, conversation, id), conversation.side(id.role))
@@ -179,7 +179,7 @@ fn fill(
     allowance: &mut Allowance,
     consume: &mut Consume,
     rows: &mut Vec<Rows>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let id = consume.side;
     for (kind, number) in readable.system.iter().copied() {
         let run = read_system(work, id, number)?;
@@ -254,7 +254,7 @@ fn fill(
 }
 
 /// The first of the rows `from` to `to` of a run whose body is missing.
-fn missing_body(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize) -> Outcome<Option<(usize, Error)>> {
+fn missing_body(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize) -> VerbResult<Option<(usize, Error)>> {
     let (mut problem, mut is_unread) = (None, false);
     for index in run.large_between(from, to) {
         let key = run.body_key(index);
@@ -269,7 +269,7 @@ fn missing_body(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize) ->
 }
 
 /// Fills in the large bodies of rows `from` to `to` of a run.
-fn put_large_bodies(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize, mut rows: Rows) -> Outcome<Rows> {
+fn put_large_bodies(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize, mut rows: Rows) -> VerbResult<Rows> {
     let mut is_missing = false;
     for index in run.large_between(from, to) {
         let key = run.body_key(index);

@@ -20,7 +20,7 @@ use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
 use crate::rules::run_reader::read_id;
 use crate::rules::{clock_skew, error_queue, outcomes, pauses, replaced};
-use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
+use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
 
 /// The cap, in milliseconds, for waits that keep growing.
 const LONGEST: Instant = 60_000.0;
@@ -50,7 +50,7 @@ pub(crate) struct Recover {
 type Postponed = (EndpointId, (Class, u64), Rc<str>);
 
 impl Recover {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Recovered> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Recovered> {
         let others = self.postponed_with_it(work)?;
         self.end_attempts(work)?;
         let recovered = self.count(work, self.id, self.row, &self.failure.message_id, false)?;
@@ -61,7 +61,7 @@ impl Recover {
     }
 
     /// Counts the failure in a commit that finishes other rows. With `steps_aside`, the row leaves its lane in any case.
-    pub(crate) fn count_in_commit(&self, work: &mut UnitOfWork<'_>, steps_aside: bool) -> Outcome<Recovered> {
+    pub(crate) fn count_in_commit(&self, work: &mut UnitOfWork<'_>, steps_aside: bool) -> VerbResult<Recovered> {
         let recovered = self.count(work, self.id, self.row, &self.failure.message_id, steps_aside)?;
         if let Some(now) = Decoded::parse(&recovered.handle).filter(|_| recovered.next == Next::Rollback) {
             poison::count(work, now.side, Attempt::Refused)?;
@@ -70,7 +70,7 @@ impl Recover {
     }
 
     /// The other rows of a postponed batch that need a wait of their own: the first of each endpoint, and unordered ones.
-    fn postponed_with_it(&self, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Postponed>> {
+    fn postponed_with_it(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Postponed>> {
         let mut rows = Vec::new();
         let batch = if matches!(self.failure.kind, FailureKind::Later(_)) { &*self.batch } else { &[] };
         for consumes in batch.chunk_by(|one, other| one.side == other.side) {
@@ -91,7 +91,7 @@ impl Recover {
         Ok(others)
     }
 
-    fn end_attempts(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    fn end_attempts(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
         let is_counted =
             self.policy.finally == Finally::Rollback && !matches!(self.failure.kind, FailureKind::Later(_));
         for side in &self.attempts {
@@ -110,7 +110,7 @@ impl Recover {
         row: (Class, u64),
         message_id: &Rc<str>,
         steps_aside: bool,
-    ) -> Outcome<Recovered> {
+    ) -> VerbResult<Recovered> {
         let nothing = Recovered { attempts: 0, next: Next::Rollback, retry_at: None, handle: "".into() };
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(nothing) };
         let handle = conversation.handle(id.role);
@@ -197,7 +197,7 @@ impl Recover {
     }
 
     /// Whether the message was held back unsent for a pause that `retryNow` has ended since it was received.
-    fn waits_for_ended_pause(&self, work: &mut UnitOfWork<'_>, service: u32) -> Outcome<bool> {
+    fn waits_for_ended_pause(&self, work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<bool> {
         if !(self.report.is_firm && self.assessment.is_deferral) {
             return Ok(false);
         }
@@ -260,7 +260,7 @@ pub(crate) fn keep(
     id: EndpointId,
     mut retry: Retry,
     retry_at: Option<Instant>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(()) };
     retry.until = match retry_at {
@@ -292,7 +292,7 @@ pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut Endpo
 }
 
 /// Forgets that a destination of a queue is down.
-pub(crate) fn end_outage(work: &mut UnitOfWork<'_>, queue: u32, destination: &str) -> Outcome<()> {
+pub(crate) fn end_outage(work: &mut UnitOfWork<'_>, queue: u32, destination: &str) -> VerbResult<()> {
     if work.queue(queue)?.outages.iter().any(|outage| *outage.destination == *destination) {
         work.change_queue(queue, |queue| queue.outages.retain(|outage| *outage.destination != *destination));
     }

@@ -15,7 +15,7 @@ use crate::rules::consume::Consume;
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
-use crate::work::{Outcome, UnitOfWork, pass_over};
+use crate::work::{UnitOfWork, VerbResult, pass_over};
 
 /// The endpoints that a transaction has marked, and the number that identifies it there.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ pub(crate) struct Marks {
 
 impl Marks {
     /// Clears them, when the transaction ends without consuming its rows.
-    pub(crate) fn clear(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    pub(crate) fn clear(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
         work.need(self.sides.iter().map(|id| id.conversation), [])?;
         for id in &self.sides {
             let Some(mut lane) = pass_over(work.conversation(id.conversation), &mut None)?.flatten() else { continue };
@@ -56,7 +56,7 @@ pub(crate) fn to_mark(consumes: &[Consume]) -> impl Iterator<Item = EndpointId> 
 }
 
 /// Marks what a transaction has received from an endpoint as in flight.
-pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken, reader: u64) -> Outcome<()> {
+pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken, reader: u64) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
     if side.attempt_counts.in_flight.reader != reader {
@@ -70,19 +70,22 @@ pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken, rea
 }
 
 /// The rows of a lane that a running handler has. `is_free` says whether no transaction holds the lane's group.
-pub(crate) fn in_flight(lane: &Conversation, is_free: impl FnOnce(&Rc<str>) -> Outcome<bool>) -> Outcome<InFlight> {
+pub(crate) fn in_flight(
+    lane: &Conversation,
+    is_free: impl FnOnce(&Rc<str>) -> VerbResult<bool>,
+) -> VerbResult<InFlight> {
     let marked = lane.side(ROLE).map(|side| side.attempt_counts.in_flight).unwrap_or_default();
     Ok(if marked == InFlight::default() || is_free(&lane.group(ROLE))? { InFlight::default() } else { marked })
 }
 
 /// The first row number of a class that is not in flight.
-pub(crate) fn first_free(work: &UnitOfWork<'_>, lane: &Conversation, class: Class) -> Outcome<u64> {
+pub(crate) fn first_free(work: &UnitOfWork<'_>, lane: &Conversation, class: Class) -> VerbResult<u64> {
     let in_flight = in_flight(lane, |group| work.is_abandoned(group))?;
     Ok(if class == Class::System { in_flight.returned } else { in_flight.received })
 }
 
 /// Removes the unread messages of a class with the numbers `from..to`, and returns how many. DialogTimers stay.
-pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, from: u64, to: u64) -> Outcome<u64> {
+pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, from: u64, to: u64) -> VerbResult<u64> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(0) };
     let (unread, held, first) = (side.unread, side.held_count(), side.first_message());
@@ -150,7 +153,7 @@ fn remove_received(
     side: &mut EndpointRecord,
     from: u64,
     to: u64,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let removed = side.count_between(from, to);
     if removed == 0 {
         return Ok(());
@@ -171,7 +174,7 @@ fn delete_unneeded_runs(
     side: &EndpointRecord,
     from: u64,
     to: u64,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let mut start = from.saturating_sub(count(RUN_ROWS));
     let end = to + count(RUN_ROWS);
     if !side.needs_received(start, end + 1) {

@@ -19,7 +19,7 @@ use crate::model::visibility::segments;
 use crate::model::{Class, EndpointRecord, Queue, QueueDefinition, RUN_ROWS, Run, Status};
 use crate::rules::sweep;
 use crate::store::{Bound, Change, Key, Range, Source, StoreName};
-use crate::work::{Outcome, UnitOfWork, pass_over};
+use crate::work::{UnitOfWork, VerbResult, pass_over};
 
 /// Runs per page, and pages per commit.
 const RUNS: u32 = 32;
@@ -28,7 +28,7 @@ const PAGES: usize = 8;
 const PART: f64 = 64.0;
 
 /// Applies the limits of the queues that a commit touched, after its other writes. Returns whether anything changed.
-pub(crate) fn bound(work: &mut UnitOfWork<'_>) -> Outcome<bool> {
+pub(crate) fn bound(work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
     let numbers: Vec<u32> = work.changes.queues.keys().copied().collect();
     let effects = work.changes.effects;
     for number in numbers {
@@ -47,7 +47,7 @@ fn bound_queue(
     queue: &QueueDefinition,
     is_bound: bool,
     due: Option<Instant>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let retained = |queue: &Queue| queue.total(|counters| counters.kept + counters.copies);
     let retained = retained(work.queue(queue.number)?);
     let max_age = queue.max_age.filter(|_| is_bound).map(float);
@@ -95,7 +95,7 @@ impl OldestRuns {
     }
 
     /// The order of the next run.
-    fn peek(&mut self, work: &mut UnitOfWork<'_>, pages: &mut usize) -> Outcome<Option<u64>> {
+    fn peek(&mut self, work: &mut UnitOfWork<'_>, pages: &mut usize) -> VerbResult<Option<u64>> {
         if self.runs.is_empty() && !self.is_complete && *pages > 0 {
             *pages -= 1;
             let records = work.get_page(Source::Order, self.range.clone(), RUNS)?;
@@ -131,7 +131,7 @@ fn drop_oldest(
     mut excess: u64,
     before: Option<Instant>,
     is_due: bool,
-) -> Outcome<Left> {
+) -> VerbResult<Left> {
     let services: Vec<u32> = work.catalog.services_on(queue.number).map(|service| service.number).collect();
     let mut scans: Vec<OldestRuns> = services.into_iter().map(OldestRuns::new).collect();
     let (mut pages, mut left) = (PAGES, Left::Nothing);
@@ -162,7 +162,7 @@ fn drop_of_run(
     run: &Run,
     excess: &mut u64,
     before: Option<Instant>,
-) -> Outcome<Option<Instant>> {
+) -> VerbResult<Option<Instant>> {
     let conversation = pass_over(work.conversation(run.side.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(None) };
     let Some(side) = conversation.side_mut(run.side.role).as_mut() else { return Ok(None) };
@@ -218,7 +218,12 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run, side: &EndpointRecord
 
 /// Deletes the retained copies of a message that is cancelled or moves to another lane. A lane retains one each time that
 /// the message has left it: the row with this sequence number, and the redriven ones.
-pub(crate) fn forget_message(work: &mut UnitOfWork<'_>, id: EndpointId, message: Uuid, sequence: u64) -> Outcome<()> {
+pub(crate) fn forget_message(
+    work: &mut UnitOfWork<'_>,
+    id: EndpointId,
+    message: Uuid,
+    sequence: u64,
+) -> VerbResult<()> {
     let Some(mut lane) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = lane.side_mut(id.role).as_mut().filter(|side| side.kept > 0) else { return Ok(()) };
     let redriven = message::keys_between(id, Class::System, 0, side.next_system);

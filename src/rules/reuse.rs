@@ -6,7 +6,7 @@
 use crate::base::Value;
 use crate::model::{Conversation, Fields, Read, record};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// What identifies a reusable dialog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl<'a> Reuse<'a> {
     }
 
     /// The conversation registered under this key, in any state.
-    pub(crate) fn find(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Box<Conversation>>> {
+    pub(crate) fn find(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Box<Conversation>>> {
         let is_named = |conversation: &Conversation| Reuse::of(conversation) == Some(*self);
         // One begun in this unit of work is not stored yet.
         let known = work

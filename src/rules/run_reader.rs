@@ -10,7 +10,7 @@ use crate::base::{Body, EndpointId, Error};
 use crate::model::message::{self, count};
 use crate::model::{Class, Row, Run};
 use crate::store::{Key, Range, StoreName};
-use crate::work::{Outcome, ReadSet, UnitOfWork};
+use crate::work::{ReadSet, UnitOfWork, VerbResult};
 
 /// Above every sequence number.
 pub(super) const END: u64 = 1 << 53;
@@ -20,7 +20,7 @@ pub(super) fn no_body(key: &Key) -> Error {
 }
 
 /// Copies one row of a run, with its body, to be stored elsewhere.
-pub(crate) fn copy_row(run: &Run, work: &mut UnitOfWork<'_>, index: usize) -> Outcome<Row> {
+pub(crate) fn copy_row(run: &Run, work: &mut UnitOfWork<'_>, index: usize) -> VerbResult<Row> {
     let value = match run.large_between(index, index + 1).next() {
         Some(_) => {
             let key = run.body_key(index);
@@ -38,7 +38,7 @@ pub(crate) fn read_row(
     id: EndpointId,
     class: Class,
     number: u64,
-) -> Outcome<(Row, u64, Rc<Run>)> {
+) -> VerbResult<(Row, u64, Rc<Run>)> {
     let (run, index) = find_row(work, id, class, number)?;
     let row = copy_row(&run, work, index)?;
     let sequence = run.sequence + if class == Class::System { 0 } else { count(index) };
@@ -46,13 +46,13 @@ pub(crate) fn read_row(
 }
 
 /// The message id of an unread row. Does not read a large body.
-pub(crate) fn read_id(work: &mut UnitOfWork<'_>, id: EndpointId, (class, number): (Class, u64)) -> Outcome<Rc<str>> {
+pub(crate) fn read_id(work: &mut UnitOfWork<'_>, id: EndpointId, (class, number): (Class, u64)) -> VerbResult<Rc<str>> {
     let (run, index) = find_row(work, id, class, number)?;
     Ok(text(run.row_with(index, Body::none()).id))
 }
 
 /// The run of an unread row, and its index there.
-fn find_row(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, number: u64) -> Outcome<(Rc<Run>, usize)> {
+fn find_row(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, number: u64) -> VerbResult<(Rc<Run>, usize)> {
     let run = match class {
         Class::System => Rc::new(read_system(work, id, number)?),
         _ => read_runs(work, (id, Class::Received), number, 1)?
@@ -69,7 +69,7 @@ pub(crate) fn cache_runs(
     id: EndpointId,
     from: u64,
     limit: u64,
-) -> Outcome<VecDeque<Rc<Run>>> {
+) -> VerbResult<VecDeque<Rc<Run>>> {
     let mut runs = read_runs(work, (id, Class::Received), from, limit)?;
     work.context.runs.put(runs.make_contiguous());
     Ok(runs)
@@ -86,17 +86,22 @@ pub(crate) fn read_runs(
     (id, class): (EndpointId, Class),
     from: u64,
     limit: u64,
-) -> Outcome<VecDeque<Rc<Run>>> {
+) -> VerbResult<VecDeque<Rc<Run>>> {
     read_runs_in(work, message::keys_between(id, class, from, END), limit)
 }
 
 /// Reads the runs that hold `rows` sent rows from number `from`, and at most one run's worth of rows more.
-pub(crate) fn read_sent(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, rows: u64) -> Outcome<VecDeque<Rc<Run>>> {
+pub(crate) fn read_sent(
+    work: &mut UnitOfWork<'_>,
+    id: EndpointId,
+    from: u64,
+    rows: u64,
+) -> VerbResult<VecDeque<Rc<Run>>> {
     let last = from + rows + message::count(message::RUN_ROWS);
     read_runs_in(work, message::keys_between(id, Class::Sent, from, last), rows)
 }
 
-fn read_runs_in(work: &mut UnitOfWork<'_>, range: Range, limit: u64) -> Outcome<VecDeque<Rc<Run>>> {
+fn read_runs_in(work: &mut UnitOfWork<'_>, range: Range, limit: u64) -> VerbResult<VecDeque<Rc<Run>>> {
     let records = work.get_range(StoreName::Messages, range.clone(), limit.to_u32())?;
     let runs: VecDeque<_> = records.iter().map_while(|record| Run::read(record).ok()).map(Rc::new).collect();
     if runs.is_empty() {
@@ -106,7 +111,7 @@ fn read_runs_in(work: &mut UnitOfWork<'_>, range: Range, limit: u64) -> Outcome<
     Ok(runs)
 }
 
-pub(super) fn read_system(work: &mut UnitOfWork<'_>, id: EndpointId, number: u64) -> Outcome<Run> {
+pub(super) fn read_system(work: &mut UnitOfWork<'_>, id: EndpointId, number: u64) -> VerbResult<Run> {
     let key = message::key(id, Class::System, number);
     let record = work
         .get(StoreName::Messages, key.clone())?

@@ -10,7 +10,7 @@ use crate::rules::dropped::{drop_rows, drop_stored};
 use crate::rules::local_delivery::{deliver, is_local};
 use crate::rules::remote::arriving;
 use crate::store::{Change, StoreName};
-use crate::work::{Outcome, Pending, Purpose, UnitOfWork};
+use crate::work::{Pending, Purpose, UnitOfWork, VerbResult};
 
 /// Sends rows on a conversation whose state allows it.
 pub(crate) fn send(
@@ -18,7 +18,7 @@ pub(crate) fn send(
     mut conversation: Box<Conversation>,
     role: Role,
     rows: Vec<Row>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let Some(side) = conversation.side(role).cloned() else { return Ok(()) };
     work.changes.counts.sends += count(rows.len());
     if conversation.local.is_none() {
@@ -60,7 +60,7 @@ fn keep_copies(
     sequence: u64,
     rows: &[Row],
     is_local: bool,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let id = conversation.id_of(role);
     let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let service = sender.service;
@@ -87,7 +87,7 @@ fn keep_copies(
 }
 
 /// Marks `added` stored rows as awaiting transmission to a service that is not in this broker.
-fn transmit(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, added: u64) -> Outcome<()> {
+fn transmit(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, added: u64) -> VerbResult<()> {
     let now = work.now;
     let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
     let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
@@ -120,7 +120,7 @@ pub(crate) fn append_last_word(
     row: Option<Row>,
     drops: bool,
     reason: &str,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let (id, now, has_row) = (conversation.id_of(role), work.now, row.is_some());
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let (service, next) = (side.service, side.next_send);
@@ -181,7 +181,7 @@ pub(crate) fn change_state(
     conversation: &mut Conversation,
     role: Role,
     to: State,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let from = std::mem::replace(&mut side.state, to);
     let (service, next) = (side.service, side.next_send);

@@ -15,7 +15,7 @@ use crate::rules::removal::{self, Marks};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::verbs::Verb;
-use crate::work::{Cached, ChangeSet, Outcome, Purpose, ReadSet, UnitOfWork};
+use crate::work::{Cached, ChangeSet, Purpose, ReadSet, UnitOfWork, VerbResult};
 
 /// Follows the cached receive order until it gets the lock of a group. Learning from the store that a group is held
 /// would cost one storage transaction per group.
@@ -98,7 +98,7 @@ impl Attempts {
 
     /// In the storage transaction that reads the rows: marks them as in flight, counts the start of an attempt
     /// if it is one, and corrects the ready-index entries that were found to sort too early. Reuses what `reader` has read.
-    pub(crate) async fn begin(&self, reader: &Driver<'_>, consumes: &[Consume]) -> Outcome<Option<Begun>> {
+    pub(crate) async fn begin(&self, reader: &Driver<'_>, consumes: &[Consume]) -> VerbResult<Option<Begun>> {
         let Some(side) = consumes.first().map(|first| first.side) else { return Ok(None) };
         let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
         let late = &reader.changes.late;
@@ -137,7 +137,7 @@ impl Attempts {
         Ok(Some(Begun { queue, side, is_poison, notification: changes.notification, catalog }))
     }
 
-    fn count_begin(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<Option<Counted>> {
+    fn count_begin(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> VerbResult<Option<Counted>> {
         let conversation = work.conversation(id.conversation)?;
         let Some(service) = conversation.and_then(|conversation| Some(conversation.side(id.role)?.service)) else {
             return Ok(None);

@@ -15,7 +15,7 @@ use crate::runtime::driver::Driver;
 use crate::store::{StoreName, Tx};
 use crate::verbs::receive_next::Forecast;
 use crate::verbs::{Answer, Verb};
-use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
+use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
 
 /// Returns whether the caller has cancelled the call.
 pub type Cancelled = Rc<dyn Fn() -> bool>;
@@ -29,7 +29,7 @@ pub(super) struct Command {
     /// It is answered as if it were cancelled.
     pub(super) is_skipped: Cell<bool>,
     pub(super) tally: Option<Rc<Tally>>,
-    pub(super) answer: oneshot::Sender<Outcome<Answer>>,
+    pub(super) answer: oneshot::Sender<VerbResult<Answer>>,
 }
 
 impl Command {
@@ -38,8 +38,8 @@ impl Command {
     }
 }
 
-/// A command's outcome, and what it adds to the statistics once committed.
-pub(super) type Done = (Outcome<Answer>, Counts);
+/// A command's result, and what it adds to the statistics once committed.
+pub(super) type Done = (VerbResult<Answer>, Counts);
 
 impl Core {
     /// `is_stale`: the definitions must be read first.
@@ -49,7 +49,7 @@ impl Core {
         batch: &[Command],
         forecasts: &[Forecast],
         is_stale: bool,
-    ) -> Outcome<(Vec<Done>, Box<ChangeSet>, Rc<Catalog>)> {
+    ) -> VerbResult<(Vec<Done>, Box<ChangeSet>, Rc<Catalog>)> {
         self.check_database(tx).await?;
         let (mut reads, mut changes) = (ReadSet::default(), Box::<ChangeSet>::default());
         for forecast in forecasts {
@@ -74,7 +74,7 @@ impl Core {
             }
         };
         let mut driver = Driver::new(self, tx, &mut reads, &mut changes);
-        let (is_current, outcomes) = join(check, run_verbs(&mut driver, batch, forecasts, is_stale)).await;
+        let (is_current, results) = join(check, run_verbs(&mut driver, batch, forecasts, is_stale)).await;
         match is_current {
             Ok(true) => {}
             Err(error) if !error.is_corrupt() => return Err(error.into()),
@@ -82,7 +82,7 @@ impl Core {
         }
         let catalog = driver.catalog;
         changes.notification.settle();
-        Ok((outcomes?, changes, catalog))
+        Ok((results?, changes, catalog))
     }
 }
 
@@ -91,7 +91,7 @@ async fn run_verbs(
     batch: &[Command],
     forecasts: &[Forecast],
     is_stale: bool,
-) -> Outcome<Vec<Done>> {
+) -> VerbResult<Vec<Done>> {
     let (locks, tx) = (&driver.core.locks, driver.tx);
     if is_stale {
         driver.read_definitions().await?;
@@ -103,7 +103,7 @@ async fn run_verbs(
             _ => {}
         }
     }
-    let mut outcomes = Vec::with_capacity(batch.len());
+    let mut results = Vec::with_capacity(batch.len());
     // Consuming rows leaves outdated entries in the stored ready index, which a successor skips. Other verbs may add entries.
     let mut is_index_usable = true;
     for command in batch {
@@ -112,13 +112,13 @@ async fn run_verbs(
         } else if !std::mem::replace(&mut is_index_usable, true) {
             driver.hand_over().await?;
         }
-        let outcome = run_verb(driver, command).await?;
+        let result = run_verb(driver, command).await?;
         // So does the release of a dependent, which changes its node.
         is_index_usable &= driver.changes.members.is_empty();
-        if let (Ok(_), Verb::All(..), Purpose::CommitOf(transaction)) = (&outcome, &*command.verb, command.purpose) {
+        if let (Ok(_), Verb::All(..), Purpose::CommitOf(transaction)) = (&result, &*command.verb, command.purpose) {
             locks.set_committing(transaction);
         }
-        outcomes.push((outcome, std::mem::take(&mut driver.changes.counts)));
+        results.push((result, std::mem::take(&mut driver.changes.counts)));
     }
     if let Some(group) = locks.check_assumed(tx).await? {
         return Err(Interrupt::NeedsLock(group.into()));
@@ -128,11 +128,11 @@ async fn run_verbs(
         driver.hand_over().await?;
     }
     tx.flush()?;
-    Ok(outcomes)
+    Ok(results)
 }
 
-/// The inner outcome is the verb's own. The outer one ends the storage transaction.
-async fn run_verb(driver: &mut Driver<'_>, command: &Command) -> Outcome<Outcome<Answer>> {
+/// The inner result is the verb's own. The outer one ends the storage transaction.
+async fn run_verb(driver: &mut Driver<'_>, command: &Command) -> VerbResult<VerbResult<Answer>> {
     if command.is_skipped.get() || command.cancelled.as_ref().is_some_and(|cancelled| cancelled()) {
         return Ok(Err(aborted().into()));
     }
@@ -156,7 +156,7 @@ async fn run_verb(driver: &mut Driver<'_>, command: &Command) -> Outcome<Outcome
             // The verb failed after it had effects. Only rolling back the storage transaction undoes them.
             Err(interrupt) if driver.changes.effects != effects => return Err(Error::from(interrupt).into()),
             Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
-            outcome => return Ok(outcome),
+            result => return Ok(result),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::base::{Error, ErrorCode, Result};
 use crate::rules::expiry::Expire;
 use crate::runtime::core::Core;
 use crate::verbs::{BeginDialog, Begun, Verb};
-use crate::work::{Interrupt, Outcome, Purpose};
+use crate::work::{Interrupt, Purpose, VerbResult};
 
 #[derive(Debug)]
 pub(crate) enum Call {
@@ -45,7 +45,7 @@ pub(crate) async fn with_groups<T>(
     timeout: f64,
     call: u64,
     predicted: Vec<Rc<str>>,
-    mut attempt: impl AsyncFnMut() -> Outcome<T>,
+    mut attempt: impl AsyncFnMut() -> VerbResult<T>,
 ) -> Result<T> {
     core.locks.ask_all(predicted.into_iter().map(|group| (group, call)).collect()).await;
     let (mut deadline, mut repaired) = (None, None);
@@ -72,7 +72,7 @@ pub(crate) async fn with_groups<T>(
                 match core.commit(expire, Purpose::Commit, call, None, None).await {
                     Err(Interrupt::NeedsLock(group)) => core.locks.ask(&group, call).await,
                     Err(Interrupt::Failed(error)) if core.repair(&error, &mut repaired).await? => {}
-                    outcome => drop(outcome?),
+                    result => drop(result?),
                 }
                 continue;
             }

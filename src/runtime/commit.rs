@@ -22,7 +22,7 @@ use crate::runtime::forecast::{lock_ahead, lock_further};
 use crate::runtime::reserve;
 use crate::store::{Mode, StoreName, Tx, transact};
 use crate::verbs::{Answer, Verb};
-use crate::work::{Interrupt, Outcome, Purpose};
+use crate::work::{Interrupt, Purpose, VerbResult};
 
 /// The most verbs, and bytes of bodies, in one storage transaction.
 const VERBS: usize = 4_096;
@@ -92,8 +92,8 @@ impl Core {
         call: u64,
         cancelled: Option<Cancelled>,
         tally: Option<Rc<Tally>>,
-    ) -> impl Future<Output = Outcome<Answer>> + use<> {
-        let (answer, outcome) = oneshot::channel();
+    ) -> impl Future<Output = VerbResult<Answer>> + use<> {
+        let (answer, result) = oneshot::channel();
         self.commits.waiting.borrow_mut().push_back(Command {
             verb,
             purpose,
@@ -107,7 +107,7 @@ impl Core {
             let core = Rc::clone(self);
             (self.host.spawn)(async move { core.commit_waiting().await }.boxed_local());
         }
-        outcome.map(|outcome| outcome.unwrap_or_else(|_| Err(Error::closed().into())))
+        result.map(|result| result.unwrap_or_else(|_| Err(Error::closed().into())))
     }
 
     /// Resolves once nothing waits to be committed.
@@ -147,12 +147,12 @@ impl Core {
         let mut parts = vec![batch];
         while let Some(mut part) = parts.pop() {
             match self.attempt(&part).await {
-                Ok(outcomes) => {
-                    for (command, (outcome, counts)) in part.into_iter().zip(outcomes) {
-                        if outcome.is_ok() {
+                Ok(results) => {
+                    for (command, (result, counts)) in part.into_iter().zip(results) {
+                        if result.is_ok() {
                             self.count(command.tally.as_ref(), &counts);
                         }
-                        drop(command.answer.send(outcome));
+                        drop(command.answer.send(result));
                     }
                     self.keep_reserve().await;
                 }
@@ -206,16 +206,16 @@ impl Core {
             }
             let closings = self.gate.closings();
             let run = async |tx: &Tx| self.run_batch(tx, batch, &forecasts, is_stale).await;
-            let outcome = transact(&*self.host.store, scope, Mode::ReadWrite, run).await;
+            let result = transact(&*self.host.store, scope, Mode::ReadWrite, run).await;
             let wanted = self.locks.assumed();
             self.locks.forget_committing();
-            for command in batch.iter().filter(|_| outcome.is_err()) {
+            for command in batch.iter().filter(|_| result.is_err()) {
                 if let Purpose::Successor(transaction) = command.purpose {
                     self.locks.release(transaction);
                 }
             }
-            match outcome {
-                Ok((outcomes, mut changes, catalog)) => {
+            match result {
+                Ok((results, mut changes, catalog)) => {
                     self.keep_catalog(catalog);
                     self.keep_block(changes.block);
                     if let Some(numbers) = changes.numbers {
@@ -230,7 +230,7 @@ impl Core {
                         self.next_task().await;
                         self.announce(&notification);
                     }
-                    return Ok(outcomes);
+                    return Ok(results);
                 }
                 // The whole batch waits for the locks, so that its verbs stay in order.
                 Err(Interrupt::NeedsLock(_)) if !wanted.is_empty() => {

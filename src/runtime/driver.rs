@@ -9,7 +9,7 @@ use crate::rules::flush::flush;
 use crate::runtime::core::Core;
 use crate::runtime::{body_references, range_deletes};
 use crate::store::{StoreName, Tx};
-use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet, UnitOfWork};
+use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, UnitOfWork, VerbResult};
 
 /// The object stores that views and dry runs read.
 pub(crate) const SCOPE: [StoreName; 8] = [
@@ -53,7 +53,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Flushes the changes into the storage transaction, so that later reads see them.
-    pub(crate) async fn hand_over(&mut self) -> Outcome<()> {
+    pub(crate) async fn hand_over(&mut self) -> VerbResult<()> {
         self.run(Purpose::Commit, flush).await?;
         let writes = body_references::resolve(self.tx, std::mem::take(&mut self.changes.writes)).await?;
         let writes = range_deletes::merge(self.tx, writes).await?;
@@ -68,8 +68,8 @@ impl<'a> Driver<'a> {
     /// Runs a function as a dry run.
     pub(crate) fn look<T>(
         &mut self,
-        view: impl Fn(&mut UnitOfWork<'_>) -> Outcome<T>,
-    ) -> impl Future<Output = Outcome<T>> {
+        view: impl Fn(&mut UnitOfWork<'_>) -> VerbResult<T>,
+    ) -> impl Future<Output = VerbResult<T>> {
         self.run(Purpose::DryRun(0), view)
     }
 
@@ -77,8 +77,8 @@ impl<'a> Driver<'a> {
     pub(crate) async fn run<T>(
         &mut self,
         purpose: Purpose,
-        verb: impl Fn(&mut UnitOfWork<'_>) -> Outcome<T>,
-    ) -> Outcome<T> {
+        verb: impl Fn(&mut UnitOfWork<'_>) -> VerbResult<T>,
+    ) -> VerbResult<T> {
         // A run that succeeds replaces this.
         let mut answer = Err(Interrupt::NeedsRead);
         self.repeat(purpose, &mut |work| verb(work).map(|value| answer = Ok(value))).await?;
@@ -89,8 +89,8 @@ impl<'a> Driver<'a> {
     async fn repeat(
         &mut self,
         purpose: Purpose,
-        verb: &mut dyn FnMut(&mut UnitOfWork<'_>) -> Outcome<()>,
-    ) -> Outcome<()> {
+        verb: &mut dyn FnMut(&mut UnitOfWork<'_>) -> VerbResult<()>,
+    ) -> VerbResult<()> {
         if !self.reads.is_complete() {
             self.reads.fetch(self.tx, self.changes).await?;
         }
@@ -109,9 +109,9 @@ impl<'a> Driver<'a> {
                 reads: &mut *self.reads,
                 changes: &mut *self.changes,
             };
-            let outcome = verb(&mut work);
+            let result = verb(&mut work);
             let catalog = work.catalog;
-            match outcome {
+            match result {
                 Err(Interrupt::NeedsRead) => {
                     self.changes.back_to(&mark);
                     self.reads.fetch(self.tx, self.changes).await?;
@@ -120,9 +120,9 @@ impl<'a> Driver<'a> {
                     self.changes.back_to(&mark);
                     return Err(interrupt);
                 }
-                outcome => {
+                result => {
                     self.catalog = catalog;
-                    return outcome;
+                    return result;
                 }
             }
         }

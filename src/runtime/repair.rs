@@ -9,7 +9,7 @@ use crate::base::{Error, Result};
 use crate::rules::repair::{RecordAddress, RepairOutcome, place_of};
 use crate::runtime::core::Core;
 use crate::verbs::{Answer, Verb};
-use crate::work::{Outcome, Purpose};
+use crate::work::{Purpose, VerbResult};
 
 impl Core {
     /// Returns whether the call should run again: not if the record cannot be repaired, or is `last`, the one repaired
@@ -58,7 +58,7 @@ impl Core {
     }
 
     /// Queues the repair of the values that the store has found lost, and returns the last of these commits.
-    fn repair_lost(self: &Rc<Self>) -> Option<impl Future<Output = Outcome<Answer>> + use<>> {
+    fn repair_lost(self: &Rc<Self>) -> Option<impl Future<Output = VerbResult<Answer>> + use<>> {
         let mut last = None;
         for place in self.host.store.take_lost() {
             last = Some(self.commit(Rc::new(Verb::Repair(place)), Purpose::Commit, 0, None, None));

@@ -23,7 +23,7 @@ impl Core {
             let closings = self.gate.closings();
             match transact(&*self.host.store, scope, mode, &work).await {
                 Err(error) if self.was_cut_off(&error, closings) => {}
-                outcome => return outcome,
+                result => return result,
             }
         }
     }

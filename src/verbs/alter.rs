@@ -11,7 +11,7 @@ use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
 use crate::store::{Change, Key, StoreName};
 use crate::verbs::errors;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// `ALTER QUEUE`: only the options that are given change.
 pub(crate) fn alter_queue(
@@ -19,7 +19,7 @@ pub(crate) fn alter_queue(
     name: &str,
     options: &QueueOptions,
     limits: Limits,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     // Flush earlier verbs first, so that no run is half in the queue and half held.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
@@ -51,7 +51,7 @@ pub(crate) fn alter_queue(
 }
 
 /// `ALTER SERVICE`: changes the contracts or the queue. Open conversations keep their contract.
-pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &ServiceChange) -> Outcome<()> {
+pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &ServiceChange) -> VerbResult<()> {
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let before = work.look_up(|catalog| catalog.service(name))?;
@@ -82,7 +82,11 @@ pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &Serv
 
 /// The contracts that the service accepts afterwards. Adding one it has, or dropping one it lacks, does nothing, so an
 /// application can repeat the same alter at every start.
-fn contracts(work: &mut UnitOfWork<'_>, service: &ServiceDefinition, change: &ServiceChange) -> Outcome<Vec<Rc<str>>> {
+fn contracts(
+    work: &mut UnitOfWork<'_>,
+    service: &ServiceDefinition,
+    change: &ServiceChange,
+) -> VerbResult<Vec<Rc<str>>> {
     for contract in change.add_contracts.iter().chain(&change.drop_contracts) {
         work.look_up(|catalog| catalog.contract(contract))?;
     }
@@ -108,7 +112,7 @@ struct MovedEntries {
 }
 
 impl MovedEntries {
-    fn read(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outcome<Self> {
+    fn read(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> VerbResult<Self> {
         let mut entries =
             work.read_range(StoreName::Turns, ReadyEntry::of_queue(service.queue), None, ReadyEntry::read)?;
         entries.retain(|entry| entry.service == service.number);
@@ -134,7 +138,7 @@ impl MovedEntries {
         service: u32,
         from: &QueueDefinition,
         to: &QueueDefinition,
-    ) -> Outcome<()> {
+    ) -> VerbResult<()> {
         for entry in &self.entries {
             let moved = ReadyEntry { queue: to.number, ..entry.clone() };
             rekey(work, entry.key(), moved.key(), &moved);
@@ -175,12 +179,12 @@ fn rekey(work: &mut UnitOfWork<'_>, old: Key, new: Key, entry: &ReadyEntry) {
     work.write(Change::Put(StoreName::Turns, new, entry.record()));
 }
 
-fn held_entries(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Vec<HeldEntry>> {
+fn held_entries(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Vec<HeldEntry>> {
     work.read_range(StoreName::Turns, HeldEntry::of_queue(queue), None, HeldEntry::read)
 }
 
 /// Releases the endpoints' held rows into their queue. No body is touched.
-fn release_held(work: &mut UnitOfWork<'_>, sides: Vec<EndpointId>) -> Outcome<()> {
+fn release_held(work: &mut UnitOfWork<'_>, sides: Vec<EndpointId>) -> VerbResult<()> {
     work.need(sides.iter().map(|side| side.conversation), [])?;
     for side in sides {
         if let Some(mut conversation) = work.conversation(side.conversation)? {

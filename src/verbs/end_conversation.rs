@@ -16,7 +16,7 @@ use crate::rules::{archive, arrival, finish, poison, recoverability, reuse, swee
 use crate::store::{Change, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::verbs::errors;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// The longest description of an error, in code points.
 const MAX_DESCRIPTION: usize = 3_000;
@@ -88,7 +88,7 @@ impl EndOptions {
 
 impl End {
     /// Deletes every row of the endpoint, read or not. The peer is notified, unless it has ended first or this is WITH CLEANUP.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<EndResult> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<EndResult> {
         let cleanup = self.options.cleanup;
         let (mut conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
@@ -119,7 +119,7 @@ impl End {
         conversation: &Conversation,
         role: Role,
         service: u32,
-    ) -> Outcome<u64> {
+    ) -> VerbResult<u64> {
         let queue = work.queue_of(service)?;
         if !self.options.archive.unwrap_or(queue.archive) {
             return Ok(0);
@@ -133,7 +133,7 @@ impl End {
         conversation: &mut Conversation,
         role: Role,
         side: &EndpointRecord,
-    ) -> Outcome<()> {
+    ) -> VerbResult<()> {
         let peer = role.other();
         // The peer's held messages were removed with this endpoint's rows, so a peer in state DO has nothing to wait for.
         work.changes.notification.transmission |= side.held_count() > 0;
@@ -154,7 +154,7 @@ impl End {
         conversation: &mut Conversation,
         role: Role,
         side: &EndpointRecord,
-    ) -> Outcome<Outbound> {
+    ) -> VerbResult<Outbound> {
         let (peer, is_error, cleanup) = (role.other(), self.options.error.is_some(), self.options.cleanup);
         let reason = if conversation.side(peer).is_some() { HAS_ENDED } else { IS_GONE };
         self.drop_undeliverable(work, conversation, role, side)?;
@@ -190,7 +190,7 @@ impl End {
         conversation: &mut Conversation,
         role: Role,
         outbound: Outbound,
-    ) -> Outcome<()> {
+    ) -> VerbResult<()> {
         if role == Role::Initiator {
             reuse::forget(work, conversation);
         }
@@ -226,7 +226,7 @@ fn discard_pending(
     conversation: &mut Conversation,
     role: Role,
     side: &EndpointRecord,
-) -> Outcome<u64> {
+) -> VerbResult<u64> {
     let id = conversation.id_of(role);
     let received = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
     for timer in &side.timers {
@@ -247,7 +247,7 @@ fn remove_rows(
     conversation: &mut Conversation,
     role: Role,
     side: &EndpointRecord,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let id = conversation.id_of(role);
     let held = side.held_count();
     work.count(side.service, |counters| {
@@ -292,7 +292,7 @@ fn remove_runs(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord,
 
 /// Drops this endpoint's messages that are held because the peer's queue is off. Rows that the broker made for the peer
 /// itself (`own`: a DialogTimer, the Error of a lifetime) stay.
-fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, peer: Role, reason: &str) -> Outcome<()> {
+fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, peer: Role, reason: &str) -> VerbResult<()> {
     let id = conversation.id_of(peer);
     let Some(side) = conversation.side_mut(peer).as_mut() else { return Ok(()) };
     let dropped = side.held_from_far();

@@ -10,7 +10,7 @@ use crate::model::{AttemptCounts, Class, Conversation, Due, EndpointRecord, Retr
 use crate::rules::{lane, membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_conversation::EndResult;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// Deletes the received rows and the timers. With `all` (WITH CLEANUP) it deletes the unread rows too.
 pub(crate) fn end_lane(
@@ -18,7 +18,7 @@ pub(crate) fn end_lane(
     mut conversation: Box<Conversation>,
     archived: u64,
     all: bool,
-) -> Outcome<EndResult> {
+) -> VerbResult<EndResult> {
     let id = conversation.id_of(ROLE);
     let handle = conversation.handle(ROLE);
     let Some(mut side) = conversation.side(ROLE).cloned() else { return Ok(EndResult::default()) };

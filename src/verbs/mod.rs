@@ -82,7 +82,7 @@ use crate::verbs::receive::{Received, Span, check_timeout, receive};
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::redrive::Redriven;
 use crate::verbs::relay::{Relay, RelayAnswer, Staged};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Interrupt, UnitOfWork, VerbResult};
 
 /// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
 #[derive(Debug)]
@@ -197,7 +197,7 @@ impl Verb {
         }
     }
 
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Answer> {
         match self {
             Self::All(verbs, closings) => {
                 if work.context.gate.closings() != *closings {
@@ -218,7 +218,7 @@ impl Verb {
         }
     }
 
-    fn run_one(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
+    fn run_one(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Answer> {
         let answer = self.answer(work)?;
         if !matches!(answer, Answer::More(_)) {
             finish::settle(work)?;
@@ -226,7 +226,7 @@ impl Verb {
         Ok(answer)
     }
 
-    fn answer(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
+    fn answer(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Answer> {
         match self {
             Self::BeginDialog(begun) => begun.run(work),
             Self::Send(send) => send.run(work).map(|ids| ids.map_or(Answer::Done, Answer::Delayed)),

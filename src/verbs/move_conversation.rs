@@ -7,7 +7,7 @@ use crate::base::{Error, Result, Role};
 use crate::model::Conversation;
 use crate::rules::membership;
 use crate::verbs::errors;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// Where a conversation is moved to.
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ impl Move {
 
     /// Moves the endpoint, with its unread rows, into the group. The peer is not notified. Returns the move with its
     /// destination resolved: a name that was a conversation's handle must still be one at the commit.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Self> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Self> {
         let (conversation, role) = work.endpoint(&self.handle)?;
         let Some(side) = conversation.side(role) else { return Err(work.not_found(&self.handle).into()) };
         let (understood, (to, member)) = self.find(work)?;
@@ -74,7 +74,7 @@ impl Move {
         Ok(understood)
     }
 
-    fn find(&self, work: &mut UnitOfWork<'_>) -> Outcome<(Self, Found)> {
+    fn find(&self, work: &mut UnitOfWork<'_>) -> VerbResult<(Self, Found)> {
         let (name, found) = match &self.to {
             Destination::Conversation(handle) => (handle, Some(work.endpoint(handle)?)),
             Destination::Named(name) => (name, work.find(name)?),
@@ -100,7 +100,7 @@ fn check_service(
     group: &str,
     member: &Conversation,
     role: Role,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let Some(other) = member.side(role).map(|side| side.service).filter(|other| *other != service) else {
         return Ok(());
     };

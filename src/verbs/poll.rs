@@ -15,7 +15,7 @@ use crate::rules::send::change_state;
 use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, outcomes, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::verbs::{Answer, Verb};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Interrupt, UnitOfWork, VerbResult};
 
 /// One batch of due work.
 #[derive(Debug)]
@@ -65,7 +65,7 @@ enum Found {
 
 impl Poll {
     /// Earliest first. The commit that deletes a due row also does its work, so it happens once, however many contexts poll.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Polled> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Polled> {
         work.after_others()?;
         let Found::Work(keys, delayed) = self.find_work(work)? else {
             return Ok(Polled { waits: Some(Scan::default()), ..Polled::default() });
@@ -91,7 +91,7 @@ impl Poll {
         Ok(polled)
     }
 
-    fn find_work(&self, work: &mut UnitOfWork<'_>) -> Outcome<Found> {
+    fn find_work(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Found> {
         // Request all reads before the first `?`, so that they share one read phase.
         let keys = match &self.which {
             Which::All => self.read_page(work, Range::all()),
@@ -113,7 +113,7 @@ impl Poll {
         work: &mut UnitOfWork<'_>,
         mut keys: Vec<Value>,
         delayed: Option<&DueMessages>,
-    ) -> Outcome<(Vec<Due>, Option<Instant>)> {
+    ) -> VerbResult<(Vec<Due>, Option<Instant>)> {
         let now = work.now;
         let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect();
         // Rows of kinds that only a newer build knows are skipped, so more pages may be needed.
@@ -132,7 +132,7 @@ impl Poll {
         Ok((rows, next))
     }
 
-    fn dispatch(&self, work: &mut UnitOfWork<'_>, delayed: DueMessages) -> Outcome<u64> {
+    fn dispatch(&self, work: &mut UnitOfWork<'_>, delayed: DueMessages) -> VerbResult<u64> {
         match &self.which {
             Which::Delayed(Some(error)) => delayed.refuse(work, error),
             _ => delayed.dispatch(work),
@@ -144,7 +144,7 @@ impl Poll {
     }
 
     /// Reads one key beyond the limit, which tells when to poll next.
-    fn read_page(&self, work: &mut UnitOfWork<'_>, range: Range) -> Outcome<Vec<Value>> {
+    fn read_page(&self, work: &mut UnitOfWork<'_>, range: Range) -> VerbResult<Vec<Value>> {
         Ok(work.get_keys(StoreName::Due, range, Some(self.limit() + 1))?.to_vec())
     }
 
@@ -157,7 +157,7 @@ impl Poll {
 }
 
 /// Checks a page of waits after the clock was set back. Work that this makes due is left to the next poll.
-pub(super) fn shorten_waits(work: &mut UnitOfWork<'_>, scan: &Scan) -> Outcome<Answer> {
+pub(super) fn shorten_waits(work: &mut UnitOfWork<'_>, scan: &Scan) -> VerbResult<Answer> {
     work.after_others()?;
     Ok(match scan.page(work)? {
         Some(rest) if rest.shares_commit() => Answer::More(Rc::new(Verb::ShortenWaits(rest))),
@@ -166,7 +166,7 @@ pub(super) fn shorten_waits(work: &mut UnitOfWork<'_>, scan: &Scan) -> Outcome<A
 }
 
 /// Deletes a due row and does its work. Only a timer has a `body`.
-fn run_row(work: &mut UnitOfWork<'_>, due: &Due, body: Option<Body>, polled: &mut Polled) -> Outcome<()> {
+fn run_row(work: &mut UnitOfWork<'_>, due: &Due, body: Option<Body>, polled: &mut Polled) -> VerbResult<()> {
     work.drop_timer(due, body.as_ref().is_some_and(Body::is_large));
     if let Some(body) = body {
         polled.moved += fire_timer(work, due, body)?;
@@ -192,14 +192,14 @@ fn run_row(work: &mut UnitOfWork<'_>, due: &Due, body: Option<Body>, polled: &mu
 }
 
 /// Reads the rows' conversations and timer bodies in one phase. Returns the bodies.
-fn read_records(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Body>>> {
+fn read_records(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<Vec<Option<Body>>> {
     let bodies = read_bodies(work, rows);
     work.need(rows.iter().filter_map(Due::conversation), [])?;
     bodies
 }
 
 /// The bodies of the timers among the rows.
-fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Body>>> {
+fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<Vec<Option<Body>>> {
     let mut bodies = Vec::with_capacity(rows.len());
     let mut is_missing = false;
     for due in rows {
@@ -220,7 +220,7 @@ fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Bo
 }
 
 /// Fires a timer: enqueues a DialogTimer for its endpoint.
-fn fire_timer(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> {
+fn fire_timer(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> VerbResult<u64> {
     let countdown = work.get(StoreName::Due, due.key())?.as_ref().and_then(timer_countdown);
     if let Some(original) = countdown.and_then(|countdown| countdown.restored(due.at, work.now)) {
         return clock_skew::move_timer(work, due, &body, original).map(|()| 0);
@@ -239,7 +239,7 @@ fn fire_timer(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> 
 }
 
 /// Marks the queue as changed, so that the flush drops its retained rows that are too old.
-fn age_retained(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<()> {
+fn age_retained(work: &mut UnitOfWork<'_>, due: &Due) -> VerbResult<()> {
     let queue = work.catalog.queues.values().find(|queue| u64::from(queue.number) == due.number).cloned();
     // An unknown queue may be new. Reading any queue record detects a stale catalog.
     let number = queue.map_or(FIRST_QUEUE, |queue| queue.number);
@@ -251,7 +251,7 @@ fn age_retained(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<()> {
 }
 
 /// Ends a lifetime: both endpoints get an Error, can't send any more, and still have to END.
-fn end_lifetime(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
+fn end_lifetime(work: &mut UnitOfWork<'_>, due: &Due) -> VerbResult<u64> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(0) };
     if conversation.lifetime != Some((due.at, Some(due.stamp))) {
         return Ok(0);

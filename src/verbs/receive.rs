@@ -13,7 +13,7 @@ use crate::rules::poison::UNFINISHED;
 use crate::verbs::errors;
 use crate::verbs::receive_batch::{self, Reservation};
 use crate::verbs::receive_selection::select;
-use crate::work::{ChangeSet, Outcome, UnitOfWork};
+use crate::work::{ChangeSet, UnitOfWork, VerbResult};
 
 /// The options of RECEIVE.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -79,7 +79,7 @@ pub(crate) fn receive(
     name: &str,
     options: &ReceiveOptions,
     span: &Span,
-) -> Outcome<Received> {
+) -> VerbResult<Received> {
     work.after_others()?;
     let queue = find_queue(work, name, options)?;
     let mut received = select_rows(work, &queue, options, span)?;
@@ -94,7 +94,7 @@ pub(crate) fn receive(
 }
 
 /// The queue to receive from, unless it is off for this caller.
-fn find_queue(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOptions) -> Outcome<QueueDefinition> {
+fn find_queue(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOptions) -> VerbResult<QueueDefinition> {
     let queue = match (name, &options.conversation) {
         ("", Some(handle)) => own_queue(work, handle)?,
         _ => work.look_up(|catalog| catalog.queue(name))?,
@@ -111,7 +111,7 @@ fn select_rows(
     queue: &QueueDefinition,
     options: &ReceiveOptions,
     span: &Span,
-) -> Outcome<Received> {
+) -> VerbResult<Received> {
     let top = options.top.and_then(|top| top.to_u64());
     match span {
         Span::Group => select(work, queue, options, top),
@@ -121,13 +121,13 @@ fn select_rows(
 }
 
 /// Refuses a queue that is off.
-pub(crate) fn receivable(work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<()> {
+pub(crate) fn receivable(work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> VerbResult<()> {
     work.queue(queue.number)?;
     if queue.receive_enabled { Ok(()) } else { Err(errors::queue_is_off(&queue.name).into()) }
 }
 
 /// Adds the history of earlier attempts, for a handler. The records have been read already.
-fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> Outcome<()> {
+fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> VerbResult<()> {
     let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first()) else { return Ok(()) };
     let conversation = work.stored(consume.side.conversation)?;
     let was_begun = conversation
@@ -148,7 +148,7 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
 }
 
 /// Adds what a handler needs to judge its attempt: earlier failures, outages, and which rows may have been applied.
-fn add_precedents(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> Outcome<()> {
+fn add_precedents(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> VerbResult<()> {
     let mut precedents = Precedents::default();
     let mut index = 0;
     for rows in &received.rows {
@@ -185,7 +185,7 @@ pub(crate) fn note_received(changes: &mut ChangeSet, consumes: &[Consume]) {
     }
 }
 
-fn own_queue(work: &mut UnitOfWork<'_>, handle: &str) -> Outcome<QueueDefinition> {
+fn own_queue(work: &mut UnitOfWork<'_>, handle: &str) -> VerbResult<QueueDefinition> {
     let (conversation, role) = work.endpoint(handle)?;
     match conversation.side(role).map(|side| side.service) {
         Some(service) => work.queue_of(service),

@@ -4,7 +4,7 @@
 //! [`Reference`] to that location. The rules do not see this: they read, put and delete a body by its row's key. The reads
 //! here follow references, and `runtime::body_references` maintains them. No key is ever used for a second body.
 
-use super::{Outcome, UnitOfWork};
+use super::{UnitOfWork, VerbResult};
 use crate::base::{Part, Result, Value, sort};
 use crate::store::{Bound, Change, Key, Range, StoreName, Tx};
 
@@ -71,13 +71,13 @@ pub(super) async fn read_bodies(tx: &Tx, range: &Range) -> Result<Vec<Value>> {
 
 impl UnitOfWork<'_> {
     /// The large body of a row. Until the next flush, [`Self::put_body`] can give it to another row without a copy.
-    pub(crate) fn body(&mut self, row: Key) -> Outcome<Option<Part>> {
+    pub(crate) fn body(&mut self, row: Key) -> VerbResult<Option<Part>> {
         let body = self.get(StoreName::Bodies, row.clone())?;
         Ok(body.map(|body| Part::stored(body, self.reads.remember(row))))
     }
 
     /// The large bodies of the rows in a range, each after its row's key.
-    pub(crate) fn bodies(&mut self, range: Range) -> Outcome<impl Iterator<Item = (Value, Value)>> {
+    pub(crate) fn bodies(&mut self, range: Range) -> VerbResult<impl Iterator<Item = (Value, Value)>> {
         Ok(self.reads.answer(super::Request::Bodies(range))?.iter().map(|pair| (pair.item(0), pair.item(1))))
     }
 

@@ -92,10 +92,10 @@ impl Interrupt {
 }
 
 /// The result of a verb, or of one of its steps.
-pub(crate) type Outcome<T> = std::result::Result<T, Interrupt>;
+pub(crate) type VerbResult<T> = std::result::Result<T, Interrupt>;
 
 /// Runs a step for each item. Goes on after one that lacks a record, so that all missing records are read in one phase.
-pub(crate) fn for_all<T>(items: impl Iterator<Item = T>, step: &mut dyn FnMut(T) -> Outcome<()>) -> Outcome<()> {
+pub(crate) fn for_all<T>(items: impl Iterator<Item = T>, step: &mut dyn FnMut(T) -> VerbResult<()>) -> VerbResult<()> {
     let mut is_missing = false;
     for item in items {
         match step(item) {
@@ -107,13 +107,13 @@ pub(crate) fn for_all<T>(items: impl Iterator<Item = T>, step: &mut dyn FnMut(T)
 }
 
 /// Skips a corrupt record by returning `None`. `problem` keeps the first such error, for when nothing else is found.
-pub(crate) fn pass_over<T>(outcome: Outcome<T>, problem: &mut Option<Error>) -> Outcome<Option<T>> {
-    match outcome {
+pub(crate) fn pass_over<T>(result: VerbResult<T>, problem: &mut Option<Error>) -> VerbResult<Option<T>> {
+    match result {
         Err(Interrupt::Failed(error)) if error.is_corrupt() => {
             problem.get_or_insert(error);
             Ok(None)
         }
-        outcome => outcome.map(Some),
+        result => result.map(Some),
     }
 }
 

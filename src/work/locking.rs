@@ -6,17 +6,17 @@ use crate::context::group_locks::{Caller, Claim};
 use crate::context::lease;
 use crate::model::Loss;
 use crate::store::{Change, StoreName};
-use crate::work::interrupt::{Interrupt, Outcome};
+use crate::work::interrupt::{Interrupt, VerbResult};
 use crate::work::{Purpose, UnitOfWork};
 
 impl UnitOfWork<'_> {
     /// Refuses with [`Interrupt::GroupHeld`] when another transaction holds the group; takes it for this one otherwise.
-    pub(crate) fn lock(&self, group: &Rc<str>) -> Outcome<()> {
+    pub(crate) fn lock(&self, group: &Rc<str>) -> VerbResult<()> {
         if self.try_lock(group)? { Ok(()) } else { Err(Interrupt::GroupHeld(Rc::clone(group).into())) }
     }
 
     /// Locks all the groups or none, so that a caller never blocks some groups while it waits for another.
-    pub(crate) fn lock_all(&self, groups: &[&Rc<str>]) -> Outcome<()> {
+    pub(crate) fn lock_all(&self, groups: &[&Rc<str>]) -> VerbResult<()> {
         if let Some(held) = groups.iter().find(|group| !self.is_free(group)) {
             return Err(Interrupt::GroupHeld(Rc::clone(held).into()));
         }
@@ -32,7 +32,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Interrupts until the origin-wide locks of these groups have been requested.
-    pub(crate) fn request_locks<'g>(&self, groups: impl Iterator<Item = &'g Rc<str>>) -> Outcome<()> {
+    pub(crate) fn request_locks<'g>(&self, groups: impl Iterator<Item = &'g Rc<str>>) -> VerbResult<()> {
         let wanted: Vec<_> =
             groups.filter(|group| self.context.locks.is_wanted(group, self.caller())).cloned().collect();
         if wanted.is_empty() { Ok(()) } else { Err(Interrupt::NeedsLocks(wanted.into())) }
@@ -47,7 +47,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Whether the group is free, or ours already. A transaction takes it.
-    pub(crate) fn try_lock(&self, group: &Rc<str>) -> Outcome<bool> {
+    pub(crate) fn try_lock(&self, group: &Rc<str>) -> VerbResult<bool> {
         if let Purpose::CommitOf(transaction) = self.purpose {
             return Ok(self.context.locks.keep(group, transaction));
         }
@@ -66,14 +66,14 @@ impl UnitOfWork<'_> {
 
     /// Whether it is certain that no transaction holds the group. A transaction's commit can't ask for a lock, and a
     /// call asks only once: a group that it had no reason to ask for then has got a reader since.
-    pub(crate) fn is_abandoned(&self, group: &Rc<str>) -> Outcome<bool> {
+    pub(crate) fn is_abandoned(&self, group: &Rc<str>) -> VerbResult<bool> {
         let locks = &self.context.locks;
         let may_ask = self.purpose == Purpose::Commit && (locks.is_held_here(group) || !locks.has_asked(self.call));
         Ok(may_ask && self.try_lock(group)?)
     }
 
     /// In a transaction's commit: deletes its leases, and refuses the commit if one is missing or was taken over.
-    pub(crate) fn check_leases(&mut self) -> Outcome<()> {
+    pub(crate) fn check_leases(&mut self) -> VerbResult<()> {
         let (Purpose::CommitOf(transaction), Some(_)) = (self.purpose, &self.context.leases) else { return Ok(()) };
         if !self.has_leases(transaction)? {
             return self.reject(Loss::LockStolen.error());
@@ -85,7 +85,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Whether each lease that a transaction has written is still its own.
-    pub(crate) fn has_leases(&mut self, transaction: u64) -> Outcome<bool> {
+    pub(crate) fn has_leases(&mut self, transaction: u64) -> VerbResult<bool> {
         let Some(leases) = &self.context.leases else { return Ok(true) };
         for (group, number) in self.context.locks.leases_of(transaction) {
             if !self.get(StoreName::Meta, lease::key(&group))?.is_some_and(|record| leases.is_ours(&record, number)) {

@@ -6,10 +6,10 @@ use num_traits::ToPrimitive;
 use crate::base::Value;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::UnitOfWork;
-use crate::work::interrupt::Outcome;
+use crate::work::interrupt::VerbResult;
 
 impl UnitOfWork<'_> {
-    pub(crate) fn member(&mut self, key: Key) -> Outcome<Option<Value>> {
+    pub(crate) fn member(&mut self, key: Key) -> VerbResult<Option<Value>> {
         match self.changes.members.get(&key) {
             Some(changed) => Ok(changed.clone()),
             None => self.get(StoreName::Members, key),
@@ -22,7 +22,7 @@ impl UnitOfWork<'_> {
     }
 
     /// The keys of a range, in their order.
-    pub(crate) fn member_keys(&mut self, range: Range, limit: Option<u32>) -> Outcome<Vec<Value>> {
+    pub(crate) fn member_keys(&mut self, range: Range, limit: Option<u32>) -> VerbResult<Vec<Value>> {
         let most = limit.and_then(|limit| limit.to_usize()).unwrap_or(usize::MAX);
         let (mut keys, mut deleted) = (Vec::new(), 0);
         for (key, record) in self.changed_members(&range) {
@@ -43,7 +43,7 @@ impl UnitOfWork<'_> {
     }
 
     /// The records of a range with their keys, in no order.
-    pub(crate) fn members(&mut self, range: Range) -> Outcome<Vec<(Key, Value)>> {
+    pub(crate) fn members(&mut self, range: Range) -> VerbResult<Vec<(Key, Value)>> {
         self.reads.want_range(StoreName::Members, range.clone(), None);
         let keys = self.get_keys(StoreName::Members, range.clone(), None)?.to_vec();
         let stored = keys.iter().zip(self.get_range(StoreName::Members, range.clone(), None)?);

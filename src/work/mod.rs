@@ -20,7 +20,7 @@ pub(crate) mod sequences;
 mod timers;
 
 pub(crate) use change_set::{Cached, ChangeSet};
-pub(crate) use interrupt::{Expired, Interrupt, Outcome, for_all, pass_over};
+pub(crate) use interrupt::{Expired, Interrupt, VerbResult, for_all, pass_over};
 pub(crate) use pending::Pending;
 pub(crate) use pipeline::pipeline;
 pub(crate) use read_set::{ReadSet, Request};
@@ -73,17 +73,17 @@ impl UnitOfWork<'_> {
     // ── reading ──
 
     /// One value of a store.
-    pub(crate) fn get(&mut self, store: StoreName, key: Key) -> Outcome<Option<Value>> {
+    pub(crate) fn get(&mut self, store: StoreName, key: Key) -> VerbResult<Option<Value>> {
         self.reads.value(store, key)
     }
 
     /// A range of a store, in the order of its keys.
-    pub(crate) fn get_range(&mut self, store: StoreName, range: Range, limit: Option<u32>) -> Outcome<&[Value]> {
+    pub(crate) fn get_range(&mut self, store: StoreName, range: Range, limit: Option<u32>) -> VerbResult<&[Value]> {
         self.reads.answer(Request::Range(Source::Store(store), range, limit, Direction::Forward))
     }
 
     /// The first records of a range of a store or its index.
-    pub(crate) fn get_page(&mut self, source: Source, range: Range, limit: u32) -> Outcome<Vec<Value>> {
+    pub(crate) fn get_page(&mut self, source: Source, range: Range, limit: u32) -> VerbResult<Vec<Value>> {
         Ok(self.reads.answer(Request::Range(source, range, Some(limit), Direction::Forward))?.to_vec())
     }
 
@@ -94,7 +94,7 @@ impl UnitOfWork<'_> {
         range: Range,
         limit: Option<u32>,
         read: impl Fn(&Value) -> Read<T>,
-    ) -> Outcome<Vec<T>> {
+    ) -> VerbResult<Vec<T>> {
         match read_all(self.get_range(store, range.clone(), limit)?, read) {
             Ok(found) => Ok(found),
             Err((index, problem)) => {
@@ -105,18 +105,18 @@ impl UnitOfWork<'_> {
     }
 
     /// The keys of a range of a store, in their order.
-    pub(crate) fn get_keys(&mut self, store: StoreName, range: Range, limit: Option<u32>) -> Outcome<&[Value]> {
+    pub(crate) fn get_keys(&mut self, store: StoreName, range: Range, limit: Option<u32>) -> VerbResult<&[Value]> {
         self.reads.answer(Request::Keys(store, range, limit))
     }
 
     /// The stored endpoints of a service. Scans all conversations.
-    pub(crate) fn sides_of(&mut self, service: u32) -> Outcome<Vec<EndpointId>> {
+    pub(crate) fn sides_of(&mut self, service: u32) -> VerbResult<Vec<EndpointId>> {
         let numbers = self.reads.answer(Request::Sides(service))?.iter().filter_map(Value::number);
         Ok(numbers.filter_map(|number| number.to_u64()).map(EndpointId::from_number).collect())
     }
 
     /// Recomputes each service's counters from its endpoints. Scans all conversations, and skips unreadable ones.
-    pub(crate) fn recount(&mut self) -> Outcome<LiteMap<u32, Counters>> {
+    pub(crate) fn recount(&mut self) -> VerbResult<LiteMap<u32, Counters>> {
         let counted = read_services(self.reads.answer(Request::Recount)?);
         Ok(counted.map_err(|problem| problem.at(StoreName::Queues, &Key::Number(0.0)))?)
     }
@@ -127,7 +127,7 @@ impl UnitOfWork<'_> {
         &mut self,
         conversations: impl IntoIterator<Item = u64>,
         queues: impl IntoIterator<Item = u32>,
-    ) -> Outcome<()> {
+    ) -> VerbResult<()> {
         for number in conversations.into_iter().filter(|number| !self.changes.has_read(*number)) {
             self.reads.want_conversation(number);
         }
@@ -138,7 +138,7 @@ impl UnitOfWork<'_> {
     }
 
     /// A conversation by its number.
-    pub(crate) fn conversation(&mut self, number: u64) -> Outcome<Option<Box<Conversation>>> {
+    pub(crate) fn conversation(&mut self, number: u64) -> VerbResult<Option<Box<Conversation>>> {
         // A cached conversation never interrupts, so the verb can go on collecting the reads that it needs.
         if !self.changes.has_read(number) {
             self.need([number], [])?;
@@ -151,7 +151,7 @@ impl UnitOfWork<'_> {
 
     /// In a dry run, the conversation as it is stored now, with this transaction's group moves applied. A receive in a
     /// transaction must see what has arrived since the transaction's last call.
-    pub(crate) fn stored(&mut self, number: u64) -> Outcome<Option<Box<Conversation>>> {
+    pub(crate) fn stored(&mut self, number: u64) -> VerbResult<Option<Box<Conversation>>> {
         if !self.is_dry_run() || self.changes.unchanged(number).is_some() {
             return self.conversation(number);
         }
@@ -167,12 +167,12 @@ impl UnitOfWork<'_> {
     }
 
     /// The conversation and the end that a handle names.
-    pub(crate) fn endpoint(&mut self, handle: &str) -> Outcome<(Box<Conversation>, Role)> {
+    pub(crate) fn endpoint(&mut self, handle: &str) -> VerbResult<(Box<Conversation>, Role)> {
         self.find(handle)?.ok_or_else(|| self.not_found(handle).into())
     }
 
     /// Like [`Self::endpoint`], but `None` for an unknown handle.
-    pub(crate) fn find(&mut self, handle: &str) -> Outcome<Option<(Box<Conversation>, Role)>> {
+    pub(crate) fn find(&mut self, handle: &str) -> VerbResult<Option<(Box<Conversation>, Role)>> {
         let Some(decoded) = Decoded::parse(handle).filter(|decoded| !decoded.is_group) else { return Ok(None) };
         let conversation = self.conversation(decoded.side.conversation).map_err(|interrupt| interrupt.about(handle))?;
         Ok(conversation
@@ -197,13 +197,13 @@ impl UnitOfWork<'_> {
     }
 
     /// Fails the verb with an error that [`Self::at_commit`] marks.
-    pub(crate) fn reject<T>(&self, error: Error) -> Outcome<T> {
+    pub(crate) fn reject<T>(&self, error: Error) -> VerbResult<T> {
         Err(self.at_commit(error).into())
     }
 
     /// A queue's record. If it is missing or its stamp differs from the catalogue's, the catalogue is stale. If the
     /// catalogue is known to be current, the record is corrupt instead.
-    pub(crate) fn queue(&mut self, number: u32) -> Outcome<&Queue> {
+    pub(crate) fn queue(&mut self, number: u32) -> VerbResult<&Queue> {
         self.need([], [number])?;
         let is_fresh = self.is_fresh;
         match self.changes.queues.get(&number).and_then(|cached| cached.current.as_ref()) {
@@ -221,7 +221,7 @@ impl UnitOfWork<'_> {
     }
 
     /// The definition of a service's queue, checked to be current.
-    pub(crate) fn queue_of(&mut self, service: u32) -> Outcome<QueueDefinition> {
+    pub(crate) fn queue_of(&mut self, service: u32) -> VerbResult<QueueDefinition> {
         let Some(definition) = self.catalog.queue_of(service).cloned() else {
             // Either the catalogue is stale, or the service was dropped after this transaction read the conversation.
             self.queue(crate::model::definitions::FIRST_QUEUE)?;
@@ -233,7 +233,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Looks up a definition, and checks that the catalogue is current before it reports one as missing.
-    pub(crate) fn look_up<T: Clone>(&mut self, find: impl Fn(&Catalog) -> Result<&T>) -> Outcome<T> {
+    pub(crate) fn look_up<T: Clone>(&mut self, find: impl Fn(&Catalog) -> Result<&T>) -> VerbResult<T> {
         let catalog = Rc::clone(&self.catalog);
         match find(&catalog) {
             Ok(definition) => Ok(definition.clone()),
@@ -251,7 +251,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Interrupts with [`Interrupt::NeedsFlush`] if earlier verbs have effects that are not in the store yet.
-    pub(crate) fn after_others(&self) -> Outcome<()> {
+    pub(crate) fn after_others(&self) -> VerbResult<()> {
         if self.purpose == Purpose::Commit && self.changes.effects > 0 { Err(Interrupt::NeedsFlush) } else { Ok(()) }
     }
 
@@ -265,14 +265,14 @@ impl UnitOfWork<'_> {
     }
 
     /// Changes the counters of a service in its queue's record.
-    pub(crate) fn count(&mut self, service: u32, change: impl FnOnce(&mut Counters)) -> Outcome<()> {
+    pub(crate) fn count(&mut self, service: u32, change: impl FnOnce(&mut Counters)) -> VerbResult<()> {
         let queue = self.touch_queue_of(service)?;
         self.change_queue(queue, |record| record.count(service, change));
         Ok(())
     }
 
     /// Reports a change of a service's queue, and returns the queue's number.
-    fn touch_queue_of(&mut self, service: u32) -> Outcome<u32> {
+    fn touch_queue_of(&mut self, service: u32) -> VerbResult<u32> {
         let queue = self.queue_of(service)?;
         self.changes.notification.touch(&queue.name);
         Ok(queue.number)
@@ -291,7 +291,7 @@ impl UnitOfWork<'_> {
         service: u32,
         from: Option<State>,
         to: Option<State>,
-    ) -> Outcome<()> {
+    ) -> VerbResult<()> {
         if from == to {
             return Ok(());
         }

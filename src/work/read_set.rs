@@ -13,7 +13,7 @@ use crate::model::record::{float, value};
 use crate::model::{Conversation, Counters, EndpointRecord, Queue};
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
 use crate::work::change_set::{Cached, ChangeSet};
-use crate::work::interrupt::{Interrupt, Outcome};
+use crate::work::interrupt::{Interrupt, VerbResult};
 
 /// From this many conversations on, one ranged read is tried first.
 const MANY: usize = 8;
@@ -74,7 +74,7 @@ pub(crate) struct ReadSet {
 
 impl ReadSet {
     /// The result of a request. If it is not fetched yet, queues it and returns [`Interrupt::NeedsRead`].
-    pub(crate) fn answer(&mut self, request: Request) -> Outcome<&[Value]> {
+    pub(crate) fn answer(&mut self, request: Request) -> VerbResult<&[Value]> {
         if self.known_keys.iter().any(|(range, keys)| request.finds_none_of(range, keys)) {
             return Ok(&[]);
         }
@@ -88,12 +88,12 @@ impl ReadSet {
     }
 
     /// Like [`Self::answer`], for the value of one key.
-    pub(crate) fn value(&mut self, store: StoreName, key: Key) -> Outcome<Option<Value>> {
+    pub(crate) fn value(&mut self, store: StoreName, key: Key) -> VerbResult<Option<Value>> {
         Ok(self.answer(Request::Get(store, key))?.first().cloned())
     }
 
     /// Reads the first keys of a range of `members`. Afterwards a request for a part of it without keys needs no read.
-    pub(crate) fn read_keys(&mut self, range: Range) -> Outcome<()> {
+    pub(crate) fn read_keys(&mut self, range: Range) -> VerbResult<()> {
         if self.known_keys.iter().any(|(known, _)| known.lower == range.lower) {
             return Ok(());
         }

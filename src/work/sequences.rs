@@ -6,7 +6,7 @@ use crate::base::Value;
 use crate::model::{CONVERSATIONS, Due, Number, Numbers, message};
 use crate::store::{Change, StoreName};
 use crate::work::UnitOfWork;
-use crate::work::interrupt::Outcome;
+use crate::work::interrupt::VerbResult;
 
 /// Order numbers are claimed in blocks of this size. So `queuingOrder` is unique across queues but has gaps, and rows
 /// that a service brings to another queue sort by block, not by time.
@@ -24,7 +24,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Ensures that every queue has enough order numbers left for its pending rows.
-    pub(crate) fn claim_orders(&mut self) -> Outcome<()> {
+    pub(crate) fn claim_orders(&mut self) -> VerbResult<()> {
         let mut wanted: LiteMap<u32, u64> = LiteMap::new();
         for index in 0..self.changes.pending.len() {
             let pending =
@@ -40,7 +40,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Ensures that a queue has `count` order numbers left.
-    pub(crate) fn reserve_orders(&mut self, number: u32, count: u64) -> Outcome<()> {
+    pub(crate) fn reserve_orders(&mut self, number: u32, count: u64) -> VerbResult<()> {
         let queue = self.queue(number)?;
         if queue.next_order + count > queue.end_of_orders {
             // More rows than one block holds take several consecutive blocks.
@@ -52,7 +52,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Takes `count` order numbers of a service's queue and returns the first.
-    pub(crate) fn orders(&mut self, service: u32, count: u64) -> Outcome<u64> {
+    pub(crate) fn orders(&mut self, service: u32, count: u64) -> VerbResult<u64> {
         let number = self.queue_of(service)?.number;
         let first = self.queue(number)?.next_order;
         self.change_queue(number, |queue| queue.next_order += count);
@@ -61,7 +61,7 @@ impl UnitOfWork<'_> {
 
     /// The number of a new lane, or of a conversation that a remote broker begins. If no number is left, this commit
     /// claims a new block. BEGIN DIALOG gets its number before it runs instead, because its handle must not change.
-    pub(crate) fn conversation_number(&mut self) -> Outcome<u64> {
+    pub(crate) fn conversation_number(&mut self) -> VerbResult<u64> {
         let (next, end) = self.changes.block;
         if next < end {
             self.changes.block.0 += 1;
@@ -76,12 +76,12 @@ impl UnitOfWork<'_> {
     }
 
     /// Claims `count` unused numbers of a kind and returns the first.
-    pub(crate) fn claim(&mut self, number: Number, count: u64) -> Outcome<u64> {
+    pub(crate) fn claim(&mut self, number: Number, count: u64) -> VerbResult<u64> {
         self.change_numbers(|numbers| numbers.claim(number, count))
     }
 
     /// Changes the [`Numbers`] record. A dry run writes nothing, so it returns a default.
-    pub(crate) fn change_numbers<T: Default>(&mut self, change: impl FnOnce(&mut Numbers) -> T) -> Outcome<T> {
+    pub(crate) fn change_numbers<T: Default>(&mut self, change: impl FnOnce(&mut Numbers) -> T) -> VerbResult<T> {
         if self.is_dry_run() {
             return Ok(T::default());
         }
@@ -97,7 +97,7 @@ impl UnitOfWork<'_> {
     }
 
     /// The [`Numbers`] record, with this unit of work's changes.
-    pub(crate) fn numbers(&mut self) -> Outcome<Numbers> {
+    pub(crate) fn numbers(&mut self) -> VerbResult<Numbers> {
         if let Some(numbers) = self.changes.numbers {
             return Ok(numbers);
         }

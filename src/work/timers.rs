@@ -1,6 +1,6 @@
 //! The due rows of timers. A large body is stored apart, so that the timer can fire or move without a copy of it.
 
-use super::{Outcome, UnitOfWork};
+use super::{UnitOfWork, VerbResult};
 use crate::base::{Body, EndpointId, Value};
 use crate::model::conversation::Timer;
 use crate::model::countdown::Countdown;
@@ -25,7 +25,7 @@ impl UnitOfWork<'_> {
         }
     }
 
-    pub(crate) fn timer_body(&mut self, due: &Due) -> Outcome<Read<Body>> {
+    pub(crate) fn timer_body(&mut self, due: &Due) -> VerbResult<Read<Body>> {
         Ok(match timer_body(&self.get(StoreName::Due, due.key())?.unwrap_or_default()) {
             // Before format 4, a large body was in the row.
             Ok(body) if body.is_absent() => {

@@ -10,7 +10,7 @@ use crate::model::{RowQuery, Rows};
 use crate::rules::archive::{Archived, body_key};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::Outcome;
+use crate::work::VerbResult;
 use crate::work::bodies::read_body;
 
 /// Records that are read at once.
@@ -22,7 +22,7 @@ pub(crate) async fn select_archive(
     filter: &RowQuery,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Page<Rows>> {
+) -> VerbResult<Page<Rows>> {
     let direction = filter.direction();
     let mut range = Range::all();
     let mut left = filter.limit().unwrap_or(u64::MAX);

@@ -16,7 +16,7 @@ use crate::rules::delayed::tombstones::recall;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::bodies::read_body;
-use crate::work::{Outcome, UnitOfWork, for_all};
+use crate::work::{UnitOfWork, VerbResult, for_all};
 
 /// The first read takes `FEW` records, since one run may fill a page. Each further read takes four times as many, up to
 /// `RECORDS`.
@@ -31,7 +31,7 @@ pub(crate) async fn select_delayed(
     filter: &DelayedFilter,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Page<Delayed>> {
+) -> VerbResult<Page<Delayed>> {
     let mut left = filter.limit.and_then(|limit| limit.to_u64()).unwrap_or(u64::MAX);
     let mut range = all_messages();
     let mut after = None;
@@ -102,7 +102,7 @@ pub(super) async fn still_waiting(
     listed: &[DelayedMessage],
     is_wanted: &dyn Fn(&DelayedMessage) -> bool,
     enough: usize,
-) -> Outcome<Vec<DelayedMessage>> {
+) -> VerbResult<Vec<DelayedMessage>> {
     let mut waiting = Vec::new();
     for messages in listed.chunks(TOMBSTONES) {
         let without_tombstone = |work: &mut UnitOfWork<'_>| {
@@ -125,13 +125,13 @@ pub(super) async fn still_waiting(
 }
 
 /// When the first delayed message is due.
-pub(crate) async fn next_delayed(driver: &mut Driver<'_>) -> Outcome<Option<Instant>> {
+pub(crate) async fn next_delayed(driver: &mut Driver<'_>) -> VerbResult<Option<Instant>> {
     let keys = driver.tx.get_keys(StoreName::Delayed, &all_messages(), Some(1)).await?;
     Ok(keys.first().and_then(|key| key.to_value().item(0).number()))
 }
 
 /// The earliest time of any due row or delayed message.
-pub(crate) async fn next_due(driver: &mut Driver<'_>) -> Outcome<Option<Instant>> {
+pub(crate) async fn next_due(driver: &mut Driver<'_>) -> VerbResult<Option<Instant>> {
     let due = driver.tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
     let due = due.first().and_then(|key| key.to_value().item(0).number()).filter(|at| *at < NEVER);
     Ok([due, next_delayed(driver).await?].into_iter().flatten().reduce(f64::min))

@@ -14,7 +14,7 @@ use crate::model::{Conversation, State};
 use crate::rules::membership;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
-use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
+use crate::work::{Interrupt, UnitOfWork, VerbResult, pass_over};
 
 /// Selects endpoints. A field that is `None` matches all.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -115,7 +115,7 @@ impl EndpointFilter {
 }
 
 /// The endpoint with a handle.
-pub(crate) fn info(work: &mut UnitOfWork<'_>, handle: &str) -> Outcome<Option<Endpoint>> {
+pub(crate) fn info(work: &mut UnitOfWork<'_>, handle: &str) -> VerbResult<Option<Endpoint>> {
     let found = work.find(handle)?;
     Ok(found.and_then(|(conversation, role)| Endpoint::of(work.context, &conversation, role)))
 }
@@ -126,7 +126,7 @@ pub(crate) async fn conversations(
     filter: &EndpointFilter,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Page<Endpoint>> {
+) -> VerbResult<Page<Endpoint>> {
     let mut page = Page { rows: Vec::new(), next: None };
     if let Some(group) = &filter.group {
         let endpoints = driver.look(|work| of_group(work, group)).await?;
@@ -174,7 +174,7 @@ pub(crate) async fn conversations(
     }
 }
 
-fn of_group(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<Endpoint>> {
+fn of_group(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Vec<Endpoint>> {
     let group = group.to_ascii_lowercase();
     let mut sides = membership::members(work, &group)?;
     if sides.is_empty() {

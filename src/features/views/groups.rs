@@ -19,7 +19,7 @@ use crate::rules::membership::{all_members, member_key, read_member};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, StoreName};
-use crate::work::Outcome;
+use crate::work::VerbResult;
 
 /// Which context holds a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -74,7 +74,7 @@ pub(crate) async fn groups(
     service: Option<&str>,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Page<ConversationGroup>> {
+) -> VerbResult<Page<ConversationGroup>> {
     // Interrupts if the catalogue is stale.
     driver.look(|work| work.queue(crate::model::FIRST_QUEUE).map(drop)).await?;
     let mut page = Page { rows: Vec::new(), next: None };
@@ -98,7 +98,7 @@ async fn shared(
     position: Option<&[f64]>,
     extent: Extent,
     page: &mut Page<ConversationGroup>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let mut range = all_members();
     let mut looked_at = 0;
     let mut current: Option<Counted> = None;
@@ -150,7 +150,7 @@ async fn own(
     last: Option<&[f64]>,
     extent: Extent,
     page: &mut Page<ConversationGroup>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let filter = EndpointFilter { service: service.map(Rc::from), ..EndpointFilter::default() };
     let found = conversations(driver, &filter, last, extent).await?;
     for end in found.rows.into_iter().filter(|end| end.is_alone) {

@@ -14,7 +14,7 @@ use crate::model::{MessageOutcome, PendingFilter};
 use crate::rules::change_log;
 use crate::rules::outcomes::entries;
 use crate::store::StoreName;
-use crate::work::{Outcome, UnitOfWork, for_all};
+use crate::work::{UnitOfWork, VerbResult, for_all};
 
 /// The outcomes in a page. Each may have a large result.
 const PAGE: u32 = 64;
@@ -42,7 +42,7 @@ pub(super) fn changes(
     work: &mut UnitOfWork<'_>,
     (queue, key): (&str, Option<&Rc<str>>),
     since: &[f64],
-) -> Outcome<OutcomeChanges> {
+) -> VerbResult<OutcomeChanges> {
     let number = work.look_up(|catalog| catalog.queue(queue))?.number;
     let (log, definitions) = (change_log::of(work, number)?, work.catalog.stamp);
     let logged = log.as_ref().and_then(|log| log.since(definitions, since));
@@ -63,7 +63,7 @@ pub(super) fn outcomes(
     (queue, filter): (&str, &PendingFilter),
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Page<MessageOutcome>> {
+) -> VerbResult<Page<MessageOutcome>> {
     filter.check()?;
     let keys = OutcomeKeys(work.look_up(|catalog| catalog.queue(queue))?.number);
     work.queue(keys.0)?;
@@ -90,7 +90,7 @@ pub(super) fn outcomes(
     Ok(Page { rows, next })
 }
 
-fn read(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, id: &str) -> Outcome<Option<(MessageOutcome, Entry)>> {
+fn read(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, id: &str) -> VerbResult<Option<(MessageOutcome, Entry)>> {
     let read = work.member(keys.outcome(id))?.as_ref().map(MessageOutcome::read).transpose();
     Ok(read.map_err(|problem| problem.at(StoreName::Members, &keys.outcome(id)))?)
 }

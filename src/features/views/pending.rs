@@ -19,7 +19,7 @@ use crate::rules::delayed::handoff::whole;
 use crate::rules::delayed::runs;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
-use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
+use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
 
 /// The arguments of the view.
 #[derive(Clone, Debug)]
@@ -63,7 +63,7 @@ pub(crate) async fn pending(
     query: &PendingQuery,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Page<PendingMessage>> {
+) -> VerbResult<Page<PendingMessage>> {
     let PendingQuery { queue, filter, .. } = query;
     driver.look(|work| work.look_up(|catalog| catalog.queue(queue))).await?;
     let (part, inner) = position.and_then(<[f64]>::split_first).unzip();
@@ -110,14 +110,19 @@ async fn open(
     part: u32,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Cursor> {
+) -> VerbResult<Cursor> {
     let filter =
         RowQuery { filter: RowFilter { status: Some(vec![1.0]), ..RowFilter::default() }, key: filter.key.clone() };
     let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true, only: only.as_deref() };
     Cursor::open(driver, selection, filter, position, extent).await
 }
 
-async fn unread(driver: &mut Driver<'_>, cursor: &mut Cursor, queue: &str, part: u32) -> Outcome<Page<PendingMessage>> {
+async fn unread(
+    driver: &mut Driver<'_>,
+    cursor: &mut Cursor,
+    queue: &str,
+    part: u32,
+) -> VerbResult<Page<PendingMessage>> {
     let Page { rows, next } = cursor.read(driver, Extent::Page).await?;
     let own = rows.iter().filter(|rows| rows.failure_in(queue).is_some() == (part == FAILED));
     let mut rows: Vec<_> = own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect();
@@ -134,7 +139,7 @@ async fn delayed(
     driver: &mut Driver<'_>,
     PendingQuery { queue, filter, only, .. }: &PendingQuery,
     position: Option<&[f64]>,
-) -> Outcome<Page<PendingMessage>> {
+) -> VerbResult<Page<PendingMessage>> {
     let Page { rows, next } = match (&filter.key, only) {
         (Some(key), _) => Page { rows: driver.look(|work| delayed_of_key(work, queue, key)).await?, next: None },
         (_, Some(only)) => Page { rows: driver.look(|work| delayed_at(work, queue, only)).await?, next: None },
@@ -149,12 +154,12 @@ async fn delayed(
     Ok(Page { rows, next })
 }
 
-fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> Outcome<Vec<Delayed>> {
+fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Delayed>> {
     let messages = by_key::delayed(work, queue, key)?.into_iter().flat_map(|run| run.messages).collect();
     with_bodies(work, messages)
 }
 
-fn delayed_at(work: &mut UnitOfWork<'_>, queue: &Rc<str>, changes: &[Changed]) -> Outcome<Vec<Delayed>> {
+fn delayed_at(work: &mut UnitOfWork<'_>, queue: &Rc<str>, changes: &[Changed]) -> VerbResult<Vec<Delayed>> {
     let mut found = Vec::new();
     for_all(changes.iter(), &mut |changed| {
         let Changed::Delayed(place) = *changed else { return Ok(()) };
@@ -167,7 +172,7 @@ fn delayed_at(work: &mut UnitOfWork<'_>, queue: &Rc<str>, changes: &[Changed]) -
     with_bodies(work, found)
 }
 
-fn with_bodies(work: &mut UnitOfWork<'_>, messages: Vec<Delayed>) -> Outcome<Vec<Delayed>> {
+fn with_bodies(work: &mut UnitOfWork<'_>, messages: Vec<Delayed>) -> VerbResult<Vec<Delayed>> {
     let mut found = Vec::new();
     for_all(messages.into_iter(), &mut |mut delayed| {
         if delayed.is_large() {

@@ -14,7 +14,7 @@ use crate::model::record::float;
 use crate::model::{Interval, Obstacles, PendingFilter, PendingMessage, PendingState};
 use crate::rules::change_log;
 use crate::runtime::driver::Driver;
-use crate::work::Outcome;
+use crate::work::VerbResult;
 
 /// No row has a higher number.
 const MAX_ROW: u64 = 1 << 53;
@@ -68,7 +68,11 @@ impl PendingChanges {
     }
 }
 
-pub(super) async fn changes(driver: &mut Driver<'_>, query: &PendingQuery, since: &[f64]) -> Outcome<PendingChanges> {
+pub(super) async fn changes(
+    driver: &mut Driver<'_>,
+    query: &PendingQuery,
+    since: &[f64],
+) -> VerbResult<PendingChanges> {
     let number = driver.look(|work| work.look_up(|catalog| catalog.queue(&query.queue))).await?.number;
     let log = driver.look(|work| change_log::of(work, number)).await?;
     let definitions = driver.catalog.stamp;

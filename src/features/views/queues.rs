@@ -9,7 +9,7 @@ use super::select::{Selection, select};
 use crate::model::message::count;
 use crate::model::{Queue, QueueDefinition, RowQuery};
 use crate::runtime::driver::Driver;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// A queue, as `sys.service_queues` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -36,7 +36,7 @@ pub struct QueueInfo {
 }
 
 /// Every queue, in the order of the names.
-pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<QueueInfo>> {
+pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<QueueInfo>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
     // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
@@ -56,7 +56,7 @@ pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<QueueInfo>> {
 }
 
 /// How many rows `select` would give. A scan only where a message type, a group, a key or an order is asked for.
-pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &RowQuery) -> Outcome<u64> {
+pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &RowQuery) -> VerbResult<u64> {
     if filter.message_type.is_some() || filter.group.is_some() || filter.after.is_some() || filter.key.is_some() {
         let page = select(driver, Selection::of(Some(name)), filter, None, Extent::All).await?;
         return Ok(page.rows.iter().map(|rows| count(rows.count)).sum());
@@ -66,7 +66,7 @@ pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &Row
 }
 
 /// Counts from the counters of the queue, or of one endpoint.
-fn counted(work: &mut UnitOfWork<'_>, name: &str, filter: &RowQuery) -> Outcome<u64> {
+fn counted(work: &mut UnitOfWork<'_>, name: &str, filter: &RowQuery) -> VerbResult<u64> {
     let queue = work.look_up(|catalog| catalog.queue(name))?;
     let record = work.queue(queue.number)?;
     let counts = match &filter.conversation {

@@ -13,7 +13,7 @@ use crate::model::visibility::segments;
 use crate::model::{Conversation, Owner, RowQuery, Rows, Run, Status};
 use crate::rules::message_reader::with_large_bodies;
 use crate::runtime::driver::Driver;
-use crate::work::Outcome;
+use crate::work::VerbResult;
 use crate::work::bodies::read_body;
 
 /// Whose rows to select.
@@ -40,7 +40,7 @@ pub(crate) async fn select(
     filter: &RowQuery,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Page<Rows>> {
+) -> VerbResult<Page<Rows>> {
     Cursor::open(driver, selection, filter.clone(), position, extent).await?.read(driver, extent).await
 }
 
@@ -63,7 +63,7 @@ impl Cursor {
         filter: RowQuery,
         position: Option<&[f64]>,
         extent: Extent,
-    ) -> Outcome<Self> {
+    ) -> VerbResult<Self> {
         let whole = |index: usize| position.and_then(|position| position.get(index)).and_then(|number| number.to_u64());
         let reached = whole(0).or_else(|| filter.after.filter(|_| !filter.reverse).and_then(|after| after.to_u64()));
         let left = whole(1).or(filter.limit()).unwrap_or(u64::MAX);
@@ -84,7 +84,7 @@ impl Cursor {
     }
 
     /// The next page, or all the rest.
-    pub(super) async fn read(&mut self, driver: &mut Driver<'_>, extent: Extent) -> Outcome<Page<Rows>> {
+    pub(super) async fn read(&mut self, driver: &mut Driver<'_>, extent: Extent) -> VerbResult<Page<Rows>> {
         let Self { streams, filter, shows_held, reached, left } = self;
         let (direction, last) = (filter.direction(), *reached);
         let mut page = Page { rows: Vec::new(), next: None };

@@ -17,7 +17,7 @@ use crate::rules::repair::place_of;
 use crate::rules::{by_key, error_queue};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
-use crate::work::{Outcome, UnitOfWork, pipeline};
+use crate::work::{UnitOfWork, VerbResult, pipeline};
 
 /// Runs in the order of their rows: those of a service, or those of one class of a side.
 pub(super) struct Stream {
@@ -60,7 +60,7 @@ impl Stream {
     }
 
     /// The first order of the next run, which stays in the stream.
-    pub(super) async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> Outcome<Option<u64>> {
+    pub(super) async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> VerbResult<Option<u64>> {
         while self.runs.is_empty() && !self.is_complete {
             let tx = driver.tx;
             let records = match self.ahead.take() {
@@ -155,7 +155,7 @@ pub(super) fn streams(
     filter: &RowQuery,
     places: &[f64],
     last: Option<u64>,
-) -> Outcome<Vec<Stream>> {
+) -> VerbResult<Vec<Stream>> {
     let queue = selection.queue.map(|name| work.look_up(|catalog| catalog.queue(name))).transpose()?;
     let service = selection.queue.and_then(|name| work.catalog.service(name).ok()).map(|service| service.number);
     let number = queue.map(|queue| queue.number);
@@ -191,7 +191,7 @@ pub(super) fn streams(
 }
 
 /// Both endpoints of the conversations in [`Selection::only`].
-fn changed_endpoints(work: &mut UnitOfWork<'_>, selection: Selection<'_>) -> Outcome<Vec<(Conversation, Role)>> {
+fn changed_endpoints(work: &mut UnitOfWork<'_>, selection: Selection<'_>) -> VerbResult<Vec<(Conversation, Role)>> {
     let number = |changed: &Changed| if let Changed::Conversation(number, _) = changed { Some(*number) } else { None };
     let numbers: Vec<u64> = selection.only.unwrap_or_default().iter().filter_map(number).collect();
     let mut found = by_key::read_all(work, &numbers)?;
@@ -219,7 +219,7 @@ fn queue_streams(
     filter: &RowQuery,
     last: Option<u64>,
     shows_held: bool,
-) -> Outcome<Vec<Stream>> {
+) -> VerbResult<Vec<Stream>> {
     let record = work.queue(queue)?;
     let held = if shows_held { record.total(|counters| counters.held) } else { 0 };
     let (ready, retained) = (record.total(|of| of.ready), record.total(|of| of.kept + of.copies + of.parked));
@@ -252,7 +252,7 @@ fn queue_streams(
 }
 
 /// A lower bound for the order of a queue's ready rows, to skip the retained ones before them.
-fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<u64> {
+fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<u64> {
     // An endpoint that waits for a retry has ready rows, but no ready-index entry.
     if work.get_keys(StoreName::Due, Range::all(), None)?.iter().any(|key| Due::waiting(key).is_some()) {
         return Ok(0);

@@ -17,10 +17,10 @@ use crate::rules::run_reader::read_id;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::store::{Key, Range};
-use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
+use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
 
 /// Completes a page of the queue's own messages. A marked one counts as running until [`confirm_running`].
-pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut [PendingMessage]) -> Outcome<()> {
+pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut [PendingMessage]) -> VerbResult<()> {
     let obstacles = driver.look(|work| obstacles(work, queue)).await?;
     let heads = driver.look(|work| head_ids(work, messages)).await?;
     let dependencies = driver.look(|work| {
@@ -87,7 +87,7 @@ pub(super) async fn confirm_running(core: &Core, messages: &mut [PendingMessage]
 }
 
 /// Completes a page of the error queue. Only a message that failed before it reached its queue can have dependencies left.
-pub(super) async fn explain_failed(driver: &mut Driver<'_>, messages: &mut [PendingMessage]) -> Outcome<()> {
+pub(super) async fn explain_failed(driver: &mut Driver<'_>, messages: &mut [PendingMessage]) -> VerbResult<()> {
     let found = driver.look(|work| {
         let never_arrived = |message: &PendingMessage| {
             let lane = work.changes.conversations.get(&message.address?.0.conversation)?.current.as_ref()?;
@@ -109,7 +109,7 @@ pub(super) async fn explain_delayed(
     driver: &mut Driver<'_>,
     refs: &[Option<MessageRef>],
     messages: &mut [PendingMessage],
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let found = driver.look(|work| delayed_dependencies(work, refs)).await?;
     for (message, found) in messages.iter_mut().zip(found) {
         let Some((node, after)) = found else { continue };
@@ -126,7 +126,7 @@ pub(super) async fn explain_delayed(
 /// The node of a message, and what it still waits for.
 type Dependencies = Option<(Node, Vec<Awaited>)>;
 
-fn delayed_dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> Outcome<Vec<Dependencies>> {
+fn delayed_dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> VerbResult<Vec<Dependencies>> {
     if refs.is_empty() || work.numbers()?.delayed_nodes == 0 {
         return Ok(Vec::new());
     }
@@ -138,7 +138,7 @@ fn delayed_dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) 
     dependencies(work, refs)
 }
 
-fn dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> Outcome<Vec<Dependencies>> {
+fn dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> VerbResult<Vec<Dependencies>> {
     let (mut found, mut ranked) = (Vec::new(), Map::default());
     for_all(refs.iter(), &mut |message| {
         let node = message.as_ref().map(|message| nodes::get(work, message)).transpose()?.flatten();
@@ -155,7 +155,11 @@ fn dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> Outco
 /// The first ranks of keys, each with its message's id. Many dependents share a key, which is parsed only once.
 type Ranked = Map<Key, Vec<(u64, Rc<str>)>>;
 
-fn awaited(work: &mut UnitOfWork<'_>, Wait { on, rank, .. }: &Wait, ranked: &mut Ranked) -> Outcome<Option<Awaited>> {
+fn awaited(
+    work: &mut UnitOfWork<'_>,
+    Wait { on, rank, .. }: &Wait,
+    ranked: &mut Ranked,
+) -> VerbResult<Option<Awaited>> {
     let name = Key::list([&on.queue, &on.key].map(|part| Key::Text(Rc::clone(part))));
     if !ranked.contains_key(&name) {
         let lookups = nodes::lookups(work, on.all(RANKS), Some(MAX_AWAITED))?;
@@ -174,7 +178,7 @@ fn blocked(work: &UnitOfWork<'_>, message: &PendingMessage) -> Option<MessageRef
     lane.message(Uuid::try_parse(&message.message_id).ok()?)
 }
 
-pub(super) fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Option<Rc<Obstacles>>> {
+pub(super) fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> VerbResult<Option<Rc<Obstacles>>> {
     let queue = work.look_up(|catalog| catalog.queue(queue))?;
     let obstacles = Obstacles {
         is_off: !queue.receive_enabled,
@@ -196,7 +200,7 @@ fn head(side: &EndpointRecord) -> (Class, u64) {
 }
 
 /// The message id of each endpoint's head. It is read only if the head is on another page.
-fn head_ids(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> Outcome<Map<EndpointId, Rc<str>>> {
+fn head_ids(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> VerbResult<Map<EndpointId, Rc<str>>> {
     work.need(messages.iter().filter_map(|message| Some(message.address?.0.conversation)), [])?;
     let mut heads = Map::default();
     for_all(messages.iter(), &mut |message| {

@@ -10,9 +10,9 @@ use crate::model::delayed::Place;
 use crate::model::delayed::run::Run;
 use crate::model::{Delayed, record};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Interrupt, UnitOfWork, VerbResult};
 
-pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
     if work.changes.delayed.is_empty() {
         return Ok(());
     }
@@ -47,7 +47,7 @@ pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> Outcome<()> {
 }
 
 /// The runs that lose messages, except those of ended endpoints, which are already deleted.
-fn runs_to_change(work: &mut UnitOfWork<'_>) -> Outcome<Vec<Run>> {
+fn runs_to_change(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Run>> {
     let from: Vec<Place> = work.changes.delayed.values().filter_map(|shift| shift.from).collect();
     let (mut runs, mut is_missing) = (Vec::<Run>::new(), false);
     for place in from {

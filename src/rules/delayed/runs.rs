@@ -10,10 +10,10 @@ use crate::model::record::{empty, float};
 use crate::model::{Delayed, RUN_ROWS, RunKey};
 use crate::rules::change_log::note_delayed;
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Interrupt, Outcome, UnitOfWork, for_all};
+use crate::work::{Interrupt, UnitOfWork, VerbResult, for_all};
 
 /// Reads a mark's large bodies in one read phase, omitting missing ones.
-pub(crate) fn marked_bodies(mark: &Mark, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Value>> {
+pub(crate) fn marked_bodies(mark: &Mark, work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Value>> {
     let mut bodies = Vec::new();
     for_all(mark.large.iter(), &mut |stamp| {
         work.get(StoreName::Bodies, Place { at: 0.0, stamp: *stamp }.body()).map(|body| bodies.extend(body))
@@ -58,7 +58,7 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run) {
 }
 
 /// The first stored run that ends at or after `place`, which is the only one that can contain it.
-pub(crate) fn at(work: &mut UnitOfWork<'_>, Place { at, stamp }: Place) -> Outcome<Option<Run>> {
+pub(crate) fn at(work: &mut UnitOfWork<'_>, Place { at, stamp }: Place) -> VerbResult<Option<Run>> {
     let end = Key::list([at.into(), float(stamp + count(RUN_ROWS)).into()]);
     let range =
         Range { lower: Bound::Including(Key::list([at.into(), float(stamp).into()])), upper: Bound::Excluding(end) };

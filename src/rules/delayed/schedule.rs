@@ -13,7 +13,7 @@ use crate::model::delayed::{Place, expires, marks_of};
 use crate::model::message::count;
 use crate::model::{Conversation, Delay, Delayed, EndpointRecord, Handoff, Number, OutgoingMessage, RunKey, To};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork};
+use crate::work::{Interrupt, Purpose, UnitOfWork, VerbResult};
 
 /// Schedules messages for one time and returns their ids. For a conversation, the caller updates the endpoint's count.
 /// `seen` is the dedupe key of a single message.
@@ -22,7 +22,7 @@ pub(crate) fn schedule(
     (delay, time_to_live): (Delay, f64),
     seen: Option<&Rc<str>>,
     messages: Vec<(To, Rc<str>, &OutgoingMessage)>,
-) -> Outcome<Vec<Uuid>> {
+) -> VerbResult<Vec<Uuid>> {
     let added = count(messages.len());
     let (now, is_built_in) = (work.now, work.context.host.delayed_store.is_none());
     let at = delay.due(now);
@@ -81,7 +81,7 @@ pub(crate) fn check_lifetime(
 }
 
 /// Discards all delayed messages of an endpoint that ends.
-pub(crate) fn forget_all(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) -> Outcome<()> {
+pub(crate) fn forget_all(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) -> VerbResult<()> {
     // Changes by this unit of work may remain even if the count is 0.
     if side.delayed == 0 && work.changes.delayed.is_empty() {
         return Ok(());

@@ -14,7 +14,7 @@ use crate::base::{Instant, Value};
 use crate::model::{Fields, Read, Unreadable};
 use crate::rules::dedupe::DedupeKey;
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// How long a tombstone lasts after the removal or the due time, whichever is later, in milliseconds.
 const KNOWN: f64 = 1_800_000.0;
@@ -71,7 +71,7 @@ pub(crate) enum Known {
 }
 
 /// Reads a message's tombstone, if it has one.
-pub(crate) fn recall(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<Known>> {
+pub(crate) fn recall(work: &mut UnitOfWork<'_>, id: Uuid) -> VerbResult<Option<Known>> {
     // Request both in one read phase.
     let gone = work.get(StoreName::Delayed, key(id));
     let removed = dedupe_key(id).find(work);
@@ -117,7 +117,7 @@ pub(crate) struct Removed(pub(crate) Vec<Uuid>);
 impl Removed {
     /// Makes their tombstones expire, but not before their due time: a cancelled message may still be on its way to the
     /// store.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
         for id in &self.0 {
             work.reads.want(StoreName::Delayed, key(*id));
             work.reads.want(StoreName::Seen, dedupe_key(*id).key());

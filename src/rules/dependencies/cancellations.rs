@@ -10,7 +10,7 @@ use crate::base::{Instant, Map, Value, sort};
 use crate::model::dependency::Wait;
 use crate::model::{Dependency, Fields, Finished, OutcomeState, Read};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Outcome, UnitOfWork, for_all};
+use crate::work::{UnitOfWork, VerbResult, for_all};
 
 const LENGTH: usize = 1_024;
 
@@ -23,7 +23,7 @@ struct Cancellations {
 }
 
 impl Cancellations {
-    fn of(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Self> {
+    fn of(work: &mut UnitOfWork<'_>, queue: &str) -> VerbResult<Self> {
         let key = key(queue);
         let written = work.changes.writes.iter().rev().find_map(|change| match change {
             Change::Put(StoreName::Meta, own, record) if *own == key => Some(record.clone()),
@@ -72,7 +72,7 @@ fn now(work: &UnitOfWork<'_>) -> Instant {
 }
 
 /// Notes the keys of the messages that were cancelled, now or `at` an earlier time.
-pub(crate) fn note(work: &mut UnitOfWork<'_>, finished: &[Finished], at: Option<Instant>) -> Outcome<()> {
+pub(crate) fn note(work: &mut UnitOfWork<'_>, finished: &[Finished], at: Option<Instant>) -> VerbResult<()> {
     let mut queues: Map<Rc<str>, Vec<u64>> = Map::default();
     let cancelled = finished.iter().filter(|one| matches!(one.state, OutcomeState::Cancelled { .. }));
     for Dependency { queue, key } in cancelled.filter_map(|one| one.message.dependency()) {
@@ -87,7 +87,7 @@ pub(crate) fn note(work: &mut UnitOfWork<'_>, finished: &[Finished], at: Option<
 }
 
 /// Why a staged message is put on hold, if it is.
-pub(crate) fn hold(work: &mut UnitOfWork<'_>, waits: &[Wait], staged_at: Instant) -> Outcome<Option<Rc<str>>> {
+pub(crate) fn hold(work: &mut UnitOfWork<'_>, waits: &[Wait], staged_at: Instant) -> VerbResult<Option<Rc<str>>> {
     let mut doubt = None;
     for Wait { on: dependency, .. } in waits {
         let (known, own) = (Cancellations::of(work, &dependency.queue)?, hash(&dependency.key));

@@ -4,7 +4,7 @@ use super::cancellations;
 use crate::base::Instant;
 use crate::model::MessageRef;
 use crate::model::dependency::Node;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// The default is that of a message that was not staged.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ impl FromRelay {
         work: &mut UnitOfWork<'_>,
         node: Option<Node>,
         message: MessageRef,
-    ) -> Outcome<Option<Node>> {
+    ) -> VerbResult<Option<Node>> {
         let Some(staged_at) = self.staged_at else { return Ok(node) };
         let Some(node) = node.or_else(|| self.lacks_body.then(|| Node::new(message))) else { return Ok(None) };
         let hold = cancellations::hold(work, &node.waits, staged_at)?;

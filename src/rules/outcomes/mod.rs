@@ -15,7 +15,7 @@ use crate::model::{
 };
 use crate::rules::{change_log, lane_rows};
 use crate::store::{Change, StoreName};
-use crate::work::{Outcome, UnitOfWork, for_all};
+use crate::work::{UnitOfWork, VerbResult, for_all};
 
 pub(crate) fn are_kept(work: &UnitOfWork<'_>, queue: &str) -> bool {
     work.catalog.keeps_outcomes(queue)
@@ -34,7 +34,7 @@ pub(crate) fn set(work: &mut UnitOfWork<'_>, message: &MessageRef, state: Option
 }
 
 /// [`set`] for a message that was never enqueued, and so has no dependents.
-pub(crate) fn record(work: &mut UnitOfWork<'_>, message: &MessageRef, state: &OutcomeState) -> Outcome<()> {
+pub(crate) fn record(work: &mut UnitOfWork<'_>, message: &MessageRef, state: &OutcomeState) -> VerbResult<()> {
     work.catalog.queue(&message.queue)?;
     set(work, message, Some(state.clone()));
     Ok(())
@@ -46,7 +46,7 @@ pub(crate) fn set_for_row(
     lane: &Conversation,
     (class, number): (Class, u64),
     state: Option<OutcomeState>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     // A message in the error queue stays failed, whatever a handler of that queue does.
     if !lane.has_failed()
         && lane.enqueued_to().is_some_and(|queue| are_kept(work, queue))
@@ -64,7 +64,7 @@ pub(crate) fn unused(work: &mut UnitOfWork<'_>, key: &Dependency) {
     }
 }
 
-pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
     if work.changes.outcomes.is_empty() {
         return Ok(());
     }
@@ -91,7 +91,7 @@ fn write(
     queue: &QueueDefinition,
     (message, state): (MessageRef, Option<OutcomeState>),
     stamp: u64,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let (keys, message_id) = (OutcomeKeys(queue.number), text(message.id));
     let (due, before) = (work.member(keys.due(None)), work.member(keys.outcome(&message_id))?);
     if let Some((_, entry)) = before.and_then(|record| MessageOutcome::read(&record).ok()) {
@@ -140,12 +140,12 @@ pub(crate) fn entries(
     keys: OutcomeKeys,
     (list, from): (Option<&Rc<str>>, u64),
     limit: u32,
-) -> Outcome<Vec<Entry>> {
+) -> VerbResult<Vec<Entry>> {
     Ok(work.member_keys(keys.list(list, from), Some(limit))?.iter().filter_map(|key| Entry::read(key).ok()).collect())
 }
 
 /// Applies the `keepOutcomes` of new definitions to the stored outcomes.
-pub(crate) fn reconfigure(work: &mut UnitOfWork<'_>, new: &Catalog) -> Outcome<()> {
+pub(crate) fn reconfigure(work: &mut UnitOfWork<'_>, new: &Catalog) -> VerbResult<()> {
     let keep_in = |catalog: &Catalog, number| catalog.queue_by_number(number).map_or(0.0, |queue| queue.keep_outcomes);
     if new.queues.values().any(|queue| queue.keep_outcomes != keep_in(&work.catalog, queue.number)) {
         work.change_numbers(|numbers| numbers.outcomes_stamp = new.stamp)?;

@@ -5,7 +5,7 @@ use crate::base::Role;
 use crate::model::Conversation;
 use crate::rules::run_reader::read_sent;
 use crate::rules::{arrival, retention};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// Acknowledges all rows sent below `end` and deletes them, unless retention keeps them as copies. An ENDed endpoint is
 /// finished with its last row. Returns the row count. The caller saves the conversation.
@@ -14,7 +14,7 @@ pub(crate) fn acknowledge(
     conversation: &mut Conversation,
     role: Role,
     end: u64,
-) -> Outcome<u64> {
+) -> VerbResult<u64> {
     if failing::began_with_gap(conversation, role) {
         failing::fail_at_gap(work, conversation, role)?;
     }
@@ -27,7 +27,7 @@ pub(crate) fn release(
     conversation: &mut Conversation,
     role: Role,
     end: u64,
-) -> Outcome<u64> {
+) -> VerbResult<u64> {
     remove_sent(work, conversation, role, end, false)
 }
 
@@ -37,7 +37,7 @@ fn remove_sent(
     role: Role,
     end: u64,
     has_arrived: bool,
-) -> Outcome<u64> {
+) -> VerbResult<u64> {
     let (id, handle) = (conversation.id_of(role), conversation.handle(role));
     let Some(side) = conversation.side(role) else { return Ok(0) };
     let Some(outgoing) = side.outgoing.as_ref() else { return Ok(0) };

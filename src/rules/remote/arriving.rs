@@ -9,7 +9,7 @@ use crate::rules::dropped::drop_stored;
 use crate::rules::run_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, retention};
 use crate::store::{Change, StoreName};
-use crate::work::{Interrupt, Outcome, Pending, UnitOfWork};
+use crate::work::{Interrupt, Pending, UnitOfWork, VerbResult};
 
 /// The most parked rows and bytes per endpoint.
 const MAX_ROWS: u64 = 1_000;
@@ -42,7 +42,7 @@ pub(crate) fn place(
     conversation: &Conversation,
     role: Role,
     Number { number, size }: Number,
-) -> Outcome<Result<SequencePosition, String>> {
+) -> VerbResult<Result<SequencePosition, String>> {
     let Some(side) = conversation.side(role) else { return Ok(Ok(SequencePosition::Ahead)) };
     let id = conversation.id_of(role);
     if number > side.next_expected {
@@ -67,7 +67,7 @@ pub(crate) fn place(
         .map_err(|interrupt| interrupt.about(&conversation.handle(role)))
 }
 
-fn read_following(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, to: u64) -> Outcome<Vec<Following>> {
+fn read_following(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, to: u64) -> VerbResult<Vec<Following>> {
     let runs = read_runs(work, (id, Class::Parked), from, to - from)?;
     let (mut following, mut next, mut is_missing) = (Vec::new(), from, false);
     for run in runs {
@@ -101,7 +101,7 @@ pub(crate) fn next(
     role: Role,
     row: Row,
     following: Vec<Following>,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let mut rows = vec![row];
     let mut moved = 0;
     if let Some(side) = conversation.side_mut(role) {
@@ -134,7 +134,7 @@ pub(crate) fn park(
     role: Role,
     row: Row,
     number: u64,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let id = conversation.id_of(role);
     let Some(side) = conversation.side_mut(role) else { return Ok(()) };
     let service = side.service;
@@ -163,7 +163,7 @@ pub(crate) fn error(
     role: Role,
     row: Row,
     number: u64,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     arrival::arrive_error(work, conversation, role, row, number)?;
     if let Some(side) = conversation.side_mut(role) {
         side.ahead.last = Some(number);
@@ -172,7 +172,7 @@ pub(crate) fn error(
 }
 
 /// Drops the parked rows of a failed endpoint, because their gap will never close.
-pub(crate) fn drop_parked(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn drop_parked(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let id = conversation.id_of(role);
     let Some(side) = conversation.side_mut(role) else { return Ok(()) };
     let (service, parked) = (side.service, std::mem::take(&mut side.parked));

@@ -5,7 +5,7 @@ use crate::model::transmission::inbound::{MAX_DESCRIPTION, is_error_code};
 use crate::model::{Conversation, Outgoing, State};
 use crate::rules::arrival;
 use crate::rules::send::append_last_word;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// The reason reported for dropped rows that awaited transmission.
 const FAILED: &str = "the conversation has failed before it had arrived";
@@ -30,7 +30,7 @@ pub(crate) fn fail(
     conversation: &mut Conversation,
     role: Role,
     fault: &Fault,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     arrival::fail_anew(work, conversation, role, fault.code, &fault.text)?;
     if let Some(side) = conversation.side_mut(role) {
         side.ahead.last = None;
@@ -46,7 +46,7 @@ pub(crate) fn fail_salvaged(
     role: Role,
     code: i32,
     text: &str,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     if let Some(side) = conversation.side_mut(role) {
         side.next_send = BEYOND_ALL;
         side.outgoing = Some(Outgoing { acknowledged: BEYOND_ALL, handed: BEYOND_ALL, ..Outgoing::default() });
@@ -56,7 +56,7 @@ pub(crate) fn fail_salvaged(
 
 /// Handles the quarantine of rows that awaited transmission. A plain server can do without them. But a broker needs
 /// every number, and an ended endpoint needs a final row to finish, so those conversations fail.
-pub(crate) fn after_loss(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn after_loss(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     let is_empty = side.outgoing.as_ref().is_some_and(|sent| sent.acknowledged >= side.next_send);
     if conversation.is_with_far_broker() || (is_empty && side.state != State::Conversing) {
@@ -66,7 +66,7 @@ pub(crate) fn after_loss(work: &mut UnitOfWork<'_>, conversation: &mut Conversat
 }
 
 /// Fails the conversation because a message will never be transmitted, and the peer would wait for it forever.
-pub(crate) fn fail_at_gap(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn fail_at_gap(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     end(work, conversation, role, LOST, "A message could not be transmitted. See the sender's error queue.")
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn end(
     role: Role,
     code: f64,
     text: &str,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let Some(side) = conversation.side(role).filter(|side| !side.has_last_word()) else { return Ok(()) };
     // A transport may give any code and text, but a broker refuses an Error outside these bounds.
     let code = if is_error_code(code) { code } else { LOST };

@@ -28,7 +28,7 @@ use crate::rules::archive::{Archived, body_keys};
 use crate::rules::dropped::shared_columns;
 use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// Why a message without its large body is in the error queue.
 pub(crate) const NO_BODY: &str =
@@ -60,7 +60,7 @@ impl From<bool> for RepairOutcome {
 }
 
 /// Quarantines or rebuilds a record. Runs as a verb of its own.
-pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &RecordAddress) -> Outcome<RepairOutcome> {
+pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &RecordAddress) -> VerbResult<RepairOutcome> {
     // Earlier verbs of this storage transaction may have changed the record.
     work.after_others()?;
     let outcome = match place {
@@ -77,12 +77,12 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &RecordAddress) -> Outcom
 }
 
 /// Repairs the record that `error` names, within the current verb. Returns false if it cannot, as for a conversation.
-pub(crate) fn quarantine(work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<bool> {
+pub(crate) fn quarantine(work: &mut UnitOfWork<'_>, error: &Error) -> VerbResult<bool> {
     let Some(place) = place_of(error) else { return Ok(false) };
     quarantine_at(work, &place)
 }
 
-fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &RecordAddress) -> Outcome<bool> {
+fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &RecordAddress) -> VerbResult<bool> {
     match store {
         StoreName::Messages => rows::repair_run(work, key),
         StoreName::Bodies => rows::repair_body(work, key),
@@ -99,7 +99,7 @@ fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &RecordAddress) -> Out
 }
 
 /// Moves an unreadable record of the archive to the error queue, so that the rest can be listed.
-fn repair_archived(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
+fn repair_archived(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
     let Some(record) = work.get(StoreName::Archive, key.clone())? else { return Ok(true) };
     if let Err(problem) = Archived::read(&record) {
         let bodies = work.bodies(body_keys(key))?.map(|(_, body)| body).collect();
@@ -112,7 +112,7 @@ fn repair_archived(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
 }
 
 /// Rebuilds a ready-index entry from its conversation, or deletes it.
-fn repair_entry(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
+fn repair_entry(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
     let Some(id) = ready_index::side_of(key) else { return Ok(false) };
     let conversation = work.conversation(id.conversation)?;
     let mut record = None;
@@ -163,7 +163,7 @@ impl<'a> Lost<'a> {
     }
 
     /// Puts their remains in the error queue. With 0 attempts, they can be discarded but not redriven.
-    fn quarantine(&self, work: &mut UnitOfWork<'_>, row: Row, problem: &str) -> Outcome<()> {
+    fn quarantine(&self, work: &mut UnitOfWork<'_>, row: Row, problem: &str) -> VerbResult<()> {
         let service = self.conversation.side(self.role).map(|side| side.service);
         let lane = Lane::of(self.conversation).map(|lane| (lane.key, lane.priority));
         let failed = lost_in(work, service, self.conversation.handle(self.role), self.shown(), problem);
@@ -200,7 +200,7 @@ pub(crate) fn quarantine_record(
     (record, count): (Value, u64),
     bodies: Vec<Value>,
     problem: Unreadable,
-) -> Outcome<()> {
+) -> VerbResult<()> {
     let problem = problem_of(problem, (store, key))?;
     let failed = lost_in(work, None, "".into(), 0, &problem);
     let row = raw_row(work, store, key, record, bodies);
@@ -210,7 +210,7 @@ pub(crate) fn quarantine_record(
 }
 
 /// Puts a value from a custom store that is not a valid message into the error queue, unchanged.
-pub(crate) fn quarantine_foreign(work: &mut UnitOfWork<'_>, raw: &Body, problem: &str) -> Outcome<()> {
+pub(crate) fn quarantine_foreign(work: &mut UnitOfWork<'_>, raw: &Body, problem: &str) -> VerbResult<()> {
     let problem =
         format!("The delayed message store has given something that is no message: {}.", problem.trim_end_matches('.'));
     let failed = lost_in(work, None, "".into(), 0, &problem);

@@ -10,7 +10,7 @@ use crate::rules::poison::Attempt;
 use crate::rules::recoverability::Recover;
 use crate::runtime::call::unexpected;
 use crate::verbs::{Answer, Verb};
-use crate::work::{Outcome, Purpose};
+use crate::work::{Purpose, VerbResult};
 
 impl Transaction {
     /// Commits all verbs in one storage transaction and resolves after it is complete. Waits for running calls first.
@@ -251,7 +251,7 @@ impl Transaction {
         }
     }
 
-    async fn store(&self, verb: Rc<Verb>) -> Outcome<Answer> {
+    async fn store(&self, verb: Rc<Verb>) -> VerbResult<Answer> {
         self.core.commit(verb, Purpose::CommitOf(self.number), 0, None, Some(Rc::clone(&self.tally))).await
     }
 

@@ -38,7 +38,7 @@ use crate::store::{Mode, StoreName, transact};
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::{Answer, Results, StateRead, Verb};
-use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
+use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -270,7 +270,7 @@ impl Transaction {
         is_open.and(outcome)
     }
 
-    async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet) -> Outcome<Answer> {
+    async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet) -> VerbResult<Answer> {
         let is_receive = matches!(**verb, Verb::Receive(..));
         let mut marks = self.attempts.may_begin(&self.core, verb) || (is_receive && self.attempts.has_lanes());
         let mut has_room = true;
@@ -298,7 +298,7 @@ impl Transaction {
     }
 
     /// One dry run of a verb. With `marks`, also stores the mark of an attempt on the rows that it receives.
-    async fn dry_run(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, marks: bool) -> Outcome<Answer> {
+    async fn dry_run(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, marks: bool) -> VerbResult<Answer> {
         // What was read for an earlier call may have changed since.
         changes.forget_unchanged();
         // The mark detects tabs that crash. It may be lost in a power failure, so relaxed durability is enough.

@@ -11,7 +11,7 @@ use crate::runtime::call::Call;
 use crate::verbs::receive::note_received;
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::{Answer, ReceiveOptions, Verb};
-use crate::work::{ChangeSet, Interrupt, Outcome, Purpose};
+use crate::work::{ChangeSet, Interrupt, Purpose, VerbResult};
 
 impl Transaction {
     /// See [`Self::receive_after`].
@@ -34,10 +34,10 @@ impl Transaction {
         call: u64,
         cancelled: Option<Cancelled>,
         changes: &mut ChangeSet,
-    ) -> Outcome<Answer> {
-        let outcome = self.core.commit(Rc::clone(verb), Purpose::Successor(self.number), call, cancelled, None).await;
-        let Verb::ReceiveNext(next) = &**verb else { return outcome };
-        match &outcome {
+    ) -> VerbResult<Answer> {
+        let result = self.core.commit(Rc::clone(verb), Purpose::Successor(self.number), call, cancelled, None).await;
+        let Verb::ReceiveNext(next) = &**verb else { return result };
+        match &result {
             Ok(Answer::Received(rows, consumes)) => {
                 let queue = self.core.catalog().queues.get(&next.queue).map_or(0, |queue| queue.number);
                 note_received(changes, consumes);
@@ -52,7 +52,7 @@ impl Transaction {
             Err(Interrupt::NeedsLock(_) | Interrupt::Expired(_)) => next.after.set(None),
             _ => {}
         }
-        outcome
+        result
     }
 
     /// Rolls back what [`Self::receive_after`] has received and no handler has seen, so that the next attempt does not

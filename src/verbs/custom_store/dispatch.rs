@@ -11,7 +11,7 @@ use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave};
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, remember};
 use crate::rules::lane;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Incoming {
@@ -56,7 +56,7 @@ pub(crate) enum Arrived {
 }
 
 impl Arrive {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Arrived> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Arrived> {
         work.after_others()?;
         if self.is_stale(work) {
             return Ok(Arrived::Stale);
@@ -112,7 +112,7 @@ impl Arrive {
     }
 
     /// Dispatches or dead-letters the message. Returns how many messages were delivered.
-    fn deliver(&self, work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<u64> {
+    fn deliver(&self, work: &mut UnitOfWork<'_>, delayed: &Delayed) -> VerbResult<u64> {
         if let Some((error, attempts)) = &self.refused {
             leave_all(work, delayed)?;
             fail_one(work, delayed, error, *attempts)?;
@@ -123,7 +123,13 @@ impl Arrive {
         dispatch(work, std::slice::from_ref(delayed))
     }
 
-    fn quarantine(&self, work: &mut UnitOfWork<'_>, raw: &Body, id: Option<Uuid>, problem: &str) -> Outcome<Arrived> {
+    fn quarantine(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        raw: &Body,
+        id: Option<Uuid>,
+        problem: &str,
+    ) -> VerbResult<Arrived> {
         let known = if let Some(id) = id { recall(work, id)? } else { None };
         self.removed.run(work)?;
         if known.is_none() {
@@ -150,7 +156,7 @@ fn claim(
     work: &mut UnitOfWork<'_>,
     delayed: &Delayed,
     name: Option<&handoff::Location>,
-) -> Outcome<ControlFlow<Arrived>> {
+) -> VerbResult<ControlFlow<Arrived>> {
     if let Some(name) = name.filter(|name| !name.is_in_store) {
         // It is also in the handoff: the forwarder has not yet recorded that the store has it, or it was rescheduled.
         let Some(row) = handoff::find(work, name.place.stamp)? else { return Ok(ControlFlow::Break(Arrived::Done(0))) };
@@ -173,7 +179,7 @@ fn claim(
 }
 
 /// Decrements an endpoint's count of delayed messages.
-pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> Outcome<()> {
+pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(side.conversation)? else { return Ok(()) };
     if let Some(side) = conversation.side_mut(side.role) {
         side.delayed = side.delayed.saturating_sub(1);
@@ -183,7 +189,7 @@ pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> Outcome
 }
 
 /// Decrements that count for the endpoint that sends this message, if there is one.
-pub(crate) fn leave_all(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
+pub(crate) fn leave_all(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> VerbResult<()> {
     let Some(handle) = delayed.handle() else { return Ok(()) };
     leave(work, delayed.side(), 1).map_err(|interrupt| interrupt.about(handle))
 }

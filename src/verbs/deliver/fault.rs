@@ -7,7 +7,7 @@ use crate::base::{ErrorCode, Role};
 use crate::model::transmission::inbound::MAX_DESCRIPTION;
 use crate::model::{FIRST_QUEUE, MessageEnvelope, Verdict};
 use crate::rules::remote::failing::Fault;
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Interrupt, UnitOfWork, VerbResult};
 
 /// `None` if the message is valid. `Some(Err(_))` if that can't be decided yet, so the sender must retry.
 pub(crate) fn fault(
@@ -15,7 +15,7 @@ pub(crate) fn fault(
     contract: &str,
     message: &MessageEnvelope,
     verdict: &Verdict,
-) -> Outcome<Option<Result<Fault, Delivery>>> {
+) -> VerbResult<Option<Result<Fault, Delivery>>> {
     let definition = match work.look_up(|catalog| catalog.contract(contract)) {
         Ok(definition) => definition,
         Err(Interrupt::Failed(error)) if error.code() == ErrorCode::ContractNotFound => {

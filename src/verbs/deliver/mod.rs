@@ -25,7 +25,7 @@ use crate::rules::remote::{closed, failing};
 use crate::store::StoreName;
 use crate::verbs::deliver::delivery::{DeliverContext, Delivery, later};
 use crate::verbs::deliver::fault::fault;
-use crate::work::{Outcome, ReadSet, UnitOfWork};
+use crate::work::{ReadSet, UnitOfWork, VerbResult};
 
 /// Takes in one envelope.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(crate) struct Deliver {
 }
 
 impl Deliver {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Delivery> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Delivery> {
         match &self.envelope {
             Envelope::Message(message, verdict) => self.message(work, message, verdict),
             Envelope::TooLarge(message, refusal) => {
@@ -79,7 +79,7 @@ impl Deliver {
         }
     }
 
-    fn message(&self, work: &mut UnitOfWork<'_>, message: &MessageEnvelope, verdict: &Verdict) -> Outcome<Delivery> {
+    fn message(&self, work: &mut UnitOfWork<'_>, message: &MessageEnvelope, verdict: &Verdict) -> VerbResult<Delivery> {
         if let Err(refusal) = self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
             return Ok(self.refuse(work, &refusal));
         }
@@ -108,7 +108,7 @@ impl Deliver {
         conversation: Box<Conversation>,
         message: &MessageEnvelope,
         verdict: &Verdict,
-    ) -> Outcome<Delivery> {
+    ) -> VerbResult<Delivery> {
         let role = receiver(message);
         let Some(side) = conversation.side(role).cloned() else { return Ok(later(None, "the endpoint is gone")) };
         let partner = self.check_partner(work, &conversation, role, &message.from_broker);
@@ -155,7 +155,7 @@ impl Deliver {
         mut conversation: Box<Conversation>,
         message: &MessageEnvelope,
         verdict: &Verdict,
-    ) -> Outcome<Delivery> {
+    ) -> VerbResult<Delivery> {
         let (role, number) = (receiver(message), message.sequence);
         let is_system = system::is_system(&message.message_type);
         let fault = if is_system { None } else { fault(work, &conversation.contract, message, verdict)? };
@@ -191,7 +191,7 @@ impl Deliver {
         work: &mut UnitOfWork<'_>,
         mut conversation: Box<Conversation>,
         message: &MessageEnvelope,
-    ) -> Outcome<Delivery> {
+    ) -> VerbResult<Delivery> {
         let (role, is_error) = (receiver(message), is_error(message));
         if !is_error && *message.message_type != *system::END_DIALOG {
             return Ok(self.discard(work, message, Some(&conversation), HAS_ENDED));
@@ -237,7 +237,7 @@ impl Deliver {
 
     // ── acknowledgements ──
 
-    fn acknowledgement(&self, work: &mut UnitOfWork<'_>, given: &Acknowledgement) -> Outcome<Delivery> {
+    fn acknowledgement(&self, work: &mut UnitOfWork<'_>, given: &Acknowledgement) -> VerbResult<Delivery> {
         if let Err(refusal) = self.check_peer(work, &given.from_broker, Some(&given.to_broker)) {
             return Ok(self.refuse(work, &refusal));
         }
@@ -321,7 +321,11 @@ impl Deliver {
 const WAIT: f64 = 1_000.0;
 
 /// Fails the endpoint with an unnumbered Error, by which the remote broker refuses a message.
-fn fail(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>, error: &MessageEnvelope) -> Outcome<Delivery> {
+fn fail(
+    work: &mut UnitOfWork<'_>,
+    mut conversation: Box<Conversation>,
+    error: &MessageEnvelope,
+) -> VerbResult<Delivery> {
     let body = error.body.value.value();
     let (code, text) = (body.field("code").number(), body.field("description").text());
     failing::end(work, &mut conversation, receiver(error), code.unwrap_or_default(), &text.unwrap_or_default())?;
@@ -369,7 +373,7 @@ fn behind_the_last(number: u64) -> Refusal {
 }
 
 /// Asks the sender to retry later if the service's queue is off.
-fn is_off(work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Delivery>> {
+fn is_off(work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<Option<Delivery>> {
     let queue = work.queue_of(service)?;
     let reason = || format!("the queue \"{}\" is off", queue.name);
     Ok((!queue.enqueue_enabled).then(|| later(None, reason())))

@@ -14,7 +14,7 @@ use crate::model::{
 use crate::rules::dropped::HAS_ENDED;
 use crate::rules::remote::failing::{self, Fault};
 use crate::rules::remote::{arriving, closed};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Interrupt, UnitOfWork, VerbResult};
 
 /// The retry delay, in milliseconds, when remote brokers have too many conversations open.
 const WAIT: f64 = 60_000.0;
@@ -25,7 +25,7 @@ impl Deliver {
         work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
         verdict: &Verdict,
-    ) -> Outcome<Delivery> {
+    ) -> VerbResult<Delivery> {
         let is_first = message.from_initiator && message.sequence == 0;
         if !is_first {
             if message.from_initiator && is_error(message) {
@@ -68,7 +68,7 @@ impl Deliver {
         &self,
         work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
-    ) -> Outcome<Result<Rc<ServiceDefinition>, Fault>> {
+    ) -> VerbResult<Result<Rc<ServiceDefinition>, Fault>> {
         let unknown = || Fault { code: -8490, text: format!("There is no service \"{}\" here.", message.to_service) };
         let service = match work.look_up(|catalog| catalog.service(&message.to_service)) {
             // A queue's own service is only for `enqueue`.
@@ -94,7 +94,12 @@ impl Deliver {
     }
 
     /// Makes the target endpoint, with a group and a priority of its own, and enqueues the first message.
-    fn open(&self, work: &mut UnitOfWork<'_>, service: &ServiceDefinition, message: &MessageEnvelope) -> Outcome<()> {
+    fn open(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        service: &ServiceDefinition,
+        message: &MessageEnvelope,
+    ) -> VerbResult<()> {
         let role = Role::Target;
         let number = work.conversation_number()?;
         let lifetime = match message.lifetime {

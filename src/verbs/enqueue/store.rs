@@ -21,7 +21,7 @@ use crate::rules::{lane, outcomes, replaced};
 use crate::verbs::errors;
 use crate::verbs::pending::{Scope, cancel};
 use crate::verbs::send::row;
-use crate::work::{Outcome, Purpose, UnitOfWork};
+use crate::work::{Purpose, UnitOfWork, VerbResult};
 
 /// Whether the messages follow the pending ones of their key, or take their place.
 #[derive(Clone, Copy, PartialEq)]
@@ -40,7 +40,7 @@ struct Links {
 }
 
 impl Enqueue {
-    pub(super) fn store(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, mode: Mode) -> Outcome<Enqueued> {
+    pub(super) fn store(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, mode: Mode) -> VerbResult<Enqueued> {
         let before_replacing = if mode == Mode::Replace { Some(work.changes.savepoint()) } else { None };
         let running = self.make_room(work, queue, mode)?;
         let first = match self.messages.first() {
@@ -76,7 +76,12 @@ impl Enqueue {
 
     /// Removes the messages that are replaced, then checks `maxLength`. A duplicate does neither.
     /// Returns the lanes in which running messages are left to replace.
-    fn make_room(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, mode: Mode) -> Outcome<Vec<Conversation>> {
+    fn make_room(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        queue: &QueueDefinition,
+        mode: Mode,
+    ) -> VerbResult<Vec<Conversation>> {
         let needs_room = mode == Mode::Replace || queue.max_length < f64::INFINITY;
         if !needs_room {
             return Ok(Vec::new());
@@ -107,7 +112,7 @@ impl Enqueue {
         work: &mut UnitOfWork<'_>,
         queue: &QueueDefinition,
         removed: &cancel::Removed,
-    ) -> Outcome<()> {
+    ) -> VerbResult<()> {
         let added = count(self.messages.len());
         // Delayed messages take no room yet, but a full queue refuses them too, unless they replace as many.
         let (freed, needed) =
@@ -126,32 +131,32 @@ impl Enqueue {
     }
 
     /// Whether a message waits for one with its key.
-    fn is_awaited(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
+    fn is_awaited(&self, work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
         let Some(key) = self.options.key.clone() else { return Ok(false) };
         nodes::is_awaited(work, &Dependency { queue: Rc::clone(&self.queue), key })
     }
 
     /// Answers without touching a lane: messages are invisible until the commit, even to their own transaction.
-    fn preview(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<Enqueued> {
+    fn preview(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> VerbResult<Enqueued> {
         let Some(delay) = self.options.delay else { return Ok(Enqueued::Now) };
         self.schedule(work, None, (delay, self.time_left(queue))).map(Enqueued::Later)
     }
 
     /// An unreadable lane fails the verb here, before a message is stored. Delayed messages need no lane yet.
-    fn read_lanes(&self, work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Vec<Share<'_>>> {
+    fn read_lanes(&self, work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<Vec<Share<'_>>> {
         let shares = if self.options.delay.is_none() { self.shares(service) } else { Vec::new() };
         lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
         Ok(shares)
     }
 
     /// The id of an earlier message with the same `dedupeId`.
-    fn find_original(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<Option<Uuid>> {
+    fn find_original(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> VerbResult<Option<Uuid>> {
         let Some(key) = self.dedupe_key(queue.number) else { return Ok(None) };
         key.find_for(work, self.age)
     }
 
     /// Resolves `after`, and takes over the dependencies and dependents of the replaced messages.
-    fn link(&self, work: &mut UnitOfWork<'_>, first: &MessageRef, running: &[Conversation]) -> Outcome<Links> {
+    fn link(&self, work: &mut UnitOfWork<'_>, first: &MessageRef, running: &[Conversation]) -> VerbResult<Links> {
         let replaced = std::mem::take(&mut work.changes.finished);
         let (mut node, inherited) = link::node(work, first.clone(), &self.after, &replaced)?;
         // A custom store refuses a message with a node, so there it gets one only if dependents need it.
@@ -169,7 +174,7 @@ impl Enqueue {
         service: &Rc<str>,
         shares: Vec<Share<'_>>,
         links: &Links,
-    ) -> Outcome<Enqueued> {
+    ) -> VerbResult<Enqueued> {
         let (now, expires) = (work.now, work.now + self.time_left(queue));
         for (lane, messages) in shares {
             let nodes = messages.iter().filter_map(|message| self.node_of(message.id, queue, links)).collect();
@@ -185,7 +190,7 @@ impl Enqueue {
         queue: &QueueDefinition,
         delay: Delay,
         links: &Links,
-    ) -> Outcome<Enqueued> {
+    ) -> VerbResult<Enqueued> {
         if links.node.is_some() {
             self.check_store(work)?;
         }
@@ -202,7 +207,7 @@ impl Enqueue {
         work: &mut UnitOfWork<'_>,
         dedupe: Option<&DedupeKey>,
         when: (Delay, f64),
-    ) -> Outcome<Vec<Uuid>> {
+    ) -> VerbResult<Vec<Uuid>> {
         let (priority, message_type) = (self.priority(), Rc::from(DEFAULT));
         let lane = |message| To::Lane { queue: Rc::clone(&self.queue), key: self.lane_key(message), priority };
         // Unordered messages are grouped by lane, so that each lane's are stored together.
@@ -222,7 +227,12 @@ impl Enqueue {
     }
 
     /// A running message can't be removed before its attempt ends, so its lane notes what replaces it.
-    fn replace_running(&self, work: &mut UnitOfWork<'_>, running: &[Conversation], enqueued: &Enqueued) -> Outcome<()> {
+    fn replace_running(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        running: &[Conversation],
+        enqueued: &Enqueued,
+    ) -> VerbResult<()> {
         for lane in running {
             let own: Vec<Uuid> = self.messages.iter().map(|message| message.id).collect();
             replaced::note(work, lane, if let Enqueued::Later(ids) = enqueued { ids } else { &own })?;
@@ -231,7 +241,7 @@ impl Enqueue {
     }
 
     /// A delayed message takes the key now, not when it is due.
-    fn take_dedupe_key(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: Uuid) -> Outcome<()> {
+    fn take_dedupe_key(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: Uuid) -> VerbResult<()> {
         if let Some(key) = self.dedupe_key(queue.number) {
             key.take_for(work, id, self.options.dedupe_window, self.age)?;
         }
@@ -265,7 +275,7 @@ impl Links {
         }
     }
 
-    fn form_cycle(self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
+    fn form_cycle(self, work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
         let Some(node) = self.node else { return Ok(false) };
         cycles::waits_for_itself(work, node, &self.inherited)
     }

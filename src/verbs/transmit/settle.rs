@@ -14,7 +14,7 @@ use crate::rules::remote::acknowledge::{acknowledge, release};
 use crate::rules::remote::failing;
 use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{arrival, clock_skew, error_queue, pauses};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{UnitOfWork, VerbResult};
 
 /// The default, minimum and maximum delay before an accepted message is offered again, in milliseconds.
 const OFFER_AGAIN: f64 = 60_000.0;
@@ -47,7 +47,7 @@ impl Settle {
     }
 
     /// Applies the results in order, up to the first retry. Returns how many messages were acknowledged or accepted.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<u64> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<u64> {
         let mut sent = 0;
         let mut settled_before = None;
         let mut results = (self.first..).zip(&self.results).peekable();
@@ -107,7 +107,7 @@ impl Settle {
         Ok(sent)
     }
 
-    fn store_report(&self, work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Outcome<()> {
+    fn store_report(&self, work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> VerbResult<()> {
         let Some(side) = conversation.side_mut(self.side.role) else { return Ok(()) };
         if let (Some(outgoing), Some(sent)) = (&mut side.outgoing, self.report.sent) {
             outgoing.unsent = outgoing.handed.saturating_sub(self.first.saturating_add(sent));
@@ -195,7 +195,7 @@ fn refuse(
     role: Role,
     number: u64,
     refusal: &Refusal,
-) -> Outcome<bool> {
+) -> VerbResult<bool> {
     let Some(side) = conversation.side(role) else { return Ok(false) };
     if side.outgoing.as_ref().is_some_and(|outgoing| outgoing.acknowledged != number) {
         // Earlier messages are unacknowledged, and an endpoint stores only one number up to which all are settled.
@@ -252,7 +252,7 @@ fn refuse(
 }
 
 /// Enqueues the reply that came with an acknowledgement, as if the peer had sent it.
-fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, reply: &Reply) -> Outcome<()> {
+fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, reply: &Reply) -> VerbResult<()> {
     let peer = role.other();
     let state = conversation.side(role).map(|side| side.state);
     let is_numbered = conversation.side(role).is_some_and(|side| side.parked > 0);
@@ -292,7 +292,7 @@ fn why_not(
     conversation: &Conversation,
     peer: Role,
     message_type: &str,
-) -> Outcome<Option<Rc<str>>> {
+) -> VerbResult<Option<Rc<str>>> {
     if conversation.side(peer.other()).is_none_or(|side| side.state != State::Conversing) {
         return Ok(Some("the far side has ended the conversation before".into()));
     }
