@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use crate::context::lease::{Leases, ROLE};
+use crate::context::lease::{LEADER, Leases};
 use crate::context::locks::Guard;
 
 pub(crate) struct Election {
@@ -74,7 +74,7 @@ impl Election {
     pub(crate) fn release(&self) {
         self.is_leaving.set(false);
         if let Some(leases) = self.term.take().and_then(|term| term.leases) {
-            leases.give_back(vec![(Rc::clone(&self.lock), ROLE)], false);
+            leases.give_back(vec![(Rc::clone(&self.lock), LEADER)], false);
         }
     }
 }

@@ -20,10 +20,10 @@ use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
 /// How long a lease lasts after a heartbeat, in milliseconds.
 pub(crate) const LIFE: f64 = 150_000.0;
 /// The holding number of every leader role.
-pub(crate) const ROLE: u64 = 0;
+pub(crate) const LEADER: u64 = 0;
 /// The life of a role's lease where it is the lock, in milliseconds. It is short because a page that is reloaded leaves
 /// its lease behind, and two holders of a role only repeat each other's work.
-pub(crate) const ROLE_LIFE: f64 = 15_000.0;
+pub(crate) const LEADER_LIFE: f64 = 15_000.0;
 /// The most leases that one heartbeat checks for those of dead contexts.
 const MANY: usize = 64;
 /// How often a waiter polls a lease, in milliseconds. No notification comes for a short holding or a dead holder.
@@ -107,7 +107,7 @@ impl Leases {
     }
 
     fn lease(&self, number: u64) -> Lease {
-        let life = if number == ROLE && self.is_lock() { ROLE_LIFE } else { LIFE };
+        let life = if number == LEADER && self.is_lock() { LEADER_LIFE } else { LIFE };
         Lease { context: Rc::clone(&self.context), number, until: self.now() + life }
     }
 
@@ -159,7 +159,7 @@ impl Leases {
 
     /// Takes a role's lease even if it is live. If that fails, the old lease soon expires.
     pub(crate) async fn seize(&self, role: &str) {
-        _ = self.acquire(role, ROLE, true).await;
+        _ = self.acquire(role, LEADER, true).await;
     }
 
     /// Resolves when no other context holds the group any more, as far as its lease says.

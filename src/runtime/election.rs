@@ -15,7 +15,7 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 
 use crate::context::election::{Election, Term};
-use crate::context::lease::{Leases, ROLE, ROLE_LIFE};
+use crate::context::lease::{LEADER, LEADER_LIFE, Leases};
 use crate::context::locks::{Guard, Sharing};
 use crate::model::{ElectionMessage, Notification, RoleKind};
 use crate::runtime::core::Core;
@@ -61,14 +61,14 @@ pub(crate) async fn lead(core: Rc<Core>, role: Rc<Election>, woken: oneshot::Rec
 
 /// Renews a role's lease until the term ends. It does not keep the database open.
 async fn heartbeat(core: Weak<Core>, role: Weak<Election>, leases: Rc<Leases>, mut over: oneshot::Receiver<()>) {
-    let pause = if leases.is_lock() { ROLE_LIFE / 3.0 } else { HEARTBEAT_INTERVAL };
+    let pause = if leases.is_lock() { LEADER_LIFE / 3.0 } else { HEARTBEAT_INTERVAL };
     while let Either::Right(_) = select(&mut over, leases.sleep(pause)).await {
         let (Some(core), Some(role)) = (core.upgrade(), role.upgrade()) else { return };
         if let Some(term) = role.term.borrow_mut().as_mut() {
             term.leases = Some(Rc::clone(&leases));
         }
         // A failed write is a missed heartbeat. At worst, two contexts then do the same work.
-        if leases.renew(&[((Rc::clone(&role.lock), ROLE), false)]).await.is_ok_and(|lost| !lost.is_empty()) {
+        if leases.renew(&[((Rc::clone(&role.lock), LEADER), false)]).await.is_ok_and(|lost| !lost.is_empty()) {
             core.lose_role(&role.lock);
         }
     }
@@ -86,7 +86,7 @@ impl Core {
                 // Otherwise the previous term's cleanup could delete the new lease.
                 leases.given_back().await;
                 // Go on if the lease cannot be written: on a full disk, transmitting is what frees space.
-                let is_others = matches!(leases.take(&role.lock, ROLE).await, Ok(Some(_)));
+                let is_others = matches!(leases.take(&role.lock, LEADER).await, Ok(Some(_)));
                 if is_others || self.holds_role(&role.lock) {
                     return false;
                 }
