@@ -56,20 +56,21 @@ impl Polled {
 }
 
 /// What a poll's first read phase has found.
-enum Found {
-    /// The first page of due rows' keys, and the delayed messages that are due.
-    Work(Vec<Value>, Option<DueMessages>),
-    /// The waits must be shortened before any work is done.
-    ClockSetBack,
+struct Found {
+    /// The first page of the due rows' keys.
+    keys: Vec<Value>,
+    delayed: Option<DueMessages>,
+    clock_was_set_back: bool,
 }
 
 impl Poll {
     /// Earliest first. The commit that deletes a due row also does its work, so it happens once, however many contexts poll.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Polled> {
         work.after_others()?;
-        let Found::Work(keys, delayed) = self.find_work(work)? else {
+        let Found { keys, delayed, clock_was_set_back } = self.find_work(work)?;
+        if clock_was_set_back {
             return Ok(Polled { waits: Some(Scan::default()), ..Polled::default() });
-        };
+        }
         let (rows, next) = self.select_rows(work, keys, delayed.as_ref())?;
         let bodies = read_records(work, &rows)?;
 
@@ -103,8 +104,7 @@ impl Poll {
             Which::Due(_) => Ok(None),
         };
         let was_set_back = if matches!(self.which, Which::All) { clock_skew::are_too_long(work) } else { Ok(false) };
-        let (keys, delayed) = (keys?, delayed?);
-        Ok(if was_set_back? { Found::ClockSetBack } else { Found::Work(keys, delayed) })
+        Ok(Found { keys: keys?, delayed: delayed?, clock_was_set_back: was_set_back? })
     }
 
     /// The rows of this batch, and when the first one after them is due.
