@@ -115,7 +115,8 @@ export async function attempt(
       return await (isSuspect ? unlessBlocked(call, settings, exchange) : exchange(call));
     } catch (error) {
       abort.signal.throwIfAborted();
-      const [lastError, cause] = [shown(error).message, error instanceof Unanswered ? error.cause : error];
+      const lastError = shown(error).message;
+      const cause = error instanceof Unanswered ? error.cause : error;
       if (error instanceof Blocked)
         return { changes: { mayBeApplied: true, lastError, answer: { error: lastError, isBlocked: true } } };
       if (mayForbidKey(call)) report("A request to another origin was queued", cause, lastError);
@@ -136,7 +137,7 @@ export async function attempt(
 
 async function answered(response: Response, call: Call): Promise<Attempted> {
   const { status, headers } = response;
-  const { isFinal, effect, rejection } = await judgeDirect(response, call);
+  const { isFinal, mayBeApplied, rejection } = await judgeDirect(response, call);
   const value = headers.get("retry-after");
   // Any refusal may ask for a pause, because the request is queued if the answer is late. Another tab may then send it.
   const retryAfter =
@@ -146,6 +147,6 @@ async function answered(response: Response, call: Call): Promise<Attempted> {
     answer: { response, call },
     isFinal,
     error: rejection && new TypeError(rejection),
-    changes: { mayBeApplied: effect === "possible", lastError, retryAfter },
+    changes: { mayBeApplied, lastError, retryAfter },
   };
 }

@@ -39,13 +39,12 @@ export async function conclude(
   const inTime = <T>(reading: Promise<T>): Promise<T | undefined> =>
     within(Math.max(timeLeft(lease), GRACE) - GRACE / 2, reading).catch(() => undefined);
   const { response, call } = answer;
-  const arrived = { response, cut(): void {} };
   const known = { isRepeated, wantsNoAnswer: request.mode === "no-cors", refusedFor: 0 };
-  const asked = await inTime(askedBy(call, arrived, settings.isFetchGiven, known));
+  const asked = await inTime(askedBy(call, response, settings.isFetchGiven, known));
   if (!asked) return changes;
   const [content, isAccepted] = await Promise.all([
     inTime(peek(response, settings.onResponse ? Infinity : MAX_BODY_BYTES + 1)),
-    !isForEngine(settings) && inTime(isDone(arrived, asked)),
+    !isForEngine(settings) && inTime(isDone(response, asked)),
   ]);
   // As in `replay`, a key makes it safe to ask again for a body that has broken off.
   if (isAccepted && !content && asked.hasKey && response.ok) return changes;

@@ -122,13 +122,15 @@ export class EarlyAttempts {
   async #attempt(seen: Listed, abort: AbortController, over: AbortSignal): Promise<boolean> {
     const { store, left, settings } = this.#host;
     if (seen.isDone) return store.finish(seen).then(() => false);
-    const [leaseId, tries] = [uuid(), (seen.tries ?? 0) + 1];
+    const leaseId = uuid();
+    const tries = (seen.tries ?? 0) + 1;
     const [stored = seen.request, hasLock] = await Promise.all([
       store.requestOf(seen),
       store.leases.hold(leaseId, left, over),
     ]);
     const ms = leaseLength(timeLimit(settings, sizeOf(stored)), hasLock);
-    const [lease, began] = [{ id: leaseId, since: Date.now(), ms, hasLock, queuedAt: 0 }, performance.now()];
+    const lease = { id: leaseId, since: Date.now(), ms, hasLock, queuedAt: 0 };
+    const began = performance.now();
     const past = await store.claim(seen, { lease, tries, mayBeApplied: true, retryAfter: undefined });
     if (past === undefined) return false;
 

@@ -42,7 +42,8 @@ export class EngineLoader {
         this.#backOff();
         void this.#host.refresh();
       });
-      [this.engine, this.error] = [engine, undefined];
+      this.engine = engine;
+      this.error = undefined;
       this.endWait();
       return engine;
     } catch (error) {

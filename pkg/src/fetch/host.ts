@@ -35,10 +35,11 @@ export interface Host {
 
 export interface Engine {
   readonly broker: Broker;
-  /** Returns the pending messages, and updates the relayed ones of `records` from them. */
+  /**
+   * Begins to move queued requests, and the outcomes of early attempts, into the broker.
+   * Returns the pending messages, and updates the relayed ones of `records` from them.
+   */
   reconcile(records: Listed[]): Promise<Row[]>;
-  /** Moves queued requests, and the outcomes of early attempts, into the broker. */
-  handOver(): Promise<void>;
   /** Why a request could not be moved, if so. */
   problemOf(id: string): string | undefined;
   /** Waits until this page has nothing to send, and returns whether that is so for every tab. */

@@ -32,12 +32,6 @@ interface Place {
   release(): void;
 }
 
-/** Calls `listener` if the page is left before `over` aborts, or has been left already. */
-function onLeave({ left }: Write, over: AbortSignal, listener: () => void): void {
-  if (left.aborted) listener();
-  else left.addEventListener("abort", listener, { signal: over });
-}
-
 export class Intake {
   readonly #host: Host;
   /** By key, resolves when the last call has its place in the store. Reading a large body takes longer than reading a small one. */
@@ -53,7 +47,9 @@ export class Intake {
   async write(request: Request, call: Parameters<typeof fetch>, resolve: Respond): Promise<void> {
     const { settings, store, closed, left } = this.#host;
     request.signal.throwIfAborted();
-    const [id, key, over] = [uuid(), keyOf(settings, request), new AbortController()];
+    const id = uuid();
+    const key = keyOf(settings, request);
+    const over = new AbortController();
     const { signal } = settings.keepAborted ? new AbortController() : request;
     const write: Write = {
       id,
@@ -82,7 +78,9 @@ export class Intake {
       }
       this.#admit(write);
       const storing = this.#store(write, captured, place, over.signal).finally(place.release);
-      onLeave(write, over.signal, () => this.#leave(write, captured, over.signal));
+      const leave = (): void => this.#leave(write, captured, over.signal);
+      if (left.aborted) leave();
+      else left.addEventListener("abort", leave, { signal: over.signal });
       await storing.then(
         (stored) => runCall(this.#host, write, stored, respond),
         async (error: unknown) =>

@@ -63,7 +63,8 @@ export class Leases {
     if (others.length === this.#ended.size) return [];
     const locks = await globalThis.navigator?.locks?.query().catch(() => undefined);
     const ended = others.filter((record): boolean => {
-      const [id, lease] = [leaseIdOf(record), record.lease as Lease];
+      const id = leaseIdOf(record);
+      const lease = record.lease as Lease;
       const isUnlocked = lease.hasLock && locks?.held?.every(({ name }) => name !== lockName(id));
       return !this.#ended.has(id) && (isUnlocked || !isLive(lease, this.#seenAt.get(id) as number));
     });

@@ -1,5 +1,5 @@
 // The arguments of the entry, and what its options say about a call.
-import { type ReplaySettings, replaySettings, toHeaders } from "../http/settings.js";
+import { type ReplaySettings, requestSettings, toHeaders } from "../http/settings.js";
 import type { OfflineFetchOptions } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
 import { invalid, safely, withName } from "../util/errors.js";
@@ -94,12 +94,13 @@ export function readSettings(given: unknown, globalFetch: typeof fetch): Setting
   const { wait = WAIT, fetch: send = globalFetch } = read;
   // `replay` recognises Capacitor's unpatched `fetch` by its identity.
   const isUnpatched = send === Reflect.get(globalThis, "CapacitorWebFetch");
-  const [matches, forms] = [matcherOf(match), (given as { [FORMS]?: FormsHook })[FORMS]];
-  const ofReplay = replaySettings(read);
+  const matches = matcherOf(match);
+  const forms = (given as { [FORMS]?: FormsHook })[FORMS];
+  const ofRequest = requestSettings(read);
   return {
     ...read,
-    ...ofReplay,
-    timeout: read.timeout ?? Math.max(ofReplay.timeout, wait),
+    ...ofRequest,
+    timeout: read.timeout ?? Math.max(ofRequest.timeout, wait),
     fetch: isUnpatched ? send : (...call) => outsideAngular(() => send(...call)),
     plainFetch: warningOfMisses(passThrough(read.fetch, globalFetch)),
     globalFetch,

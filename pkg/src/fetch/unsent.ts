@@ -3,7 +3,7 @@ import type { StoredRequest } from "../types/http.js";
 import type { Live } from "../types/live.js";
 import type { Row } from "./host.js";
 import { liveValue, type SetValue } from "./live-value.js";
-import { isBacklog, isFailed, type Listed, type RequestRecord } from "./record.js";
+import { isBacklog, isFailed, isRelayed, type Listed, type RequestRecord } from "./record.js";
 import type { RequestStore } from "./store.js";
 
 /** What one read has found. */
@@ -53,13 +53,12 @@ export class Unsent {
       const { records, pending, problemOf } = await read();
       const requests = new Map<string, StoredRequest>();
       const others: Listed[] = [];
-      for (const record of records.filter((each) => isBacklog(each) && !(pending && each.phase === "relayed"))) {
+      for (const record of records.filter((each) => isBacklog(each) && !(pending && isRelayed(each)))) {
         const { id } = record;
         // A request whose body is unreadable, or only in the engine, is listed without it.
         const request = this.#requests.get(id) ?? (await this.#store.requestOf(record).catch(() => record.request));
         // It may have been sent or cancelled since the read.
-        if (!request && record.phase !== "relayed" && !(await this.#store.list()).some((each) => each.id === id))
-          continue;
+        if (!request && !isRelayed(record) && !(await this.#store.list()).some((each) => each.id === id)) continue;
         // A read that has failed is repeated.
         if (request !== record.request) requests.set(id, request ?? record.request);
         others.push({ ...record, request: request ?? record.request });
@@ -75,7 +74,8 @@ export class Unsent {
     // A request's body never changes.
     const signature = JSON.stringify([rows?.map(({ body: _, ...row }) => row), String(error)]);
     if (signature === this.#signature) return;
-    [this.#rows, this.#signature] = [rows, signature];
+    this.#rows = rows;
+    this.#signature = signature;
     // The application may sort or change its list.
     this.#set(rows && [...rows], error);
   }
@@ -123,7 +123,7 @@ function rowOf(record: Listed, blockedBy: string | null, problem?: string): Row 
     state: "ready",
     attempts: 0,
     blockedBy,
-    mayBeApplied: mayBeApplied || phase === "relayed",
+    mayBeApplied: mayBeApplied || isRelayed(record),
     lastError: reasons || (running || blockedBy ? null : "It waits for a tab to send it."),
   };
 }

@@ -298,7 +298,7 @@ function askedIn<T>(
   { isFetchGiven }: RequestSettings,
 ): Promise<Asked> {
   const refusedFor = past.refusedSince === undefined ? 0 : context.now() - past.refusedSince;
-  return askedBy(call, arrived, isFetchGiven, { wantsNoAnswer, isRepeated: past.mayBeApplied, refusedFor });
+  return askedBy(call, arrived.response, isFetchGiven, { wantsNoAnswer, isRepeated: past.mayBeApplied, refusedFor });
 }
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */

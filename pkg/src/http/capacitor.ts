@@ -65,9 +65,7 @@ export async function withRedirect(
   const { url, redirect } = targetOf(call);
   const final = response.url || url;
   // The application's own `fetch` may send the request to another URL on purpose, so there only a web page counts.
-  const redirected = isFetchGiven
-    ? await isRedirected({ response, cut: (): void => {} }, url)
-    : placeOf(final) !== placeOf(url);
+  const redirected = isFetchGiven ? await isRedirected(response, url) : placeOf(final) !== placeOf(url);
   if (redirected && redirect !== "follow")
     return withFields(new Response(), { url, type: "opaqueredirect", status: 0, ok: false });
   // A redirect back to the same URL does not show, so `redirected` is never set to false.

@@ -120,7 +120,7 @@ async function judge(arrived: Arrived, pause: number | undefined): Promise<Attem
     // A body that breaks off is the link's failure, and must not become the handler's.
     await peek(response, Infinity);
     if (isQueued(response)) return { kind: "retry", reason: QUEUED, ...evidence };
-    if (await isWebPage(arrived)) return { kind: "retry", reason: PAGE, ...evidence };
+    if (await isWebPage(arrived.response)) return { kind: "retry", reason: PAGE, ...evidence };
     return { kind: "done", value: response, ...evidence };
   }
   const { description: reason } = await readRefusal(arrived);

@@ -50,9 +50,9 @@ export async function headersToSend(settings: RequestSettings, url: string, init
 }
 
 export interface ReplaySettings extends RequestSettings {
-  readonly request: ReplayOptions["request"];
-  readonly onResponse: ReplayOptions["onResponse"];
-  readonly maxServerFailures: number | undefined;
+  readonly request?: ReplayOptions["request"];
+  readonly onResponse?: ReplayOptions["onResponse"];
+  readonly maxServerFailures?: number | undefined;
 }
 
 export function replaySettings(read: ReplayOptions): ReplaySettings {
@@ -96,7 +96,5 @@ function returnedHeaders(given: GivenHeaders): Headers {
 /** A copy without the headers that have no value, which Headers would send as the text "undefined" or "null". */
 export function toHeaders(given: GivenHeaders = []): Headers {
   if (tagOf(given) !== "Object" || Symbol.iterator in given) return new Headers(given as HeadersInit);
-  return new Headers(
-    Object.entries(given).filter((entry): entry is [string, string] => entry[1] !== undefined && entry[1] !== null),
-  );
+  return new Headers(Object.entries(given).filter((entry): entry is [string, string] => entry[1] != null));
 }

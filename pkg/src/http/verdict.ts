@@ -61,7 +61,7 @@ export interface Asked {
 
 export async function askedBy(
   call: Call,
-  arrived: Arrived,
+  response: Response,
   isFetchGiven: boolean,
   known: Pick<Asked, "wantsNoAnswer" | "isRepeated" | "refusedFor">,
 ): Promise<Asked> {
@@ -73,9 +73,9 @@ export async function askedBy(
     accept: headers.get("accept") ?? "",
     contentType: headers.get("content-type") ?? "",
     hasKey: headers.has(KEY_HEADER),
-    rejection: await rejectionOf(arrived.response, call),
-    ...(await redirectsOf(arrived, url, isFetchGiven)),
-    isKeyInUse: await isKeyInUse(arrived),
+    rejection: await rejectionOf(response, call),
+    ...(await redirectsOf(response, url, isFetchGiven)),
+    isKeyInUse: await isKeyInUse(response),
   };
 }
 
@@ -88,30 +88,33 @@ const IF_APPLIED = 'If this means that an earlier attempt was applied, return "d
 export async function judgeDirect(
   response: Response,
   call: Call,
-): Promise<{ isFinal: boolean; effect: Evidence["effect"]; rejection: string | undefined }> {
+): Promise<{ isFinal: boolean; mayBeApplied: boolean; rejection: string | undefined }> {
   const { status, redirected, url } = response;
-  const arrived = { response, cut: (): void => {} };
-  const seen = {
-    // The caller must not wait for the body that `redirectsOf` reads, so any other URL from a replacement for `fetch` counts.
-    isRedirected: redirected || (!isFromBrowser(response) && !!url && url !== targetOf(call).url.split("#")[0]),
-    isKeyInUse: await isKeyInUse(arrived),
-  };
+  // The caller must not wait for the body that `redirectsOf` reads, so any other URL from a replacement for `fetch` counts.
+  const isElsewhere = redirected || (!isFromBrowser(response) && !!url && url !== targetOf(call).url.split("#")[0]);
+  const isRunning = mayBeRunning(status, await isKeyInUse(response));
   // After a redirect, the status may be that of the next page, and the write is already answered.
   const isUnavailable = UNAVAILABLE.includes(status) && !redirected;
-  const isFinal = !isUnavailable && !mayBeRunning(status, seen.isKeyInUse);
-  return { isFinal, effect: effectOf(arrived, seen, false), rejection: await rejectionOf(response, call) };
+  return {
+    isFinal: !isUnavailable && !isRunning,
+    mayBeApplied: !isRefused(status, isRunning, isElsewhere),
+    rejection: await rejectionOf(response, call),
+  };
 }
 
 const mayBeRunning = (status: number, isInDoubt: boolean): boolean => status === 423 || (status === 409 && isInDoubt);
 
 /** Only a direct 4xx shows that the request was not applied. A 423 and a retried 409 may mean that the server is still applying it. */
+const isRefused = (status: number, isRunning: boolean, isElsewhere: boolean): boolean =>
+  status >= 400 && status < 500 && !isRunning && !isElsewhere;
+
 export function effectOf(
   { response: { status } }: Arrived,
   asked: Pick<Asked, "isRedirected" | "isKeyInUse">,
   isRetried: boolean,
 ): Evidence["effect"] {
-  const isRefused = status >= 400 && status < 500 && !mayBeRunning(status, asked.isKeyInUse || isRetried);
-  return isRefused && !asked.isRedirected ? "refused" : "possible";
+  const isRunning = mayBeRunning(status, asked.isKeyInUse || isRetried);
+  return isRefused(status, isRunning, asked.isRedirected) ? "refused" : "possible";
 }
 
 /** Why plain `fetch` would have rejected, if so. `send` keeps the browser from checking this. */
@@ -141,10 +144,10 @@ export function headerRedirectOf(
 }
 
 /** Whether the table says "done", without the words for its other verdicts. Leaves the response's body unread. */
-export const isDone = async (arrived: Arrived, asked: Asked): Promise<boolean> =>
-  !asked.rejection && !isQueued(arrived.response) && isSuccess(arrived, asked) && !(await doubtAbout(arrived, asked));
+export const isDone = async (response: Response, asked: Asked): Promise<boolean> =>
+  !asked.rejection && !isQueued(response) && isSuccess(response, asked) && !(await doubtAbout(response, asked));
 
-const isSuccess = ({ response: { ok, type, status } }: Arrived, asked: Asked): boolean =>
+const isSuccess = ({ ok, type, status }: Response, asked: Asked): boolean =>
   ok ||
   (type === "opaque" && asked.wantsNoAnswer) ||
   (asked.isRepeated && !asked.isRedirected && asked.method === "DELETE" && (status === 404 || status === 410));
@@ -152,16 +155,16 @@ const isSuccess = ({ response: { ok, type, status } }: Arrived, asked: Asked): b
 /** Why a success may not mean that the request was applied. "failure" and "redirect" are results of a SvelteKit action. */
 type Doubt = "header" | "redirected" | "page" | "failure" | "redirect" | "hidden";
 
-async function doubtAbout(arrived: Arrived, asked: Asked): Promise<Doubt | undefined> {
-  const { ok, status, headers } = arrived.response;
+async function doubtAbout(response: Response, asked: Asked): Promise<Doubt | undefined> {
+  const { ok, status, headers } = response;
   const hidden = asked.mayHideRedirect ? "hidden" : undefined;
   if (!ok) return hidden;
   // Here a 204 is the status of the redirect itself.
   if (redirectHeaderOf(headers) && ![201, 202].includes(status)) return "header";
   const isProof = [201, 202, 204].includes(status);
   if (asked.isRedirected && !isProof) return "redirected";
-  if (wantsOnlyJson(asked.accept) && (await isWebPage(arrived))) return "page";
-  return isProof ? undefined : ((await actionResultOf(arrived, asked)) ?? hidden);
+  if (wantsOnlyJson(asked.accept) && (await isWebPage(response))) return "page";
+  return isProof ? undefined : ((await actionResultOf(response, asked)) ?? hidden);
 }
 
 /** Leaves the response's body unread. */
@@ -169,7 +172,7 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
   const { response } = arrived;
   const { status, type } = response;
   const answered = `The server answered ${named(response)}`;
-  if (isSuccess(arrived, asked)) return decideSuccess(response, await doubtAbout(arrived, asked));
+  if (isSuccess(response, asked)) return decideSuccess(response, await doubtAbout(response, asked));
   if (type === "opaque")
     return ambiguous(
       'The answer can\'t be read, because the request has the mode "no-cors". Let the server allow this origin (CORS), or decide in `onResponse`.',
@@ -249,7 +252,7 @@ function decideSuccess(response: Response, doubt: Doubt | undefined): Decision {
   }
 }
 
-async function actionResultOf({ response }: Arrived, { method, contentType }: Asked): Promise<Doubt | undefined> {
+async function actionResultOf(response: Response, { method, contentType }: Asked): Promise<Doubt | undefined> {
   const isForm = method === "POST" && /^(application\/x-www-form-urlencoded|multipart\/form-data)/i.test(contentType);
   if (!isForm || !response.headers.get("content-type")?.includes("json")) return undefined;
   return ACTION_RESULT.exec(text(await peek(response, ACTION_RESULT_BYTES)))?.[1] as Doubt | undefined;
@@ -265,31 +268,31 @@ const isFromBrowser = (response: Response): boolean =>
 
 /** What a response shows of redirects. */
 async function redirectsOf(
-  arrived: Arrived,
+  response: Response,
   sentTo: string,
   isFetchGiven: boolean,
 ): Promise<Pick<Asked, "isRedirected" | "mayHideRedirect">> {
-  const { response } = arrived;
   // The application's own `fetch` may send the request to another URL on purpose.
-  const isSeen = isFetchGiven && isFromBrowser(response) ? response.redirected : await isRedirected(arrived, sentTo);
+  const isSeen = isFetchGiven && isFromBrowser(response) ? response.redirected : await isRedirected(response, sentTo);
   // A constructed Response says false unless its maker has set `redirected`.
   const isStated =
     response instanceof Response
       ? isFromBrowser(response) || Object.hasOwn(response, "redirected")
       : "redirected" in response;
-  return { isRedirected: isSeen, mayHideRedirect: !isSeen && !isStated && (await isWebPage(arrived)) };
+  return { isRedirected: isSeen, mayHideRedirect: !isSeen && !isStated && (await isWebPage(response)) };
 }
 
 /** A patched `fetch` may follow a redirect without saying so. A web page from another address than `sentTo` shows it. */
-export async function isRedirected(arrived: Arrived, sentTo: string): Promise<boolean> {
-  const { redirected, url } = arrived.response;
+export async function isRedirected(response: Response, sentTo: string): Promise<boolean> {
+  const { redirected, url } = response;
   if (redirected || !url || url === sentTo) return redirected;
-  const [sent, final] = [new URL(sentTo), new URL(url, sentTo)];
-  return (sent.origin !== final.origin || sent.pathname !== final.pathname) && isWebPage(arrived);
+  const sent = new URL(sentTo);
+  const final = new URL(url, sentTo);
+  return (sent.origin !== final.origin || sent.pathname !== final.pathname) && isWebPage(response);
 }
 
 /** A browser resends a request by itself if a reused connection drops, so even a first attempt can find its key in use. */
-async function isKeyInUse({ response }: Arrived): Promise<boolean> {
+async function isKeyInUse(response: Response): Promise<boolean> {
   if (response.status !== 409) return false;
   return response.headers.has("retry-after") || KEY_IN_USE.test(text(await peek(response, SNIFFED, true)));
 }
@@ -315,7 +318,7 @@ function names(accept: string, format: string): boolean {
 }
 
 /** Looks at the body, because PHP and Express label everything as text/html by default, JSON and "OK" too. */
-export async function isWebPage({ response }: Arrived): Promise<boolean> {
+export async function isWebPage(response: Response): Promise<boolean> {
   const type = response.headers.get("content-type");
   if (type !== null && !/html/i.test(type)) return false;
   // The status of a failure counts even if its body breaks off.
