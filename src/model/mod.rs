@@ -1,6 +1,6 @@
 //! The stored records and other plain data: their fields, keys and encoding.
 //!
-//! This layer must not do I/O or use a `UnitOfWork`. It uses only `base`, and the key and name types of `store`.
+//! This layer must not do I/O or use a `Work`. It uses only `base`, and the key and name types of `store`.
 //!
 //! Three ideas shape the records. Runs of messages are immutable ([`message`]). Both endpoints of a conversation share
 //! one record ([`conversation`]). Commits maintain an index of pending work ([`ready_index`]) and all counters

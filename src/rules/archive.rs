@@ -13,14 +13,14 @@ use crate::model::visibility::segments;
 use crate::model::{Class, Columns, Conversation, Fields, LaneKey, NEVER, Number, Owner, Read, Rows, Run, Status};
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// The first part of the keys of archived large bodies. Before format 4, they were inside the archive record.
 const BODIES: &str = "archive";
 
 /// Archives all rows of an endpoint, or only the received ones. Returns their count.
 pub(crate) fn copy(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &Conversation,
     role: Role,
     queue: &Rc<str>,
@@ -117,7 +117,7 @@ pub(crate) fn body_keys(record: &Key) -> Range {
 }
 
 fn read_runs(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &Conversation,
     role: Role,
     range: Range,
@@ -128,7 +128,7 @@ fn read_runs(
 }
 
 /// Reads the bodies that have their own records, and returns them with their class and number.
-fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> VerbResult<Vec<((Class, u64), Part)>> {
+fn large_bodies(work: &mut Work<'_>, runs: &[Run]) -> VerbResult<Vec<((Class, u64), Part)>> {
     let places =
         runs.iter().flat_map(|run| run.large_between(0, run.count).map(move |index| (run, run.first() + count(index))));
     let mut bodies = Vec::new();
@@ -235,7 +235,7 @@ impl Archived {
 }
 
 /// Deletes what was archived before `before`. Returns the row count, which the keys hold.
-pub(crate) fn purge(work: &mut UnitOfWork<'_>, before: Instant) -> VerbResult<u64> {
+pub(crate) fn purge(work: &mut Work<'_>, before: Instant) -> VerbResult<u64> {
     // Earlier verbs of this storage transaction may have archived rows.
     work.after_others()?;
     let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };

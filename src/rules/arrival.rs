@@ -8,11 +8,11 @@ use crate::model::message::{count, system};
 use crate::model::{Class, Conversation, Expiry, Held, NEVER, Row, State, System, SystemRow};
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
-use crate::work::{Pending, UnitOfWork, VerbResult};
+use crate::work::{Pending, VerbResult, Work};
 
 /// Appends rows in sequence, held if the queue is off. `ends`: the last row is an EndDialog.
 pub(crate) fn arrive(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     rows: Vec<Row>,
@@ -48,7 +48,7 @@ pub(crate) fn arrive(
 
 /// Gives an endpoint an Error made by the broker, which puts it in state ER once it is in the queue.
 pub(crate) fn fail(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     code: i32,
@@ -65,7 +65,7 @@ pub(crate) fn fail(
 
 /// Like [`fail`], even if an Error is already held.
 pub(crate) fn fail_anew(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     code: i32,
@@ -76,23 +76,18 @@ pub(crate) fn fail_anew(
 }
 
 /// Adds the DialogTimer of an expired timer. It is received before all other rows.
-pub(crate) fn time_out(
-    work: &mut UnitOfWork<'_>,
-    conversation: &mut Conversation,
-    role: Role,
-    body: Body,
-) -> VerbResult<()> {
+pub(crate) fn time_out(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, body: Body) -> VerbResult<()> {
     let row = system_row(work, system::DIALOG_TIMER, body);
     arrive_own(work, conversation, role, System::DialogTimer, row)
 }
 
-pub(crate) fn error_row(work: &UnitOfWork<'_>, code: f64, description: &str) -> Row {
+pub(crate) fn error_row(work: &Work<'_>, code: f64, description: &str) -> Row {
     let body = Value::object(vec![("code", Value::from(code)), ("description", Value::from(description))]);
     system_row(work, system::ERROR, Body::small(body))
 }
 
 /// A row made by the broker, with a new id.
-pub(crate) fn system_row(work: &UnitOfWork<'_>, message_type: &str, body: Body) -> Row {
+pub(crate) fn system_row(work: &Work<'_>, message_type: &str, body: Body) -> Row {
     Row {
         message_type: message_type.into(),
         id: work.context.host.ids.uuid(),
@@ -105,7 +100,7 @@ pub(crate) fn system_row(work: &UnitOfWork<'_>, message_type: &str, body: Body) 
 
 /// Adds a row made by the broker. It shows the sequence number that the endpoint expects next.
 fn arrive_own(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     kind: System,
@@ -117,7 +112,7 @@ fn arrive_own(
 
 /// Adds an Error from the peer. It is received before the messages, whatever its sequence number.
 pub(crate) fn arrive_error(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Row,
@@ -128,7 +123,7 @@ pub(crate) fn arrive_error(
 
 /// Adds a message redriven from the error queue. It is received before the others and keeps its sequence number.
 pub(crate) fn give_back(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Row,
@@ -139,7 +134,7 @@ pub(crate) fn give_back(
 
 /// Adds a system row, held if the queue is off. System rows are received before rows in sequence.
 fn arrive_system(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     (kind, own): (System, bool),
@@ -179,7 +174,7 @@ fn arrive_system(
 }
 
 /// Moves held rows into a queue that is on again. A peer that has ENDed and has nothing else to send is finished.
-pub(crate) fn release(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+pub(crate) fn release(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let released = side.held_count();
     let ends = side.held.take().is_some_and(|held| held.ends);
@@ -212,11 +207,7 @@ pub(crate) fn release(work: &mut UnitOfWork<'_>, conversation: &mut Conversation
 }
 
 /// Finishes an endpoint if it is in state DO. Call it when none of its rows is held or awaits transmission.
-pub(crate) fn finish_outbound(
-    work: &mut UnitOfWork<'_>,
-    conversation: &mut Conversation,
-    role: Role,
-) -> VerbResult<()> {
+pub(crate) fn finish_outbound(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let is_over = conversation.side(role).is_some_and(|side| side.state == State::DisconnectedOutbound);
     if is_over { closed::finish(work, conversation, role) } else { Ok(()) }
 }

@@ -13,10 +13,10 @@ use crate::model::pending::{delayed_lookups, failed_lookups};
 use crate::model::{Conversation, Dependency, EndpointRecord, Lane, LaneKey, RunKey};
 use crate::rules::delayed::handoff;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{ReadSet, Request, UnitOfWork, VerbResult, for_all};
+use crate::work::{ReadSet, Request, VerbResult, Work, for_all};
 
 /// The lanes of a key: those of `service`, and those in the error queue, wherever their messages failed.
-pub(crate) fn lanes(work: &mut UnitOfWork<'_>, service: Option<u32>, key: &Rc<str>) -> VerbResult<Vec<Conversation>> {
+pub(crate) fn lanes(work: &mut Work<'_>, service: Option<u32>, key: &Rc<str>) -> VerbResult<Vec<Conversation>> {
     // Both are requested before the first `?`, so that they share one read phase.
     let own = service.map(|service| work.read_range(StoreName::Members, names_of_key(service, key), None, named));
     let failed = work.member_keys(failed_lookups(Some(key)), None);
@@ -38,7 +38,7 @@ pub(crate) fn failed_lane(lookup: &Value) -> Option<u64> {
 }
 
 /// Those of the conversations that exist, read in one phase.
-pub(crate) fn read_all(work: &mut UnitOfWork<'_>, numbers: &[u64]) -> VerbResult<Vec<Conversation>> {
+pub(crate) fn read_all(work: &mut Work<'_>, numbers: &[u64]) -> VerbResult<Vec<Conversation>> {
     // `need` also waits for unrelated reads, which would keep a caller from collecting those of many keys.
     if !numbers.iter().all(|number| work.changes.has_read(*number)) {
         work.need(numbers.iter().copied(), [])?;
@@ -51,7 +51,7 @@ pub(crate) fn read_all(work: &mut UnitOfWork<'_>, numbers: &[u64]) -> VerbResult
 }
 
 /// The runs of the built-in delayed store for a key of a queue, in due order.
-pub(crate) fn delayed(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Run>> {
+pub(crate) fn delayed(work: &mut Work<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Run>> {
     let lookups = work.get_keys(StoreName::Members, delayed_lookups(Some((key, queue))), None)?.to_vec();
     let mut runs = Vec::new();
     for_all(lookups.iter().filter_map(RunKey::of_lookup), &mut |run| {
@@ -78,7 +78,7 @@ impl KeyMessages {
 }
 
 /// Finds the pending messages of a key, with the changes of this unit of work.
-pub(crate) fn pending(work: &mut UnitOfWork<'_>, Dependency { queue, key }: &Dependency) -> VerbResult<KeyMessages> {
+pub(crate) fn pending(work: &mut Work<'_>, Dependency { queue, key }: &Dependency) -> VerbResult<KeyMessages> {
     let service = work.catalog.services.get(queue).map(|service| service.number);
     // All are requested before the first `?`, so that they share their read phases.
     let names = if work.context.host.delayed_store.is_some() { handoff::names(work) } else { Ok(Vec::new()) };

@@ -8,10 +8,10 @@ use std::rc::Rc;
 use crate::base::Role;
 use crate::model::change_log::{ChangeLog, Changed};
 use crate::model::{Conversation, Delayed, EndpointRecord, FIRST_QUEUE, Interval};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The log of a queue. It counts only while the sequences' record knows of logs, because the flush relies on that.
-pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Option<ChangeLog>> {
+pub(crate) fn of(work: &mut Work<'_>, queue: u32) -> VerbResult<Option<ChangeLog>> {
     // Both are requested before the first `?`, so that they share one read phase.
     let (numbers, log) = (work.numbers(), work.queue(queue).map(|queue| queue.log.clone()));
     let has_logs = numbers?.has_logs;
@@ -19,7 +19,7 @@ pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Option<Cha
 }
 
 /// Gives a queue a log, unless it has one.
-pub(crate) fn begin(work: &mut UnitOfWork<'_>, queue: &str) -> VerbResult<()> {
+pub(crate) fn begin(work: &mut Work<'_>, queue: &str) -> VerbResult<()> {
     let (number, now) = (work.look_up(|catalog| catalog.queue(queue))?.number, work.now);
     if of(work, number)?.is_none() {
         work.change_numbers(|numbers| numbers.has_logs = true)?;
@@ -28,20 +28,20 @@ pub(crate) fn begin(work: &mut UnitOfWork<'_>, queue: &str) -> VerbResult<()> {
     Ok(())
 }
 
-pub(crate) fn note(work: &mut UnitOfWork<'_>, queue: &Rc<str>, changed: Changed) {
+pub(crate) fn note(work: &mut Work<'_>, queue: &Rc<str>, changed: Changed) {
     if !work.is_dry_run() {
         work.changes.logged.push((Rc::clone(queue), changed));
     }
 }
 
 /// For a message that enters or leaves the built-in delayed store.
-pub(crate) fn note_delayed(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
+pub(crate) fn note_delayed(work: &mut Work<'_>, delayed: &Delayed) {
     if let Some((queue, _)) = delayed.to.queue_and_key() {
         note(work, queue, Changed::Delayed(delayed.place));
     }
 }
 
-pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     // Changes of delayed messages have read this record, and often no queue's.
     if work.changes.numbers.is_some_and(|numbers| !numbers.has_logs) {
         return Ok(());
@@ -67,7 +67,7 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
 }
 
 /// The conversations whose pending messages may have changed, once for each queue that lists them.
-fn changed_conversations(work: &UnitOfWork<'_>) -> Vec<(Rc<str>, Changed)> {
+fn changed_conversations(work: &Work<'_>) -> Vec<(Rc<str>, Changed)> {
     let mut found = Vec::new();
     for (number, cached) in work.changes.conversations.iter().filter(|(_, cached)| cached.dirty) {
         for role in [Role::Initiator, Role::Target] {

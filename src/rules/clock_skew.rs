@@ -16,7 +16,7 @@ use crate::rules::delayed::change::{self, Found};
 use crate::rules::delayed::runs;
 use crate::rules::resume;
 use crate::store::{Bound, Key, Range, StoreName, Tx};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{Interrupt, VerbResult, Work, for_all, pass_over};
 
 /// The most due rows, runs, and bytes of moved bodies in one page.
 const ROWS: u32 = 1_024;
@@ -27,7 +27,7 @@ const BYTES: f64 = 16_777_216.0;
 const TOGETHER: usize = 16_384;
 
 /// Records that a wait begins now. Returns the stamp for its due row.
-pub(crate) fn begin(work: &mut UnitOfWork<'_>) -> VerbResult<u64> {
+pub(crate) fn begin(work: &mut Work<'_>) -> VerbResult<u64> {
     let now = work.now;
     work.change_numbers(|numbers| {
         numbers.waited = numbers.waited.max(now);
@@ -41,7 +41,7 @@ fn is_in_future(since: Instant, now: Instant) -> bool {
 }
 
 /// Whether there may be waits that began in the future.
-pub(crate) fn are_too_long(work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
+pub(crate) fn are_too_long(work: &mut Work<'_>) -> VerbResult<bool> {
     let now = work.now;
     work.numbers().map(|numbers| is_in_future(numbers.waited, now))
 }
@@ -72,7 +72,7 @@ impl Scan {
     }
 
     /// Checks one page. Returns the rest of the scan, if any.
-    pub(crate) fn page(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Self>> {
+    pub(crate) fn page(&self, work: &mut Work<'_>) -> VerbResult<Option<Self>> {
         let (now, clock) = (work.now, &work.context.host.clock);
         let mut scan = Self { examined: if self.shares_commit() { self.examined } else { 0 }, ..self.clone() };
         // The wall clock is rounded down to a millisecond.
@@ -92,18 +92,13 @@ impl Scan {
     }
 
     /// The earlier due time of the wait at `place`, if it has grown.
-    fn shortened(
-        &self,
-        work: &UnitOfWork<'_>,
-        place: Place,
-        countdown: Option<Countdown>,
-    ) -> Option<(Instant, Countdown)> {
+    fn shortened(&self, work: &Work<'_>, place: Place, countdown: Option<Countdown>) -> Option<(Instant, Countdown)> {
         let seen = work.context.stamp_ages.seen_at(place.stamp).zip(self.offset);
         countdown?.shortened(place.at, seen.map_or(work.now, |(at, offset)| work.now.min(at + offset)), work.now)
     }
 
     /// Returns the last key of the page, unless it is empty.
-    fn delayed_messages(&mut self, work: &mut UnitOfWork<'_>, range: Range) -> VerbResult<Option<Key>> {
+    fn delayed_messages(&mut self, work: &mut Work<'_>, range: Range) -> VerbResult<Option<Key>> {
         // Request both in one read phase.
         let keys = work.get_keys(StoreName::Delayed, range.clone(), Some(RUNS)).map(<[Value]>::to_vec);
         let records = work.get_range(StoreName::Delayed, range, Some(RUNS))?.to_vec();
@@ -132,7 +127,7 @@ impl Scan {
     }
 
     /// Returns the last key of the page, if it is full.
-    fn due_rows(&mut self, work: &mut UnitOfWork<'_>, range: Range) -> VerbResult<Option<Key>> {
+    fn due_rows(&mut self, work: &mut Work<'_>, range: Range) -> VerbResult<Option<Key>> {
         let keys = work.get_keys(StoreName::Due, range, Some(ROWS))?;
         self.examined += keys.len();
         let last = keys.last().filter(|_| u32::try_from(keys.len()) == Ok(ROWS)).and_then(Key::from_value);
@@ -149,7 +144,7 @@ impl Scan {
     }
 
     /// Ends or moves the wait of a due row, if it has grown.
-    fn due_row(&self, work: &mut UnitOfWork<'_>, due: &Due, record: Value) -> VerbResult<()> {
+    fn due_row(&self, work: &mut Work<'_>, due: &Due, record: Value) -> VerbResult<()> {
         let now = work.now;
         let began_in_future = |field| record.item(field).number().is_some_and(|since| is_in_future(since, now));
         match due.kind {
@@ -179,7 +174,7 @@ impl Scan {
 
 /// Gives the timer of a due row another time. The caller deletes the row.
 pub(crate) fn move_timer(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     due: &Due,
     body: &Body,
     (at, countdown): (Instant, Countdown),
@@ -196,7 +191,7 @@ pub(crate) fn move_timer(
 }
 
 /// The same for a retry.
-fn move_retry(work: &mut UnitOfWork<'_>, due: &Due, at: Instant) -> VerbResult<()> {
+fn move_retry(work: &mut Work<'_>, due: &Due, at: Instant) -> VerbResult<()> {
     let id = EndpointId::from_number(due.number);
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
@@ -217,7 +212,7 @@ fn place(due: &Due) -> Place {
 }
 
 /// Reads records in one read phase.
-fn read(work: &mut UnitOfWork<'_>, store: StoreName, keys: impl Iterator<Item = Key>) -> VerbResult<Vec<Value>> {
+fn read(work: &mut Work<'_>, store: StoreName, keys: impl Iterator<Item = Key>) -> VerbResult<Vec<Value>> {
     let (mut records, mut is_missing) = (Vec::new(), false);
     for key in keys {
         match work.get(store, key) {

@@ -13,7 +13,7 @@ use crate::model::{Class, Conversation, EndpointRecord, Interval, System, messag
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The rows received from one endpoint, up to its next gap.
 #[derive(Clone, Debug)]
@@ -107,7 +107,7 @@ impl Consume {
     }
 
     /// Its conversation. Fails if the endpoint has changed since the read, so no row is received twice.
-    pub(crate) fn unchanged(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Box<Conversation>> {
+    pub(crate) fn unchanged(&self, work: &mut Work<'_>) -> VerbResult<Box<Conversation>> {
         let conversation = work.conversation(self.side.conversation)?;
         let Some(conversation) = conversation.filter(|conversation| conversation.side(self.side.role).is_some()) else {
             let ended = "A conversation that messages were received from was ended before the transaction committed. It was rolled back.";
@@ -140,7 +140,7 @@ impl Consume {
     }
 
     /// Moves the cursor.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let mut conversation = self.unchanged(work)?;
         let Some(side) = conversation.side_mut(self.side.role).as_mut() else { return Ok(()) };
         let service = side.service;
@@ -172,7 +172,7 @@ impl Consume {
     }
 
     /// Deletes the runs whose rows are all received and not retained.
-    fn delete(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) {
+    fn delete(&self, work: &mut Work<'_>, side: &mut EndpointRecord) {
         for (_, number) in &self.system {
             work.write(Change::Delete(StoreName::Messages, message::key(self.side, Class::System, *number)));
             if side.has_bodies {

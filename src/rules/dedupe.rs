@@ -15,7 +15,7 @@ use crate::base::{Instant, Value};
 use crate::model::{Due, DueKind, Fields, Read, Unreadable};
 use crate::store::{Change, Key, StoreName};
 use crate::work::change_set::DedupeRecord;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Expired keys are deleted in batches, at multiples of this many milliseconds.
 const STEP: f64 = 60_000.0;
@@ -45,18 +45,18 @@ impl DedupeKey {
     }
 
     /// The message that holds this key, unless the key has expired.
-    pub(crate) fn find(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Uuid>> {
+    pub(crate) fn find(&self, work: &mut Work<'_>) -> VerbResult<Option<Uuid>> {
         self.find_for(work, 0.0)
     }
 
     /// The message that held this key `age` milliseconds ago.
-    pub(crate) fn find_for(&self, work: &mut UnitOfWork<'_>, age: f64) -> VerbResult<Option<Uuid>> {
+    pub(crate) fn find_for(&self, work: &mut Work<'_>, age: f64) -> VerbResult<Option<Uuid>> {
         let holder = self.known(work)?;
         Ok(holder.filter(|holder| holder.expires_at - holder.age > work.now - age).map(|holder| holder.message))
     }
 
     /// The record, including changes by this unit of work that are not stored yet.
-    fn known(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<DedupeRecord>> {
+    fn known(&self, work: &mut Work<'_>) -> VerbResult<Option<DedupeRecord>> {
         if let Some(noted) = work.changes.seen.get(&self.key()) {
             return Ok(*noted);
         }
@@ -68,7 +68,7 @@ impl DedupeKey {
     }
 
     /// Frees the key if `message` holds it.
-    pub(crate) fn forget(&self, work: &mut UnitOfWork<'_>, message: Uuid) -> VerbResult<()> {
+    pub(crate) fn forget(&self, work: &mut Work<'_>, message: Uuid) -> VerbResult<()> {
         let Some(holder) = self.known(work)?.filter(|holder| holder.message == message) else { return Ok(()) };
         work.drop_due(&self.due(holder.expires_at));
         work.write(Change::Delete(StoreName::Seen, self.key()));
@@ -77,14 +77,14 @@ impl DedupeKey {
     }
 
     /// Returns the message that already holds the key. If there is none, gives it to `message` for `window` milliseconds.
-    pub(crate) fn take(&self, work: &mut UnitOfWork<'_>, message: Uuid, window: f64) -> VerbResult<Option<Uuid>> {
+    pub(crate) fn take(&self, work: &mut Work<'_>, message: Uuid, window: f64) -> VerbResult<Option<Uuid>> {
         self.take_for(work, message, window, 0.0)
     }
 
     /// The same for a message of an age.
     pub(crate) fn take_for(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         message: Uuid,
         window: f64,
         age: f64,
@@ -119,7 +119,7 @@ pub(crate) fn due_key(key: &Key, record: &Value) -> Option<Key> {
 }
 
 /// Deletes the record of an expired key when its due row fires.
-pub(crate) fn expire(work: &mut UnitOfWork<'_>, due: &Due) {
+pub(crate) fn expire(work: &mut Work<'_>, due: &Due) {
     if let (DueKind::Dedupe(id), Ok(queue)) = (&due.kind, u32::try_from(due.number)) {
         let key = DedupeKey { queue, id: Rc::clone(id) }.key();
         work.write(Change::Delete(StoreName::Seen, key));

@@ -7,16 +7,10 @@ use crate::model::{Class, Conversation, System};
 use crate::rules::removal::remove;
 use crate::rules::retention;
 use crate::rules::run_reader::read_row;
-use crate::work::{UnitOfWork, VerbResult, pass_over};
+use crate::work::{VerbResult, Work, pass_over};
 
 /// Removes rows of a lane and, for messages that have failed before, the copies that their queue retains.
-pub(crate) fn rows(
-    work: &mut UnitOfWork<'_>,
-    lane: &Conversation,
-    class: Class,
-    from: u64,
-    to: u64,
-) -> VerbResult<u64> {
+pub(crate) fn rows(work: &mut Work<'_>, lane: &Conversation, class: Class, from: u64, to: u64) -> VerbResult<u64> {
     let id = lane.id_of(ROLE);
     let Some(side) = lane.side(ROLE) else { return Ok(0) };
     let (source, numbers): (_, Vec<u64>) = match (lane.failed(), class) {

@@ -5,20 +5,14 @@ use std::rc::Rc;
 use crate::base::{Role, Value};
 use crate::model::message::count;
 use crate::model::{Conversation, Dropped, Row, record};
-use crate::work::UnitOfWork;
+use crate::work::Work;
 
 /// Reasons for dropping a message.
 pub(crate) const HAS_ENDED: &str = "the far side has ended the conversation";
 pub(crate) const IS_GONE: &str = "the far endpoint is gone";
 
 /// Reports each of these rows, sent by `role`, as dropped.
-pub(crate) fn drop_rows(
-    work: &mut UnitOfWork<'_>,
-    conversation: &Conversation,
-    role: Role,
-    rows: &[Row],
-    reason: &str,
-) {
+pub(crate) fn drop_rows(work: &mut Work<'_>, conversation: &Conversation, role: Role, rows: &[Row], reason: &str) {
     let reason: Rc<str> = reason.into();
     for row in rows {
         let mut message = shared_columns(conversation, role);
@@ -34,7 +28,7 @@ pub(crate) fn drop_rows(
 
 /// Reports `rows` stored rows from number `first` as dropped. One report covers all, so they need not be read.
 pub(crate) fn drop_stored(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &Conversation,
     role: Role,
     (first, rows): (u64, u64),

@@ -20,7 +20,7 @@ use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::dependencies::nodes;
 use crate::rules::run_reader::read_row;
 use crate::rules::{arrival, lane, outcomes, recoverability, retention};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// An unread row that is to be moved.
 #[derive(Debug)]
@@ -34,14 +34,14 @@ pub(crate) struct Unread {
 }
 
 impl Unread {
-    pub(crate) fn read(work: &mut UnitOfWork<'_>, id: EndpointId, (class, number): (Class, u64)) -> VerbResult<Self> {
+    pub(crate) fn read(work: &mut Work<'_>, id: EndpointId, (class, number): (Class, u64)) -> VerbResult<Self> {
         let (row, sequence, run) = read_row(work, id, class, number)?;
         Ok(Self { id, class, number, sequence, row, run })
     }
 
     /// False for system messages, which nothing else would handle, and for messages that are already dead-lettered or
     /// fail in the error queue itself.
-    pub(crate) fn may_be_moved(&self, work: &mut UnitOfWork<'_>, queue: &str) -> VerbResult<bool> {
+    pub(crate) fn may_be_moved(&self, work: &mut Work<'_>, queue: &str) -> VerbResult<bool> {
         let conversation = work.conversation(self.id.conversation)?;
         let has_failed = conversation.is_some_and(|conversation| conversation.has_failed());
         Ok(!system::is_system(&self.row.message_type) && !has_failed && queue != &*service(work)?.0.name)
@@ -52,7 +52,7 @@ impl Unread {
     }
 
     /// Removes the row from its endpoint, as RECEIVE does.
-    fn consume(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn consume(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let Some(conversation) = work.conversation(self.id.conversation)? else { return Ok(()) };
         let Some(side) = conversation.side(self.id.role) else { return Ok(()) };
         let run = &self.run;
@@ -84,12 +84,7 @@ impl Unread {
 }
 
 /// Moves a message to the error queue. Its conversation continues with the next one.
-pub(crate) fn dead_letter(
-    work: &mut UnitOfWork<'_>,
-    unread: Unread,
-    retry: &Retry,
-    failure: &Failure,
-) -> VerbResult<()> {
+pub(crate) fn dead_letter(work: &mut Work<'_>, unread: Unread, retry: &Retry, failure: &Failure) -> VerbResult<()> {
     let Some(conversation) = work.conversation(unread.id.conversation)? else { return Ok(()) };
     let failed = FailedAt {
         queue: Rc::clone(&failure.queue),
@@ -110,17 +105,12 @@ pub(crate) fn dead_letter(
 }
 
 /// Adds a row to the error queue, in a new lane. It does not expire there, or after a redrive.
-pub(crate) fn put(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row) -> VerbResult<()> {
+pub(crate) fn put(work: &mut Work<'_>, failed: FailedAt, row: Row) -> VerbResult<()> {
     put_with(work, failed, row, None)
 }
 
 /// [`put`] for a message that may have a node.
-pub(crate) fn put_with(
-    work: &mut UnitOfWork<'_>,
-    mut failed: FailedAt,
-    row: Row,
-    node: Option<Node>,
-) -> VerbResult<()> {
+pub(crate) fn put_with(work: &mut Work<'_>, mut failed: FailedAt, row: Row, node: Option<Node>) -> VerbResult<()> {
     failed.may_be_applied |= was_attempted(row.headers.as_ref());
     let error = Rc::clone(&failed.error.message);
     let (service, missing) = service(work)?;
@@ -137,7 +127,7 @@ pub(crate) fn put_with(
 
 /// The own service of the configured error queue. If that queue is not defined, returns the service of "error", which
 /// always exists, and a critical error to report.
-fn service(work: &mut UnitOfWork<'_>) -> VerbResult<(ServiceDefinition, Option<Critical>)> {
+fn service(work: &mut Work<'_>) -> VerbResult<(ServiceDefinition, Option<Critical>)> {
     let name = Rc::clone(&work.context.host.delayed.error_queue);
     let error = match work.look_up(|catalog| catalog.queue(&name).and_then(|_| catalog.service(&name))) {
         Ok(service) => return Ok((service, None)),
@@ -153,7 +143,7 @@ fn service(work: &mut UnitOfWork<'_>) -> VerbResult<(ServiceDefinition, Option<C
 }
 
 /// The numbers of the queues that may hold failed messages: the configured one, "error", and any that counts some.
-pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<u32>> {
+pub(crate) fn queues(work: &mut Work<'_>) -> VerbResult<Vec<u32>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
     // Reading the first queue's record detects a stale catalog, which could lack a queue.
@@ -171,7 +161,7 @@ pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<u32>> {
 
 /// Moves a message from an unordered lane to a new lane, so that its wait blocks no other. Returns the new handle.
 pub(crate) fn step_aside(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     unread: Unread,
     retry: Retry,
     retry_at: Option<Instant>,

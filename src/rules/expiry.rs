@@ -13,7 +13,7 @@ use crate::model::{Class, Conversation, Due, DueKind, Expiry, FailedAt, InFlight
 use crate::rules::dependencies::nodes;
 use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{error_queue, removal, replaced};
-use crate::work::{Expired, UnitOfWork, VerbResult, for_all};
+use crate::work::{Expired, VerbResult, Work, for_all};
 
 /// The most messages that expire in one commit, and the most bytes of one lane's.
 const ROWS: usize = 256;
@@ -36,7 +36,7 @@ struct Scan {
 pub(crate) struct Expire(pub(crate) Expired);
 
 impl Expire {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.after_others()?;
         let Expired { side: id, row, is_locked } = self.0;
         let Some(lane) = work.conversation(id.conversation)? else { return Ok(()) };
@@ -53,7 +53,7 @@ impl Expire {
 }
 
 /// Handles the due rows of lanes. The flush moves or deletes them. Earlier steps must not have added rows to the lanes.
-pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<()> {
+pub(crate) fn when_due(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<()> {
     let mut scans = Vec::new();
     let mut room = ROWS;
     let rows = rows.iter().filter(|due| due.kind == DueKind::Expiry);
@@ -91,14 +91,14 @@ pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<()
 }
 
 /// Whether a lane that this unit of work has changed has messages to expire now.
-pub(crate) fn is_due(work: &UnitOfWork<'_>) -> bool {
+pub(crate) fn is_due(work: &Work<'_>) -> bool {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
     changed.filter_map(|cached| cached.current.as_ref()?.target.as_ref()?.expiry).any(|expiry| expiry.at <= work.now)
 }
 
 /// Reads the unread rows from number `from` on. Those below `free` are in flight, and stay.
 fn scan(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     lane: &Conversation,
     id: EndpointId,
     (from, free): (u64, u64),
@@ -142,16 +142,11 @@ fn scan(
     Ok(found)
 }
 
-fn read_nodes(work: &mut UnitOfWork<'_>, lane: &Conversation, scan: &Scan) -> VerbResult<()> {
+fn read_nodes(work: &mut Work<'_>, lane: &Conversation, scan: &Scan) -> VerbResult<()> {
     for_all(scan.expired.iter(), &mut |(_, row)| nodes::of_row(work, lane, row.id).map(drop))
 }
 
-fn dead_letter(
-    work: &mut UnitOfWork<'_>,
-    lane: &Conversation,
-    id: EndpointId,
-    expired: Vec<(u64, Row)>,
-) -> VerbResult<()> {
+fn dead_letter(work: &mut Work<'_>, lane: &Conversation, id: EndpointId, expired: Vec<(u64, Row)>) -> VerbResult<()> {
     let Some(side) = lane.side(id.role) else { return Ok(()) };
     for together in expired.chunk_by(|(one, _), (next, _)| side.skip_gap(one + 1) == *next) {
         if let Some(((first, _), (last, _))) = together.first().zip(together.last()) {

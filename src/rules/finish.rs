@@ -13,10 +13,10 @@ use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState, Syst
 use crate::rules::consume::Consume;
 use crate::rules::dependencies::{cancellations, release};
 use crate::rules::{lane_rows, outcomes};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// Consumes received rows, which are then done. `results` is sorted by message id.
-pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[(Uuid, Body)]) -> VerbResult<()> {
+pub(crate) fn received(work: &mut Work<'_>, consume: &Consume, results: &[(Uuid, Body)]) -> VerbResult<()> {
     consume.run(work)?;
     if consume.ids.is_empty() {
         return Ok(());
@@ -41,12 +41,7 @@ pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[
 }
 
 /// Notes unread rows of a lane as cancelled. The caller removes them afterwards.
-pub(crate) fn cancelled(
-    work: &mut UnitOfWork<'_>,
-    lane: &Conversation,
-    class: Class,
-    rows: Range<u64>,
-) -> VerbResult<()> {
+pub(crate) fn cancelled(work: &mut Work<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> VerbResult<()> {
     let Some(side) = lane.side(ROLE).filter(|_| !work.is_dry_run()) else { return Ok(()) };
     if !is_tracked(work, lane) {
         // Only the key matters, to dependents that are still staged. So no row is read.
@@ -69,20 +64,20 @@ pub(crate) fn cancelled(
 }
 
 /// Notes a message as cancelled that has no node, and that no handler has had.
-pub(crate) fn unsent(work: &mut UnitOfWork<'_>, message: MessageRef) {
+pub(crate) fn unsent(work: &mut Work<'_>, message: MessageRef) {
     let state = OutcomeState::Cancelled { may_be_applied: false };
     work.changes.note_finished(Finished { message, is_linked: false, state });
 }
 
 /// [`cancelled`] for all rows.
-pub(crate) fn discarded(work: &mut UnitOfWork<'_>, lane: &Conversation) -> VerbResult<()> {
+pub(crate) fn discarded(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<()> {
     cancelled(work, lane, Class::System, lane_rows::ALL)?;
     cancelled(work, lane, Class::Received, lane_rows::ALL)
 }
 
 /// Notes a delayed message as cancelled, unless it is for a dialog.
 pub(crate) fn cancelled_delayed(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     message: Option<MessageRef>,
     headers: Option<&Part>,
 ) -> VerbResult<()> {
@@ -103,16 +98,16 @@ pub(crate) fn cancelled_delayed(
 }
 
 /// Whether the end of a lane's messages concerns a node or an outcome.
-fn is_tracked(work: &UnitOfWork<'_>, lane: &Conversation) -> bool {
+fn is_tracked(work: &Work<'_>, lane: &Conversation) -> bool {
     !work.is_dry_run() && (lane.is_linked() || lane.enqueued_to().is_some_and(|queue| outcomes::are_kept(work, queue)))
 }
 
-pub(crate) fn settle(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+pub(crate) fn settle(work: &mut Work<'_>) -> VerbResult<()> {
     settle_as_of(work, None)
 }
 
 /// `staged_at`: the time of a staged cancel.
-pub(crate) fn settle_as_of(work: &mut UnitOfWork<'_>, staged_at: Option<Instant>) -> VerbResult<()> {
+pub(crate) fn settle_as_of(work: &mut Work<'_>, staged_at: Option<Instant>) -> VerbResult<()> {
     if work.changes.finished.is_empty() {
         return Ok(());
     }

@@ -8,9 +8,9 @@ use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::remote::name::flush_names;
 use crate::rules::{change_log, lane, outcomes};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Pending, UnitOfWork, VerbResult};
+use crate::work::{Pending, VerbResult, Work};
 
-pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     outcomes::flush(work)?;
     flush_delayed(work)?;
     remove_empty_lanes(work)?;
@@ -54,7 +54,7 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
 }
 
 /// Removes lanes that are now empty. RECEIVE does not, because a timer or message may follow in the same transaction.
-fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+fn remove_empty_lanes(work: &mut Work<'_>) -> VerbResult<()> {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
     let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
@@ -65,7 +65,7 @@ fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
 }
 
 /// Writes pending rows as runs. Returns the order of each endpoint's first new row to receive, held or not.
-fn flush_rows(work: &mut UnitOfWork<'_>) -> VerbResult<Map<EndpointId, u64>> {
+fn flush_rows(work: &mut Work<'_>) -> VerbResult<Map<EndpointId, u64>> {
     let mut arrivals = Map::default();
     for pending in std::mem::take(&mut work.changes.pending).into_iter().filter(|pending| !pending.rows.is_empty()) {
         let order = work.orders(pending.service, message::count(pending.rows.len()))?;
@@ -77,7 +77,7 @@ fn flush_rows(work: &mut UnitOfWork<'_>) -> VerbResult<Map<EndpointId, u64>> {
     Ok(arrivals)
 }
 
-fn put_runs(work: &mut UnitOfWork<'_>, pending: &Pending, first_order: u64) {
+fn put_runs(work: &mut Work<'_>, pending: &Pending, first_order: u64) {
     let (mut runs, mut has_bodies) = (0, false);
     for (run, bodies) in pending.runs(first_order) {
         for (number, value) in bodies {
@@ -100,7 +100,7 @@ fn put_runs(work: &mut UnitOfWork<'_>, pending: &Pending, first_order: u64) {
 }
 
 /// Caches an endpoint's queue, so that later verbs on the conversation can prefetch the queue's record.
-fn remember_queue(work: &UnitOfWork<'_>, id: EndpointId) {
+fn remember_queue(work: &Work<'_>, id: EndpointId) {
     let conversation = work.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
     let side = conversation.and_then(|conversation| conversation.side(id.role));
     if let Some(queue) = side.and_then(|side| work.catalog.queue_of(side.service)) {
@@ -110,7 +110,7 @@ fn remember_queue(work: &UnitOfWork<'_>, id: EndpointId) {
 
 /// Makes an endpoint's ready-index entries match its record: a ready entry while it has rows to receive,
 /// a held entry while rows are held, and an outgoing entry while rows await transmission. Likewise its due rows.
-fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64>) {
+fn reconcile(work: &mut Work<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64>) {
     let Some(cached) = work.changes.conversations.get_mut(&id.conversation) else { return };
     let before = cached.stored.as_ref().and_then(|stored| stored.side(id.role));
     let was_blocked = before.is_some_and(EndpointRecord::is_blocked);

@@ -12,10 +12,10 @@ use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
 use crate::model::{Conversation, DEFAULT, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
 use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// The number of the lane's conversation, if it has one.
-pub(crate) fn number(lane: &Lane, work: &mut UnitOfWork<'_>) -> VerbResult<Option<u64>> {
+pub(crate) fn number(lane: &Lane, work: &mut Work<'_>) -> VerbResult<Option<u64>> {
     // Try lanes created by this unit of work, then the cache. Either may be outdated, so check the conversation.
     let known = work.changes.lanes.get(lane).copied().into_iter().chain(work.context.lanes.get(lane));
     for number in known {
@@ -31,18 +31,18 @@ pub(crate) fn number(lane: &Lane, work: &mut UnitOfWork<'_>) -> VerbResult<Optio
     named(&record).map(Some).map_err(|problem| problem.at(StoreName::Members, &lane.name()).into())
 }
 
-fn find(lane: &Lane, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Box<Conversation>>> {
+fn find(lane: &Lane, work: &mut Work<'_>) -> VerbResult<Option<Box<Conversation>>> {
     let Some(number) = number(lane, work)? else { return Ok(None) };
     Ok(work.conversation(number)?.filter(|conversation| Lane::of(conversation).as_ref() == Some(lane)))
 }
 
 /// Reads the conversations of several lanes together.
-pub(crate) fn read_ahead<'a>(work: &mut UnitOfWork<'_>, lanes: impl Iterator<Item = &'a Lane>) -> VerbResult<()> {
+pub(crate) fn read_ahead<'a>(work: &mut Work<'_>, lanes: impl Iterator<Item = &'a Lane>) -> VerbResult<()> {
     for_all(lanes, &mut |lane| find(lane, work).map(drop))
 }
 
 /// Returns the lane's conversation, creating it if needed.
-pub(crate) fn open(lane: &Lane, work: &mut UnitOfWork<'_>, service: &Rc<str>) -> VerbResult<Box<Conversation>> {
+pub(crate) fn open(lane: &Lane, work: &mut Work<'_>, service: &Rc<str>) -> VerbResult<Box<Conversation>> {
     if let Some(conversation) = find(lane, work)? {
         return Ok(conversation);
     }
@@ -52,7 +52,7 @@ pub(crate) fn open(lane: &Lane, work: &mut UnitOfWork<'_>, service: &Rc<str>) ->
 
 /// Creates a lane for a single message.
 pub(crate) fn of_one(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     (service, name): (u32, &Rc<str>),
     priority: u32,
     failed: Option<FailedAt>,
@@ -63,7 +63,7 @@ pub(crate) fn of_one(
 
 fn begin(
     lane: &Lane,
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     number: u64,
     service: &Rc<str>,
     failed: Option<FailedAt>,
@@ -99,14 +99,14 @@ fn begin(
 }
 
 /// A message in the error queue is still pending in the queue where it failed, whose live views must read again.
-fn touch_source(work: &mut UnitOfWork<'_>, failed: &FailedAt) {
+fn touch_source(work: &mut Work<'_>, failed: &FailedAt) {
     if work.catalog.queues.contains_key(&failed.queue) {
         work.changes.notification.touch(&failed.queue);
     }
 }
 
 /// Deletes a lane and any rows it still has in storage.
-pub(crate) fn remove(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> VerbResult<()> {
+pub(crate) fn remove(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> VerbResult<()> {
     let (Some(lane), Some(side)) = (Lane::of(&conversation), conversation.side(ROLE).cloned()) else { return Ok(()) };
     let id = conversation.id_of(ROLE);
     if let Some(side) = conversation.side_mut(ROLE) {

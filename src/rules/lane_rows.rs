@@ -7,14 +7,14 @@ use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Class, Conversation, MessageRef, Row, Run, System};
 use crate::rules::run_reader::{copy_row, missing, read_runs};
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// The numbers of all rows.
 pub(crate) const ALL: Range<u64> = 0..u64::MAX;
 
 /// The enqueued messages among these rows, with their numbers.
 pub(crate) fn messages(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     lane: &Conversation,
     class: Class,
     numbers: Range<u64>,
@@ -25,7 +25,7 @@ pub(crate) fn messages(
 
 /// These rows with their numbers. No body is read.
 pub(crate) fn without_bodies(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     lane: &Conversation,
     class: Class,
     numbers: Range<u64>,
@@ -34,16 +34,16 @@ pub(crate) fn without_bodies(
 }
 
 /// Copies of the rows in sequence from a number on.
-pub(crate) fn copies(work: &mut UnitOfWork<'_>, lane: &Conversation, from: u64) -> VerbResult<Vec<(u64, Row)>> {
+pub(crate) fn copies(work: &mut Work<'_>, lane: &Conversation, from: u64) -> VerbResult<Vec<(u64, Row)>> {
     read(work, lane, Class::Received, from..u64::MAX, &copy_row)
 }
 
 fn read(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     lane: &Conversation,
     class: Class,
     numbers: Range<u64>,
-    row: &dyn Fn(&Run, &mut UnitOfWork<'_>, usize) -> VerbResult<Row>,
+    row: &dyn Fn(&Run, &mut Work<'_>, usize) -> VerbResult<Row>,
 ) -> VerbResult<Vec<(u64, Row)>> {
     let (id, Some(side)) = (lane.id_of(ROLE), lane.side(ROLE)) else { return Ok(Vec::new()) };
     let mut wanted = Vec::new();

@@ -16,7 +16,7 @@ use crate::rules::repair::quarantine;
 use crate::rules::run_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, clock_skew, retention, sweep};
 use crate::store::{Bound, Key, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// Limits of one late-delivery commit: outgoing entries examined, and runs moved.
 const ENTRIES: u32 = 64;
@@ -25,7 +25,7 @@ const RUNS: u64 = 64;
 const NOT_ACCEPTED: &str = "the target service does not accept the contract";
 
 /// Whether the target service is in this broker.
-pub(crate) fn is_local(work: &mut UnitOfWork<'_>, conversation: &Conversation) -> VerbResult<bool> {
+pub(crate) fn is_local(work: &mut Work<'_>, conversation: &Conversation) -> VerbResult<bool> {
     let here = conversation
         .to_broker
         .as_deref()
@@ -44,7 +44,7 @@ pub(crate) fn is_local(work: &mut UnitOfWork<'_>, conversation: &Conversation) -
 
 /// Puts rows straight into the queue of the local peer.
 pub(crate) fn deliver(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     rows: Vec<Row>,
@@ -72,7 +72,7 @@ pub(crate) fn deliver(
 }
 
 /// Creates the target endpoint, with its own group and priority. Returns false if the service refuses the contract.
-fn open_target(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> VerbResult<bool> {
+fn open_target(work: &mut Work<'_>, conversation: &mut Conversation) -> VerbResult<bool> {
     let service = work.look_up(|catalog| catalog.service(&conversation.target_service))?;
     // Reading the queue's record detects a stale catalog.
     work.queue_of(service.number)?;
@@ -87,7 +87,7 @@ fn open_target(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Ve
 }
 
 /// Gives the sender an Error saying that the contract is not accepted.
-fn refuse(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+fn refuse(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let description = format!(
         "The service \"{}\" does not accept the contract \"{}\".",
         conversation.target_service, conversation.contract
@@ -95,13 +95,13 @@ fn refuse(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role
     arrival::fail(work, conversation, role, -8409, &description)
 }
 
-fn fail_peer_gone(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+fn fail_peer_gone(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     arrival::fail(work, conversation, role, -8462, "The far endpoint of the conversation is gone.")
 }
 
 /// Starts late delivery, because new services are being defined. The due row holds a cursor over the outgoing entries,
 /// which stays before a conversation until all its rows are delivered.
-pub(crate) fn deliver_later(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+pub(crate) fn deliver_later(work: &mut Work<'_>) -> VerbResult<()> {
     if !work.get_keys(StoreName::Turns, OutgoingEntry::all(), Some(1))?.is_empty() {
         let stamp = clock_skew::begin(work)?;
         let due = Due { at: work.now, stamp, kind: DueKind::Delivery, number: 0 };
@@ -121,7 +121,7 @@ pub(crate) enum Progress {
 }
 
 /// Delivers the next batch.
-pub(crate) fn deliver_batch(work: &mut UnitOfWork<'_>, due: &Due) -> VerbResult<Progress> {
+pub(crate) fn deliver_batch(work: &mut Work<'_>, due: &Due) -> VerbResult<Progress> {
     // Detects a stale catalog.
     work.queue(FIRST_QUEUE)?;
     let mut cursor = work.get(StoreName::Due, due.key())?.and_then(|record| Key::from_value(&record.item(1)));
@@ -180,7 +180,7 @@ struct Arriving {
 }
 
 /// Reads the share of each entry, all in the same read phases.
-fn shares(work: &mut UnitOfWork<'_>, entries: &[Key]) -> VerbResult<Vec<Share>> {
+fn shares(work: &mut Work<'_>, entries: &[Key]) -> VerbResult<Vec<Share>> {
     let sides: Vec<EndpointId> = entries.iter().filter_map(ready_index::side_of).collect();
     work.need(sides.iter().map(|side| side.conversation), [])?;
     let (mut shares, mut left, mut is_missing) = (Vec::new(), RUNS, false);
@@ -199,7 +199,7 @@ fn shares(work: &mut UnitOfWork<'_>, entries: &[Key]) -> VerbResult<Vec<Share>> 
 }
 
 impl Arriving {
-    fn read(work: &mut UnitOfWork<'_>, id: EndpointId, left: &mut u64) -> VerbResult<Option<Self>> {
+    fn read(work: &mut Work<'_>, id: EndpointId, left: &mut u64) -> VerbResult<Option<Self>> {
         let Some(conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
         let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
@@ -241,7 +241,7 @@ impl Arriving {
 }
 
 /// Delivers, in order, rows that have waited for the target service. Returns their count.
-fn deliver_waiting(work: &mut UnitOfWork<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -> VerbResult<u64> {
+fn deliver_waiting(work: &mut Work<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -> VerbResult<u64> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let (role, peer) = (id.role, id.role.other());
     let is_first = conversation.local.replace(true) == Some(false)
@@ -286,7 +286,7 @@ fn deliver_waiting(work: &mut UnitOfWork<'_>, Arriving { id, runs, mut rows, .. 
 
 /// Marks rows as delivered and deletes their runs, unless retention keeps them as copies.
 fn acknowledge(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     runs: &VecDeque<Rc<Run>>,
@@ -309,7 +309,7 @@ fn acknowledge(
 /// Drops the undelivered rows of an endpoint that has ENDed. Its final EndDialog or Error is not reported as dropped,
 /// because there is no peer to receive it.
 pub(crate) fn drop_outgoing(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     reason: &str,

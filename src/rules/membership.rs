@@ -11,7 +11,7 @@ use crate::base::{Body, Decoded, EndpointId, Error, ErrorCode, Result, Role, Val
 use crate::model::record::{float, value};
 use crate::model::{Conversation, EndpointRecord, Fields, Read};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{UnitOfWork, VerbResult, pass_over};
+use crate::work::{VerbResult, Work, pass_over};
 
 pub(crate) fn member_key(group: &str, side: EndpointId) -> Key {
     Key::list(["g".into(), group.into(), float(side.number()).into()])
@@ -35,14 +35,14 @@ pub(crate) fn state_key(group: &str) -> Key {
     Key::list(["s".into(), group.into()])
 }
 
-pub(crate) fn join(work: &mut UnitOfWork<'_>, group: &str, side: EndpointId) {
+pub(crate) fn join(work: &mut Work<'_>, group: &str, side: EndpointId) {
     let number = Value::from(float(side.number()));
     work.write(Change::Put(StoreName::Members, member_key(group, side), Value::list(vec![Value::from(1u32), number])));
 }
 
 /// Prepares an endpoint's group for more members: an endpoint still alone in its own group gets a member record.
 pub(crate) fn open(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     group: &Rc<str>,
     mut conversation: Box<Conversation>,
     role: Role,
@@ -58,12 +58,12 @@ pub(crate) fn open(
 }
 
 /// Reads what [`leave`] needs for a group with member records.
-pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<()> {
+pub(crate) fn read_ahead(work: &mut Work<'_>, group: &str) -> VerbResult<()> {
     some_members(work, group).map(drop)
 }
 
 /// Removes an endpoint from its group when it ends or moves. The last member to leave deletes the group's state.
-pub(crate) fn leave(work: &mut UnitOfWork<'_>, conversation: &Conversation, role: Role) -> VerbResult<()> {
+pub(crate) fn leave(work: &mut Work<'_>, conversation: &Conversation, role: Role) -> VerbResult<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     let id = conversation.id_of(role);
     match &side.group {
@@ -80,23 +80,23 @@ pub(crate) fn leave(work: &mut UnitOfWork<'_>, conversation: &Conversation, role
     Ok(())
 }
 
-fn forget_state(work: &mut UnitOfWork<'_>, group: &str) {
+fn forget_state(work: &mut Work<'_>, group: &str) {
     work.changes.group_states.insert(group.into(), None);
     work.write(Change::Delete(StoreName::Members, state_key(group)));
 }
 
 /// The endpoints with a member record in the group.
-pub(crate) fn members(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
+pub(crate) fn members(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
     read_members(work, group, None)
 }
 
 /// Some members; none only if the group has none. Reads more than can have left in this unit of work.
-fn some_members(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
+fn some_members(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
     let known = (work.changes.conversations.len() * 2 + 2).next_power_of_two();
     read_members(work, group, u32::try_from(known).ok())
 }
 
-fn read_members(work: &mut UnitOfWork<'_>, group: &str, limit: Option<u32>) -> VerbResult<Vec<EndpointId>> {
+fn read_members(work: &mut Work<'_>, group: &str, limit: Option<u32>) -> VerbResult<Vec<EndpointId>> {
     let range = Range::prefix(vec!["g".into(), group.into()]);
     let keys = work.get_keys(StoreName::Members, range, limit)?.iter().filter_map(Key::from_value);
     let mut sides: Vec<_> = keys.filter_map(|key| read_member(&key)).map(|(_, side)| side).collect();
@@ -121,7 +121,7 @@ pub(crate) enum Alone {
 }
 
 /// The endpoint that is stored as alone in this group. Ignores members that the transaction has added.
-pub(crate) fn stored_alone(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Option<Alone>> {
+pub(crate) fn stored_alone(work: &mut Work<'_>, group: &str) -> VerbResult<Option<Alone>> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group) else { return Ok(None) };
     // If it is unreadable, the caller has already skipped it for another member.
     let conversation = pass_over(work.stored(own.side.conversation), &mut None)?.flatten();
@@ -135,7 +135,7 @@ fn is_alone(conversation: &Conversation, own: Decoded) -> bool {
 }
 
 /// Any readable member: the endpoint whose own group this is, or one that has joined it.
-pub(crate) fn any_member(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Option<(Box<Conversation>, Role)>> {
+pub(crate) fn any_member(work: &mut Work<'_>, group: &str) -> VerbResult<Option<(Box<Conversation>, Role)>> {
     let mut problem = None;
     if let Some(own) = Decoded::parse(group).filter(|own| own.is_group) {
         let conversation = pass_over(work.conversation(own.side.conversation), &mut problem)?.flatten();
@@ -154,7 +154,7 @@ pub(crate) fn any_member(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<O
 }
 
 /// Checks the id of a new group. Refuses the own group of a target that does not exist yet, which must start alone in it.
-pub(crate) fn check_new(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<()> {
+pub(crate) fn check_new(work: &mut Work<'_>, group: &str) -> VerbResult<()> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group && own.side.role == Role::Target) else {
         return Ok(());
     };
@@ -169,14 +169,14 @@ pub(crate) fn check_new(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<()
 }
 
 /// The error for a group id that is reserved for a future endpoint.
-pub(crate) fn is_kept(work: &UnitOfWork<'_>, group: &str) -> Error {
+pub(crate) fn is_kept(work: &Work<'_>, group: &str) -> Error {
     let text = format!(
         "The id {group} is kept for the group of an endpoint that is still to come. Take a random UUID for a new group."
     );
     work.at_commit(Error::new(ErrorCode::GroupInvalid, text).with("group", group))
 }
 
-pub(crate) fn state(work: &mut UnitOfWork<'_>, group: &Rc<str>) -> VerbResult<Option<Body>> {
+pub(crate) fn state(work: &mut Work<'_>, group: &Rc<str>) -> VerbResult<Option<Body>> {
     if let Some(state) = work.changes.group_states.get(group) {
         // Return a copy, so that the caller cannot change the pending value.
         return Ok(state.as_ref().map(copy).transpose()?);
@@ -195,13 +195,13 @@ fn copy(body: &Body) -> Result<Body> {
 }
 
 /// The number of commits that have set the group's state; 0 if it has none.
-pub(crate) fn state_revision(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<u64> {
+pub(crate) fn state_revision(work: &mut Work<'_>, group: &str) -> VerbResult<u64> {
     let record = work.get(StoreName::Members, state_key(group))?;
     Ok(record.and_then(|record| record.item(4).number()?.to_u32()).map_or(0, u64::from))
 }
 
 /// Sets the group's state. `revision` is that of the state it replaces.
-pub(crate) fn set_state(work: &mut UnitOfWork<'_>, group: &Rc<str>, state: &Body, revision: u64) {
+pub(crate) fn set_state(work: &mut Work<'_>, group: &Rc<str>, state: &Body, revision: u64) {
     work.changes.group_states.insert(Rc::clone(group), Some(state.clone()));
     let record =
         vec![Value::from(1u32), state.value.value(), state.packing.into(), state.size.into(), value(revision + 1)];

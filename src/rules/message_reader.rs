@@ -12,7 +12,7 @@ use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::run_reader::{END, cache_runs, missing, no_body, read_system};
 use crate::store::{StoreName, Tx};
 use crate::work::bodies::read_body;
-use crate::work::{Expired, Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Expired, Interrupt, VerbResult, Work};
 
 /// The most rows and body bytes that RECEIVE returns without `top`. A single larger row is returned alone.
 pub(crate) const ROWS: u64 = 10_000;
@@ -71,7 +71,7 @@ pub(crate) struct Readable {
 
 /// The rows an endpoint can receive, if any. Excludes rows the transaction has received, endpoints it has ENDed,
 /// endpoints on hold, and the rows from a blocked one on.
-pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Option<Readable> {
+pub(crate) fn readable(work: &Work<'_>, conversation: &Conversation, id: EndpointId) -> Option<Readable> {
     if work.changes.ended.contains(&id) {
         return None;
     }
@@ -88,17 +88,17 @@ pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: E
 }
 
 /// How many rows [`readable`] stands for.
-pub(crate) fn ready_count(work: &UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> u64 {
+pub(crate) fn ready_count(work: &Work<'_>, conversation: &Conversation, id: EndpointId) -> u64 {
     let found = readable(work, conversation, id).zip(conversation.side(id.role));
     found.map_or(0, |(rows, side)| side.count_between(rows.from, rows.to) + count(rows.system.len()))
 }
 
 /// The order of the oldest unread row.
-pub(crate) fn first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> VerbResult<u64> {
+pub(crate) fn first_order(work: &mut Work<'_>, conversation: &Conversation, id: EndpointId) -> VerbResult<u64> {
     find_first_order(work, conversation, id).map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))
 }
 
-fn find_first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> VerbResult<u64> {
+fn find_first_order(work: &mut Work<'_>, conversation: &Conversation, id: EndpointId) -> VerbResult<u64> {
     let Some(readable) = readable(work, conversation, id) else { return Ok(END) };
     let mut first = END;
     // Blocked rows count too, so that the order stays a lower bound after their release.
@@ -119,7 +119,7 @@ fn find_first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: 
 
 /// Reads receivable rows into `rows`, until the allowance is used up or a record is unreadable.
 pub(crate) fn read_rows(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &Conversation,
     id: EndpointId,
     owner: &Owner,
@@ -167,12 +167,12 @@ pub(crate) fn read_rows(
     }
 }
 
-fn expired(work: &UnitOfWork<'_>, owner: &Owner, side: EndpointId, row: (Class, u64)) -> Interrupt {
+fn expired(work: &Work<'_>, owner: &Owner, side: EndpointId, row: (Class, u64)) -> Interrupt {
     Interrupt::Expired(Box::new(Expired { side, row, is_locked: work.holds(&owner.group_id) }))
 }
 
 fn fill(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &Conversation,
     readable: &Readable,
     owner: &Owner,
@@ -254,7 +254,7 @@ fn fill(
 }
 
 /// The first of the rows `from` to `to` of a run whose body is missing.
-fn missing_body(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize) -> VerbResult<Option<(usize, Error)>> {
+fn missing_body(work: &mut Work<'_>, run: &Run, from: usize, to: usize) -> VerbResult<Option<(usize, Error)>> {
     let (mut problem, mut is_unread) = (None, false);
     for index in run.large_between(from, to) {
         let key = run.body_key(index);
@@ -269,7 +269,7 @@ fn missing_body(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize) ->
 }
 
 /// Fills in the large bodies of rows `from` to `to` of a run.
-fn put_large_bodies(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize, mut rows: Rows) -> VerbResult<Rows> {
+fn put_large_bodies(work: &mut Work<'_>, run: &Run, from: usize, to: usize, mut rows: Rows) -> VerbResult<Rows> {
     let mut is_missing = false;
     for index in run.large_between(from, to) {
         let key = run.body_key(index);

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crate::base::Instant;
 use crate::model::{Pause, Report};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Stores a pause by itself, so that it does not depend on what becomes of the message whose request got it.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(crate) struct BeginPause {
 }
 
 impl BeginPause {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let queue = match work.catalog.service(&self.queue).map(|service| service.number) {
             Ok(service) => work.queue_of(service)?,
             Err(_) => work.look_up(|catalog| catalog.queue(&self.queue))?,
@@ -30,7 +30,7 @@ impl BeginPause {
 }
 
 /// The pauses of a queue that have not ended.
-pub(crate) fn current(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Vec<Pause>> {
+pub(crate) fn current(work: &mut Work<'_>, queue: u32) -> VerbResult<Vec<Pause>> {
     let now = work.now;
     let mut pauses = work.queue(queue)?.pauses.clone();
     pauses.retain(|pause| pause.lasts_at(now));
@@ -38,19 +38,14 @@ pub(crate) fn current(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Vec<P
 }
 
 /// For Rust callers that set [`Report::pause`]. The package uses only [`BeginPause`].
-pub(crate) fn store_reported(
-    work: &mut UnitOfWork<'_>,
-    service: u32,
-    report: &Report,
-    since: Instant,
-) -> VerbResult<()> {
+pub(crate) fn store_reported(work: &mut Work<'_>, service: u32, report: &Report, since: Instant) -> VerbResult<()> {
     let Some((destination, until)) = report.pause.clone() else { return Ok(()) };
     let queue = work.queue_of(service)?.number;
     store(work, queue, Pause { destination, since, until })
 }
 
 /// A pause never shortens an earlier one.
-fn store(work: &mut UnitOfWork<'_>, queue: u32, Pause { destination, since, until }: Pause) -> VerbResult<()> {
+fn store(work: &mut Work<'_>, queue: u32, Pause { destination, since, until }: Pause) -> VerbResult<()> {
     // If the clock was set back since the pause began, it would grow by as much.
     let until = until - (since - work.now).max(0.0);
     let mut pauses = current(work, queue)?;

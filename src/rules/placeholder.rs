@@ -9,15 +9,15 @@ use crate::model::dependency::{Location, Node};
 use crate::model::{Delayed, MessageRef};
 use crate::rules::delayed::change::find;
 use crate::rules::dependencies::{arrival, nodes};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The node of a placeholder, unless that was cancelled or replaced.
-pub(crate) fn node(work: &mut UnitOfWork<'_>, message: &MessageRef) -> VerbResult<Option<Node>> {
+pub(crate) fn node(work: &mut Work<'_>, message: &MessageRef) -> VerbResult<Option<Node>> {
     Ok(nodes::get(work, message)?.filter(|node| node.lacks_body))
 }
 
 /// Gives a placeholder its body. `lived`: how long it would have been ready by now. False: it is in the error queue.
-pub(crate) fn fill(work: &mut UnitOfWork<'_>, mut node: Node, body: &Body, lived: f64) -> VerbResult<bool> {
+pub(crate) fn fill(work: &mut Work<'_>, mut node: Node, body: &Body, lived: f64) -> VerbResult<bool> {
     node.lacks_body = false;
     if node.location == Location::Delayed {
         let Some(found) = find(work, &text(node.message.id))? else { return Ok(false) };

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use crate::base::EndpointId;
 use crate::model::{EndpointRecord, QueueDefinition};
 use crate::rules::definitions::define::Defining;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// This many consecutive rollbacks switch the queue off.
 pub(crate) const ROLLBACKS: u64 = 5;
@@ -43,7 +43,7 @@ impl Attempt {
 }
 
 /// Counts an attempt. Returns whether the messages are poison, in which case the queue is off.
-pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt) -> VerbResult<bool> {
+pub(crate) fn count(work: &mut Work<'_>, id: EndpointId, attempt: Attempt) -> VerbResult<bool> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let side = conversation.side_mut(id.role).as_mut();
     // An ended endpoint has nothing to retry, and nothing would ever reset its counts.
@@ -87,7 +87,7 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
 }
 
 /// Resets an endpoint's counts, when a commit receives from it or ENDs it.
-pub(crate) fn settle(work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> VerbResult<()> {
+pub(crate) fn settle(work: &mut Work<'_>, side: &mut EndpointRecord) -> VerbResult<()> {
     side.clear_in_flight(None);
     let counted = std::mem::take(&mut side.attempt_counts);
     if counted.rollbacks > 0 {
@@ -100,7 +100,7 @@ pub(crate) fn settle(work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Ve
 }
 
 /// Switches a queue off on the broker's own initiative, and reports why.
-pub(crate) fn switch_off(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, reason: &'static str) -> VerbResult<()> {
+pub(crate) fn switch_off(work: &mut Work<'_>, queue: &QueueDefinition, reason: &'static str) -> VerbResult<()> {
     let off = QueueDefinition { receive_enabled: false, enqueue_enabled: false, ..queue.clone() };
     let mut defining = Defining::from(&work.catalog);
     defining.put_queue(&off, true);

@@ -14,7 +14,7 @@ use crate::model::message::count;
 use crate::model::ready_index::Place;
 use crate::rules::message_reader::{first_order, readable, ready_count};
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{UnitOfWork, VerbResult, pass_over};
+use crate::work::{VerbResult, Work, pass_over};
 
 /// Ready-index entries per page.
 const PAGE: u32 = 16;
@@ -39,7 +39,7 @@ impl From<EndpointId> for Sides {
 }
 
 /// The members of a group that have rows to receive, highest priority first.
-pub(crate) fn ready_members(work: &mut UnitOfWork<'_>, queue: u32, group: &str) -> VerbResult<Sides> {
+pub(crate) fn ready_members(work: &mut Work<'_>, queue: u32, group: &str) -> VerbResult<Sides> {
     let Page { entries, mut problem, .. } = read_entries(work, ReadyEntry::of_group(queue, group), None)?;
     let mut entries = VecDeque::from(entries);
     // Endpoints that this transaction has moved are still stored under their old group.
@@ -63,7 +63,7 @@ fn put(entries: &mut VecDeque<ReadyEntry>, entry: ReadyEntry) {
 }
 
 /// Sets the order of an endpoint's entry to `order`, that of its oldest unread row.
-pub(crate) fn correct(work: &mut UnitOfWork<'_>, id: EndpointId, order: u64) -> VerbResult<()> {
+pub(crate) fn correct(work: &mut Work<'_>, id: EndpointId, order: u64) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
     side.entry = Some(order);
@@ -111,7 +111,7 @@ impl ReceiveOrder {
     }
 
     /// The next entry whose group is available and whose endpoint has rows to receive.
-    pub(crate) fn next(&mut self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<ReadyEntry>> {
+    pub(crate) fn next(&mut self, work: &mut Work<'_>) -> VerbResult<Option<ReadyEntry>> {
         loop {
             self.read_on(work)?;
             let Some(entry) = self.entries.pop_front() else { return Ok(None) };
@@ -151,7 +151,7 @@ impl ReceiveOrder {
     }
 
     /// Moves an entry to its exact order. A dry run cannot write, so it records the correction for the start of the attempt.
-    fn step_back(&mut self, work: &mut UnitOfWork<'_>, entry: ReadyEntry, order: u64) -> VerbResult<()> {
+    fn step_back(&mut self, work: &mut Work<'_>, entry: ReadyEntry, order: u64) -> VerbResult<()> {
         if !work.is_dry_run() {
             correct(work, entry.side, order)?;
         } else if !work.changes.taken.contains_key(&entry.side) {
@@ -183,7 +183,7 @@ impl ReceiveOrder {
     }
 
     /// Reads pages until the first entry is certain. A corrected entry may belong after entries not read yet.
-    fn read_on(&mut self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn read_on(&mut self, work: &mut Work<'_>) -> VerbResult<()> {
         while !self.is_complete
             && self.entries.front().is_none_or(|front| self.end.is_none_or(|end| front.place() > end))
         {
@@ -193,7 +193,7 @@ impl ReceiveOrder {
     }
 
     /// Makes sure that the cache has the first `entries` entries.
-    pub(crate) fn read_ahead(mut self, work: &mut UnitOfWork<'_>, entries: usize) -> VerbResult<()> {
+    pub(crate) fn read_ahead(mut self, work: &mut Work<'_>, entries: usize) -> VerbResult<()> {
         while !self.is_complete && self.entries.len() <= entries.min(HEAD / 2) {
             // If the cache is outdated, another context is changing the index and would outdate a long page too.
             let limit = if self.last.is_none() { PAGE } else { LONG_PAGE };
@@ -203,7 +203,7 @@ impl ReceiveOrder {
     }
 
     /// Reads pages until it has more than `wanted` entries of free groups.
-    pub(crate) fn read_free(&mut self, work: &mut UnitOfWork<'_>, wanted: u64) -> VerbResult<()> {
+    pub(crate) fn read_free(&mut self, work: &mut Work<'_>, wanted: u64) -> VerbResult<()> {
         loop {
             let free = count(self.entries.iter().filter(|entry| work.is_free(&entry.group)).count());
             if self.is_complete || free > wanted {
@@ -215,7 +215,7 @@ impl ReceiveOrder {
     }
 
     /// Requests what [`Self::next`] needs for the entries that have the next `rows` rows, so that they share read phases.
-    pub(crate) fn prefetch(&self, work: &mut UnitOfWork<'_>, mut rows: u64) {
+    pub(crate) fn prefetch(&self, work: &mut Work<'_>, mut rows: u64) {
         for ReadyEntry { side, group, .. } in &self.entries {
             if rows == 0 {
                 break;
@@ -235,7 +235,7 @@ impl ReceiveOrder {
     }
 
     /// Reads the next page. The first entries are cached while the queue's `index_version` is unchanged.
-    fn read_page(&mut self, work: &mut UnitOfWork<'_>, limit: u32) -> VerbResult<()> {
+    fn read_page(&mut self, work: &mut Work<'_>, limit: u32) -> VerbResult<()> {
         let version = work.queue(self.queue)?.index_version;
         let head = work.context.heads.get(self.queue, version);
         let is_usable = |head: &&Head| self.last.is_none() && (head.is_complete || !head.entries.is_empty());
@@ -285,7 +285,7 @@ struct Page {
 }
 
 /// Reads a range of ready entries, skipping unreadable ones.
-fn read_entries(work: &mut UnitOfWork<'_>, range: Range, limit: Option<u32>) -> VerbResult<Page> {
+fn read_entries(work: &mut Work<'_>, range: Range, limit: Option<u32>) -> VerbResult<Page> {
     let records = work.get_range(StoreName::Turns, range.clone(), limit)?.to_vec();
     let mut page =
         Page { entries: Vec::with_capacity(records.len()), count: count(records.len()), last: None, problem: None };

@@ -20,7 +20,7 @@ use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
 use crate::rules::run_reader::read_id;
 use crate::rules::{clock_skew, error_queue, outcomes, pauses, replaced};
-use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The cap, in milliseconds, for waits that keep growing.
 const LONGEST: Instant = 60_000.0;
@@ -50,7 +50,7 @@ pub(crate) struct Recover {
 type Postponed = (EndpointId, (Class, u64), Rc<str>);
 
 impl Recover {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Recovered> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Recovered> {
         let others = self.postponed_with_it(work)?;
         self.end_attempts(work)?;
         let recovered = self.count(work, self.id, self.row, &self.failure.message_id, false)?;
@@ -61,7 +61,7 @@ impl Recover {
     }
 
     /// Counts the failure in a commit that finishes other rows. With `steps_aside`, the row leaves its lane in any case.
-    pub(crate) fn count_in_commit(&self, work: &mut UnitOfWork<'_>, steps_aside: bool) -> VerbResult<Recovered> {
+    pub(crate) fn count_in_commit(&self, work: &mut Work<'_>, steps_aside: bool) -> VerbResult<Recovered> {
         let recovered = self.count(work, self.id, self.row, &self.failure.message_id, steps_aside)?;
         if let Some(now) = Decoded::parse(&recovered.handle).filter(|_| recovered.next == Next::Rollback) {
             poison::count(work, now.side, Attempt::Refused)?;
@@ -70,7 +70,7 @@ impl Recover {
     }
 
     /// The other rows of a postponed batch that need a wait of their own: the first of each endpoint, and unordered ones.
-    fn postponed_with_it(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Postponed>> {
+    fn postponed_with_it(&self, work: &mut Work<'_>) -> VerbResult<Vec<Postponed>> {
         let mut rows = Vec::new();
         let batch = if matches!(self.failure.kind, FailureKind::Later(_)) { &*self.batch } else { &[] };
         for consumes in batch.chunk_by(|one, other| one.side == other.side) {
@@ -91,7 +91,7 @@ impl Recover {
         Ok(others)
     }
 
-    fn end_attempts(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn end_attempts(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let is_counted =
             self.policy.finally == Finally::Rollback && !matches!(self.failure.kind, FailureKind::Later(_));
         for side in &self.attempts {
@@ -105,7 +105,7 @@ impl Recover {
 
     fn count(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         id: EndpointId,
         row: (Class, u64),
         message_id: &Rc<str>,
@@ -197,7 +197,7 @@ impl Recover {
     }
 
     /// Whether the message was held back unsent for a pause that `retryNow` has ended since it was received.
-    fn waits_for_ended_pause(&self, work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<bool> {
+    fn waits_for_ended_pause(&self, work: &mut Work<'_>, service: u32) -> VerbResult<bool> {
         if !(self.report.is_firm && self.assessment.is_deferral) {
             return Ok(false);
         }
@@ -243,7 +243,7 @@ impl Recover {
 }
 
 /// Takes the retry state of `own` from its endpoint. Of another row's state, the headers and server failures are kept.
-fn take_retry(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord, own: (Class, u64)) -> Retry {
+fn take_retry(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord, own: (Class, u64)) -> Retry {
     let retry = side.retry_of(own).cloned().unwrap_or_else(|| Retry::new(own));
     if let Some(Retry { row, headers, server_failures, .. }) = forget(work, id, side)
         && row != own
@@ -255,12 +255,7 @@ fn take_retry(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointReco
 }
 
 /// Stores the retry state of an endpoint's first row. With `retry_at`, readers skip the endpoint until then.
-pub(crate) fn keep(
-    work: &mut UnitOfWork<'_>,
-    id: EndpointId,
-    mut retry: Retry,
-    retry_at: Option<Instant>,
-) -> VerbResult<()> {
+pub(crate) fn keep(work: &mut Work<'_>, id: EndpointId, mut retry: Retry, retry_at: Option<Instant>) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(()) };
     retry.until = match retry_at {
@@ -283,7 +278,7 @@ pub(crate) fn keep(
 }
 
 /// Removes and returns an endpoint's retry state, and cancels its wait.
-pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord) -> Option<Retry> {
+pub(crate) fn forget(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord) -> Option<Retry> {
     let retry = side.retry.take()?;
     if let Some(until) = retry.until {
         work.drop_due(&Due::retry(id, until));
@@ -292,7 +287,7 @@ pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut Endpo
 }
 
 /// Forgets that a destination of a queue is down.
-pub(crate) fn end_outage(work: &mut UnitOfWork<'_>, queue: u32, destination: &str) -> VerbResult<()> {
+pub(crate) fn end_outage(work: &mut Work<'_>, queue: u32, destination: &str) -> VerbResult<()> {
     if work.queue(queue)?.outages.iter().any(|outage| *outage.destination == *destination) {
         work.change_queue(queue, |queue| queue.outages.retain(|outage| *outage.destination != *destination));
     }

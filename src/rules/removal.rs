@@ -15,7 +15,7 @@ use crate::rules::consume::Consume;
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
-use crate::work::{UnitOfWork, VerbResult, pass_over};
+use crate::work::{VerbResult, Work, pass_over};
 
 /// The endpoints that a transaction has marked, and the number that identifies it there.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ pub(crate) struct Marks {
 
 impl Marks {
     /// Clears them, when the transaction ends without consuming its rows.
-    pub(crate) fn clear(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn clear(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.need(self.sides.iter().map(|id| id.conversation), [])?;
         for id in &self.sides {
             let Some(mut lane) = pass_over(work.conversation(id.conversation), &mut None)?.flatten() else { continue };
@@ -56,7 +56,7 @@ pub(crate) fn to_mark(consumes: &[Consume]) -> impl Iterator<Item = EndpointId> 
 }
 
 /// Marks what a transaction has received from an endpoint as in flight.
-pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken, reader: u64) -> VerbResult<()> {
+pub(crate) fn mark(work: &mut Work<'_>, id: EndpointId, taken: &Taken, reader: u64) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
     if side.attempt_counts.in_flight.reader != reader {
@@ -79,13 +79,13 @@ pub(crate) fn in_flight(
 }
 
 /// The first row number of a class that is not in flight.
-pub(crate) fn first_free(work: &UnitOfWork<'_>, lane: &Conversation, class: Class) -> VerbResult<u64> {
+pub(crate) fn first_free(work: &Work<'_>, lane: &Conversation, class: Class) -> VerbResult<u64> {
     let in_flight = in_flight(lane, |group| work.is_abandoned(group))?;
     Ok(if class == Class::System { in_flight.returned } else { in_flight.received })
 }
 
 /// Removes the unread messages of a class with the numbers `from..to`, and returns how many. DialogTimers stay.
-pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, from: u64, to: u64) -> VerbResult<u64> {
+pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, class: Class, from: u64, to: u64) -> VerbResult<u64> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(0) };
     let (unread, held, first) = (side.unread, side.held_count(), side.first_message());
@@ -135,7 +135,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, fr
     Ok(unread + held)
 }
 
-fn remove_returned(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord, from: u64, to: u64) {
+fn remove_returned(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord, from: u64, to: u64) {
     let is_meant = |row: &mut SystemRow| row.kind == System::Returned && (from..to).contains(&row.number);
     for row in side.system.extract_if(.., is_meant) {
         side.unread = side.unread.saturating_sub(u64::from(!row.held));
@@ -148,7 +148,7 @@ fn remove_returned(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut Endpoin
 }
 
 fn remove_received(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     id: EndpointId,
     side: &mut EndpointRecord,
     from: u64,
@@ -169,7 +169,7 @@ fn remove_received(
 
 /// Deletes the runs that overlap `from..to` and have no row left.
 fn delete_unneeded_runs(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     id: EndpointId,
     side: &EndpointRecord,
     from: u64,
@@ -196,13 +196,7 @@ fn delete_unneeded_runs(
 }
 
 /// Deletes the runs or large bodies with the numbers `first` to `last`, both included.
-fn delete(
-    work: &mut UnitOfWork<'_>,
-    store: StoreName,
-    (id, side): (EndpointId, &EndpointRecord),
-    first: u64,
-    last: u64,
-) {
+fn delete(work: &mut Work<'_>, store: StoreName, (id, side): (EndpointId, &EndpointRecord), first: u64, last: u64) {
     if store == StoreName::Messages || side.has_bodies {
         work.write(Change::DeleteRange(store, message::keys_between(id, Class::Received, first, last)));
     }

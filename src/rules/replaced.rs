@@ -13,17 +13,17 @@ use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Finished, InFlight, MessageRef, OutcomeState};
 use crate::rules::dependencies::hand_over::hand_over;
 use crate::rules::{by_key, discard, lane_rows, outcomes, removal};
-use crate::work::{UnitOfWork, VerbResult, pass_over};
+use crate::work::{VerbResult, Work, pass_over};
 
 /// Notes the unread rows of a lane as replaced by these messages. `before` is the lane as it was without them.
-pub(crate) fn note(work: &mut UnitOfWork<'_>, before: &Conversation, ids: &[Uuid]) -> VerbResult<()> {
+pub(crate) fn note(work: &mut Work<'_>, before: &Conversation, ids: &[Uuid]) -> VerbResult<()> {
     let (Some(side), Some(&by)) = (before.side(ROLE), ids.first()) else { return Ok(()) };
     let replaced = Replaced { received: side.next_expected, returned: side.next_system, by, unfinished: ids.to_vec() };
     set(work, before.number, Some(replaced))
 }
 
 /// Notes that a replacement is done. In a lane of another priority, it can finish first.
-pub(crate) fn note_done(work: &mut UnitOfWork<'_>, message: &MessageRef) -> VerbResult<()> {
+pub(crate) fn note_done(work: &mut Work<'_>, message: &MessageRef) -> VerbResult<()> {
     let Some(key) = &message.key else { return Ok(()) };
     let service = work.catalog.services.get(&message.queue).map(|service| service.number);
     for lane in pass_over(by_key::lanes(work, service, key), &mut None)?.unwrap_or_default() {
@@ -36,7 +36,7 @@ pub(crate) fn note_done(work: &mut UnitOfWork<'_>, message: &MessageRef) -> Verb
 }
 
 /// [`end`] for those of the endpoints that have no mark left.
-pub(crate) fn end_unmarked(work: &mut UnitOfWork<'_>, sides: &[EndpointId]) -> VerbResult<()> {
+pub(crate) fn end_unmarked(work: &mut Work<'_>, sides: &[EndpointId]) -> VerbResult<()> {
     for id in sides {
         let lane = pass_over(work.conversation(id.conversation), &mut None)?.flatten();
         if let Some(lane) =
@@ -49,7 +49,7 @@ pub(crate) fn end_unmarked(work: &mut UnitOfWork<'_>, sides: &[EndpointId]) -> V
 }
 
 /// [`end`], unless a handler has the rows.
-pub(crate) fn end_abandoned(work: &mut UnitOfWork<'_>, number: u64) -> VerbResult<()> {
+pub(crate) fn end_abandoned(work: &mut Work<'_>, number: u64) -> VerbResult<()> {
     if let Some(lane) = work.conversation(number)?.filter(|lane| of(lane).is_some())
         && removal::in_flight(&lane, |group| work.is_abandoned(group))? == InFlight::default()
     {
@@ -60,7 +60,7 @@ pub(crate) fn end_abandoned(work: &mut UnitOfWork<'_>, number: u64) -> VerbResul
 
 /// Removes the replaced rows of a lane. False: it has none, or they stay because the replacement waits for one of their
 /// dependents. In any case the note is gone.
-pub(crate) fn end(work: &mut UnitOfWork<'_>, lane: &Conversation) -> VerbResult<bool> {
+pub(crate) fn end(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
     let Some(replaced) = of(lane) else { return Ok(false) };
     let rows = [(Class::System, replaced.returned), (Class::Received, replaced.received)];
     let state = OutcomeState::Replaced { by: text(replaced.by) };
@@ -87,7 +87,7 @@ fn of(lane: &Conversation) -> Option<&Replaced> {
     lane.side(ROLE)?.attempted.replaced.as_deref()
 }
 
-fn set(work: &mut UnitOfWork<'_>, number: u64, replaced: Option<Replaced>) -> VerbResult<()> {
+fn set(work: &mut Work<'_>, number: u64, replaced: Option<Replaced>) -> VerbResult<()> {
     let Some(mut lane) = work.conversation(number)? else { return Ok(()) };
     let Some(side) = lane.side_mut(ROLE) else { return Ok(()) };
     side.attempted.replaced = replaced.map(Box::new);

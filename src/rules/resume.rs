@@ -9,7 +9,7 @@ use crate::model::{Due, NEVER, Retry};
 use crate::rules::outcomes;
 use crate::rules::recoverability::end_outage;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// Which waits end early. A wait that a server asked for never does.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub(crate) enum Resume {
 }
 
 impl Resume {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         // Earlier verbs of this storage transaction may have begun waits.
         work.after_others()?;
         let (sides, failed_in): (Vec<EndpointId>, &[Rc<str>]) = match self {
@@ -52,7 +52,7 @@ impl Resume {
 type IsMeant<'a> = &'a dyn Fn(&Retry, &Rc<str>) -> bool;
 
 /// Ends the waits of some of these endpoints for `retryNow`, which also resets their server failures. Returns how many.
-pub(crate) fn retry_now(work: &mut UnitOfWork<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> VerbResult<u64> {
+pub(crate) fn retry_now(work: &mut Work<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> VerbResult<u64> {
     let ended = end_waits(work, sides, is_meant)?;
     for_all(ended.iter(), &mut |id| {
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
@@ -71,7 +71,7 @@ pub(crate) fn retry_now(work: &mut UnitOfWork<'_>, sides: &[EndpointId], is_mean
 }
 
 /// Returns the endpoints whose waits it has ended.
-fn end_waits(work: &mut UnitOfWork<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> VerbResult<Vec<EndpointId>> {
+fn end_waits(work: &mut Work<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> VerbResult<Vec<EndpointId>> {
     work.need(sides.iter().map(|side| side.conversation), [])?;
     let mut ended = Vec::new();
     for side in sides {
@@ -84,13 +84,13 @@ fn end_waits(work: &mut UnitOfWork<'_>, sides: &[EndpointId], is_meant: IsMeant<
 }
 
 /// Ends the wait that a due row stands for. The caller deletes the row.
-pub(crate) fn when_due(work: &mut UnitOfWork<'_>, due: &Due) -> VerbResult<()> {
+pub(crate) fn when_due(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
     let is_meant = |retry: &Retry, _: &Rc<str>| retry.until == Some((due.at, due.stamp));
     end_wait(work, EndpointId::from_number(due.number), &is_meant).map(drop)
 }
 
 /// Makes a waiting side receivable again. It keeps its attempts, unless it was on hold. Returns the time and stamp of the wait that ended.
-fn end_wait(work: &mut UnitOfWork<'_>, id: EndpointId, is_meant: IsMeant<'_>) -> VerbResult<Option<(Instant, u64)>> {
+fn end_wait(work: &mut Work<'_>, id: EndpointId, is_meant: IsMeant<'_>) -> VerbResult<Option<(Instant, u64)>> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
     let Some(side) = conversation.side_mut(id.role).as_mut().filter(|side| side.waits()) else { return Ok(None) };
     let queue = work.queue_of(side.service)?;

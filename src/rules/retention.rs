@@ -19,7 +19,7 @@ use crate::model::visibility::segments;
 use crate::model::{Class, EndpointRecord, Queue, QueueDefinition, RUN_ROWS, Run, Status};
 use crate::rules::sweep;
 use crate::store::{Bound, Change, Key, Range, Source, StoreName};
-use crate::work::{UnitOfWork, VerbResult, pass_over};
+use crate::work::{VerbResult, Work, pass_over};
 
 /// Runs per page, and pages per commit.
 const RUNS: u32 = 32;
@@ -28,7 +28,7 @@ const PAGES: usize = 8;
 const PART: f64 = 64.0;
 
 /// Applies the limits of the queues that a commit touched, after its other writes. Returns whether anything changed.
-pub(crate) fn bound(work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
+pub(crate) fn bound(work: &mut Work<'_>) -> VerbResult<bool> {
     let numbers: Vec<u32> = work.changes.queues.keys().copied().collect();
     let effects = work.changes.effects;
     for number in numbers {
@@ -42,12 +42,7 @@ pub(crate) fn bound(work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
     Ok(work.changes.effects > effects)
 }
 
-fn bound_queue(
-    work: &mut UnitOfWork<'_>,
-    queue: &QueueDefinition,
-    is_bound: bool,
-    due: Option<Instant>,
-) -> VerbResult<()> {
+fn bound_queue(work: &mut Work<'_>, queue: &QueueDefinition, is_bound: bool, due: Option<Instant>) -> VerbResult<()> {
     let retained = |queue: &Queue| queue.total(|counters| counters.kept + counters.copies);
     let retained = retained(work.queue(queue.number)?);
     let max_age = queue.max_age.filter(|_| is_bound).map(float);
@@ -95,7 +90,7 @@ impl OldestRuns {
     }
 
     /// The order of the next run.
-    fn peek(&mut self, work: &mut UnitOfWork<'_>, pages: &mut usize) -> VerbResult<Option<u64>> {
+    fn peek(&mut self, work: &mut Work<'_>, pages: &mut usize) -> VerbResult<Option<u64>> {
         if self.runs.is_empty() && !self.is_complete && *pages > 0 {
             *pages -= 1;
             let records = work.get_page(Source::Order, self.range.clone(), RUNS)?;
@@ -126,7 +121,7 @@ enum Left {
 /// Drops the `excess` oldest rows, and all rows up to the time `before`. Rows that were stored while the clock was ahead
 /// are passed only if the age check `is_due`, so that not every commit reads them.
 fn drop_oldest(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     queue: &QueueDefinition,
     mut excess: u64,
     before: Option<Instant>,
@@ -158,7 +153,7 @@ fn drop_oldest(
 
 /// Applies [`drop_oldest`] to one run. Returns the time of the first retained row that stays.
 fn drop_of_run(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     run: &Run,
     excess: &mut u64,
     before: Option<Instant>,
@@ -205,7 +200,7 @@ fn drop_of_run(
 }
 
 /// Deletes a run and its large bodies.
-pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run, side: &EndpointRecord) {
+pub(crate) fn delete(work: &mut Work<'_>, run: &Run, side: &EndpointRecord) {
     work.write(Change::Delete(StoreName::Messages, run.key()));
     if side.has_bodies {
         let range = message::keys_between(run.side, run.class, run.first(), run.last);
@@ -218,12 +213,7 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run, side: &EndpointRecord
 
 /// Deletes the retained copies of a message that is cancelled or moves to another lane. A lane retains one each time that
 /// the message has left it: the row with this sequence number, and the redriven ones.
-pub(crate) fn forget_message(
-    work: &mut UnitOfWork<'_>,
-    id: EndpointId,
-    message: Uuid,
-    sequence: u64,
-) -> VerbResult<()> {
+pub(crate) fn forget_message(work: &mut Work<'_>, id: EndpointId, message: Uuid, sequence: u64) -> VerbResult<()> {
     let Some(mut lane) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = lane.side_mut(id.role).as_mut().filter(|side| side.kept > 0) else { return Ok(()) };
     let redriven = message::keys_between(id, Class::System, 0, side.next_system);

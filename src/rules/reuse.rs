@@ -6,7 +6,7 @@
 use crate::base::Value;
 use crate::model::{Conversation, Fields, Read, record};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// What identifies a reusable dialog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl<'a> Reuse<'a> {
     }
 
     /// The conversation registered under this key, in any state.
-    pub(crate) fn find(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Box<Conversation>>> {
+    pub(crate) fn find(&self, work: &mut Work<'_>) -> VerbResult<Option<Box<Conversation>>> {
         let is_named = |conversation: &Conversation| Reuse::of(conversation) == Some(*self);
         // One begun in this unit of work is not stored yet.
         let known = work
@@ -50,7 +50,7 @@ impl<'a> Reuse<'a> {
     }
 
     /// Registers a conversation under this key, replacing any other.
-    pub(crate) fn name(&self, work: &mut UnitOfWork<'_>, number: u64) {
+    pub(crate) fn name(&self, work: &mut Work<'_>, number: u64) {
         let record = Value::list(vec![Value::from(1u32), record::value(number)]);
         work.write(Change::Put(StoreName::Members, self.key(), record));
     }
@@ -62,7 +62,7 @@ pub(crate) fn named(record: &Value) -> Read<u64> {
 }
 
 /// Unregisters a dialog when its initiator ENDs.
-pub(crate) fn forget(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) {
+pub(crate) fn forget(work: &mut Work<'_>, conversation: &mut Conversation) {
     if let Some(key) = Reuse::of(conversation).map(|reuse| reuse.key()) {
         work.write(Change::Delete(StoreName::Members, key));
         conversation.reuse = None;

@@ -10,7 +10,7 @@ use crate::base::{Body, EndpointId, Error};
 use crate::model::message::{self, count};
 use crate::model::{Class, Row, Run};
 use crate::store::{Key, Range, StoreName};
-use crate::work::{ReadSet, UnitOfWork, VerbResult};
+use crate::work::{ReadSet, VerbResult, Work};
 
 /// Above every sequence number.
 pub(super) const END: u64 = 1 << 53;
@@ -20,7 +20,7 @@ pub(super) fn no_body(key: &Key) -> Error {
 }
 
 /// Copies one row of a run, with its body, to be stored elsewhere.
-pub(crate) fn copy_row(run: &Run, work: &mut UnitOfWork<'_>, index: usize) -> VerbResult<Row> {
+pub(crate) fn copy_row(run: &Run, work: &mut Work<'_>, index: usize) -> VerbResult<Row> {
     let value = match run.large_between(index, index + 1).next() {
         Some(_) => {
             let key = run.body_key(index);
@@ -34,7 +34,7 @@ pub(crate) fn copy_row(run: &Run, work: &mut UnitOfWork<'_>, index: usize) -> Ve
 
 /// Copies one unread row to be stored elsewhere. Also returns its sequence number and its run.
 pub(crate) fn read_row(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     id: EndpointId,
     class: Class,
     number: u64,
@@ -46,13 +46,13 @@ pub(crate) fn read_row(
 }
 
 /// The message id of an unread row. Does not read a large body.
-pub(crate) fn read_id(work: &mut UnitOfWork<'_>, id: EndpointId, (class, number): (Class, u64)) -> VerbResult<Rc<str>> {
+pub(crate) fn read_id(work: &mut Work<'_>, id: EndpointId, (class, number): (Class, u64)) -> VerbResult<Rc<str>> {
     let (run, index) = find_row(work, id, class, number)?;
     Ok(text(run.row_with(index, Body::none()).id))
 }
 
 /// The run of an unread row, and its index there.
-fn find_row(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, number: u64) -> VerbResult<(Rc<Run>, usize)> {
+fn find_row(work: &mut Work<'_>, id: EndpointId, class: Class, number: u64) -> VerbResult<(Rc<Run>, usize)> {
     let run = match class {
         Class::System => Rc::new(read_system(work, id, number)?),
         _ => read_runs(work, (id, Class::Received), number, 1)?
@@ -64,12 +64,7 @@ fn find_row(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, number: u64
 }
 
 /// Reads runs to receive as [`read_runs`] does, and caches them.
-pub(crate) fn cache_runs(
-    work: &mut UnitOfWork<'_>,
-    id: EndpointId,
-    from: u64,
-    limit: u64,
-) -> VerbResult<VecDeque<Rc<Run>>> {
+pub(crate) fn cache_runs(work: &mut Work<'_>, id: EndpointId, from: u64, limit: u64) -> VerbResult<VecDeque<Rc<Run>>> {
     let mut runs = read_runs(work, (id, Class::Received), from, limit)?;
     work.context.runs.put(runs.make_contiguous());
     Ok(runs)
@@ -82,7 +77,7 @@ pub(crate) fn want_runs(reads: &mut ReadSet, id: EndpointId, from: u64, limit: u
 
 /// Reads runs of a class, starting with the one that holds `from` and stopping before an unreadable one.
 pub(crate) fn read_runs(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     (id, class): (EndpointId, Class),
     from: u64,
     limit: u64,
@@ -91,17 +86,12 @@ pub(crate) fn read_runs(
 }
 
 /// Reads the runs that hold `rows` sent rows from number `from`, and at most one run's worth of rows more.
-pub(crate) fn read_sent(
-    work: &mut UnitOfWork<'_>,
-    id: EndpointId,
-    from: u64,
-    rows: u64,
-) -> VerbResult<VecDeque<Rc<Run>>> {
+pub(crate) fn read_sent(work: &mut Work<'_>, id: EndpointId, from: u64, rows: u64) -> VerbResult<VecDeque<Rc<Run>>> {
     let last = from + rows + message::count(message::RUN_ROWS);
     read_runs_in(work, message::keys_between(id, Class::Sent, from, last), rows)
 }
 
-fn read_runs_in(work: &mut UnitOfWork<'_>, range: Range, limit: u64) -> VerbResult<VecDeque<Rc<Run>>> {
+fn read_runs_in(work: &mut Work<'_>, range: Range, limit: u64) -> VerbResult<VecDeque<Rc<Run>>> {
     let records = work.get_range(StoreName::Messages, range.clone(), limit.to_u32())?;
     let runs: VecDeque<_> = records.iter().map_while(|record| Run::read(record).ok()).map(Rc::new).collect();
     if runs.is_empty() {
@@ -111,7 +101,7 @@ fn read_runs_in(work: &mut UnitOfWork<'_>, range: Range, limit: u64) -> VerbResu
     Ok(runs)
 }
 
-pub(super) fn read_system(work: &mut UnitOfWork<'_>, id: EndpointId, number: u64) -> VerbResult<Run> {
+pub(super) fn read_system(work: &mut Work<'_>, id: EndpointId, number: u64) -> VerbResult<Run> {
     let key = message::key(id, Class::System, number);
     let record = work
         .get(StoreName::Messages, key.clone())?

@@ -10,11 +10,11 @@ use crate::rules::dropped::{drop_rows, drop_stored};
 use crate::rules::local_delivery::{deliver, is_local};
 use crate::rules::remote::arriving;
 use crate::store::{Change, StoreName};
-use crate::work::{Pending, Purpose, UnitOfWork, VerbResult};
+use crate::work::{Pending, Purpose, VerbResult, Work};
 
 /// Sends rows on a conversation whose state allows it.
 pub(crate) fn send(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     mut conversation: Box<Conversation>,
     role: Role,
     rows: Vec<Row>,
@@ -54,7 +54,7 @@ pub(crate) fn send(
 
 /// Stores rows at the sender if its queue retains copies (status 3) or they must be transmitted. One row serves both.
 fn keep_copies(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     sequence: u64,
@@ -87,7 +87,7 @@ fn keep_copies(
 }
 
 /// Marks `added` stored rows as awaiting transmission to a service that is not in this broker.
-fn transmit(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, added: u64) -> VerbResult<()> {
+fn transmit(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, added: u64) -> VerbResult<()> {
     let now = work.now;
     let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
     let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
@@ -107,14 +107,14 @@ fn transmit(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Ro
 }
 
 /// Whether the peer ended or failed between a transaction's SEND and its commit. This does not fail the commit.
-pub(crate) fn is_late(work: &UnitOfWork<'_>, state: State) -> bool {
+pub(crate) fn is_late(work: &Work<'_>, state: State) -> bool {
     matches!(work.purpose, Purpose::CommitOf(_)) && matches!(state, State::DisconnectedInbound | State::Error)
 }
 
 /// Queues an endpoint's final row for the peer, if there is one. With `drops`, the rows still awaiting transmission are
 /// dropped, but their retained copies stay.
 pub(crate) fn append_last_word(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Option<Row>,
@@ -177,7 +177,7 @@ pub(crate) fn append_last_word(
 
 /// Changes an endpoint's state. DI and ER stop its transmission, except of a final Error; ER also drops parked rows.
 pub(crate) fn change_state(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     to: State,

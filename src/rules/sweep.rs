@@ -6,7 +6,7 @@ use crate::context::cache::DEAD;
 use crate::model::record::{self, float};
 use crate::model::{EndpointRecord, message};
 use crate::store::{Change, Key, StoreName};
-use crate::work::UnitOfWork;
+use crate::work::Work;
 
 /// The most runs that END deletes in its own commit.
 const MANY: u64 = 512;
@@ -16,7 +16,7 @@ pub(crate) fn key(side: EndpointId) -> Key {
 }
 
 /// Leaves an endpoint's runs to the sweeper. They are invisible meanwhile, because the endpoint is gone.
-fn later(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) {
+fn later(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord) {
     let record = vec![
         Value::from(1u32),
         record::value(id.number()),
@@ -29,7 +29,7 @@ fn later(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) {
 }
 
 /// Deletes all runs of an endpoint: now, or later if there are many.
-pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) {
+pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord) {
     if side.runs > MANY {
         later(work, id, side);
     } else if side.runs > 0 {
@@ -42,7 +42,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointR
 }
 
 /// Records the order range of deleted runs. The sweeper walks it, which makes Chromium drop their index entries.
-pub(crate) fn note(work: &UnitOfWork<'_>, service: u32, first_order: u64, last_order: u64, runs: u64) {
+pub(crate) fn note(work: &Work<'_>, service: u32, first_order: u64, last_order: u64, runs: u64) {
     if work.is_dry_run() {
         return;
     }

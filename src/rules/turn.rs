@@ -7,7 +7,7 @@ use crate::model::{EndpointRecord, InFlight};
 use crate::rules::consume::Consume;
 use crate::rules::{removal, replaced};
 use crate::work::change_set::Taken;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Begins or ends the wait of a transaction.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct SetWaiting {
 }
 
 impl SetWaiting {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         for consume in &self.received {
             self.check(work, consume)?;
         }
@@ -50,7 +50,7 @@ impl SetWaiting {
     }
 
     /// If this reader's receive stored no mark, another reader may have taken the lane over. That reader's mark stays.
-    fn is_marked_by_another(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> VerbResult<bool> {
+    fn is_marked_by_another(&self, work: &mut Work<'_>, id: EndpointId) -> VerbResult<bool> {
         let lane = work.conversation(id.conversation)?;
         let side = lane.as_ref().and_then(|lane| lane.side(id.role));
         Ok(side.is_some_and(|side| !self.owns(side) && side.rows_in_flight().next().is_some()))
@@ -60,7 +60,7 @@ impl SetWaiting {
         side.attempt_counts.in_flight.reader == self.reader
     }
 
-    fn check(&self, work: &mut UnitOfWork<'_>, consume: &Consume) -> VerbResult<()> {
+    fn check(&self, work: &mut Work<'_>, consume: &Consume) -> VerbResult<()> {
         let lane = work.conversation(consume.side.conversation)?;
         let side = lane.as_ref().and_then(|lane| lane.side(consume.side.role));
         if side.is_some_and(|side| (self.owns(side) || !self.is_marked) && consume.is_unread(side)) {

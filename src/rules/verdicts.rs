@@ -16,7 +16,7 @@ use crate::rules::recoverability::Recover;
 use crate::rules::removal::Marks;
 use crate::rules::run_reader::read_id;
 use crate::rules::{finish, replaced};
-use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// One message of a batch.
 #[derive(Clone, Debug)]
@@ -70,7 +70,7 @@ impl Verdicts {
         self.failures().any(|failed| Some(failed.id) == side && failed.failure.kind != FailureKind::Unrecoverable)
     }
 
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>, results: &[(Uuid, Body)]) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>, results: &[(Uuid, Body)]) -> VerbResult<()> {
         self.counted.take();
         // One read phase for all failed rows, instead of one for each.
         for_all(self.failures(), &mut |failed| pass_over(read_id(work, failed.id, failed.row), &mut None).map(drop))?;
@@ -85,7 +85,7 @@ impl Verdicts {
     }
 
     /// `items` are those of one endpoint.
-    fn end_in_order(&self, work: &mut UnitOfWork<'_>, items: &[Item], results: &[(Uuid, Body)]) -> VerbResult<()> {
+    fn end_in_order(&self, work: &mut Work<'_>, items: &[Item], results: &[(Uuid, Body)]) -> VerbResult<()> {
         let mut held_up = None;
         for item in items {
             match &item.failure {

@@ -15,7 +15,7 @@ use crate::rules::removal::{self, Marks};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::verbs::Verb;
-use crate::work::{Cached, ChangeSet, Purpose, ReadSet, UnitOfWork, VerbResult};
+use crate::work::{Cached, ChangeSet, Purpose, ReadSet, VerbResult, Work};
 
 /// Follows the cached receive order until it gets the lock of a group. Learning from the store that a group is held
 /// would cost one storage transaction per group.
@@ -114,7 +114,7 @@ impl Attempts {
         }
         let catalog = Rc::clone(&reader.catalog);
         let mut driver = Driver { catalog, ..Driver::new(reader.core, reader.tx, &mut reads, &mut changes) };
-        let begin = |work: &mut UnitOfWork<'_>| {
+        let begin = |work: &mut Work<'_>| {
             work.need(late.iter().map(|(late, _)| late.conversation), [])?;
             for (late, order) in late {
                 receive_order::correct(work, *late, *order)?;
@@ -137,7 +137,7 @@ impl Attempts {
         Ok(Some(Begun { queue, side, is_poison, notification: changes.notification, catalog }))
     }
 
-    fn count_begin(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> VerbResult<Option<Counted>> {
+    fn count_begin(&self, work: &mut Work<'_>, id: EndpointId) -> VerbResult<Option<Counted>> {
         let conversation = work.conversation(id.conversation)?;
         let Some(service) = conversation.and_then(|conversation| Some(conversation.side(id.role)?.service)) else {
             return Ok(None);

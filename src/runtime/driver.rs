@@ -9,7 +9,7 @@ use crate::rules::flush::flush;
 use crate::runtime::core::Core;
 use crate::runtime::{body_references, range_deletes};
 use crate::store::{StoreName, Tx};
-use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, UnitOfWork, VerbResult};
+use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult, Work};
 
 /// The object stores that views and dry runs read.
 pub(crate) const SCOPE: [StoreName; 8] = [
@@ -68,7 +68,7 @@ impl<'a> Driver<'a> {
     /// Runs a function as a dry run.
     pub(crate) fn look<T>(
         &mut self,
-        view: impl Fn(&mut UnitOfWork<'_>) -> VerbResult<T>,
+        view: impl Fn(&mut Work<'_>) -> VerbResult<T>,
     ) -> impl Future<Output = VerbResult<T>> {
         self.run(Purpose::DryRun(0), view)
     }
@@ -77,7 +77,7 @@ impl<'a> Driver<'a> {
     pub(crate) async fn run<T>(
         &mut self,
         purpose: Purpose,
-        verb: impl Fn(&mut UnitOfWork<'_>) -> VerbResult<T>,
+        verb: impl Fn(&mut Work<'_>) -> VerbResult<T>,
     ) -> VerbResult<T> {
         // A run that succeeds replaces this.
         let mut answer = Err(Interrupt::NeedsRead);
@@ -89,7 +89,7 @@ impl<'a> Driver<'a> {
     async fn repeat(
         &mut self,
         purpose: Purpose,
-        verb: &mut dyn FnMut(&mut UnitOfWork<'_>) -> VerbResult<()>,
+        verb: &mut dyn FnMut(&mut Work<'_>) -> VerbResult<()>,
     ) -> VerbResult<()> {
         if !self.reads.is_complete() {
             self.reads.fetch(self.tx, self.changes).await?;
@@ -99,7 +99,7 @@ impl<'a> Driver<'a> {
         loop {
             let mark = self.changes.mark();
             let catalog = Rc::clone(&self.catalog);
-            let mut work = UnitOfWork {
+            let mut work = Work {
                 context: self.core,
                 catalog,
                 is_fresh: self.is_fresh,

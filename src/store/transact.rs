@@ -154,12 +154,12 @@ struct Task<F, R> {
 }
 
 /// A [`Task`] without its types, so that [`run`] is compiled once.
-trait Work {
+trait Runnable {
     /// Resolves to whether the closure succeeded.
     fn start<'a>(&'a mut self, tx: &'a Tx) -> LocalBoxFuture<'a, bool>;
 }
 
-impl<T, E, F: AsyncFnOnce(&Tx) -> Result<T, E>> Work for Task<F, Result<T, E>> {
+impl<T, E, F: AsyncFnOnce(&Tx) -> Result<T, E>> Runnable for Task<F, Result<T, E>> {
     fn start<'a>(&'a mut self, tx: &'a Tx) -> LocalBoxFuture<'a, bool> {
         Box::pin(async move {
             let Some(work) = self.work.take() else { return false };
@@ -169,7 +169,7 @@ impl<T, E, F: AsyncFnOnce(&Tx) -> Result<T, E>> Work for Task<F, Result<T, E>> {
 }
 
 /// Commits if `work` succeeds. It rolls back if `work` fails, or leaves it unfinished at a foreign await.
-async fn run(store: &dyn Store, scope: &[StoreName], mode: Mode, work: &mut dyn Work) -> Result<()> {
+async fn run(store: &dyn Store, scope: &[StoreName], mode: Mode, work: &mut dyn Runnable) -> Result<()> {
     let session = store.begin(scope, mode).await?;
     session.expect_commit();
     let tx = Tx { session, changes: RefCell::default(), outstanding: Cell::new(0) };

@@ -11,15 +11,10 @@ use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
 use crate::store::{Change, Key, StoreName};
 use crate::verbs::errors;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// `ALTER QUEUE`: only the options that are given change.
-pub(crate) fn alter_queue(
-    work: &mut UnitOfWork<'_>,
-    name: &str,
-    options: &QueueOptions,
-    limits: Limits,
-) -> VerbResult<()> {
+pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOptions, limits: Limits) -> VerbResult<()> {
     // Flush earlier verbs first, so that no run is half in the queue and half held.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
@@ -51,7 +46,7 @@ pub(crate) fn alter_queue(
 }
 
 /// `ALTER SERVICE`: changes the contracts or the queue. Open conversations keep their contract.
-pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &ServiceChange) -> VerbResult<()> {
+pub(crate) fn alter_service(work: &mut Work<'_>, name: &str, change: &ServiceChange) -> VerbResult<()> {
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let before = work.look_up(|catalog| catalog.service(name))?;
@@ -82,11 +77,7 @@ pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &Serv
 
 /// The contracts that the service accepts afterwards. Adding one it has, or dropping one it lacks, does nothing, so an
 /// application can repeat the same alter at every start.
-fn contracts(
-    work: &mut UnitOfWork<'_>,
-    service: &ServiceDefinition,
-    change: &ServiceChange,
-) -> VerbResult<Vec<Rc<str>>> {
+fn contracts(work: &mut Work<'_>, service: &ServiceDefinition, change: &ServiceChange) -> VerbResult<Vec<Rc<str>>> {
     for contract in change.add_contracts.iter().chain(&change.drop_contracts) {
         work.look_up(|catalog| catalog.contract(contract))?;
     }
@@ -112,7 +103,7 @@ struct MovedEntries {
 }
 
 impl MovedEntries {
-    fn read(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> VerbResult<Self> {
+    fn read(work: &mut Work<'_>, service: &ServiceDefinition) -> VerbResult<Self> {
         let mut entries =
             work.read_range(StoreName::Turns, ReadyEntry::of_queue(service.queue), None, ReadyEntry::read)?;
         entries.retain(|entry| entry.service == service.number);
@@ -134,7 +125,7 @@ impl MovedEntries {
     /// switched off: only held rows and later arrivals wait (D12 in tests/conformance/behaviours.md).
     fn move_to(
         self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         service: u32,
         from: &QueueDefinition,
         to: &QueueDefinition,
@@ -174,17 +165,17 @@ impl MovedEntries {
     }
 }
 
-fn rekey(work: &mut UnitOfWork<'_>, old: Key, new: Key, entry: &ReadyEntry) {
+fn rekey(work: &mut Work<'_>, old: Key, new: Key, entry: &ReadyEntry) {
     work.write(Change::Delete(StoreName::Turns, old));
     work.write(Change::Put(StoreName::Turns, new, entry.record()));
 }
 
-fn held_entries(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Vec<HeldEntry>> {
+fn held_entries(work: &mut Work<'_>, queue: u32) -> VerbResult<Vec<HeldEntry>> {
     work.read_range(StoreName::Turns, HeldEntry::of_queue(queue), None, HeldEntry::read)
 }
 
 /// Releases the endpoints' held rows into their queue. No body is touched.
-fn release_held(work: &mut UnitOfWork<'_>, sides: Vec<EndpointId>) -> VerbResult<()> {
+fn release_held(work: &mut Work<'_>, sides: Vec<EndpointId>) -> VerbResult<()> {
     work.need(sides.iter().map(|side| side.conversation), [])?;
     for side in sides {
         if let Some(mut conversation) = work.conversation(side.conversation)? {

@@ -11,7 +11,7 @@ use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, MAX_NAME, Number,
 use crate::rules::membership;
 use crate::rules::reuse::Reuse;
 use crate::verbs::{Answer, errors};
-use crate::work::{Purpose, UnitOfWork, VerbResult};
+use crate::work::{Purpose, VerbResult, Work};
 
 /// The longest lifetime, in milliseconds: 2^31 − 1 seconds.
 const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
@@ -125,7 +125,7 @@ fn is_open(conversation: &Conversation) -> bool {
 
 impl Begun {
     /// Creates an initiator endpoint in state SO. The target is not looked up before the first SEND.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Answer> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
         let options = &self.options;
         let from = work.look_up(|catalog| catalog.service(&options.from))?;
         work.look_up(|catalog| catalog.contract(options.contract()))?;
@@ -157,12 +157,7 @@ impl Begun {
         Ok(Answer::Conversation(info))
     }
 
-    fn new_conversation(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        service: u32,
-        group: Option<Rc<str>>,
-    ) -> VerbResult<Conversation> {
+    fn new_conversation(&self, work: &mut Work<'_>, service: u32, group: Option<Rc<str>>) -> VerbResult<Conversation> {
         let options = &self.options;
         let lifetime = match options.lifetime {
             Some(lifetime) => Some((work.now + lifetime, Some(work.claim(Number::Stamp, 1)?))),
@@ -194,7 +189,7 @@ impl Begun {
     }
 
     /// Returns the open dialog. In a transaction's commit that is a conflict: the caller was already given another handle.
-    fn reuse(&self, work: &UnitOfWork<'_>, open: &Conversation) -> VerbResult<Answer> {
+    fn reuse(&self, work: &Work<'_>, open: &Conversation) -> VerbResult<Answer> {
         if let Purpose::CommitOf(_) = work.purpose {
             let reuse = self.options.reuse.as_deref().unwrap_or_default();
             return work.reject(errors::reuse_conflict(reuse, &open.handle(Role::Initiator)));
@@ -203,7 +198,7 @@ impl Begun {
     }
 
     /// The explicit group that the conversation joins, if any.
-    fn group(&self, work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<Option<Rc<str>>> {
+    fn group(&self, work: &mut Work<'_>, service: u32) -> VerbResult<Option<Rc<str>>> {
         let group: Rc<str> = if let Some(related) = &self.options.related_conversation {
             let (conversation, role) = work.endpoint(related)?;
             conversation.group(role)
@@ -223,7 +218,7 @@ impl Begun {
 
     /// The conversation's own group becomes explicit if it has a member already. That happens when the transaction
     /// revealed the group's id and another dialog was begun in it before the commit.
-    fn own_group(&self, work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<Option<Rc<str>>> {
+    fn own_group(&self, work: &mut Work<'_>, service: u32) -> VerbResult<Option<Rc<str>>> {
         if !matches!(work.purpose, Purpose::CommitOf(_)) {
             return Ok(None);
         }
@@ -237,7 +232,7 @@ impl Begun {
     }
 
     /// Fails if a group was created with the id that is reserved for the target's group.
-    fn target_group(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn target_group(&self, work: &mut Work<'_>) -> VerbResult<()> {
         if !matches!(work.purpose, Purpose::CommitOf(_)) {
             return Ok(());
         }
@@ -255,7 +250,7 @@ impl Begun {
     /// Prepares a member's group for the new conversation, which must be of the same service.
     fn join(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         group: &Rc<str>,
         (conversation, role): (Box<Conversation>, Role),
         service: u32,

@@ -15,7 +15,7 @@ use crate::rules::finish;
 use crate::store::{Change, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::errors;
-use crate::work::{Purpose, UnitOfWork, VerbResult};
+use crate::work::{Purpose, VerbResult, Work};
 
 /// Cancels a delayed message.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Cancel {
     }
 
     /// Returns whether the message was found.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         let Some(found) = find(work, &self.id)? else {
             return match Uuid::try_parse(&self.id) {
                 Ok(id) if change::cancel(work, id)? => Ok(true),
@@ -92,7 +92,7 @@ impl Reschedule {
     }
 
     /// Returns whether the message was found.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         let Some(found) = find(work, &self.id)? else {
             return if handoff::is_in_store(work, &self.id)? {
                 is_handed_over(work, &self.id)
@@ -118,13 +118,13 @@ impl Reschedule {
 }
 
 /// The result for a missing message: false, or a conflict in the commit of a transaction that had found it.
-pub(crate) fn is_gone(work: &UnitOfWork<'_>, id: &str) -> VerbResult<bool> {
+pub(crate) fn is_gone(work: &Work<'_>, id: &str) -> VerbResult<bool> {
     let is_commit = matches!(work.purpose, Purpose::CommitOf(_));
     if is_commit { Err(errors::delayed_is_gone(work, id).into()) } else { Ok(false) }
 }
 
 /// The same for a message that has moved from the handoff into the custom store.
-fn is_handed_over(work: &UnitOfWork<'_>, id: &str) -> VerbResult<bool> {
+fn is_handed_over(work: &Work<'_>, id: &str) -> VerbResult<bool> {
     let is_commit = matches!(work.purpose, Purpose::CommitOf(_));
     if is_commit { Err(errors::delayed_was_handed_over(work, id).into()) } else { Ok(false) }
 }

@@ -10,14 +10,14 @@ use crate::rules::dropped::drop_stored;
 use crate::rules::membership;
 use crate::rules::remote::closed;
 use crate::verbs::{End, EndError, EndOptions, errors};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// The code of the Error that the peers get.
 const SERVICE_DROPPED: f64 = -8_470.0;
 
 /// `DROP SERVICE`: ENDs the service's endpoints with an error, discarding their rows, and removes it. Nothing is
 /// archived: to archive, END the conversations first.
-pub(crate) fn drop_service(work: &mut UnitOfWork<'_>, name: &str) -> VerbResult<()> {
+pub(crate) fn drop_service(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let service = work.look_up(|catalog| catalog.service(name))?;
@@ -39,7 +39,7 @@ pub(crate) fn drop_service(work: &mut UnitOfWork<'_>, name: &str) -> VerbResult<
 }
 
 /// `DROP QUEUE`, and its own service with it.
-pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> VerbResult<()> {
+pub(crate) fn drop_queue(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let queue = work.look_up(|catalog| catalog.queue(name))?;
@@ -79,7 +79,7 @@ pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> VerbResult<()
 }
 
 /// Removes endpoints in state CD now. Their conversation ids are remembered separately.
-fn remove_closed(work: &mut UnitOfWork<'_>, sides: &[EndpointId]) -> VerbResult<()> {
+fn remove_closed(work: &mut Work<'_>, sides: &[EndpointId]) -> VerbResult<()> {
     for id in sides {
         let conversation = work.conversation(id.conversation)?;
         let is_closed = |found: &Conversation| found.side(id.role).is_some_and(|side| side.state == State::Closed);
@@ -92,7 +92,7 @@ fn remove_closed(work: &mut UnitOfWork<'_>, sides: &[EndpointId]) -> VerbResult<
 }
 
 /// A service that a priority rule names can't be dropped.
-fn check_no_priority(work: &UnitOfWork<'_>, name: &str) -> Result<()> {
+fn check_no_priority(work: &Work<'_>, name: &str) -> Result<()> {
     let names = |service: &Option<Rc<str>>| service.as_deref() == Some(name);
     let rule =
         work.catalog.priorities.iter().find(|(_, rule)| names(&rule.local_service) || names(&rule.remote_service));
@@ -100,7 +100,7 @@ fn check_no_priority(work: &UnitOfWork<'_>, name: &str) -> Result<()> {
 }
 
 /// Returns the service's endpoints once all their groups are locked and all that END needs is read: the drop is all or nothing.
-fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> VerbResult<Vec<EndpointId>> {
+fn sides_to_end(work: &mut Work<'_>, service: &ServiceDefinition) -> VerbResult<Vec<EndpointId>> {
     let sides = work.sides_of(service.number)?;
     let queues: Vec<u32> = work.catalog.queues.values().map(|queue| queue.number).collect();
     work.need(sides.iter().map(|side| side.conversation), queues)?;
@@ -123,7 +123,7 @@ fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> VerbR
 }
 
 /// END WITH ERROR. An endpoint that has already ended is left to finish notifying its peer.
-fn end(work: &mut UnitOfWork<'_>, side: EndpointId, service: &str) -> VerbResult<()> {
+fn end(work: &mut Work<'_>, side: EndpointId, service: &str) -> VerbResult<()> {
     let conversation = work.conversation(side.conversation)?;
     let Some(conversation) =
         conversation.filter(|conversation| conversation.side(side.role).is_some_and(|side| side.state.may_end()))
@@ -143,7 +143,7 @@ fn end(work: &mut UnitOfWork<'_>, side: EndpointId, service: &str) -> VerbResult
 
 /// An endpoint whose last messages are undelivered outlives its service in state DO. The queue's own service takes it over.
 fn leave_to_queue(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     service: &ServiceDefinition,
     queue: &QueueDefinition,
     sides: &[EndpointId],

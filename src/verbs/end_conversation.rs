@@ -16,7 +16,7 @@ use crate::rules::{archive, arrival, finish, poison, recoverability, reuse, swee
 use crate::store::{Change, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::verbs::errors;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The longest description of an error, in code points.
 const MAX_DESCRIPTION: usize = 3_000;
@@ -88,7 +88,7 @@ impl EndOptions {
 
 impl End {
     /// Deletes every row of the endpoint, read or not. The peer is notified, unless it has ended first or this is WITH CLEANUP.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<EndResult> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<EndResult> {
         let cleanup = self.options.cleanup;
         let (mut conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
@@ -113,13 +113,7 @@ impl End {
     }
 
     /// Copies the endpoint's rows to the archive, if the call or the queue asks for that. Returns how many.
-    fn archive(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        conversation: &Conversation,
-        role: Role,
-        service: u32,
-    ) -> VerbResult<u64> {
+    fn archive(&self, work: &mut Work<'_>, conversation: &Conversation, role: Role, service: u32) -> VerbResult<u64> {
         let queue = work.queue_of(service)?;
         if !self.options.archive.unwrap_or(queue.archive) {
             return Ok(0);
@@ -129,7 +123,7 @@ impl End {
 
     fn drop_undeliverable(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         conversation: &mut Conversation,
         role: Role,
         side: &EndpointRecord,
@@ -150,7 +144,7 @@ impl End {
     /// Drops what can no longer arrive, and sends the EndDialog or Error. `side` is the endpoint as it was before END.
     fn notify_peer(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         conversation: &mut Conversation,
         role: Role,
         side: &EndpointRecord,
@@ -186,7 +180,7 @@ impl End {
     /// Closes the endpoint, or leaves it in state DO until its last messages have arrived.
     fn close(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         conversation: &mut Conversation,
         role: Role,
         outbound: Outbound,
@@ -203,7 +197,7 @@ impl End {
         Ok(())
     }
 
-    fn last_row(&self, work: &UnitOfWork<'_>) -> Row {
+    fn last_row(&self, work: &Work<'_>) -> Row {
         match &self.options.error {
             Some(error) => arrival::error_row(work, error.code, &error.description),
             None => arrival::system_row(work, system::END_DIALOG, Body::none()),
@@ -222,7 +216,7 @@ impl End {
 
 /// Cancels the endpoint's timers, retries and delayed messages. Returns how many messages END discards, unread rows included.
 fn discard_pending(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     side: &EndpointRecord,
@@ -243,7 +237,7 @@ fn discard_pending(
 
 /// Removes the endpoint's unread and retained rows from its queue. Rows that await transmission stay.
 fn remove_rows(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     side: &EndpointRecord,
@@ -272,7 +266,7 @@ fn remove_rows(
     Ok(())
 }
 
-fn remove_runs(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord, transmits: bool) {
+fn remove_runs(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord, transmits: bool) {
     if transmits {
         let others = [Class::System, Class::Received].map(|class| (class, side.next_expected.max(side.next_system)));
         let parked = side.ahead.parked.last().map(|last| (Class::Parked, last.to));
@@ -292,7 +286,7 @@ fn remove_runs(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord,
 
 /// Drops this endpoint's messages that are held because the peer's queue is off. Rows that the broker made for the peer
 /// itself (`own`: a DialogTimer, the Error of a lifetime) stay.
-fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, peer: Role, reason: &str) -> VerbResult<()> {
+fn drop_held(work: &mut Work<'_>, conversation: &mut Conversation, peer: Role, reason: &str) -> VerbResult<()> {
     let id = conversation.id_of(peer);
     let Some(side) = conversation.side_mut(peer).as_mut() else { return Ok(()) };
     let dropped = side.held_from_far();

@@ -10,11 +10,11 @@ use crate::model::{AttemptCounts, Class, Conversation, Due, EndpointRecord, Retr
 use crate::rules::{lane, membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_conversation::EndResult;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Deletes the received rows and the timers. With `all` (WITH CLEANUP) it deletes the unread rows too.
 pub(crate) fn end_lane(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     mut conversation: Box<Conversation>,
     archived: u64,
     all: bool,
@@ -99,12 +99,7 @@ pub(crate) fn end_lane(
 }
 
 /// Deletes the runs below the cursor, and every DialogTimer. The run that contains the cursor stays until it is fully received.
-fn delete_received(
-    work: &mut UnitOfWork<'_>,
-    conversation: &Conversation,
-    side: &EndpointRecord,
-    returned: &[SystemRow],
-) {
+fn delete_received(work: &mut Work<'_>, conversation: &Conversation, side: &EndpointRecord, returned: &[SystemRow]) {
     let id = conversation.id_of(ROLE);
     let mut stretches = vec![(Class::Received, 0, side.cursor)];
     let mut from = 0;

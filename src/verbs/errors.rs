@@ -3,7 +3,7 @@
 use crate::base::{Error, ErrorCode, Role};
 use crate::model::record::float;
 use crate::model::{Conversation, QueueDefinition, SentBy, State};
-use crate::work::UnitOfWork;
+use crate::work::Work;
 
 // ── the state of an endpoint ──
 
@@ -196,22 +196,22 @@ pub(super) fn invalid_end_error(argument: &str, number: u16, problem: &str) -> E
 
 // ── delayed messages ──
 
-pub(super) fn delayed_is_gone(work: &UnitOfWork<'_>, id: &str) -> Error {
+pub(super) fn delayed_is_gone(work: &Work<'_>, id: &str) -> Error {
     let text = format!(
         "The delayed message {id} was delivered or cancelled before the transaction committed. Run the transaction again: it sees what is there now."
     );
     delayed_conflict(work, text, id)
 }
 
-pub(super) fn delayed_was_handed_over(work: &UnitOfWork<'_>, id: &str) -> Error {
+pub(super) fn delayed_was_handed_over(work: &Work<'_>, id: &str) -> Error {
     let text = format!(
         "The delayed message {id} was handed over to the delayed message store before the transaction committed. Run the transaction again: it is found there now."
     );
     delayed_conflict(work, text, id)
 }
 
-/// Has the detail `at` already, before `messageId`: do not pass it to `UnitOfWork::reject`.
-fn delayed_conflict(work: &UnitOfWork<'_>, text: String, id: &str) -> Error {
+/// Has the detail `at` already, before `messageId`: do not pass it to `Work::reject`.
+fn delayed_conflict(work: &Work<'_>, text: String, id: &str) -> Error {
     work.at_commit(Error::new(ErrorCode::Conflict, text)).with("messageId", id)
 }
 

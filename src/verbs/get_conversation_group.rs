@@ -4,11 +4,11 @@ use std::rc::Rc;
 
 use crate::rules::receive_order::ReceiveOrder;
 use crate::verbs::receive::receivable;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Finds the next group that has ready rows and is not held, not even by this transaction. The transaction holds it
 /// from here on. No message is read, and nothing is written.
-pub(crate) fn get_conversation_group(work: &mut UnitOfWork<'_>, name: &str) -> VerbResult<Option<Rc<str>>> {
+pub(crate) fn get_conversation_group(work: &mut Work<'_>, name: &str) -> VerbResult<Option<Rc<str>>> {
     let queue = work.look_up(|catalog| catalog.queue(name))?;
     receivable(work, &queue)?;
     let mut order = ReceiveOrder::of(queue.number).of_others();

@@ -6,7 +6,7 @@ use crate::base::{Body, Role};
 use crate::model::Conversation;
 use crate::rules::membership;
 use crate::verbs::errors;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// A group, by its id or by the handle of a conversation in it.
 pub(crate) struct GroupState<'a>(pub(crate) &'a Rc<str>);
@@ -21,7 +21,7 @@ pub(crate) struct StateRead {
 impl StateRead {
     /// Fails the commit if the state has changed since it was read. The group's lock does not rule that out: it may
     /// have been lost or never granted, and an acknowledgement removes a group without taking it.
-    pub(crate) fn check(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn check(&self, work: &mut Work<'_>) -> VerbResult<()> {
         if membership::state_revision(work, &self.group)? == self.revision {
             return Ok(());
         }
@@ -31,7 +31,7 @@ impl StateRead {
 
 impl GroupState<'_> {
     /// Returns the state (`None` if it was never set), and its revision unless this unit of work has set it.
-    pub(crate) fn get(&self, work: &mut UnitOfWork<'_>) -> VerbResult<(Option<Body>, Option<StateRead>)> {
+    pub(crate) fn get(&self, work: &mut Work<'_>) -> VerbResult<(Option<Body>, Option<StateRead>)> {
         let (group, ..) = self.locked(work)?;
         let state = membership::state(work, &group)?;
         if work.changes.group_states.contains_key(&group) {
@@ -42,7 +42,7 @@ impl GroupState<'_> {
     }
 
     /// Sets the state. It is deleted with the group's last conversation.
-    pub(crate) fn set(&self, work: &mut UnitOfWork<'_>, state: &Body) -> VerbResult<()> {
+    pub(crate) fn set(&self, work: &mut Work<'_>, state: &Body) -> VerbResult<()> {
         let (group, mut conversation, role) = self.locked(work)?;
         // A dry run stores nothing, so it needs no revision.
         let revision = if work.is_dry_run() { 0 } else { membership::state_revision(work, &group)? };
@@ -56,7 +56,7 @@ impl GroupState<'_> {
         Ok(())
     }
 
-    fn locked(&self, work: &mut UnitOfWork<'_>) -> VerbResult<(Rc<str>, Box<Conversation>, Role)> {
+    fn locked(&self, work: &mut Work<'_>) -> VerbResult<(Rc<str>, Box<Conversation>, Role)> {
         let member = match work.find(self.0)? {
             Some(member) => Some(member),
             None => membership::any_member(work, &self.0.to_ascii_lowercase())?,

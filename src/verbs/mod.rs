@@ -2,9 +2,9 @@
 //! A verb reads like its specification: the preconditions in order, each with its error from `errors.rs`, then the
 //! effects. Its `check` validates the arguments without reading anything.
 //!
-//! A verb is a synchronous function over a [`UnitOfWork`]. When it lacks a record or a lock it is interrupted, undone and
+//! A verb is a synchronous function over a [`Work`]. When it lacks a record or a lock it is interrupted, undone and
 //! run again from its first line. So it changes stored state only through the unit of work, and ids that a transaction has
-//! shown to its caller are made beforehand. A verb that scans the store starts with [`UnitOfWork::after_others`], so that
+//! shown to its caller are made beforehand. A verb that scans the store starts with [`Work::after_others`], so that
 //! it sees the earlier verbs of its batch. This folder must not await, and must not use `runtime` or any layer above it.
 
 pub(crate) mod alter;
@@ -82,7 +82,7 @@ use crate::verbs::receive::{Received, Span, check_timeout, receive};
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::redrive::Redriven;
 use crate::verbs::relay::{Relay, RelayAnswer, Staged};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
 #[derive(Debug)]
@@ -197,7 +197,7 @@ impl Verb {
         }
     }
 
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Answer> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
         match self {
             Self::All(verbs, closings) => {
                 if work.context.gate.closings() != *closings {
@@ -218,7 +218,7 @@ impl Verb {
         }
     }
 
-    fn run_one(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Answer> {
+    fn run_one(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
         let answer = self.answer(work)?;
         if !matches!(answer, Answer::More(_)) {
             finish::settle(work)?;
@@ -226,7 +226,7 @@ impl Verb {
         Ok(answer)
     }
 
-    fn answer(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Answer> {
+    fn answer(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
         match self {
             Self::BeginDialog(begun) => begun.run(work),
             Self::Send(send) => send.run(work).map(|ids| ids.map_or(Answer::Done, Answer::Delayed)),

@@ -7,7 +7,7 @@ use crate::base::{Error, Result, Role};
 use crate::model::Conversation;
 use crate::rules::membership;
 use crate::verbs::errors;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Where a conversation is moved to.
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ impl Move {
 
     /// Moves the endpoint, with its unread rows, into the group. The peer is not notified. Returns the move with its
     /// destination resolved: a name that was a conversation's handle must still be one at the commit.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Self> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Self> {
         let (conversation, role) = work.endpoint(&self.handle)?;
         let Some(side) = conversation.side(role) else { return Err(work.not_found(&self.handle).into()) };
         let (understood, (to, member)) = self.find(work)?;
@@ -74,7 +74,7 @@ impl Move {
         Ok(understood)
     }
 
-    fn find(&self, work: &mut UnitOfWork<'_>) -> VerbResult<(Self, Found)> {
+    fn find(&self, work: &mut Work<'_>) -> VerbResult<(Self, Found)> {
         let (name, found) = match &self.to {
             Destination::Conversation(handle) => (handle, Some(work.endpoint(handle)?)),
             Destination::Named(name) => (name, work.find(name)?),
@@ -94,13 +94,7 @@ impl Move {
 }
 
 /// A group belongs to one service, and so to one queue.
-fn check_service(
-    work: &mut UnitOfWork<'_>,
-    service: u32,
-    group: &str,
-    member: &Conversation,
-    role: Role,
-) -> VerbResult<()> {
+fn check_service(work: &mut Work<'_>, service: u32, group: &str, member: &Conversation, role: Role) -> VerbResult<()> {
     let Some(other) = member.side(role).map(|side| side.service).filter(|other| *other != service) else {
         return Ok(());
     };

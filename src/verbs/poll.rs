@@ -15,7 +15,7 @@ use crate::rules::send::change_state;
 use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, outcomes, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::verbs::{Answer, Verb};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// One batch of due work.
 #[derive(Debug)]
@@ -65,7 +65,7 @@ struct Found {
 
 impl Poll {
     /// Earliest first. The commit that deletes a due row also does its work, so it happens once, however many contexts poll.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Polled> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Polled> {
         work.after_others()?;
         let Found { keys, delayed, clock_was_set_back } = self.find_work(work)?;
         if clock_was_set_back {
@@ -92,7 +92,7 @@ impl Poll {
         Ok(polled)
     }
 
-    fn find_work(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Found> {
+    fn find_work(&self, work: &mut Work<'_>) -> VerbResult<Found> {
         // Request all reads before the first `?`, so that they share one read phase.
         let keys = match &self.which {
             Which::All => self.read_page(work, Range::all()),
@@ -110,7 +110,7 @@ impl Poll {
     /// The rows of this batch, and when the first one after them is due.
     fn select_rows(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         mut keys: Vec<Value>,
         delayed: Option<&DueMessages>,
     ) -> VerbResult<(Vec<Due>, Option<Instant>)> {
@@ -132,7 +132,7 @@ impl Poll {
         Ok((rows, next))
     }
 
-    fn dispatch(&self, work: &mut UnitOfWork<'_>, delayed: DueMessages) -> VerbResult<u64> {
+    fn dispatch(&self, work: &mut Work<'_>, delayed: DueMessages) -> VerbResult<u64> {
         match &self.which {
             Which::Delayed(Some(error)) => delayed.refuse(work, error),
             _ => delayed.dispatch(work),
@@ -144,7 +144,7 @@ impl Poll {
     }
 
     /// Reads one key beyond the limit, which tells when to poll next.
-    fn read_page(&self, work: &mut UnitOfWork<'_>, range: Range) -> VerbResult<Vec<Value>> {
+    fn read_page(&self, work: &mut Work<'_>, range: Range) -> VerbResult<Vec<Value>> {
         Ok(work.get_keys(StoreName::Due, range, Some(self.limit() + 1))?.to_vec())
     }
 
@@ -157,7 +157,7 @@ impl Poll {
 }
 
 /// Checks a page of waits after the clock was set back. Work that this makes due is left to the next poll.
-pub(super) fn shorten_waits(work: &mut UnitOfWork<'_>, scan: &Scan) -> VerbResult<Answer> {
+pub(super) fn shorten_waits(work: &mut Work<'_>, scan: &Scan) -> VerbResult<Answer> {
     work.after_others()?;
     Ok(match scan.page(work)? {
         Some(rest) if rest.shares_commit() => Answer::More(Rc::new(Verb::ShortenWaits(rest))),
@@ -166,7 +166,7 @@ pub(super) fn shorten_waits(work: &mut UnitOfWork<'_>, scan: &Scan) -> VerbResul
 }
 
 /// Deletes a due row and does its work. Only a timer has a `body`.
-fn run_row(work: &mut UnitOfWork<'_>, due: &Due, body: Option<Body>, polled: &mut Polled) -> VerbResult<()> {
+fn run_row(work: &mut Work<'_>, due: &Due, body: Option<Body>, polled: &mut Polled) -> VerbResult<()> {
     work.drop_timer(due, body.as_ref().is_some_and(Body::is_large));
     if let Some(body) = body {
         polled.moved += fire_timer(work, due, body)?;
@@ -192,14 +192,14 @@ fn run_row(work: &mut UnitOfWork<'_>, due: &Due, body: Option<Body>, polled: &mu
 }
 
 /// Reads the rows' conversations and timer bodies in one phase. Returns the bodies.
-fn read_records(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<Vec<Option<Body>>> {
+fn read_records(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<Vec<Option<Body>>> {
     let bodies = read_bodies(work, rows);
     work.need(rows.iter().filter_map(Due::conversation), [])?;
     bodies
 }
 
 /// The bodies of the timers among the rows.
-fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<Vec<Option<Body>>> {
+fn read_bodies(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<Vec<Option<Body>>> {
     let mut bodies = Vec::with_capacity(rows.len());
     let mut is_missing = false;
     for due in rows {
@@ -220,7 +220,7 @@ fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<Vec<Option
 }
 
 /// Fires a timer: enqueues a DialogTimer for its endpoint.
-fn fire_timer(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> VerbResult<u64> {
+fn fire_timer(work: &mut Work<'_>, due: &Due, body: Body) -> VerbResult<u64> {
     let countdown = work.get(StoreName::Due, due.key())?.as_ref().and_then(timer_countdown);
     if let Some(original) = countdown.and_then(|countdown| countdown.restored(due.at, work.now)) {
         return clock_skew::move_timer(work, due, &body, original).map(|()| 0);
@@ -239,7 +239,7 @@ fn fire_timer(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> VerbResult<u6
 }
 
 /// Marks the queue as changed, so that the flush drops its retained rows that are too old.
-fn age_retained(work: &mut UnitOfWork<'_>, due: &Due) -> VerbResult<()> {
+fn age_retained(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
     let queue = work.catalog.queues.values().find(|queue| u64::from(queue.number) == due.number).cloned();
     // An unknown queue may be new. Reading any queue record detects a stale catalog.
     let number = queue.map_or(FIRST_QUEUE, |queue| queue.number);
@@ -251,7 +251,7 @@ fn age_retained(work: &mut UnitOfWork<'_>, due: &Due) -> VerbResult<()> {
 }
 
 /// Ends a lifetime: both endpoints get an Error, can't send any more, and still have to END.
-fn end_lifetime(work: &mut UnitOfWork<'_>, due: &Due) -> VerbResult<u64> {
+fn end_lifetime(work: &mut Work<'_>, due: &Due) -> VerbResult<u64> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(0) };
     if conversation.lifetime != Some((due.at, Some(due.stamp))) {
         return Ok(0);

@@ -13,7 +13,7 @@ use crate::rules::poison::UNFINISHED;
 use crate::verbs::errors;
 use crate::verbs::receive_batch::{self, Reservation};
 use crate::verbs::receive_selection::select;
-use crate::work::{ChangeSet, UnitOfWork, VerbResult};
+use crate::work::{ChangeSet, VerbResult, Work};
 
 /// The options of RECEIVE.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -74,12 +74,7 @@ pub(crate) struct Received {
 
 /// Reads ready rows. An empty `name` means the queue of `options.conversation`. The conversations of a group
 /// come by descending priority; in each, DialogTimers come first, then the Error, then the rest by sequence number.
-pub(crate) fn receive(
-    work: &mut UnitOfWork<'_>,
-    name: &str,
-    options: &ReceiveOptions,
-    span: &Span,
-) -> VerbResult<Received> {
+pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions, span: &Span) -> VerbResult<Received> {
     work.after_others()?;
     let queue = find_queue(work, name, options)?;
     let mut received = select_rows(work, &queue, options, span)?;
@@ -94,7 +89,7 @@ pub(crate) fn receive(
 }
 
 /// The queue to receive from, unless it is off for this caller.
-fn find_queue(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOptions) -> VerbResult<QueueDefinition> {
+fn find_queue(work: &mut Work<'_>, name: &str, options: &ReceiveOptions) -> VerbResult<QueueDefinition> {
     let queue = match (name, &options.conversation) {
         ("", Some(handle)) => own_queue(work, handle)?,
         _ => work.look_up(|catalog| catalog.queue(name))?,
@@ -107,7 +102,7 @@ fn find_queue(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOptions) -
 }
 
 fn select_rows(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     queue: &QueueDefinition,
     options: &ReceiveOptions,
     span: &Span,
@@ -121,13 +116,13 @@ fn select_rows(
 }
 
 /// Refuses a queue that is off.
-pub(crate) fn receivable(work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> VerbResult<()> {
+pub(crate) fn receivable(work: &mut Work<'_>, queue: &QueueDefinition) -> VerbResult<()> {
     work.queue(queue.number)?;
     if queue.receive_enabled { Ok(()) } else { Err(errors::queue_is_off(&queue.name).into()) }
 }
 
 /// Adds the history of earlier attempts, for a handler. The records have been read already.
-fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> VerbResult<()> {
+fn add_history(work: &mut Work<'_>, queue: &QueueDefinition, received: &mut Received) -> VerbResult<()> {
     let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first()) else { return Ok(()) };
     let conversation = work.stored(consume.side.conversation)?;
     let was_begun = conversation
@@ -148,7 +143,7 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
 }
 
 /// Adds what a handler needs to judge its attempt: earlier failures, outages, and which rows may have been applied.
-fn add_precedents(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> VerbResult<()> {
+fn add_precedents(work: &mut Work<'_>, queue: &QueueDefinition, received: &mut Received) -> VerbResult<()> {
     let mut precedents = Precedents::default();
     let mut index = 0;
     for rows in &received.rows {
@@ -185,7 +180,7 @@ pub(crate) fn note_received(changes: &mut ChangeSet, consumes: &[Consume]) {
     }
 }
 
-fn own_queue(work: &mut UnitOfWork<'_>, handle: &str) -> VerbResult<QueueDefinition> {
+fn own_queue(work: &mut Work<'_>, handle: &str) -> VerbResult<QueueDefinition> {
     let (conversation, role) = work.endpoint(handle)?;
     match conversation.side(role).map(|side| side.service) {
         Some(service) => work.queue_of(service),

@@ -12,7 +12,7 @@ use crate::rules::message_reader::{Allowance, ROWS, read_rows, ready_count};
 use crate::rules::receive_order::{ReceiveOrder, ready_members};
 use crate::verbs::receive::Received;
 use crate::verbs::receive_selection::{first_ready, note_passed_over};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{Interrupt, VerbResult, Work, for_all, pass_over};
 
 /// The most body bytes of a batch, which is also what nginx accepts by default. A larger message goes alone.
 const BYTES: f64 = 1_048_576.0;
@@ -25,7 +25,7 @@ pub(crate) struct Reservation {
 }
 
 /// Locks and reads the first ready rows of a queue.
-pub(super) fn next(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u64>) -> VerbResult<Received> {
+pub(super) fn next(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>) -> VerbResult<Received> {
     let mut plan = Plan::new(top);
     let mut order = ReceiveOrder::of(queue.number);
     // Twice as many entries as it needs: the others say which locks to request for the next batch.
@@ -47,12 +47,7 @@ pub(super) fn next(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Opti
     Ok(received)
 }
 
-fn choose(
-    work: &mut UnitOfWork<'_>,
-    queue: &QueueDefinition,
-    order: &mut ReceiveOrder,
-    plan: &mut Plan,
-) -> VerbResult<()> {
+fn choose(work: &mut Work<'_>, queue: &QueueDefinition, order: &mut ReceiveOrder, plan: &mut Plan) -> VerbResult<()> {
     while plan.room > 0
         && let Some(entry) = order.next(work)?
     {
@@ -78,7 +73,7 @@ fn choose(
 }
 
 /// Reads the first rows of a failed batch that are still ready, and borrows their groups from the reservation.
-pub(super) fn part(work: &mut UnitOfWork<'_>, reservation: &Reservation, top: Option<u64>) -> VerbResult<Received> {
+pub(super) fn part(work: &mut Work<'_>, reservation: &Reservation, top: Option<u64>) -> VerbResult<Received> {
     let (mut plan, mut problem) = (Plan::new(top), None);
     work.need(reservation.consumes.iter().map(|consume| consume.side.conversation), [])?;
     for consumes in reservation.consumes.chunk_by(|one, other| one.side == other.side) {
@@ -134,7 +129,7 @@ impl Plan {
     }
 
     /// The transaction holds the groups of the returned rows from here on.
-    fn read(&self, work: &mut UnitOfWork<'_>, problem: &mut Option<Error>) -> VerbResult<Received> {
+    fn read(&self, work: &mut Work<'_>, problem: &mut Option<Error>) -> VerbResult<Received> {
         work.request_locks(self.shares.iter().map(|share| &share.group))?;
         let (mut received, mut allowance) = (Received::default(), Allowance::of_bytes(BYTES));
         for_all(self.shares.iter(), &mut |Share { conversation, id, rows, .. }| {

@@ -16,7 +16,7 @@ use crate::rules::receive_order::ReceiveOrder;
 use crate::rules::{removal, run_reader};
 use crate::verbs::receive::{ReceiveOptions, Received, Span, receive};
 use crate::work::change_set::Taken;
-use crate::work::{ReadSet, UnitOfWork, VerbResult, pass_over};
+use crate::work::{ReadSet, VerbResult, Work, pass_over};
 
 /// The first receive of a transaction that follows another.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub(crate) struct ReceiveNext {
 }
 
 impl ReceiveNext {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Received> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Received> {
         // A reader whose commit fails has to deal with that message first.
         if self.after.get().is_some_and(|previous| !work.context.locks.is_committing(previous)) {
             return Ok(Received::default());
@@ -135,7 +135,7 @@ impl Forecast {
     }
 
     /// Caches the runs that [`Self::prefetch`] has requested, and more of the ready index if it is running out.
-    pub(crate) fn read_ahead(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn read_ahead(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let version = work.queue(self.queue)?.index_version;
         let head = work.context.heads.get(self.queue, version);
         if !head.is_some_and(|head| head.is_complete || head.entries.len() > self.entries) {

@@ -7,11 +7,11 @@ use crate::rules::message_reader::{Allowance, read_rows};
 use crate::rules::receive_order::{ReceiveOrder, Sides, ready_members};
 use crate::verbs::errors;
 use crate::verbs::receive::{ReceiveOptions, Received};
-use crate::work::{UnitOfWork, VerbResult, pass_over};
+use crate::work::{VerbResult, Work, pass_over};
 
 /// Locks the chosen group and reads its ready rows. The result is empty if another reader holds the named group.
 pub(super) fn select(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     queue: &QueueDefinition,
     options: &ReceiveOptions,
     top: Option<u64>,
@@ -24,7 +24,7 @@ pub(super) fn select(
     read_sides(work, sides, top)
 }
 
-fn one_conversation(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, handle: &str) -> VerbResult<Sides> {
+fn one_conversation(work: &mut Work<'_>, queue: &QueueDefinition, handle: &str) -> VerbResult<Sides> {
     let (conversation, role) = work.endpoint(handle)?;
     if !is_on(work, queue, &conversation, role) {
         return Err(work.not_found(handle).into());
@@ -33,7 +33,7 @@ fn one_conversation(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, handle: 
     Ok(if is_free { conversation.id_of(role).into() } else { Sides::default() })
 }
 
-fn one_group(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: &str) -> VerbResult<Sides> {
+fn one_group(work: &mut Work<'_>, queue: &QueueDefinition, id: &str) -> VerbResult<Sides> {
     let id = id.to_ascii_lowercase();
     let member = membership::any_member(work, &id)?;
     let Some((conversation, role)) = member.filter(|(conversation, role)| is_on(work, queue, conversation, *role))
@@ -54,11 +54,7 @@ fn one_group(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: &str) -> Ve
 
 /// Reads the first group in receive order that is free and readable. A transaction holds the group from here on. Also
 /// records which entry comes next and which groups were held, so that the next RECEIVE can prefetch its records and lock.
-pub(super) fn first_ready(
-    work: &mut UnitOfWork<'_>,
-    queue: &QueueDefinition,
-    top: Option<u64>,
-) -> VerbResult<Received> {
+pub(super) fn first_ready(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>) -> VerbResult<Received> {
     let mut order = ReceiveOrder::of(queue.number);
     while let Some(entry) = order.next(work)? {
         let sides = if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
@@ -90,11 +86,7 @@ pub(super) fn first_ready(
 }
 
 /// Reads one endpoint after another, up to the allowance. An unreadable one is skipped, unless nothing else was received.
-fn read_sides(
-    work: &mut UnitOfWork<'_>,
-    Sides { sides, mut problem }: Sides,
-    top: Option<u64>,
-) -> VerbResult<Received> {
+fn read_sides(work: &mut Work<'_>, Sides { sides, mut problem }: Sides, top: Option<u64>) -> VerbResult<Received> {
     let mut allowance = Allowance::new(top);
     let mut received = Received::default();
     for side in sides {
@@ -117,13 +109,13 @@ fn read_sides(
 }
 
 /// Leaves an unreadable record for a background repair, so that it does not delay this RECEIVE.
-pub(super) fn note_passed_over(work: &UnitOfWork<'_>, problem: Option<Error>) {
+pub(super) fn note_passed_over(work: &Work<'_>, problem: Option<Error>) {
     if problem.is_some() {
         work.context.passed_over.replace(problem);
     }
 }
 
-fn is_on(work: &UnitOfWork<'_>, queue: &QueueDefinition, conversation: &Conversation, role: Role) -> bool {
+fn is_on(work: &Work<'_>, queue: &QueueDefinition, conversation: &Conversation, role: Role) -> bool {
     conversation
         .side(role)
         .and_then(|side| work.catalog.service_by_number(side.service))

@@ -17,7 +17,7 @@ use crate::rules::send::send;
 use crate::rules::{arrival, by_key, error_queue, finish, lane, outcomes, replaced};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
-use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The most messages examined in one storage transaction.
 const PAGE: u32 = 256;
@@ -90,7 +90,7 @@ pub(crate) struct Redriven {
 }
 
 impl Redrive {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Redriven> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Redriven> {
         work.after_others()?;
         let queues = error_queue::queues(work)?;
         let (numbers, next) = match &self.key {
@@ -108,7 +108,7 @@ impl Redrive {
     }
 
     /// The numbers of the next lanes in these queues, and where the page after them begins.
-    fn page(&self, work: &mut UnitOfWork<'_>, queues: Vec<u32>) -> VerbResult<(Vec<u64>, Option<From>)> {
+    fn page(&self, work: &mut Work<'_>, queues: Vec<u32>) -> VerbResult<(Vec<u64>, Option<From>)> {
         let mut services = Vec::new();
         for queue in queues {
             services.extend(work.catalog.services_on(queue).map(|service| service.number));
@@ -127,7 +127,7 @@ impl Redrive {
         Ok((numbers, if is_full { Some((service, last)) } else { next.map(|service| (service, None)) }))
     }
 
-    fn one(&self, work: &mut UnitOfWork<'_>, candidate: Candidate) -> VerbResult<bool> {
+    fn one(&self, work: &mut Work<'_>, candidate: Candidate) -> VerbResult<bool> {
         let Some(conversation) = work.conversation(candidate.number)? else { return Ok(false) };
         // A reader may hold it.
         if !work.try_lock(&conversation.group(ROLE))? {
@@ -144,7 +144,7 @@ impl Redrive {
 /// The readable messages of these lanes that match the filter, in the order in which they failed. Their records and
 /// destinations are read together.
 pub(super) fn candidates(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     numbers: &[u64],
     filter: &FailedFilter,
     discard: bool,
@@ -172,7 +172,7 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    fn read(work: &mut UnitOfWork<'_>, number: u64, filter: &FailedFilter, discard: bool) -> VerbResult<Option<Self>> {
+    fn read(work: &mut Work<'_>, number: u64, filter: &FailedFilter, discard: bool) -> VerbResult<Option<Self>> {
         let Some(conversation) = work.conversation(number)? else { return Ok(None) };
         let unread = conversation.side(ROLE).filter(|side| side.cursor < side.visible_end());
         let is_candidate = |failed: &FailedAt| discard || !failed.is_quarantined() || failed.was_too_large();
@@ -186,7 +186,7 @@ impl Candidate {
 
     /// Returns the message to where it failed. False: it was replaced, it is still too large, or that endpoint or queue
     /// is gone.
-    pub(super) fn give_back(self, work: &mut UnitOfWork<'_>, size_limit: &SizeLimit) -> VerbResult<bool> {
+    pub(super) fn give_back(self, work: &mut Work<'_>, size_limit: &SizeLimit) -> VerbResult<bool> {
         let Self { number, failed, row, node, .. } = self;
         if failed.was_too_large() && !size_limit.allows(&row) {
             return Ok(false);
@@ -228,7 +228,7 @@ impl Candidate {
 }
 
 /// Reads all the messages' destinations in one phase.
-fn read_targets_ahead(work: &mut UnitOfWork<'_>, candidates: &[Candidate]) -> VerbResult<()> {
+fn read_targets_ahead(work: &mut Work<'_>, candidates: &[Candidate]) -> VerbResult<()> {
     let handles = candidates.iter().filter(|candidate| candidate.failed.lane.is_none());
     let sides = handles.filter_map(|candidate| Decoded::parse(&candidate.failed.handle));
     work.need(sides.map(|decoded| decoded.side.conversation).collect::<Vec<_>>(), [])?;
@@ -238,7 +238,7 @@ fn read_targets_ahead(work: &mut UnitOfWork<'_>, candidates: &[Candidate]) -> Ve
 }
 
 /// The lane that a message failed in, and its service's name. `None` if it failed in a dialog, or its queue is gone.
-fn lane_of(work: &UnitOfWork<'_>, failed: &FailedAt) -> Option<(Lane, Rc<str>)> {
+fn lane_of(work: &Work<'_>, failed: &FailedAt) -> Option<(Lane, Rc<str>)> {
     let (key, priority) = failed.lane.as_ref()?;
     let service = work.catalog.service(&failed.queue).ok()?;
     let lane = Lane { service: service.number, priority: *priority, key: key.clone() };
@@ -246,7 +246,7 @@ fn lane_of(work: &UnitOfWork<'_>, failed: &FailedAt) -> Option<(Lane, Rc<str>)> 
 }
 
 /// The endpoint where a message failed, if it can take it back. The catalog is current: the queue records have been read.
-fn source(work: &mut UnitOfWork<'_>, failed: &FailedAt) -> VerbResult<Option<(Box<Conversation>, Role)>> {
+fn source(work: &mut Work<'_>, failed: &FailedAt) -> VerbResult<Option<(Box<Conversation>, Role)>> {
     if failed.lane.is_some() {
         let Some((lane, name)) = lane_of(work, failed) else { return Ok(None) };
         let conversation = match lane.key {

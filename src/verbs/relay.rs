@@ -25,7 +25,7 @@ use crate::store::{Change, StoreName};
 use crate::verbs::pending::{Scope, cancel};
 use crate::verbs::send::row;
 use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, errors};
-use crate::work::{Interrupt, Purpose, UnitOfWork, VerbResult, for_all};
+use crate::work::{Interrupt, Purpose, VerbResult, Work, for_all};
 
 /// From this many keys of one queue on, their lookups are read by ranges.
 const MANY_KEYS: usize = 8;
@@ -118,7 +118,7 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<RelayAnswer> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<RelayAnswer> {
         work.after_others()?;
         let mut source = self.source(work)?;
         let relayed = if source.checkpoint.revision == self.revision {
@@ -135,7 +135,7 @@ impl Relay {
     }
 
     /// Takes the records and stores the next checkpoint. Returns the queues whose records stay staged.
-    fn take_all(&self, work: &mut UnitOfWork<'_>, source: &mut SourceRecord) -> VerbResult<Vec<Rc<str>>> {
+    fn take_all(&self, work: &mut Work<'_>, source: &mut SourceRecord) -> VerbResult<Vec<Rc<str>>> {
         work.purpose = Purpose::Relay;
         self.read_ahead(work)?;
         let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
@@ -186,7 +186,7 @@ impl Relay {
     }
 
     /// Reads the lookups of all keys first. Otherwise every record would be enqueued once more for each read phase.
-    fn read_ahead(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn read_ahead(&self, work: &mut Work<'_>) -> VerbResult<()> {
         for service in Rc::clone(&work.catalog).services.values() {
             let records =
                 || self.records.iter().map(|staged| &staged.record).filter(|record| record.queue == service.name);
@@ -211,7 +211,7 @@ impl Relay {
         work.need([], [])
     }
 
-    fn source(&self, work: &mut UnitOfWork<'_>) -> VerbResult<SourceRecord> {
+    fn source(&self, work: &mut Work<'_>) -> VerbResult<SourceRecord> {
         let key = RelayCheckpoint::key(&self.source);
         match work.get(StoreName::Meta, key.clone())?.as_ref().map(SourceRecord::read) {
             Some(Err(newer @ Unreadable::Format(_))) => Err(newer.at(StoreName::Meta, &key).into()),
@@ -221,7 +221,7 @@ impl Relay {
     }
 
     /// Enqueues or dead-letters records that go together. False: they stay staged.
-    fn take(&self, work: &mut UnitOfWork<'_>, staged: &Staged, mut enqueue: Enqueue) -> VerbResult<bool> {
+    fn take(&self, work: &mut Work<'_>, staged: &Staged, mut enqueue: Enqueue) -> VerbResult<bool> {
         let first = &staged.record;
         enqueue.from_relay = FromRelay { staged_at: Some(staged.at), lacks_body: staged.step == Step::Placeholder };
         let queue = match work.look_up(|catalog| catalog.queue(&first.queue)) {
@@ -255,7 +255,7 @@ impl Relay {
     /// Ends a placeholder's wait for its body. False: that is not possible where the placeholder is now.
     fn fill(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         record: &StagedRecord,
         mut enqueue: Enqueue,
         placeholders: &mut Vec<MessageRef>,
@@ -283,7 +283,7 @@ impl Relay {
     }
 
     /// Refuses the batch if its bodies were validated by other definitions of the queue, or by none.
-    fn check_validation(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> VerbResult<()> {
+    fn check_validation(&self, work: &mut Work<'_>, queue: &QueueDefinition) -> VerbResult<()> {
         work.queue(queue.number)?;
         let is_current = |then: &Rc<Catalog>| then.queues.get(&queue.name).is_some_and(|then| then.body == queue.body);
         if self.validated_by.as_ref().is_none_or(is_current) {
@@ -334,7 +334,7 @@ fn is_refusal(error: &Error) -> bool {
 }
 
 /// Runs a staged cancel. One that `cancel` would refuse goes to the error queue.
-fn cancel_key(work: &mut UnitOfWork<'_>, staged: &Staged, enqueue: &Enqueue) -> VerbResult<bool> {
+fn cancel_key(work: &mut Work<'_>, staged: &Staged, enqueue: &Enqueue) -> VerbResult<bool> {
     let problem = match cancel::check_store(work).and_then(|()| Scope::of(work, &enqueue.queue)) {
         Ok(scope) => {
             if let Some(key) = &enqueue.options.key {
@@ -351,7 +351,7 @@ fn cancel_key(work: &mut UnitOfWork<'_>, staged: &Staged, enqueue: &Enqueue) -> 
 }
 
 /// Moves the messages to the error queue. An invalid one is quarantined, because a redrive would skip its validation.
-fn dead_letter(work: &mut UnitOfWork<'_>, enqueue: &Enqueue, error: &Thrown, is_valid: bool) -> VerbResult<bool> {
+fn dead_letter(work: &mut Work<'_>, enqueue: &Enqueue, error: &Thrown, is_valid: bool) -> VerbResult<bool> {
     // A reader of the error queue would get no body.
     if enqueue.from_relay.lacks_body {
         return Ok(false);
@@ -369,7 +369,7 @@ fn dead_letter(work: &mut UnitOfWork<'_>, enqueue: &Enqueue, error: &Thrown, is_
 }
 
 fn fail(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     (enqueue, message): (&Enqueue, &OutgoingMessage),
     node: Option<Node>,
     error: &Thrown,

@@ -10,7 +10,7 @@ use crate::model::{Catalog, Conversation, Delay, EndpointRecord, FIRST_QUEUE, NE
 use crate::rules::delayed::schedule::{check_lifetime, schedule};
 use crate::rules::send::{is_late, send};
 use crate::verbs::errors;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// SEND: many messages on one conversation, or one message, with an id each, on several.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ type Share<'a> = (EndpointId, &'a [OutgoingMessage]);
 
 impl Send {
     /// All or none: every conversation is checked before the first effect. Returns the messages' ids if they are delayed.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Vec<Uuid>>> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Vec<Uuid>>> {
         // Checked again with the current time, which may push the due time beyond the range of a Date.
         if let Some(delay) = self.delay {
             delay.check(work.now)?;
@@ -43,7 +43,7 @@ impl Send {
     }
 
     /// Pairs each endpoint with its messages, and checks that it may send them.
-    fn check_conversations(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Share<'_>>> {
+    fn check_conversations(&self, work: &mut Work<'_>) -> VerbResult<Vec<Share<'_>>> {
         let shares =
             if self.to.len() == 1 { vec![self.messages.as_slice()] } else { self.messages.chunks(1).collect() };
         let mut checked: Vec<Share<'_>> = Vec::with_capacity(self.to.len());
@@ -68,7 +68,7 @@ impl Send {
     /// Consecutive messages of one type are checked once.
     fn check_types(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         contract: &str,
         role: Role,
         messages: &[OutgoingMessage],
@@ -83,13 +83,7 @@ impl Send {
     }
 
     /// Checks that the contract lets this end send the message type.
-    fn check_type(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        contract: &str,
-        role: Role,
-        message_type: &Rc<str>,
-    ) -> VerbResult<()> {
+    fn check_type(&self, work: &mut Work<'_>, contract: &str, role: Role, message_type: &Rc<str>) -> VerbResult<()> {
         if system::is_system(message_type) {
             return Err(errors::system_type(contract, message_type).into());
         }
@@ -111,7 +105,7 @@ impl Send {
     }
 
     /// Counts the messages as pending for their endpoints, and schedules them.
-    fn send_later(&self, work: &mut UnitOfWork<'_>, delay: Delay, shares: &[Share<'_>]) -> VerbResult<Vec<Uuid>> {
+    fn send_later(&self, work: &mut Work<'_>, delay: Delay, shares: &[Share<'_>]) -> VerbResult<Vec<Uuid>> {
         let mut delayed = Vec::with_capacity(self.messages.len());
         for (side, messages) in shares {
             let Some(mut conversation) = work.conversation(side.conversation)? else { continue };
@@ -128,11 +122,7 @@ impl Send {
 }
 
 /// The endpoint, unless it is a lane or its state forbids SEND.
-fn sending_side<'a>(
-    work: &UnitOfWork<'_>,
-    conversation: &'a Conversation,
-    role: Role,
-) -> VerbResult<&'a EndpointRecord> {
+fn sending_side<'a>(work: &Work<'_>, conversation: &'a Conversation, role: Role) -> VerbResult<&'a EndpointRecord> {
     let Some(side) = conversation.side(role) else {
         return Err(work.not_found(&conversation.handle(role)).into());
     };
@@ -146,14 +136,14 @@ fn sending_side<'a>(
 }
 
 /// A queue with retention keeps a copy of each sent message, which it can't do while it is off.
-fn check_retention(work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<()> {
+fn check_retention(work: &mut Work<'_>, service: u32) -> VerbResult<()> {
     let own = work.catalog.queue_of(service).cloned();
     let Some(queue) = own.filter(|queue| queue.retention && !queue.enqueue_enabled) else { return Ok(()) };
     work.queue(queue.number)?;
     work.reject(errors::cannot_retain(&queue.name))
 }
 
-fn send_now(work: &mut UnitOfWork<'_>, shares: &[Share<'_>]) -> VerbResult<()> {
+fn send_now(work: &mut Work<'_>, shares: &[Share<'_>]) -> VerbResult<()> {
     for (side, messages) in shares {
         // Read again: two handles may be the two ends of one conversation.
         let Some(conversation) = work.conversation(side.conversation)? else { continue };

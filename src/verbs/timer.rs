@@ -9,7 +9,7 @@ use crate::model::{Due, MAX_NAME, Timer};
 use crate::rules::clock_skew;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::verbs::errors;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The latest instant that a JavaScript Date can hold.
 const LATEST: Instant = 8.64e15;
@@ -68,7 +68,7 @@ impl BeginTimer {
     }
 
     /// Replaces the timer of this name, or cancels it.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let (mut conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
         let id = conversation.id_of(role);

@@ -4,7 +4,7 @@
 //! [`Reference`] to that location. The rules do not see this: they read, put and delete a body by its row's key. The reads
 //! here follow references, and `runtime::body_references` maintains them. No key is ever used for a second body.
 
-use super::{UnitOfWork, VerbResult};
+use super::{VerbResult, Work};
 use crate::base::{Part, Result, Value, sort};
 use crate::store::{Bound, Change, Key, Range, StoreName, Tx};
 
@@ -69,7 +69,7 @@ pub(super) async fn read_bodies(tx: &Tx, range: &Range) -> Result<Vec<Value>> {
     Ok(bodies)
 }
 
-impl UnitOfWork<'_> {
+impl Work<'_> {
     /// The large body of a row. Until the next flush, [`Self::put_body`] can give it to another row without a copy.
     pub(crate) fn body(&mut self, row: Key) -> VerbResult<Option<Part>> {
         let body = self.get(StoreName::Bodies, row.clone())?;

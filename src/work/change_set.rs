@@ -75,7 +75,7 @@ pub(crate) struct ChangeSet {
     pub(crate) seen: Map<Key, Noted>,
     /// Changes to delayed messages.
     pub(crate) delayed: Map<Uuid, Shift>,
-    /// The records of [`UnitOfWork::set_member`](super::UnitOfWork::set_member). `None`: deleted.
+    /// The records of [`Work::set_member`](super::Work::set_member). `None`: deleted.
     pub(crate) members: Map<Key, Option<Value>>,
     pub(crate) finished: Vec<Finished>,
     pub(crate) outcomes: Vec<OutcomeChange>,

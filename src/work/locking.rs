@@ -7,9 +7,9 @@ use crate::context::lease;
 use crate::model::Loss;
 use crate::store::{Change, StoreName};
 use crate::work::interrupt::{Interrupt, VerbResult};
-use crate::work::{Purpose, UnitOfWork};
+use crate::work::{Purpose, Work};
 
-impl UnitOfWork<'_> {
+impl Work<'_> {
     /// Refuses with [`Interrupt::GroupHeld`] when another transaction holds the group; takes it for this one otherwise.
     pub(crate) fn lock(&self, group: &Rc<str>) -> VerbResult<()> {
         if self.try_lock(group)? { Ok(()) } else { Err(Interrupt::GroupHeld(Rc::clone(group).into())) }

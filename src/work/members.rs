@@ -5,10 +5,10 @@ use num_traits::ToPrimitive;
 
 use crate::base::Value;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::UnitOfWork;
+use crate::work::Work;
 use crate::work::interrupt::VerbResult;
 
-impl UnitOfWork<'_> {
+impl Work<'_> {
     pub(crate) fn member(&mut self, key: Key) -> VerbResult<Option<Value>> {
         match self.changes.members.get(&key) {
             Some(changed) => Ok(changed.clone()),

@@ -4,7 +4,7 @@
 //! A verb is a synchronous function, so it cannot close an IndexedDB transaction by awaiting something else. When it
 //! asks for a record that is not read yet, it returns [`Interrupt::NeedsRead`]. The driver reads everything missing at
 //! once, undoes the verb's effects and runs it again. A verb must therefore be safe to repeat: every change to stored
-//! state goes through [`UnitOfWork`], which can undo it.
+//! state goes through [`Work`], which can undo it.
 //!
 //! Effects stay in memory until `rules::flush`. Verbs that share a storage transaction see each other's effects there.
 
@@ -56,7 +56,7 @@ pub(crate) enum Purpose {
 }
 
 /// What one run of a verb reads and changes.
-pub(crate) struct UnitOfWork<'a> {
+pub(crate) struct Work<'a> {
     pub(crate) context: &'a Context,
     pub(crate) catalog: Rc<Catalog>,
     /// The catalogue was read in this storage transaction, so it is current.
@@ -69,7 +69,7 @@ pub(crate) struct UnitOfWork<'a> {
     pub(crate) changes: &'a mut ChangeSet,
 }
 
-impl UnitOfWork<'_> {
+impl Work<'_> {
     // ── reading ──
 
     /// One value of a store.

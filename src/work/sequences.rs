@@ -5,14 +5,14 @@ use litemap::LiteMap;
 use crate::base::Value;
 use crate::model::{CONVERSATIONS, Due, Number, Numbers, message};
 use crate::store::{Change, StoreName};
-use crate::work::UnitOfWork;
+use crate::work::Work;
 use crate::work::interrupt::VerbResult;
 
 /// Order numbers are claimed in blocks of this size. So `queuingOrder` is unique across queues but has gaps, and rows
 /// that a service brings to another queue sort by block, not by time.
 const ORDERS: u64 = 65_536;
 
-impl UnitOfWork<'_> {
+impl Work<'_> {
     /// Stores a due row, and puts its time into the notification for the pollers.
     pub(crate) fn put_due(&mut self, due: &Due, record: Value) {
         self.changes.notification.due_by(due.at);

@@ -1,6 +1,6 @@
 //! The due rows of timers. A large body is stored apart, so that the timer can fire or move without a copy of it.
 
-use super::{UnitOfWork, VerbResult};
+use super::{VerbResult, Work};
 use crate::base::{Body, EndpointId, Value};
 use crate::model::conversation::Timer;
 use crate::model::countdown::Countdown;
@@ -8,7 +8,7 @@ use crate::model::due::{timer_body, timer_record};
 use crate::model::{Due, Read, Unreadable};
 use crate::store::{Change, StoreName};
 
-impl UnitOfWork<'_> {
+impl Work<'_> {
     pub(crate) fn put_timer(&mut self, id: EndpointId, timer: &Timer, body: &Body, countdown: Countdown) {
         let (due, mut body) = (Due::timer(id, timer), body.clone());
         if body.is_large() {

@@ -21,8 +21,8 @@ use std::collections::BTreeSet;
 
 use self::model::Case;
 use self::run::run;
-use crate::sabotage::Sabotage;
 use crate::origin::Violation;
+use crate::sabotage::Sabotage;
 use crate::seeds::for_seeds;
 
 /// The number of seeds with `ALL_SEEDS=1`.

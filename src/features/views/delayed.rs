@@ -16,7 +16,7 @@ use crate::rules::delayed::tombstones::recall;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::bodies::read_body;
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// The first read takes `FEW` records, since one run may fill a page. Each further read takes four times as many, up to
 /// `RECORDS`.
@@ -105,7 +105,7 @@ pub(super) async fn still_waiting(
 ) -> VerbResult<Vec<DelayedMessage>> {
     let mut waiting = Vec::new();
     for messages in listed.chunks(TOMBSTONES) {
-        let without_tombstone = |work: &mut UnitOfWork<'_>| {
+        let without_tombstone = |work: &mut Work<'_>| {
             let mut found = Vec::new();
             for_all(messages.iter(), &mut |message| {
                 let id = Uuid::try_parse(&message.message_id).unwrap_or_default();

@@ -14,7 +14,7 @@ use crate::model::{Conversation, State};
 use crate::rules::membership;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, pass_over};
+use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
 /// Selects endpoints. A field that is `None` matches all.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -115,7 +115,7 @@ impl EndpointFilter {
 }
 
 /// The endpoint with a handle.
-pub(crate) fn info(work: &mut UnitOfWork<'_>, handle: &str) -> VerbResult<Option<Endpoint>> {
+pub(crate) fn info(work: &mut Work<'_>, handle: &str) -> VerbResult<Option<Endpoint>> {
     let found = work.find(handle)?;
     Ok(found.and_then(|(conversation, role)| Endpoint::of(work.context, &conversation, role)))
 }
@@ -174,7 +174,7 @@ pub(crate) async fn conversations(
     }
 }
 
-fn of_group(work: &mut UnitOfWork<'_>, group: &str) -> VerbResult<Vec<Endpoint>> {
+fn of_group(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<Endpoint>> {
     let group = group.to_ascii_lowercase();
     let mut sides = membership::members(work, &group)?;
     if sides.is_empty() {

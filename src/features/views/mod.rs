@@ -40,7 +40,7 @@ use crate::model::{
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
-use crate::work::{ChangeSet, Interrupt, ReadSet, UnitOfWork, VerbResult};
+use crate::work::{ChangeSet, Interrupt, ReadSet, VerbResult, Work};
 
 /// How much of a view is wanted at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -236,7 +236,7 @@ async fn answer(
     }
 }
 
-fn look(work: &mut UnitOfWork<'_>, view: &View, position: Option<&[f64]>, extent: Extent) -> VerbResult<QueryResult> {
+fn look(work: &mut Work<'_>, view: &View, position: Option<&[f64]>, extent: Extent) -> VerbResult<QueryResult> {
     match view {
         View::Outcomes(queue, filter) => {
             outcomes::outcomes(work, (queue, filter), position, extent).map(QueryResult::Outcomes)

@@ -14,7 +14,7 @@ use crate::model::{MessageOutcome, PendingFilter};
 use crate::rules::change_log;
 use crate::rules::outcomes::entries;
 use crate::store::StoreName;
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// The outcomes in a page. Each may have a large result.
 const PAGE: u32 = 64;
@@ -39,7 +39,7 @@ impl OutcomeChanges {
 }
 
 pub(super) fn changes(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     (queue, key): (&str, Option<&Rc<str>>),
     since: &[f64],
 ) -> VerbResult<OutcomeChanges> {
@@ -59,7 +59,7 @@ pub(super) fn changes(
 }
 
 pub(super) fn outcomes(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     (queue, filter): (&str, &PendingFilter),
     position: Option<&[f64]>,
     extent: Extent,
@@ -90,7 +90,7 @@ pub(super) fn outcomes(
     Ok(Page { rows, next })
 }
 
-fn read(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, id: &str) -> VerbResult<Option<(MessageOutcome, Entry)>> {
+fn read(work: &mut Work<'_>, keys: OutcomeKeys, id: &str) -> VerbResult<Option<(MessageOutcome, Entry)>> {
     let read = work.member(keys.outcome(id))?.as_ref().map(MessageOutcome::read).transpose();
     Ok(read.map_err(|problem| problem.at(StoreName::Members, &keys.outcome(id)))?)
 }

@@ -19,7 +19,7 @@ use crate::rules::delayed::handoff::whole;
 use crate::rules::delayed::runs;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
-use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The arguments of the view.
 #[derive(Clone, Debug)]
@@ -154,12 +154,12 @@ async fn delayed(
     Ok(Page { rows, next })
 }
 
-fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Delayed>> {
+fn delayed_of_key(work: &mut Work<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Delayed>> {
     let messages = by_key::delayed(work, queue, key)?.into_iter().flat_map(|run| run.messages).collect();
     with_bodies(work, messages)
 }
 
-fn delayed_at(work: &mut UnitOfWork<'_>, queue: &Rc<str>, changes: &[Changed]) -> VerbResult<Vec<Delayed>> {
+fn delayed_at(work: &mut Work<'_>, queue: &Rc<str>, changes: &[Changed]) -> VerbResult<Vec<Delayed>> {
     let mut found = Vec::new();
     for_all(changes.iter(), &mut |changed| {
         let Changed::Delayed(place) = *changed else { return Ok(()) };
@@ -172,7 +172,7 @@ fn delayed_at(work: &mut UnitOfWork<'_>, queue: &Rc<str>, changes: &[Changed]) -
     with_bodies(work, found)
 }
 
-fn with_bodies(work: &mut UnitOfWork<'_>, messages: Vec<Delayed>) -> VerbResult<Vec<Delayed>> {
+fn with_bodies(work: &mut Work<'_>, messages: Vec<Delayed>) -> VerbResult<Vec<Delayed>> {
     let mut found = Vec::new();
     for_all(messages.into_iter(), &mut |mut delayed| {
         if delayed.is_large() {

@@ -9,7 +9,7 @@ use super::select::{Selection, select};
 use crate::model::message::count;
 use crate::model::{Queue, QueueDefinition, RowQuery};
 use crate::runtime::driver::Driver;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// A queue, as `sys.service_queues` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -36,7 +36,7 @@ pub struct QueueInfo {
 }
 
 /// Every queue, in the order of the names.
-pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<QueueInfo>> {
+pub(crate) fn queues(work: &mut Work<'_>) -> VerbResult<Vec<QueueInfo>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
     // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
@@ -66,7 +66,7 @@ pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &Row
 }
 
 /// Counts from the counters of the queue, or of one endpoint.
-fn counted(work: &mut UnitOfWork<'_>, name: &str, filter: &RowQuery) -> VerbResult<u64> {
+fn counted(work: &mut Work<'_>, name: &str, filter: &RowQuery) -> VerbResult<u64> {
     let queue = work.look_up(|catalog| catalog.queue(name))?;
     let record = work.queue(queue.number)?;
     let counts = match &filter.conversation {

@@ -8,7 +8,7 @@ use crate::base::{BreakerState, EndpointId, Instant};
 use crate::model::message::{self, count};
 use crate::model::{Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntry, RUN_ROWS, ReadyEntry, Run, State};
 use crate::store::{Bound, Range, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, pass_over};
+use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
 /// The most ready-index entries examined per priority. One is not enough, because an entry's order is only a lower bound.
 const ENTRIES: u32 = 16;
@@ -43,7 +43,7 @@ pub struct Gauges {
 }
 
 /// Uses the stored counters, and a few short reads per queue that has ready or held messages. It counts no rows.
-pub(crate) fn gauges(work: &mut UnitOfWork<'_>) -> VerbResult<Gauges> {
+pub(crate) fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
     let catalog = Rc::clone(&work.catalog);
     let numbers = work.numbers();
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
@@ -106,7 +106,7 @@ impl Oldest {
 
 /// When the oldest ready row was sent, over all priorities. An entry's order is a lower bound, so the search within a
 /// priority ends once a row is no younger than the next entry.
-fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Option<Instant>> {
+fn oldest_ready(work: &mut Work<'_>, queue: u32) -> VerbResult<Option<Instant>> {
     let mut oldest = Oldest::default();
     let mut range = ReadyEntry::of_queue(queue);
     for _ in 1..=10 {
@@ -116,7 +116,7 @@ fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Option<Inst
     oldest.time()
 }
 
-fn first_priority(work: &mut UnitOfWork<'_>, range: &Range, oldest: &mut Oldest) -> VerbResult<Option<u32>> {
+fn first_priority(work: &mut Work<'_>, range: &Range, oldest: &mut Oldest) -> VerbResult<Option<u32>> {
     let entries = work.read_range(StoreName::Turns, range.clone(), Some(ENTRIES), ReadyEntry::read)?;
     let Some(priority) = entries.first().map(|entry| entry.priority) else { return Ok(None) };
     let mut best = None;
@@ -132,14 +132,14 @@ fn first_priority(work: &mut UnitOfWork<'_>, range: &Range, oldest: &mut Oldest)
 }
 
 /// Nothing enters a queue that is off, so its first held entry is exact.
-fn oldest_held(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<Option<Instant>> {
+fn oldest_held(work: &mut Work<'_>, queue: u32) -> VerbResult<Option<Instant>> {
     let entries = work.read_range(StoreName::Turns, HeldEntry::of_queue(queue), Some(1), HeldEntry::read)?;
     let Some(entry) = entries.first() else { return Ok(None) };
     Ok(first_row(work, entry.side, true)?.map(|(_, time)| time))
 }
 
 /// The first outgoing entry carries the time of the oldest message.
-fn oldest_outgoing(work: &mut UnitOfWork<'_>) -> VerbResult<Option<Instant>> {
+fn oldest_outgoing(work: &mut Work<'_>) -> VerbResult<Option<Instant>> {
     let entries = work.read_range(StoreName::Turns, OutgoingEntry::all(), Some(1), OutgoingEntry::read)?;
     Ok(entries.first().map(|entry| entry.time))
 }
@@ -152,7 +152,7 @@ fn earlier(one: Place, other: Place) -> Place {
 }
 
 /// An endpoint's first ready row or, with `is_held`, its first row that waits for a queue that is off.
-fn first_row(work: &mut UnitOfWork<'_>, id: EndpointId, is_held: bool) -> VerbResult<Option<Place>> {
+fn first_row(work: &mut Work<'_>, id: EndpointId, is_held: bool) -> VerbResult<Option<Place>> {
     let conversation = work.conversation(id.conversation)?;
     let Some(side) = conversation.as_ref().and_then(|conversation| conversation.side(id.role)) else { return Ok(None) };
     let number = if is_held { side.visible_end() } else { side.cursor };

@@ -17,7 +17,7 @@ use crate::rules::repair::place_of;
 use crate::rules::{by_key, error_queue};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
-use crate::work::{UnitOfWork, VerbResult, pipeline};
+use crate::work::{VerbResult, Work, pipeline};
 
 /// Runs in the order of their rows: those of a service, or those of one class of a side.
 pub(super) struct Stream {
@@ -150,7 +150,7 @@ fn order_key(service: u32, order: u64) -> Key {
 
 /// The streams that have the selected rows. `places` comes from [`places`], and `last` is the order to continue after.
 pub(super) fn streams(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     selection: Selection<'_>,
     filter: &RowQuery,
     places: &[f64],
@@ -191,7 +191,7 @@ pub(super) fn streams(
 }
 
 /// Both endpoints of the conversations in [`Selection::only`].
-fn changed_endpoints(work: &mut UnitOfWork<'_>, selection: Selection<'_>) -> VerbResult<Vec<(Conversation, Role)>> {
+fn changed_endpoints(work: &mut Work<'_>, selection: Selection<'_>) -> VerbResult<Vec<(Conversation, Role)>> {
     let number = |changed: &Changed| if let Changed::Conversation(number, _) = changed { Some(*number) } else { None };
     let numbers: Vec<u64> = selection.only.unwrap_or_default().iter().filter_map(number).collect();
     let mut found = by_key::read_all(work, &numbers)?;
@@ -214,7 +214,7 @@ const NOTHING_LEFT: f64 = -1.0;
 
 /// A stream per service of the queue.
 fn queue_streams(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     queue: u32,
     filter: &RowQuery,
     last: Option<u64>,
@@ -252,7 +252,7 @@ fn queue_streams(
 }
 
 /// A lower bound for the order of a queue's ready rows, to skip the retained ones before them.
-fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> VerbResult<u64> {
+fn oldest_ready(work: &mut Work<'_>, queue: u32) -> VerbResult<u64> {
     // An endpoint that waits for a retry has ready rows, but no ready-index entry.
     if work.get_keys(StoreName::Due, Range::all(), None)?.iter().any(|key| Due::waiting(key).is_some()) {
         return Ok(0);

@@ -13,7 +13,7 @@ use crate::model::{Class, Conversation, HeldEntry, Outgoing, OutgoingEntry, Run}
 use crate::rules::local_delivery::is_local;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// A row of the transmission queue, as `sys.transmission_queue` shows it.
 #[derive(Clone, Debug, PartialEq)]
@@ -110,7 +110,7 @@ pub(crate) async fn transmission_queue(
 }
 
 /// The parts that may have rows, the last one first.
-fn parts(work: &mut UnitOfWork<'_>, sender: Option<&str>) -> VerbResult<Vec<f64>> {
+fn parts(work: &mut Work<'_>, sender: Option<&str>) -> VerbResult<Vec<f64>> {
     // A stale catalogue may lack a queue that holds messages back.
     work.queue(crate::model::FIRST_QUEUE)?;
     if let Some(handle) = sender {
@@ -144,7 +144,7 @@ struct Read {
     next: Option<u64>,
 }
 
-fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room, omits_unreadable: bool) -> VerbResult<Read> {
+fn read(work: &mut Work<'_>, part: u64, from: u64, room: Room, omits_unreadable: bool) -> VerbResult<Read> {
     let (id, kind) = (EndpointId::from_number(part / KINDS), part % KINDS);
     let mut read = Read { rows: Vec::new(), room, next: None };
     let Some(conversation) = work.conversation(id.conversation)? else { return Ok(read) };
@@ -208,12 +208,7 @@ fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room, omits_unrea
 }
 
 /// Why a side's own messages are still here.
-fn status(
-    work: &mut UnitOfWork<'_>,
-    conversation: &Conversation,
-    role: Role,
-    outgoing: &Outgoing,
-) -> VerbResult<Rc<str>> {
+fn status(work: &mut Work<'_>, conversation: &Conversation, role: Role, outgoing: &Outgoing) -> VerbResult<Rc<str>> {
     Ok(match &*outgoing.reason {
         "" if outgoing.handed > outgoing.acknowledged => "It was handed over, and has not been acknowledged.".into(),
         "" => match conversation.service(role.other()) {

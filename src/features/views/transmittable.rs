@@ -2,13 +2,13 @@
 
 use crate::model::{OutgoingEntry, Services};
 use crate::store::StoreName;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The conversations per read phase.
 const PAGE: usize = 64;
 
 /// Whether a route has something to send, now or as a retry. Accepted messages that await acknowledgement do not count.
-pub(crate) fn is_transmittable(work: &mut UnitOfWork<'_>, routes: &[Services]) -> VerbResult<bool> {
+pub(crate) fn is_transmittable(work: &mut Work<'_>, routes: &[Services]) -> VerbResult<bool> {
     if routes.is_empty() {
         return Ok(false);
     }

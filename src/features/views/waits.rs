@@ -17,7 +17,7 @@ use crate::rules::run_reader::read_id;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::store::{Key, Range};
-use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// Completes a page of the queue's own messages. A marked one counts as running until [`confirm_running`].
 pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut [PendingMessage]) -> VerbResult<()> {
@@ -126,7 +126,7 @@ pub(super) async fn explain_delayed(
 /// The node of a message, and what it still waits for.
 type Dependencies = Option<(Node, Vec<Awaited>)>;
 
-fn delayed_dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> VerbResult<Vec<Dependencies>> {
+fn delayed_dependencies(work: &mut Work<'_>, refs: &[Option<MessageRef>]) -> VerbResult<Vec<Dependencies>> {
     if refs.is_empty() || work.numbers()?.delayed_nodes == 0 {
         return Ok(Vec::new());
     }
@@ -138,7 +138,7 @@ fn delayed_dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) 
     dependencies(work, refs)
 }
 
-fn dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> VerbResult<Vec<Dependencies>> {
+fn dependencies(work: &mut Work<'_>, refs: &[Option<MessageRef>]) -> VerbResult<Vec<Dependencies>> {
     let (mut found, mut ranked) = (Vec::new(), Map::default());
     for_all(refs.iter(), &mut |message| {
         let node = message.as_ref().map(|message| nodes::get(work, message)).transpose()?.flatten();
@@ -155,11 +155,7 @@ fn dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> VerbR
 /// The first ranks of keys, each with its message's id. Many dependents share a key, which is parsed only once.
 type Ranked = Map<Key, Vec<(u64, Rc<str>)>>;
 
-fn awaited(
-    work: &mut UnitOfWork<'_>,
-    Wait { on, rank, .. }: &Wait,
-    ranked: &mut Ranked,
-) -> VerbResult<Option<Awaited>> {
+fn awaited(work: &mut Work<'_>, Wait { on, rank, .. }: &Wait, ranked: &mut Ranked) -> VerbResult<Option<Awaited>> {
     let name = Key::list([&on.queue, &on.key].map(|part| Key::Text(Rc::clone(part))));
     if !ranked.contains_key(&name) {
         let lookups = nodes::lookups(work, on.all(RANKS), Some(MAX_AWAITED))?;
@@ -171,14 +167,14 @@ fn awaited(
 }
 
 /// The message, if its lane says that it is not released.
-fn blocked(work: &UnitOfWork<'_>, message: &PendingMessage) -> Option<MessageRef> {
+fn blocked(work: &Work<'_>, message: &PendingMessage) -> Option<MessageRef> {
     let (id, (Class::Received, number)) = message.address? else { return None };
     let lane = work.changes.conversations.get(&id.conversation)?.current.as_ref()?;
     lane.side(id.role)?.link_state(number).filter(|state| !matches!(state, LinkState::Expires(_)))?;
     lane.message(Uuid::try_parse(&message.message_id).ok()?)
 }
 
-pub(super) fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> VerbResult<Option<Rc<Obstacles>>> {
+pub(super) fn obstacles(work: &mut Work<'_>, queue: &str) -> VerbResult<Option<Rc<Obstacles>>> {
     let queue = work.look_up(|catalog| catalog.queue(queue))?;
     let obstacles = Obstacles {
         is_off: !queue.receive_enabled,
@@ -200,7 +196,7 @@ fn head(side: &EndpointRecord) -> (Class, u64) {
 }
 
 /// The message id of each endpoint's head. It is read only if the head is on another page.
-fn head_ids(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> VerbResult<Map<EndpointId, Rc<str>>> {
+fn head_ids(work: &mut Work<'_>, messages: &[PendingMessage]) -> VerbResult<Map<EndpointId, Rc<str>>> {
     work.need(messages.iter().filter_map(|message| Some(message.address?.0.conversation)), [])?;
     let mut heads = Map::default();
     for_all(messages.iter(), &mut |message| {

@@ -15,10 +15,10 @@ use crate::model::{
 use crate::rules::local_delivery::deliver_later;
 use crate::rules::outcomes;
 use crate::store::{Change, StoreName};
-use crate::work::{Cached, Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Cached, Interrupt, VerbResult, Work};
 
 /// `CREATE` for every definition that does not exist yet. `limits` are those of its queues, in their order.
-pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions, limits: &[Limits]) -> VerbResult<()> {
+pub(crate) fn define(work: &mut Work<'_>, definitions: &Definitions, limits: &[Limits]) -> VerbResult<()> {
     // Messages sent by earlier verbs may be waiting for a service defined here.
     work.after_others()?;
     // Detects a stale catalog before comparing with it.
@@ -141,13 +141,7 @@ impl Defining {
         Ok(())
     }
 
-    fn queue(
-        &mut self,
-        work: &mut UnitOfWork<'_>,
-        name: &str,
-        options: &QueueOptions,
-        limits: Limits,
-    ) -> VerbResult<()> {
+    fn queue(&mut self, work: &mut Work<'_>, name: &str, options: &QueueOptions, limits: Limits) -> VerbResult<()> {
         check_name("queue", name)?;
         if let Some(known) = self.catalog.queues.get(name) {
             let mut queue = known.clone();
@@ -178,7 +172,7 @@ impl Defining {
         Ok(())
     }
 
-    fn service(&mut self, work: &mut UnitOfWork<'_>, name: &str, options: &ServiceOptions) -> VerbResult<()> {
+    fn service(&mut self, work: &mut Work<'_>, name: &str, options: &ServiceOptions) -> VerbResult<()> {
         check_name("service", name)?;
         for contract in &options.contracts {
             self.catalog.contract(contract)?;
@@ -265,7 +259,7 @@ impl Defining {
 
     /// Writes the changes and gives every queue record a new stamp. Another context learns that its catalog is stale
     /// when it reads a record with that stamp, or finds that of a dropped queue missing.
-    pub(crate) fn finish(mut self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn finish(mut self, work: &mut Work<'_>) -> VerbResult<()> {
         if self.changes.is_empty() {
             return Ok(());
         }

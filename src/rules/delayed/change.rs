@@ -9,10 +9,10 @@ use crate::base::{Instant, Value};
 use crate::model::delayed::Place;
 use crate::model::{Delayed, Fields, Number, Read, To};
 use crate::store::{Change, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, pass_over};
+use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
 /// Ends the back-off of the message at `place`. It becomes due now, but not before its own time.
-pub(crate) fn resume(work: &mut UnitOfWork<'_>, place: Place) -> VerbResult<()> {
+pub(crate) fn resume(work: &mut Work<'_>, place: Place) -> VerbResult<()> {
     // An unreadable run is quarantined when it is due.
     let run = pass_over(runs::at(work, place), &mut None)?.flatten();
     let delayed = run.and_then(|run| run.messages.into_iter().find(|delayed| delayed.place == place));
@@ -41,7 +41,7 @@ impl Found {
     }
 
     /// Returns the message at a new place. A large body is keyed by the stamp, so it moves too.
-    pub(crate) fn delayed_to(&self, work: &mut UnitOfWork<'_>, at: Instant) -> VerbResult<Delayed> {
+    pub(crate) fn delayed_to(&self, work: &mut Work<'_>, at: Instant) -> VerbResult<Delayed> {
         let mut moved = Delayed::clone(&self.delayed);
         if let Some(place) = self.stored.filter(|_| moved.is_large() && !work.is_dry_run()) {
             moved.body.value = work.body(place.body())?.unwrap_or(moved.body.value);
@@ -52,7 +52,7 @@ impl Found {
     }
 
     /// `None` if this unit of work has ended the sending endpoint, which discards its delayed messages.
-    fn if_wanted(self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Self>> {
+    fn if_wanted(self, work: &mut Work<'_>) -> VerbResult<Option<Self>> {
         if let To::Conversation(handle) = &self.delayed.to {
             let found = work.find(handle)?;
             let waiting = found.and_then(|(conversation, role)| Some(conversation.side(role)?.delayed));
@@ -63,7 +63,7 @@ impl Found {
 }
 
 /// Finds a message by id in the built-in store or the handoff.
-pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str) -> VerbResult<Option<Found>> {
+pub(crate) fn find(work: &mut Work<'_>, id: &str) -> VerbResult<Option<Found>> {
     let Ok(id) = Uuid::try_parse(id) else { return Ok(None) };
     if let Some(known) = work.changes.delayed.get(&id) {
         return Ok(known.to.clone().map(|delayed| Found { delayed, stored: None }));
@@ -90,7 +90,7 @@ pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str) -> VerbResult<Option<Fou
 }
 
 /// Where a message of the built-in store was before this unit of work. Its run is not read.
-pub(crate) fn place_of(work: &mut UnitOfWork<'_>, id: Uuid) -> VerbResult<Option<Place>> {
+pub(crate) fn place_of(work: &mut Work<'_>, id: Uuid) -> VerbResult<Option<Place>> {
     let key = Delayed::name(id);
     let Some(name) = work.get(StoreName::Members, key.clone())? else { return Ok(Place::of(id)) };
     Ok(Some(read_name(&name).map_err(|problem| problem.at(StoreName::Members, &key))?))

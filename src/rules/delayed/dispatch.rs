@@ -13,14 +13,14 @@ use crate::rules::dependencies::{arrival, nodes};
 use crate::rules::repair::NO_BODY;
 use crate::rules::send::send;
 use crate::rules::{clock_skew, error_queue};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, for_all};
+use crate::work::{Interrupt, VerbResult, Work, for_all};
 
 /// The first and the longest back-off, in milliseconds, of a message whose sender's queue is off.
 const WAIT: f64 = 1_000.0;
 pub(crate) const LONGEST_WAIT: f64 = 60_000.0;
 
 /// Delivers messages that share a destination. Returns how many were delivered.
-pub(crate) fn dispatch(work: &mut UnitOfWork<'_>, run: &[Delayed]) -> VerbResult<u64> {
+pub(crate) fn dispatch(work: &mut Work<'_>, run: &[Delayed]) -> VerbResult<u64> {
     let Some(to) = run.first().map(|delayed| &delayed.to) else { return Ok(0) };
     match to {
         To::Conversation(handle) => {
@@ -36,7 +36,7 @@ pub(crate) fn dispatch(work: &mut UnitOfWork<'_>, run: &[Delayed]) -> VerbResult
 }
 
 /// Lowers an endpoint's count of pending delayed messages.
-pub(crate) fn leave(work: &mut UnitOfWork<'_>, side: Option<EndpointId>, count: u64) -> VerbResult<()> {
+pub(crate) fn leave(work: &mut Work<'_>, side: Option<EndpointId>, count: u64) -> VerbResult<()> {
     let Some(id) = side else { return Ok(()) };
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     if let Some(side) = conversation.side_mut(id.role) {
@@ -46,7 +46,7 @@ pub(crate) fn leave(work: &mut UnitOfWork<'_>, side: Option<EndpointId>, count: 
     Ok(())
 }
 
-fn on_conversation(work: &mut UnitOfWork<'_>, handle: &Rc<str>, run: &[Delayed]) -> VerbResult<u64> {
+fn on_conversation(work: &mut Work<'_>, handle: &Rc<str>, run: &[Delayed]) -> VerbResult<u64> {
     let Some((conversation, role)) = work.find(handle)? else {
         let text = format!("The conversation {handle} is gone, so the delayed message could not be sent on it.");
         return fail(work, run, &Error::new(ErrorCode::ConversationNotFound, text));
@@ -69,7 +69,7 @@ fn on_conversation(work: &mut UnitOfWork<'_>, handle: &Rc<str>, run: &[Delayed])
     Ok(count(run.len()))
 }
 
-fn into_lane(work: &mut UnitOfWork<'_>, to: &To, run: &[Delayed]) -> VerbResult<u64> {
+fn into_lane(work: &mut Work<'_>, to: &To, run: &[Delayed]) -> VerbResult<u64> {
     let Some((lane, service)) = lane_of(work, to) else { return Ok(0) };
     let (rows, nodes) = (rows(work, run), nodes_of(work, run)?);
     arrival::arrive(work, (&lane, &service), rows, nodes)?;
@@ -78,7 +78,7 @@ fn into_lane(work: &mut UnitOfWork<'_>, to: &To, run: &[Delayed]) -> VerbResult<
 }
 
 /// The nodes of those messages that have one.
-pub(super) fn nodes_of(work: &mut UnitOfWork<'_>, messages: &[Delayed]) -> VerbResult<Vec<Node>> {
+pub(super) fn nodes_of(work: &mut Work<'_>, messages: &[Delayed]) -> VerbResult<Vec<Node>> {
     let mut found = Vec::new();
     // The built-in store's dispatch has read the numbers. A custom store's messages have no nodes.
     if work.changes.numbers.is_some_and(|numbers| numbers.delayed_nodes > 0) {
@@ -90,19 +90,19 @@ pub(super) fn nodes_of(work: &mut UnitOfWork<'_>, messages: &[Delayed]) -> VerbR
 }
 
 /// The destination lane and the name of its service.
-pub(crate) fn lane_of(work: &UnitOfWork<'_>, to: &To) -> Option<(Lane, Rc<str>)> {
+pub(crate) fn lane_of(work: &Work<'_>, to: &To) -> Option<(Lane, Rc<str>)> {
     let To::Lane { queue, key, priority } = to else { return None };
     let service = work.catalog.service(queue).ok()?;
     Some((Lane { service: service.number, priority: *priority, key: key.clone() }, Rc::clone(&service.name)))
 }
 
 /// The rows to deliver. Their enqueue time is that of this commit.
-fn rows(work: &UnitOfWork<'_>, run: &[Delayed]) -> Vec<Row> {
+fn rows(work: &Work<'_>, run: &[Delayed]) -> Vec<Row> {
     run.iter().map(|delayed| delayed.row(work.now)).collect()
 }
 
 /// Schedules a message again with exponential back-off, after the messages already due at the new time.
-fn postpone(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> VerbResult<()> {
+fn postpone(work: &mut Work<'_>, delayed: &Delayed) -> VerbResult<()> {
     if let Some(handle) = delayed.handle()
         && let Some((mut conversation, role)) = work.find(handle)?
     {
@@ -120,7 +120,7 @@ fn postpone(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> VerbResult<()> {
 }
 
 /// Stores a message again that was removed for dispatch. Returns its new stamp.
-pub(super) fn put_back(work: &mut UnitOfWork<'_>, delayed: Delayed, at: Instant) -> VerbResult<u64> {
+pub(super) fn put_back(work: &mut Work<'_>, delayed: Delayed, at: Instant) -> VerbResult<u64> {
     let stamp = clock_skew::begin(work)?;
     work.change_numbers(|numbers| numbers.delayed += 1)?;
     work.shift(delayed.id, None, Some(Delayed { place: Place { at, stamp }, is_named: true, ..delayed }));
@@ -128,7 +128,7 @@ pub(super) fn put_back(work: &mut UnitOfWork<'_>, delayed: Delayed, at: Instant)
 }
 
 /// Dead-letters undeliverable messages without a retry. Returns 0, the number delivered.
-pub(crate) fn fail(work: &mut UnitOfWork<'_>, run: &[Delayed], error: &Error) -> VerbResult<u64> {
+pub(crate) fn fail(work: &mut Work<'_>, run: &[Delayed], error: &Error) -> VerbResult<u64> {
     for delayed in run {
         fail_one(work, delayed, error, 1)?;
     }
@@ -155,7 +155,7 @@ pub(crate) fn body_lost() -> Error {
     Error::new(ErrorCode::StorageCorrupt, NO_BODY)
 }
 
-pub(crate) fn fail_one(work: &mut UnitOfWork<'_>, delayed: &Delayed, error: &Error, attempts: u64) -> VerbResult<()> {
+pub(crate) fn fail_one(work: &mut Work<'_>, delayed: &Delayed, error: &Error, attempts: u64) -> VerbResult<()> {
     let (mut row, mut attempts) = (delayed.row(work.now), attempts);
     if delayed.lacks_body() {
         // With 0 attempts, it can be discarded but not redriven.

@@ -11,7 +11,7 @@ use crate::model::{Delayed, Lane, RunKey, Shift, Unreadable};
 use crate::rules::change_log::note_delayed;
 use crate::rules::{lane, repair};
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{Interrupt, VerbResult, Work, for_all, pass_over};
 
 /// The most messages, and bytes of bodies, in one storage transaction.
 const MESSAGES: u64 = 4_096;
@@ -40,7 +40,7 @@ pub(crate) struct DueMessages {
 }
 
 /// Reads the earliest due messages, from at most `max` runs.
-pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> VerbResult<DueMessages> {
+pub(crate) fn read_due(work: &mut Work<'_>, max: u32) -> VerbResult<DueMessages> {
     let mut due = read_runs(work, max)?;
     let bodies = due.read_bodies(work);
     let remains = for_all(due.unreadable.iter_mut(), &mut |remains| remains.read(work));
@@ -50,7 +50,7 @@ pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> VerbResult<DueMes
 }
 
 /// Reads ever larger pages of runs, until the batch is full or no more are due.
-fn read_runs(work: &mut UnitOfWork<'_>, max: u32) -> VerbResult<DueMessages> {
+fn read_runs(work: &mut Work<'_>, max: u32) -> VerbResult<DueMessages> {
     let (range, later) = due_at(work.now);
     let mut size = RUNS.min(max);
     // Request all three in one read phase.
@@ -87,7 +87,7 @@ struct Remains {
 
 impl Remains {
     /// Moves the raw run to the error queue, and deletes its messages' name records and large bodies.
-    fn quarantine(self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn quarantine(self, work: &mut Work<'_>) -> VerbResult<()> {
         if let Some(run) = self.run {
             match &self.mark {
                 Some(mark) => delete_marked(mark, work),
@@ -113,7 +113,7 @@ impl Remains {
     }
 
     /// Reads the run's mark or lookup, and its large bodies.
-    fn read(&mut self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn read(&mut self, work: &mut Work<'_>) -> VerbResult<()> {
         let Some(run) = self.run else { return Ok(()) };
         if let Some(key) = run.mark() {
             self.mark = work.get(StoreName::Members, key)?.and_then(|mark| Mark::read(&mark).ok());
@@ -177,7 +177,7 @@ impl DueMessages {
     }
 
     /// Reads the large bodies in one read phase, and moves messages that lack theirs to `bodiless`.
-    fn read_bodies(&mut self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn read_bodies(&mut self, work: &mut Work<'_>) -> VerbResult<()> {
         let (mut is_missing, mut lost) = (false, Vec::new());
         for delayed in self.messages.iter_mut().filter(|delayed| delayed.is_large()) {
             match work.body(delayed.body_key()) {
@@ -195,13 +195,13 @@ impl DueMessages {
     }
 
     /// Dispatches the batch in order and deletes it. Returns how many messages were delivered.
-    pub(crate) fn dispatch(self, work: &mut UnitOfWork<'_>) -> VerbResult<u64> {
+    pub(crate) fn dispatch(self, work: &mut Work<'_>) -> VerbResult<u64> {
         self.read_destinations(work)?;
         self.drain(work, &|work, together| dispatch(work, together))
     }
 
     /// Dead-letters the whole batch. An unreadable conversation does not prevent that.
-    pub(crate) fn refuse(self, work: &mut UnitOfWork<'_>, error: &Error) -> VerbResult<u64> {
+    pub(crate) fn refuse(self, work: &mut Work<'_>, error: &Error) -> VerbResult<u64> {
         self.drain(work, &|work, together| {
             let side = together.first().and_then(|delayed| delayed.side());
             pass_over(leave(work, side, count(together.len())), &mut None)?;
@@ -210,7 +210,7 @@ impl DueMessages {
     }
 
     /// Reads the lanes, conversations and queues in one phase.
-    fn read_destinations(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn read_destinations(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let lanes = self.first_per_destination().filter_map(|first| lane_of(work, &first.to)).map(|(lane, _)| lane);
         let lanes: Vec<Lane> = lanes.collect();
         // Prefetch the queues of the lanes, and the cached queues of each sender and its peer.
@@ -223,7 +223,7 @@ impl DueMessages {
         lanes
     }
 
-    fn need_conversations(&self, work: &mut UnitOfWork<'_>, queues: Vec<u32>) -> VerbResult<()> {
+    fn need_conversations(&self, work: &mut Work<'_>, queues: Vec<u32>) -> VerbResult<()> {
         work.need(self.sides.keys().map(|side| side.conversation), queues)
     }
 
@@ -235,8 +235,8 @@ impl DueMessages {
     /// Deletes the batch, and passes each stretch of messages with one destination to `send`.
     fn drain(
         self,
-        work: &mut UnitOfWork<'_>,
-        send: &dyn Fn(&mut UnitOfWork<'_>, &[Delayed]) -> VerbResult<u64>,
+        work: &mut Work<'_>,
+        send: &dyn Fn(&mut Work<'_>, &[Delayed]) -> VerbResult<u64>,
     ) -> VerbResult<u64> {
         let Some((first, last)) = self.span.clone() else { return Ok(0) };
         self.need_conversations(work, Vec::new())?;
@@ -261,7 +261,7 @@ impl DueMessages {
     }
 
     /// Deletes the runs, and every record that belongs to their messages.
-    fn delete_records(&self, work: &mut UnitOfWork<'_>, runs: Range) {
+    fn delete_records(&self, work: &mut Work<'_>, runs: Range) {
         work.changes.notification.delayed = true;
         work.write(Change::DeleteRange(StoreName::Delayed, runs));
         // All of an endpoint's runs up to its last one here are in the batch, so one range covers their marks.
@@ -279,7 +279,7 @@ impl DueMessages {
     }
 }
 
-fn fail_bodiless(work: &mut UnitOfWork<'_>, messages: &[Delayed]) -> VerbResult<()> {
+fn fail_bodiless(work: &mut Work<'_>, messages: &[Delayed]) -> VerbResult<()> {
     for delayed in messages {
         leave(work, delayed.side(), 1)?;
         fail(work, std::slice::from_ref(delayed), &body_lost())?;
@@ -288,7 +288,7 @@ fn fail_bodiless(work: &mut UnitOfWork<'_>, messages: &[Delayed]) -> VerbResult<
 }
 
 /// Reschedules the messages that are due only because the clock was set back and then corrected. Returns the others.
-fn put_back_early(work: &mut UnitOfWork<'_>, messages: Vec<Delayed>) -> VerbResult<Vec<Delayed>> {
+fn put_back_early(work: &mut Work<'_>, messages: Vec<Delayed>) -> VerbResult<Vec<Delayed>> {
     let mut due = Vec::with_capacity(messages.len());
     for delayed in messages {
         match delayed.countdown.and_then(|countdown| countdown.restored(delayed.place.at, work.now)) {
@@ -302,7 +302,7 @@ fn put_back_early(work: &mut UnitOfWork<'_>, messages: Vec<Delayed>) -> VerbResu
 }
 
 /// Deletes a message's name record and large body.
-pub(crate) fn forget(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
+pub(crate) fn forget(work: &mut Work<'_>, delayed: &Delayed) {
     if delayed.is_named {
         work.write(Change::Delete(StoreName::Members, Delayed::name(delayed.id)));
     }

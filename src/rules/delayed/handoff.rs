@@ -23,7 +23,7 @@ use crate::model::message::count;
 use crate::model::record::{self, float};
 use crate::model::{Delayed, Fields, Handoff, Read};
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The value of a name record: where a message that entered the handoff is now.
 #[derive(Clone, Debug, PartialEq)]
@@ -95,7 +95,7 @@ impl Location {
 }
 
 /// All names that can be read.
-pub(crate) fn names(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<(Uuid, Location)>> {
+pub(crate) fn names(work: &mut Work<'_>) -> VerbResult<Vec<(Uuid, Location)>> {
     let range = Range::prefix(vec!["h".into()]);
     let keys = work.get_keys(StoreName::Members, range.clone(), None).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Members, range, None).map(<[Value]>::to_vec);
@@ -105,7 +105,7 @@ pub(crate) fn names(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<(Uuid, Location
 }
 
 /// All marks: endpoint, stamp, and the message id if it is readable.
-pub(crate) fn marks(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<(EndpointId, u64, Option<Uuid>)>> {
+pub(crate) fn marks(work: &mut Work<'_>) -> VerbResult<Vec<(EndpointId, u64, Option<Uuid>)>> {
     let range = Range::prefix(vec!["o".into()]);
     let keys = work.get_keys(StoreName::Members, range.clone(), None).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Members, range, None).map(<[Value]>::to_vec);
@@ -120,14 +120,14 @@ pub(crate) fn marks(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<(EndpointId, u6
 }
 
 /// Reads a message's name. `None`: it is no longer pending, or another sender stored it.
-pub(crate) fn find_name(work: &mut UnitOfWork<'_>, id: Uuid) -> VerbResult<Option<Location>> {
+pub(crate) fn find_name(work: &mut Work<'_>, id: Uuid) -> VerbResult<Option<Location>> {
     let record = work.get(StoreName::Members, name(id))?;
     let location = record.map(|record| read_name(&record)).transpose();
     Ok(location.map_err(|problem| problem.at(StoreName::Members, &name(id)))?)
 }
 
 /// The message with this id, without its large body, if it is still in the handoff.
-pub(crate) fn find_by_id(work: &mut UnitOfWork<'_>, id: Uuid) -> VerbResult<Option<Delayed>> {
+pub(crate) fn find_by_id(work: &mut Work<'_>, id: Uuid) -> VerbResult<Option<Delayed>> {
     match find_name(work, id)? {
         Some(found) if !found.is_in_store => find(work, found.place.stamp),
         _ => Ok(None),
@@ -135,13 +135,13 @@ pub(crate) fn find_by_id(work: &mut UnitOfWork<'_>, id: Uuid) -> VerbResult<Opti
 }
 
 /// Whether the custom store is known to have the message.
-pub(crate) fn is_in_store(work: &mut UnitOfWork<'_>, id: &str) -> VerbResult<bool> {
+pub(crate) fn is_in_store(work: &mut Work<'_>, id: &str) -> VerbResult<bool> {
     let Ok(id) = Uuid::try_parse(id) else { return Ok(false) };
     Ok(find_name(work, id)?.is_some_and(|name| name.is_in_store))
 }
 
 /// The message in the row with this stamp, without its large body.
-pub(crate) fn find(work: &mut UnitOfWork<'_>, stamp: u64) -> VerbResult<Option<Delayed>> {
+pub(crate) fn find(work: &mut Work<'_>, stamp: u64) -> VerbResult<Option<Delayed>> {
     let record = work.get(StoreName::Delayed, key(stamp))?;
     let delayed = record.map(|record| read(stamp, &record)).transpose();
     Ok(delayed.map_err(|problem| problem.at(StoreName::Delayed, &key(stamp)))?)
@@ -175,7 +175,7 @@ pub(crate) fn row(delayed: &Delayed, handoff: Handoff) -> Value {
 }
 
 /// Writes a message's row, name and mark. The caller writes a large body.
-pub(crate) fn put(work: &mut UnitOfWork<'_>, delayed: &Delayed, handoff: Handoff) {
+pub(crate) fn put(work: &mut Work<'_>, delayed: &Delayed, handoff: Handoff) {
     let Place { stamp, .. } = delayed.place;
     if let Some(side) = delayed.side() {
         work.write(Change::Put(StoreName::Members, mark(side, stamp), mark_record(delayed.id)));
@@ -187,7 +187,7 @@ pub(crate) fn put(work: &mut UnitOfWork<'_>, delayed: &Delayed, handoff: Handoff
 }
 
 /// Deletes a message's row and mark. With `all`, also cancels it, even if the custom store already has it.
-pub(crate) fn withdraw(work: &mut UnitOfWork<'_>, delayed: &Delayed, all: bool) {
+pub(crate) fn withdraw(work: &mut Work<'_>, delayed: &Delayed, all: bool) {
     let Place { stamp, .. } = delayed.place;
     work.write(Change::Delete(StoreName::Delayed, key(stamp)));
     if let Some(side) = delayed.side() {
@@ -203,7 +203,7 @@ pub(crate) fn withdraw(work: &mut UnitOfWork<'_>, delayed: &Delayed, all: bool) 
 }
 
 /// Deletes the name and mark of a dispatched or cancelled message.
-pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: Uuid, side: Option<EndpointId>, stamp: u64) {
+pub(crate) fn forget(work: &mut Work<'_>, id: Uuid, side: Option<EndpointId>, stamp: u64) {
     work.write(Change::Delete(StoreName::Members, name(id)));
     if let Some(side) = side {
         work.write(Change::Delete(StoreName::Members, mark(side, stamp)));
@@ -212,7 +212,7 @@ pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: Uuid, side: Option<EndpointI
 
 /// Cancels an ending endpoint's messages in the handoff and the custom store, which keeps them until it is asked to
 /// remove them. Returns their count, and how many of them were in the handoff.
-pub(crate) fn forget_all(work: &mut UnitOfWork<'_>, id: EndpointId) -> VerbResult<(u64, u64)> {
+pub(crate) fn forget_all(work: &mut Work<'_>, id: EndpointId) -> VerbResult<(u64, u64)> {
     if work.is_dry_run() {
         return Ok((0, 0));
     }

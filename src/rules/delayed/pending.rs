@@ -10,9 +10,9 @@ use crate::model::delayed::Place;
 use crate::model::delayed::run::Run;
 use crate::model::{Delayed, record};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
-pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+pub(crate) fn flush_delayed(work: &mut Work<'_>) -> VerbResult<()> {
     if work.changes.delayed.is_empty() {
         return Ok(());
     }
@@ -47,7 +47,7 @@ pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
 }
 
 /// The runs that lose messages, except those of ended endpoints, which are already deleted.
-fn runs_to_change(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Run>> {
+fn runs_to_change(work: &mut Work<'_>) -> VerbResult<Vec<Run>> {
     let from: Vec<Place> = work.changes.delayed.values().filter_map(|shift| shift.from).collect();
     let (mut runs, mut is_missing) = (Vec::<Run>::new(), false);
     for place in from {
@@ -66,7 +66,7 @@ fn runs_to_change(work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Run>> {
 }
 
 /// Writes the records kept outside a message's run: its large body and its name.
-fn put_apart(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
+fn put_apart(work: &mut Work<'_>, delayed: &Delayed) {
     // A missing body stays missing.
     if delayed.is_large() && !delayed.body.value.value().is_undefined() {
         work.put_body(delayed.body_key(), &delayed.body.value);

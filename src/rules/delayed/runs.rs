@@ -10,10 +10,10 @@ use crate::model::record::{empty, float};
 use crate::model::{Delayed, RUN_ROWS, RunKey};
 use crate::rules::change_log::note_delayed;
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, for_all};
+use crate::work::{Interrupt, VerbResult, Work, for_all};
 
 /// Reads a mark's large bodies in one read phase, omitting missing ones.
-pub(crate) fn marked_bodies(mark: &Mark, work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Value>> {
+pub(crate) fn marked_bodies(mark: &Mark, work: &mut Work<'_>) -> VerbResult<Vec<Value>> {
     let mut bodies = Vec::new();
     for_all(mark.large.iter(), &mut |stamp| {
         work.get(StoreName::Bodies, Place { at: 0.0, stamp: *stamp }.body()).map(|body| bodies.extend(body))
@@ -22,7 +22,7 @@ pub(crate) fn marked_bodies(mark: &Mark, work: &mut UnitOfWork<'_>) -> VerbResul
 }
 
 /// Deletes the name records and large bodies that a mark lists.
-pub(crate) fn delete_marked(mark: &Mark, work: &mut UnitOfWork<'_>) {
+pub(crate) fn delete_marked(mark: &Mark, work: &mut Work<'_>) {
     for id in &mark.names {
         work.write(Change::Delete(StoreName::Members, Delayed::name(*id)));
     }
@@ -32,7 +32,7 @@ pub(crate) fn delete_marked(mark: &Mark, work: &mut UnitOfWork<'_>) {
 }
 
 /// Writes a run, and its mark or lookup.
-pub(crate) fn put(work: &mut UnitOfWork<'_>, messages: &[Rc<Delayed>]) {
+pub(crate) fn put(work: &mut Work<'_>, messages: &[Rc<Delayed>]) {
     let Some(key) = RunKey::of(messages) else { return };
     if let Some(mark) = key.mark() {
         work.write(Change::Put(StoreName::Members, mark, Mark::of(messages).record()));
@@ -47,7 +47,7 @@ pub(crate) fn put(work: &mut UnitOfWork<'_>, messages: &[Rc<Delayed>]) {
 }
 
 /// Deletes a run, and its mark or lookup.
-pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run) {
+pub(crate) fn delete(work: &mut Work<'_>, run: &Run) {
     if let Some(mark) = run.key.mark().or_else(|| run.lookup()) {
         work.write(Change::Delete(StoreName::Members, mark));
     }
@@ -58,7 +58,7 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run) {
 }
 
 /// The first stored run that ends at or after `place`, which is the only one that can contain it.
-pub(crate) fn at(work: &mut UnitOfWork<'_>, Place { at, stamp }: Place) -> VerbResult<Option<Run>> {
+pub(crate) fn at(work: &mut Work<'_>, Place { at, stamp }: Place) -> VerbResult<Option<Run>> {
     let end = Key::list([at.into(), float(stamp + count(RUN_ROWS)).into()]);
     let range =
         Range { lower: Bound::Including(Key::list([at.into(), float(stamp).into()])), upper: Bound::Excluding(end) };

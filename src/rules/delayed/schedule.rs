@@ -13,12 +13,12 @@ use crate::model::delayed::{Place, expires, marks_of};
 use crate::model::message::count;
 use crate::model::{Conversation, Delay, Delayed, EndpointRecord, Handoff, Number, OutgoingMessage, RunKey, To};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Interrupt, Purpose, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, Purpose, VerbResult, Work};
 
 /// Schedules messages for one time and returns their ids. For a conversation, the caller updates the endpoint's count.
 /// `seen` is the dedupe key of a single message.
 pub(crate) fn schedule(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     (delay, time_to_live): (Delay, f64),
     seen: Option<&Rc<str>>,
     messages: Vec<(To, Rc<str>, &OutgoingMessage)>,
@@ -64,7 +64,7 @@ pub(crate) fn schedule(
 
 /// Refuses a time after the end of the conversation's lifetime.
 pub(crate) fn check_lifetime(
-    work: &UnitOfWork<'_>,
+    work: &Work<'_>,
     conversation: &Conversation,
     handle: &str,
     at: f64,
@@ -81,7 +81,7 @@ pub(crate) fn check_lifetime(
 }
 
 /// Discards all delayed messages of an endpoint that ends.
-pub(crate) fn forget_all(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) -> VerbResult<()> {
+pub(crate) fn forget_all(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord) -> VerbResult<()> {
     // Changes by this unit of work may remain even if the count is 0.
     if side.delayed == 0 && work.changes.delayed.is_empty() {
         return Ok(());

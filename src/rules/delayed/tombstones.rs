@@ -14,7 +14,7 @@ use crate::base::{Instant, Value};
 use crate::model::{Fields, Read, Unreadable};
 use crate::rules::dedupe::DedupeKey;
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// How long a tombstone lasts after the removal or the due time, whichever is later, in milliseconds.
 const KNOWN: f64 = 1_800_000.0;
@@ -46,7 +46,7 @@ fn dedupe_key(id: Uuid) -> DedupeKey {
     DedupeKey { queue: 0, id: text(id) }
 }
 
-pub(crate) fn remember(work: &mut UnitOfWork<'_>, id: Uuid, removal: Removal, time: Instant) {
+pub(crate) fn remember(work: &mut Work<'_>, id: Uuid, removal: Removal, time: Instant) {
     let removal: u32 = match removal {
         Removal::Dispatched => 0,
         Removal::Cancelled => 1,
@@ -71,7 +71,7 @@ pub(crate) enum Known {
 }
 
 /// Reads a message's tombstone, if it has one.
-pub(crate) fn recall(work: &mut UnitOfWork<'_>, id: Uuid) -> VerbResult<Option<Known>> {
+pub(crate) fn recall(work: &mut Work<'_>, id: Uuid) -> VerbResult<Option<Known>> {
     // Request both in one read phase.
     let gone = work.get(StoreName::Delayed, key(id));
     let removed = dedupe_key(id).find(work);
@@ -84,7 +84,7 @@ pub(crate) fn recall(work: &mut UnitOfWork<'_>, id: Uuid) -> VerbResult<Option<K
 }
 
 /// Whether a message that the custom store had at `found_at` may have been dispatched, and its tombstone expired since.
-pub(crate) fn may_have_expired(work: &UnitOfWork<'_>, found_at: Instant) -> bool {
+pub(crate) fn may_have_expired(work: &Work<'_>, found_at: Instant) -> bool {
     (work.now - found_at).abs() >= KNOWN
 }
 
@@ -106,7 +106,7 @@ pub(crate) fn id_of(key: &Value) -> Option<Rc<str>> {
 }
 
 /// Deletes a "gone" record.
-pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: Uuid) {
+pub(crate) fn forget(work: &mut Work<'_>, id: Uuid) {
     work.write(Change::Delete(StoreName::Delayed, key(id)));
 }
 
@@ -117,7 +117,7 @@ pub(crate) struct Removed(pub(crate) Vec<Uuid>);
 impl Removed {
     /// Makes their tombstones expire, but not before their due time: a cancelled message may still be on its way to the
     /// store.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         for id in &self.0 {
             work.reads.want(StoreName::Delayed, key(*id));
             work.reads.want(StoreName::Seen, dedupe_key(*id).key());

@@ -10,7 +10,7 @@ use crate::model::dependency::{Location, Node};
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Lane, NEVER, Row};
 use crate::rules::{arrival, lane, lane_rows, removal};
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// A row on its way into a lane.
 struct Arriving {
@@ -28,7 +28,7 @@ impl Arriving {
 
 /// Appends rows to a lane of the queue. `nodes` has those that exist, in the order of the rows.
 pub(crate) fn arrive(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     (to, queue): (&Lane, &Rc<str>),
     rows: Vec<Row>,
     nodes: Vec<Node>,
@@ -66,7 +66,7 @@ pub(crate) fn arrive(
 
 /// Gives a blocked row another body and node. Runs never change, so it is appended again, with the rows behind it.
 /// False: it is not in its lane.
-pub(crate) fn replace_body(work: &mut UnitOfWork<'_>, node: &Node, body: &Body) -> VerbResult<bool> {
+pub(crate) fn replace_body(work: &mut Work<'_>, node: &Node, body: &Body) -> VerbResult<bool> {
     let Some((id, number)) = node.row() else { return Ok(false) };
     let Some(mut lane) = work.conversation(id.conversation)?.filter(|lane| !lane.has_failed()) else {
         return Ok(false);
@@ -80,7 +80,7 @@ pub(crate) fn replace_body(work: &mut UnitOfWork<'_>, node: &Node, body: &Body) 
     Ok(true)
 }
 
-fn append_again(work: &mut UnitOfWork<'_>, lane: &mut Conversation, rows: Vec<Arriving>) -> VerbResult<()> {
+fn append_again(work: &mut Work<'_>, lane: &mut Conversation, rows: Vec<Arriving>) -> VerbResult<()> {
     // They were counted when they first arrived.
     let counts = work.changes.counts;
     for arriving in rows {
@@ -90,7 +90,7 @@ fn append_again(work: &mut UnitOfWork<'_>, lane: &mut Conversation, rows: Vec<Ar
     Ok(())
 }
 
-fn append(work: &mut UnitOfWork<'_>, lane: &mut Conversation, arriving: Arriving) -> VerbResult<()> {
+fn append(work: &mut Work<'_>, lane: &mut Conversation, arriving: Arriving) -> VerbResult<()> {
     let Arriving { mut row, node, state } = arriving;
     if let (id, Some(mut node), Some(side)) = (lane.id_of(ROLE), node, lane.side_mut(ROLE)) {
         let (number, links) = (side.next_expected, side.links.get_or_insert_default());
@@ -111,7 +111,7 @@ fn append(work: &mut UnitOfWork<'_>, lane: &mut Conversation, arriving: Arriving
 
 /// The first row that depends on a message that enters the lane late, and a rank that it waits for. Behind that row,
 /// the message would never run.
-fn first_dependent(work: &mut UnitOfWork<'_>, lane: &Conversation, late: &Node) -> VerbResult<Option<(u64, u64)>> {
+fn first_dependent(work: &mut Work<'_>, lane: &Conversation, late: &Node) -> VerbResult<Option<(u64, u64)>> {
     let is_awaited = late.rank.is_some() && late.location != Location::Nowhere;
     let Some(from) = lane.side(ROLE).and_then(|side| side.first_blocked()).filter(|_| is_awaited) else {
         return Ok(None);
@@ -130,7 +130,7 @@ fn first_dependent(work: &mut UnitOfWork<'_>, lane: &Conversation, late: &Node) 
 }
 
 /// Removes the rows from a blocked one on, to append them again. No handler has had them, so they have no retry state.
-fn take_rows(work: &mut UnitOfWork<'_>, lane: &mut Box<Conversation>, from: u64) -> VerbResult<Vec<Arriving>> {
+fn take_rows(work: &mut Work<'_>, lane: &mut Box<Conversation>, from: u64) -> VerbResult<Vec<Arriving>> {
     let mut taken = Vec::new();
     for_all(lane_rows::copies(work, lane, from)?.into_iter(), &mut |(number, row)| {
         let state = lane.side(ROLE).and_then(|side| side.link_state(number));

@@ -10,7 +10,7 @@ use crate::base::{Instant, Map, Value, sort};
 use crate::model::dependency::Wait;
 use crate::model::{Dependency, Fields, Finished, OutcomeState, Read};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 const LENGTH: usize = 1_024;
 
@@ -23,7 +23,7 @@ struct Cancellations {
 }
 
 impl Cancellations {
-    fn of(work: &mut UnitOfWork<'_>, queue: &str) -> VerbResult<Self> {
+    fn of(work: &mut Work<'_>, queue: &str) -> VerbResult<Self> {
         let key = key(queue);
         let written = work.changes.writes.iter().rev().find_map(|change| match change {
             Change::Put(StoreName::Meta, own, record) if *own == key => Some(record.clone()),
@@ -67,12 +67,12 @@ fn hash(key: &str) -> u64 {
     key.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-fn now(work: &UnitOfWork<'_>) -> Instant {
+fn now(work: &Work<'_>) -> Instant {
     work.context.staging_clock.get().map_or(work.now, |clock| clock())
 }
 
 /// Notes the keys of the messages that were cancelled, now or `at` an earlier time.
-pub(crate) fn note(work: &mut UnitOfWork<'_>, finished: &[Finished], at: Option<Instant>) -> VerbResult<()> {
+pub(crate) fn note(work: &mut Work<'_>, finished: &[Finished], at: Option<Instant>) -> VerbResult<()> {
     let mut queues: Map<Rc<str>, Vec<u64>> = Map::default();
     let cancelled = finished.iter().filter(|one| matches!(one.state, OutcomeState::Cancelled { .. }));
     for Dependency { queue, key } in cancelled.filter_map(|one| one.message.dependency()) {
@@ -87,7 +87,7 @@ pub(crate) fn note(work: &mut UnitOfWork<'_>, finished: &[Finished], at: Option<
 }
 
 /// Why a staged message is put on hold, if it is.
-pub(crate) fn hold(work: &mut UnitOfWork<'_>, waits: &[Wait], staged_at: Instant) -> VerbResult<Option<Rc<str>>> {
+pub(crate) fn hold(work: &mut Work<'_>, waits: &[Wait], staged_at: Instant) -> VerbResult<Option<Rc<str>>> {
     let mut doubt = None;
     for Wait { on: dependency, .. } in waits {
         let (known, own) = (Cancellations::of(work, &dependency.queue)?, hash(&dependency.key));
@@ -103,11 +103,11 @@ pub(crate) fn hold(work: &mut UnitOfWork<'_>, waits: &[Wait], staged_at: Instant
     Ok(doubt.map(|queue| format!("DependencyCancelled: More than {LENGTH} keys of the queue \"{queue}\" were cancelled while this message was staged, perhaps also one that it waited for. Run it anyway with retryNow, or cancel it.").into()))
 }
 
-pub(crate) fn prefetch(work: &mut UnitOfWork<'_>, queue: &str) {
+pub(crate) fn prefetch(work: &mut Work<'_>, queue: &str) {
     work.reads.want(StoreName::Meta, key(queue));
 }
 
 /// For a queue that is dropped.
-pub(crate) fn forget(work: &mut UnitOfWork<'_>, queue: &str) {
+pub(crate) fn forget(work: &mut Work<'_>, queue: &str) {
     work.write(Change::Delete(StoreName::Meta, key(queue)));
 }

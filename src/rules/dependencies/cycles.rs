@@ -9,14 +9,14 @@ use super::nodes;
 use crate::model::Dependency;
 use crate::model::dependency::{NODES, Node, RANKS, Wait};
 use crate::store::Range;
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// After so many keys all nodes are read at once, because each read runs the verb again.
 const KEYS: usize = 16;
 
 /// Whether a replacement would wait for itself. `earlier` are the waits of the message whose rank it takes. They closed
 /// no cycle, so only a wait for further messages is searched.
-pub(crate) fn waits_for_itself(work: &mut UnitOfWork<'_>, mut node: Node, earlier: &[Wait]) -> VerbResult<bool> {
+pub(crate) fn waits_for_itself(work: &mut Work<'_>, mut node: Node, earlier: &[Wait]) -> VerbResult<bool> {
     for_all(node.waits.iter_mut().filter(|wait| !wait.is_met), &mut |wait| {
         let Some(old) = earlier.iter().find(|old| old.on == wait.on) else { return Ok(()) };
         let further = wait.on.between(RANKS, old.rank + 1, wait.rank + 1);
@@ -44,7 +44,7 @@ struct Visit {
 impl Search {
     /// If `from` depends on `target`: a rank of the target's key up to which it waits. Messages that earlier calls have
     /// reached in vain are not searched again.
-    pub(crate) fn reaches(&mut self, work: &mut UnitOfWork<'_>, from: &Node, target: &Node) -> VerbResult<Option<u64>> {
+    pub(crate) fn reaches(&mut self, work: &mut Work<'_>, from: &Node, target: &Node) -> VerbResult<Option<u64>> {
         let Some((key, rank)) = target.message.dependency().zip(target.rank) else { return Ok(None) };
         let mut waits: Vec<Wait> = from.unmet().cloned().collect();
         while let Some(wait) = waits.pop() {
@@ -67,7 +67,7 @@ impl Search {
         Ok(None)
     }
 
-    fn read(&mut self, work: &mut UnitOfWork<'_>, key: &Dependency) -> VerbResult<()> {
+    fn read(&mut self, work: &mut Work<'_>, key: &Dependency) -> VerbResult<()> {
         if self.has_all || self.keys.contains_key(key) {
             return Ok(());
         }

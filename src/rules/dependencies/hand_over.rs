@@ -6,11 +6,11 @@ use super::cycles::Search;
 use super::{nodes, release};
 use crate::model::dependency::{Location, MAX_DEPENDENCIES, NODES, Node};
 use crate::model::{Finished, OutcomeState};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Deletes the nodes of the `old` messages, and gives their rank to the `unfinished` replacements. False: there are no
 /// such messages, or that would close a cycle. Nothing has changed then.
-pub(crate) fn hand_over(work: &mut UnitOfWork<'_>, old: &[Finished], unfinished: &[Uuid]) -> VerbResult<bool> {
+pub(crate) fn hand_over(work: &mut Work<'_>, old: &[Finished], unfinished: &[Uuid]) -> VerbResult<bool> {
     let Some(key) = old.first().and_then(|first| first.message.dependency()) else { return Ok(false) };
     let all = nodes::in_range(work, key.all(NODES))?;
     let is_old = |node: &&Node| old.iter().any(|one| one.message == node.message);

@@ -9,12 +9,12 @@ use crate::model::message::count;
 use crate::model::{Class, Dependency, Finished, MessageRef, Number, record};
 use crate::rules::by_key::{self, KeyMessages};
 use crate::rules::lane_rows;
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// The node of a message that is about to be stored, if it needs one, and the waits of the message whose rank it takes.
 /// Deletes the nodes of the `replaced` messages.
 pub(crate) fn node(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     message: MessageRef,
     after: &[Dependency],
     replaced: &[Finished],
@@ -55,7 +55,7 @@ fn add(node: &mut Node, wait: Wait) {
 }
 
 /// Reads what [`node`] needs for all these keys in a few phases, instead of a few for each.
-pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, keys: &[&Dependency]) -> VerbResult<()> {
+pub(crate) fn read_ahead(work: &mut Work<'_>, keys: &[&Dependency]) -> VerbResult<()> {
     for_all(keys.chunk_by(PartialEq::eq).filter_map(<[_]>::first), &mut |key| {
         let pending = by_key::pending(work, key)?;
         unranked(work, key, &pending).map(drop)
@@ -63,7 +63,7 @@ pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, keys: &[&Dependency]) -> Ver
 }
 
 /// Ranks the pending messages of a key, and returns the wait for all of them.
-fn wait_for(work: &mut UnitOfWork<'_>, key: &Dependency) -> VerbResult<Wait> {
+fn wait_for(work: &mut Work<'_>, key: &Dependency) -> VerbResult<Wait> {
     let pending = by_key::pending(work, key)?;
     if pending.is_in_custom_store {
         return work.reject(in_custom_store());
@@ -92,7 +92,7 @@ fn wait_for(work: &mut UnitOfWork<'_>, key: &Dependency) -> VerbResult<Wait> {
 }
 
 /// The stored or new nodes of the messages that have no rank, and where those are.
-fn unranked(work: &mut UnitOfWork<'_>, key: &Dependency, pending: &KeyMessages) -> VerbResult<Vec<(Node, Location)>> {
+fn unranked(work: &mut Work<'_>, key: &Dependency, pending: &KeyMessages) -> VerbResult<Vec<(Node, Location)>> {
     let mut messages = Vec::new();
     for_all(pending.lanes.iter(), &mut |lane| {
         let ranked = lane.side(ROLE).and_then(|side| side.links.as_ref()).map_or(0, |links| links.ranked);

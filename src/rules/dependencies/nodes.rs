@@ -8,19 +8,19 @@ use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Dependency, Finished, MessageRef, NEVER, record};
 use crate::rules::outcomes;
 use crate::store::{Key, Range, StoreName};
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
-pub(crate) fn get(work: &mut UnitOfWork<'_>, message: &MessageRef) -> VerbResult<Option<Node>> {
+pub(crate) fn get(work: &mut Work<'_>, message: &MessageRef) -> VerbResult<Option<Node>> {
     let key = message.node_key();
     work.member(key.clone())?.map(|record| read(&key, &record)).transpose()
 }
 
 /// Reads the nodes of these messages in one phase.
-pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, messages: &mut dyn Iterator<Item = MessageRef>) -> VerbResult<()> {
+pub(crate) fn read_ahead(work: &mut Work<'_>, messages: &mut dyn Iterator<Item = MessageRef>) -> VerbResult<()> {
     for_all(messages, &mut |message| work.member(message.node_key()).map(drop))
 }
 
-pub(crate) fn in_range(work: &mut UnitOfWork<'_>, range: Range) -> VerbResult<Vec<Node>> {
+pub(crate) fn in_range(work: &mut Work<'_>, range: Range) -> VerbResult<Vec<Node>> {
     work.members(range)?.iter().map(|(key, record)| read(key, record)).collect()
 }
 
@@ -28,27 +28,27 @@ fn read(key: &Key, record: &Value) -> VerbResult<Node> {
     Ok(Node::read(record).map_err(|problem| problem.at(StoreName::Members, key))?)
 }
 
-pub(crate) fn lookups(work: &mut UnitOfWork<'_>, range: Range, limit: Option<u32>) -> VerbResult<Vec<Lookup>> {
+pub(crate) fn lookups(work: &mut Work<'_>, range: Range, limit: Option<u32>) -> VerbResult<Vec<Lookup>> {
     Ok(work.member_keys(range, limit)?.iter().filter_map(|key| Lookup::read(key).ok()).collect())
 }
 
 /// The message of a key that has the lowest rank.
-pub(crate) fn first_ranked(work: &mut UnitOfWork<'_>, key: &Dependency) -> VerbResult<Option<Lookup>> {
+pub(crate) fn first_ranked(work: &mut Work<'_>, key: &Dependency) -> VerbResult<Option<Lookup>> {
     Ok(lookups(work, key.all(RANKS), Some(1))?.pop())
 }
 
 /// Whether a message waits for one of this key.
-pub(crate) fn is_awaited(work: &mut UnitOfWork<'_>, key: &Dependency) -> VerbResult<bool> {
+pub(crate) fn is_awaited(work: &mut Work<'_>, key: &Dependency) -> VerbResult<bool> {
     let Some(first) = first_ranked(work, key)? else { return Ok(false) };
     Ok(!lookups(work, key.between(WAITS, first.rank, u64::MAX), Some(1))?.is_empty())
 }
 
-pub(crate) fn save(work: &mut UnitOfWork<'_>, node: &Node) {
+pub(crate) fn save(work: &mut Work<'_>, node: &Node) {
     work.set_member(node.message.node_key(), (node.location != Location::Nowhere).then(|| node.record()));
 }
 
 /// Stores a node with a new location. [`Location::Nowhere`] deletes it.
-pub(crate) fn move_to(work: &mut UnitOfWork<'_>, node: &mut Node, to: Location) -> VerbResult<()> {
+pub(crate) fn move_to(work: &mut Work<'_>, node: &mut Node, to: Location) -> VerbResult<()> {
     let from = std::mem::replace(&mut node.location, to);
     let [was, is] = [from, to].map(|location| u64::from(location == Location::Delayed));
     if was != is {
@@ -64,13 +64,13 @@ pub(crate) fn move_to(work: &mut UnitOfWork<'_>, node: &mut Node, to: Location) 
 }
 
 /// The node of a message in a lane. It costs no read if the lane is not linked.
-pub(crate) fn of_row(work: &mut UnitOfWork<'_>, lane: &Conversation, id: Uuid) -> VerbResult<Option<Node>> {
+pub(crate) fn of_row(work: &mut Work<'_>, lane: &Conversation, id: Uuid) -> VerbResult<Option<Node>> {
     lane.message(id).filter(|_| lane.is_linked()).map_or(Ok(None), |message| get(work, &message))
 }
 
 /// Follows a message to the error queue, or back to the head of a lane. It expires in neither place.
 pub(crate) fn follow(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     node: Option<Node>,
     lane: &mut Conversation,
     row: (Class, u64),
@@ -81,7 +81,7 @@ pub(crate) fn follow(
 }
 
 /// Deletes the nodes of finished messages, and returns them.
-pub(super) fn remove<'a>(work: &mut UnitOfWork<'_>, finished: &'a [Finished]) -> VerbResult<Vec<(&'a Finished, Node)>> {
+pub(super) fn remove<'a>(work: &mut Work<'_>, finished: &'a [Finished]) -> VerbResult<Vec<(&'a Finished, Node)>> {
     let mut removed = Vec::new();
     for_all(finished.iter().filter(|one| one.is_linked), &mut |one| {
         let Some(mut node) = get(work, &one.message)? else { return Ok(()) };

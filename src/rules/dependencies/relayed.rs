@@ -4,7 +4,7 @@ use super::cancellations;
 use crate::base::Instant;
 use crate::model::MessageRef;
 use crate::model::dependency::Node;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The default is that of a message that was not staged.
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub(crate) struct FromRelay {
 impl FromRelay {
     pub(crate) fn apply(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         node: Option<Node>,
         message: MessageRef,
     ) -> VerbResult<Option<Node>> {

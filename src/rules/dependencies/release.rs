@@ -16,14 +16,14 @@ use crate::model::{
 };
 use crate::rules::delayed::change::place_of;
 use crate::rules::{change_log, lane_rows, outcomes, replaced};
-use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 const CANCELLED: &str = "DependencyCancelled";
 /// The most dependents that are read only to notify their queues. With more, all queues are notified.
 const ANNOUNCED: u32 = 256;
 
 /// Deletes the nodes of finished messages, and updates the messages that wait for them.
-pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) -> VerbResult<()> {
+pub(crate) fn dependents_of(work: &mut Work<'_>, finished: &[Finished]) -> VerbResult<()> {
     let mut ranks = Vec::new();
     for (one, node) in nodes::remove(work, finished)? {
         if node.replaces_running && matches!(one.state, OutcomeState::Done { .. }) {
@@ -60,7 +60,7 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
 }
 
 /// Notifies the queues of the messages that wait for a rank of the key, because their `after` and `blockedBy` may have changed.
-pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank: u64) -> VerbResult<()> {
+pub(super) fn announce_blocker(work: &mut Work<'_>, key: &Dependency, rank: u64) -> VerbResult<()> {
     let range = key.between(WAITS, rank, u64::MAX);
     let mut waits = nodes::lookups(work, range.clone(), Some(ANNOUNCED))?;
     let has_all = count(waits.len()) < u64::from(ANNOUNCED);
@@ -91,7 +91,7 @@ pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank
 }
 
 /// Tells live lists that a message's dependencies have changed.
-fn announce(work: &mut UnitOfWork<'_>, node: &Node) -> VerbResult<()> {
+fn announce(work: &mut Work<'_>, node: &Node) -> VerbResult<()> {
     work.changes.notification.touch(&node.message.queue);
     if let Some((id, _)) = node.row() {
         change_log::note(work, &node.message.queue, Changed::conversation(id.conversation));
@@ -107,7 +107,7 @@ pub(crate) fn hold_reason(Dependency { queue, key }: &Dependency) -> Rc<str> {
 }
 
 /// Ends the holds of these rows of the lanes, for `retryNow`. Returns how many.
-pub(crate) fn end_holds(work: &mut UnitOfWork<'_>, lanes: &[Conversation], rows: &Range<u64>) -> VerbResult<u64> {
+pub(crate) fn end_holds(work: &mut Work<'_>, lanes: &[Conversation], rows: &Range<u64>) -> VerbResult<u64> {
     let mut changed = Vec::new();
     for_all(lanes.iter(), &mut |lane| {
         let spans = || lane.side(ROLE).into_iter().flat_map(|side| side.spans_on_hold());
@@ -126,7 +126,7 @@ pub(crate) fn end_holds(work: &mut UnitOfWork<'_>, lanes: &[Conversation], rows:
     update_rows(work, changed).map(|()| ended)
 }
 
-pub(super) fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> VerbResult<()> {
+pub(super) fn update_rows(work: &mut Work<'_>, mut changed: Vec<Node>) -> VerbResult<()> {
     let lane_of = |node: &Node| node.row().map(|(id, _)| id.conversation);
     for_all(changed.iter(), &mut |node| announce(work, node))?;
     // Stable, so that the last change of a node is applied last.
@@ -145,7 +145,7 @@ pub(super) fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> 
 }
 
 /// Gives a row the state that its node implies.
-pub(super) fn update_row(work: &mut UnitOfWork<'_>, lane: &mut Conversation, node: &Node) -> VerbResult<()> {
+pub(super) fn update_row(work: &mut Work<'_>, lane: &mut Conversation, node: &Node) -> VerbResult<()> {
     let (Some((_, number)), Some(side)) = (node.row(), lane.side_mut(ROLE)) else { return Ok(()) };
     let queue = work.queue_of(side.service)?.number;
     work.change_queue(queue, |queue| queue.has_dependents_on_hold |= node.hold.is_some());

@@ -14,7 +14,7 @@ use crate::model::message::count;
 use crate::model::outcome::{Entry, OutcomeKeys};
 use crate::model::{Dependency, Due, DueKind, FIRST_QUEUE, NEVER, QueueDefinition, record};
 use crate::rules::by_key;
-use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The outcomes of one list that a commit examines.
 const PAGE: u32 = 256;
@@ -22,7 +22,7 @@ const PAGE: u32 = 256;
 const PAUSE: f64 = 0.001;
 
 /// Handles the due rows of outcomes, which the caller has deleted. Returns whether there were any.
-pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<bool> {
+pub(crate) fn when_due(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<bool> {
     if !rows.iter().any(|due| matches!(due.kind, DueKind::Outcomes(_))) {
         return Ok(false);
     }
@@ -39,7 +39,7 @@ pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> VerbResult<bo
     Ok(true)
 }
 
-fn walk(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, list: Option<&Rc<str>>, mut from: u64) -> VerbResult<()> {
+fn walk(work: &mut Work<'_>, queue: &QueueDefinition, list: Option<&Rc<str>>, mut from: u64) -> VerbResult<()> {
     let (keys, now, keep) = (OutcomeKeys(queue.number), work.now, queue.keep_outcomes);
     if is_needed(work, queue, list)? {
         return Ok(());
@@ -84,7 +84,7 @@ fn walk(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, list: Option<&Rc<str
 }
 
 /// Whether a pending message has the key or names it in `after`. If so, marks the key.
-fn is_needed(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, key: Option<&Rc<str>>) -> VerbResult<bool> {
+fn is_needed(work: &mut Work<'_>, queue: &QueueDefinition, key: Option<&Rc<str>>) -> VerbResult<bool> {
     let Some(key) = key.filter(|_| queue.keep_outcomes > 0.0) else { return Ok(false) };
     let named = Dependency { queue: Rc::clone(&queue.name), key: Rc::clone(key) };
     let is_needed = !work.member_keys(named.all(WAITS), Some(1))?.is_empty()

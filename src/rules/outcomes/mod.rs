@@ -15,14 +15,14 @@ use crate::model::{
 };
 use crate::rules::{change_log, lane_rows};
 use crate::store::{Change, StoreName};
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
-pub(crate) fn are_kept(work: &UnitOfWork<'_>, queue: &str) -> bool {
+pub(crate) fn are_kept(work: &Work<'_>, queue: &str) -> bool {
     work.catalog.keeps_outcomes(queue)
 }
 
 /// Sets or withdraws the outcome of a message, if its queue keeps any.
-pub(crate) fn set(work: &mut UnitOfWork<'_>, message: &MessageRef, state: Option<OutcomeState>) {
+pub(crate) fn set(work: &mut Work<'_>, message: &MessageRef, state: Option<OutcomeState>) {
     if are_kept(work, &message.queue) && !work.is_dry_run() {
         let is_final = !matches!(state, None | Some(OutcomeState::Failed { .. }));
         work.changes.note_outcome(OutcomeChange::Set(message.clone(), state));
@@ -34,7 +34,7 @@ pub(crate) fn set(work: &mut UnitOfWork<'_>, message: &MessageRef, state: Option
 }
 
 /// [`set`] for a message that was never enqueued, and so has no dependents.
-pub(crate) fn record(work: &mut UnitOfWork<'_>, message: &MessageRef, state: &OutcomeState) -> VerbResult<()> {
+pub(crate) fn record(work: &mut Work<'_>, message: &MessageRef, state: &OutcomeState) -> VerbResult<()> {
     work.catalog.queue(&message.queue)?;
     set(work, message, Some(state.clone()));
     Ok(())
@@ -42,7 +42,7 @@ pub(crate) fn record(work: &mut UnitOfWork<'_>, message: &MessageRef, state: &Ou
 
 /// [`set`] for an unread row.
 pub(crate) fn set_for_row(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     lane: &Conversation,
     (class, number): (Class, u64),
     state: Option<OutcomeState>,
@@ -58,13 +58,13 @@ pub(crate) fn set_for_row(
 }
 
 /// Notes the end of a message that kept the outcomes of a key.
-pub(crate) fn unused(work: &mut UnitOfWork<'_>, key: &Dependency) {
+pub(crate) fn unused(work: &mut Work<'_>, key: &Dependency) {
     if are_kept(work, &key.queue) {
         work.changes.note_outcome(OutcomeChange::Unused(key.clone()));
     }
 }
 
-pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     if work.changes.outcomes.is_empty() {
         return Ok(());
     }
@@ -87,7 +87,7 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> VerbResult<()> {
 }
 
 fn write(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     queue: &QueueDefinition,
     (message, state): (MessageRef, Option<OutcomeState>),
     stamp: u64,
@@ -117,7 +117,7 @@ fn write(
     Ok(())
 }
 
-fn delete(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, entry: &Entry) {
+fn delete(work: &mut Work<'_>, queue: &QueueDefinition, entry: &Entry) {
     let keys = OutcomeKeys(queue.number);
     change_log::note(work, &queue.name, Changed::Outcome(entry.stamp));
     work.set_member(keys.outcome(&entry.id), None);
@@ -127,7 +127,7 @@ fn delete(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, entry: &Entry) {
 }
 
 /// Sets the due row of the queue's list.
-fn schedule(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, due: Option<Due>) {
+fn schedule(work: &mut Work<'_>, keys: OutcomeKeys, due: Option<Due>) {
     work.set_member(keys.due(None), due.as_ref().map(|due| due.key().to_value()));
     if let Some(due) = &due {
         work.put_due(due, record::empty());
@@ -136,7 +136,7 @@ fn schedule(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, due: Option<Due>) {
 
 /// A page of a list, from a stamp on.
 pub(crate) fn entries(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     keys: OutcomeKeys,
     (list, from): (Option<&Rc<str>>, u64),
     limit: u32,
@@ -145,7 +145,7 @@ pub(crate) fn entries(
 }
 
 /// Applies the `keepOutcomes` of new definitions to the stored outcomes.
-pub(crate) fn reconfigure(work: &mut UnitOfWork<'_>, new: &Catalog) -> VerbResult<()> {
+pub(crate) fn reconfigure(work: &mut Work<'_>, new: &Catalog) -> VerbResult<()> {
     let keep_in = |catalog: &Catalog, number| catalog.queue_by_number(number).map_or(0.0, |queue| queue.keep_outcomes);
     if new.queues.values().any(|queue| queue.keep_outcomes != keep_in(&work.catalog, queue.number)) {
         work.change_numbers(|numbers| numbers.outcomes_stamp = new.stamp)?;

@@ -5,12 +5,12 @@ use crate::base::Role;
 use crate::model::Conversation;
 use crate::rules::run_reader::read_sent;
 use crate::rules::{arrival, retention};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Acknowledges all rows sent below `end` and deletes them, unless retention keeps them as copies. An ENDed endpoint is
 /// finished with its last row. Returns the row count. The caller saves the conversation.
 pub(crate) fn acknowledge(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     end: u64,
@@ -22,17 +22,12 @@ pub(crate) fn acknowledge(
 }
 
 /// Like [`acknowledge`], for rows that will never arrive because they were dropped or dead-lettered.
-pub(crate) fn release(
-    work: &mut UnitOfWork<'_>,
-    conversation: &mut Conversation,
-    role: Role,
-    end: u64,
-) -> VerbResult<u64> {
+pub(crate) fn release(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, end: u64) -> VerbResult<u64> {
     remove_sent(work, conversation, role, end, false)
 }
 
 fn remove_sent(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     end: u64,

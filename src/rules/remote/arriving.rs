@@ -9,7 +9,7 @@ use crate::rules::dropped::drop_stored;
 use crate::rules::run_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, retention};
 use crate::store::{Change, StoreName};
-use crate::work::{Interrupt, Pending, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, Pending, VerbResult, Work};
 
 /// The most parked rows and bytes per endpoint.
 const MAX_ROWS: u64 = 1_000;
@@ -38,7 +38,7 @@ pub(crate) struct Following {
 
 /// Decides where a row goes, and reads the parked rows that follow it. The inner `Err` says that too much is parked.
 pub(crate) fn place(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &Conversation,
     role: Role,
     Number { number, size }: Number,
@@ -67,7 +67,7 @@ pub(crate) fn place(
         .map_err(|interrupt| interrupt.about(&conversation.handle(role)))
 }
 
-fn read_following(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, to: u64) -> VerbResult<Vec<Following>> {
+fn read_following(work: &mut Work<'_>, id: EndpointId, from: u64, to: u64) -> VerbResult<Vec<Following>> {
     let runs = read_runs(work, (id, Class::Parked), from, to - from)?;
     let (mut following, mut next, mut is_missing) = (Vec::new(), from, false);
     for run in runs {
@@ -96,7 +96,7 @@ fn read_following(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, to: u64)
 
 /// Adds the next row in sequence, and the parked rows that follow it.
 pub(crate) fn next(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Row,
@@ -129,7 +129,7 @@ pub(crate) fn next(
 }
 
 pub(crate) fn park(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Row,
@@ -158,7 +158,7 @@ pub(crate) fn park(
 
 /// Adds the peer's Error at once, whatever its number. Missing earlier rows will never arrive.
 pub(crate) fn error(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Row,
@@ -172,7 +172,7 @@ pub(crate) fn error(
 }
 
 /// Drops the parked rows of a failed endpoint, because their gap will never close.
-pub(crate) fn drop_parked(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+pub(crate) fn drop_parked(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let id = conversation.id_of(role);
     let Some(side) = conversation.side_mut(role) else { return Ok(()) };
     let (service, parked) = (side.service, std::mem::take(&mut side.parked));

@@ -9,7 +9,7 @@ use crate::base::Role;
 use crate::model::{Conversation, Due, EndpointRecord, Number, State, due};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::membership;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// How long a target stays in state CD, and how long its conversation id is remembered, in milliseconds.
 const SHOWN: f64 = 1_800_000.0;
@@ -21,7 +21,7 @@ fn dedupe_key(id: &str) -> DedupeKey {
 }
 
 /// Whether the conversation had a target here that is finished.
-pub(crate) fn is_remembered(work: &mut UnitOfWork<'_>, id: &str) -> VerbResult<bool> {
+pub(crate) fn is_remembered(work: &mut Work<'_>, id: &str) -> VerbResult<bool> {
     Ok(dedupe_key(id).find(work)?.is_some())
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn key(id: &str) -> crate::store::Key {
     dedupe_key(id).key()
 }
 
-pub(crate) fn remember(work: &mut UnitOfWork<'_>, id: &Rc<str>) -> VerbResult<()> {
+pub(crate) fn remember(work: &mut Work<'_>, id: &Rc<str>) -> VerbResult<()> {
     if work.is_dry_run() {
         // Leave it to the commit: nothing in the transaction reads it.
         return Ok(());
@@ -39,12 +39,12 @@ pub(crate) fn remember(work: &mut UnitOfWork<'_>, id: &Rc<str>) -> VerbResult<()
 }
 
 /// Finishes an endpoint that has no rows and nothing left to send.
-pub(crate) fn finish(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+pub(crate) fn finish(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     if conversation.is_from_outside(role) { close(work, conversation) } else { remove(work, conversation, role) }
 }
 
 /// Removes an endpoint without rows, skipping state CD.
-pub(crate) fn remove(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+pub(crate) fn remove(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let Some((service, state)) = conversation.side(role).map(|side| (side.service, side.state)) else { return Ok(()) };
     if conversation.is_from_outside(role) {
         remember(work, &conversation.id)?;
@@ -68,7 +68,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, conversation: &mut Conversation,
     Ok(())
 }
 
-fn close(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> VerbResult<()> {
+fn close(work: &mut Work<'_>, conversation: &mut Conversation) -> VerbResult<()> {
     let role = Role::Target;
     let Some(side) = conversation.side(role).cloned() else { return Ok(()) };
     let closes = (work.now + SHOWN, work.claim(Number::Stamp, 1)?);
@@ -89,7 +89,7 @@ fn close(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> VerbResu
 }
 
 /// Removes a target in state CD when its due row fires.
-pub(crate) fn expire(work: &mut UnitOfWork<'_>, due: &Due) -> VerbResult<()> {
+pub(crate) fn expire(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(()) };
     if conversation.closes == Some((due.at, due.stamp)) {
         remove(work, &mut conversation, Role::Target)?;

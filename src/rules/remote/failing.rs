@@ -5,7 +5,7 @@ use crate::model::transmission::inbound::{MAX_DESCRIPTION, is_error_code};
 use crate::model::{Conversation, Outgoing, State};
 use crate::rules::arrival;
 use crate::rules::send::append_last_word;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The reason reported for dropped rows that awaited transmission.
 const FAILED: &str = "the conversation has failed before it had arrived";
@@ -25,12 +25,7 @@ pub(crate) struct Fault {
 
 /// Gives an Error to this endpoint and its peer. The peer's is transmitted despite state ER, and replaces all
 /// unacknowledged rows.
-pub(crate) fn fail(
-    work: &mut UnitOfWork<'_>,
-    conversation: &mut Conversation,
-    role: Role,
-    fault: &Fault,
-) -> VerbResult<()> {
+pub(crate) fn fail(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, fault: &Fault) -> VerbResult<()> {
     arrival::fail_anew(work, conversation, role, fault.code, &fault.text)?;
     if let Some(side) = conversation.side_mut(role) {
         side.ahead.last = None;
@@ -41,7 +36,7 @@ pub(crate) fn fail(
 
 /// Fails an endpoint rebuilt from an unreadable record, whose sequence numbers are lost, and informs the remote broker.
 pub(crate) fn fail_salvaged(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     code: i32,
@@ -56,7 +51,7 @@ pub(crate) fn fail_salvaged(
 
 /// Handles the quarantine of rows that awaited transmission. A plain server can do without them. But a broker needs
 /// every number, and an ended endpoint needs a final row to finish, so those conversations fail.
-pub(crate) fn after_loss(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+pub(crate) fn after_loss(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     let is_empty = side.outgoing.as_ref().is_some_and(|sent| sent.acknowledged >= side.next_send);
     if conversation.is_with_far_broker() || (is_empty && side.state != State::Conversing) {
@@ -66,7 +61,7 @@ pub(crate) fn after_loss(work: &mut UnitOfWork<'_>, conversation: &mut Conversat
 }
 
 /// Fails the conversation because a message will never be transmitted, and the peer would wait for it forever.
-pub(crate) fn fail_at_gap(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+pub(crate) fn fail_at_gap(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     end(work, conversation, role, LOST, "A message could not be transmitted. See the sender's error queue.")
 }
 
@@ -80,7 +75,7 @@ pub(crate) fn began_with_gap(conversation: &Conversation, role: Role) -> bool {
 /// Fails a conversation over a message that cannot arrive. This endpoint gets an Error, and one for the peer replaces
 /// all unacknowledged rows.
 pub(crate) fn end(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     code: f64,

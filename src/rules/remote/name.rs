@@ -7,7 +7,7 @@ use crate::base::{EndpointId, Role, Value};
 use crate::model::record::float;
 use crate::model::{Conversation, Fields, Read};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 pub(crate) fn key(id: &str, role: Role) -> Key {
     Key::list(["c".into(), id.into(), u32::from(role == Role::Target).into()])
@@ -20,7 +20,7 @@ pub(crate) fn name_of(conversation: &Conversation, role: Role) -> Option<Key> {
     is_known.then(|| key(&conversation.id, role))
 }
 
-pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str, role: Role) -> VerbResult<Option<Box<Conversation>>> {
+pub(crate) fn find(work: &mut Work<'_>, id: &str, role: Role) -> VerbResult<Option<Box<Conversation>>> {
     // Changes by this unit of work are not stored yet.
     let name = key(id, role);
     let changed = work.changes.conversations.values().filter_map(|cached| cached.current.as_ref());
@@ -34,7 +34,7 @@ pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str, role: Role) -> VerbResul
 }
 
 /// Makes a conversation's name records match its current state.
-pub(crate) fn flush_names(work: &mut UnitOfWork<'_>, number: u64) {
+pub(crate) fn flush_names(work: &mut Work<'_>, number: u64) {
     let Some(cached) = work.changes.conversations.get(&number) else { return };
     let mut writes = Vec::new();
     for role in [Role::Initiator, Role::Target] {

@@ -17,14 +17,14 @@ use crate::rules::remote::name::read_side;
 use crate::rules::reuse::named;
 use crate::rules::{arrival, by_key, error_queue};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The code of the Error that the endpoints get.
 const REMOVED: i32 = -9686;
 /// Runs quarantined per storage transaction.
 const RUNS: u32 = 32;
 
-pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<RepairOutcome> {
+pub(crate) fn repair(work: &mut Work<'_>, key: &Key) -> VerbResult<RepairOutcome> {
     let Some(number) = crate::rules::repair::number(key) else { return Ok(RepairOutcome::No) };
     let Some(record) = work.get(StoreName::Conversations, key.clone())? else { return Ok(RepairOutcome::Yes) };
     let problem = match Conversation::from_record(number, &record) {
@@ -68,7 +68,7 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<RepairO
 }
 
 /// Stores the salvaged endpoints in state ER, each with an Error to receive.
-fn store_salvaged(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> VerbResult<()> {
+fn store_salvaged(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> VerbResult<()> {
     let mut delayed = Vec::new();
     for role in [Role::Initiator, Role::Target] {
         let id = conversation.id_of(role);
@@ -103,7 +103,7 @@ fn store_salvaged(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>
 }
 
 /// Deletes the other records that refer to the conversation. Returns them, except ready-index entries, which are derived.
-fn expunge(work: &mut UnitOfWork<'_>, number: u64) -> VerbResult<Vec<Value>> {
+fn expunge(work: &mut Work<'_>, number: u64) -> VerbResult<Vec<Value>> {
     let is_of = |side: EndpointId| side.conversation == number;
     let members = work.get_keys(StoreName::Members, all_members(), None)?;
     let members: Vec<_> = members.iter().filter_map(Key::from_value).filter_map(|key| read_member(&key)).collect();

@@ -10,10 +10,10 @@ use crate::model::delayed::run::read_ids;
 use crate::rules::delayed::handoff::{self, Location};
 use crate::rules::delayed::tombstones::{self, Removal};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Quarantines a handoff row and cancels its message, even if the custom store has it. Rewrites a tombstone as cancelled.
-pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+pub(crate) fn repair(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let value = key.to_value();
     let Some(record) = work.get(StoreName::Delayed, key.clone())? else { return Ok(true) };
     match (value.item(0).text().as_deref(), handoff::stamp_of(&value)) {
@@ -29,7 +29,7 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
     }
 }
 
-fn repair_row(work: &mut UnitOfWork<'_>, key: &Key, stamp: u64, record: &Value) -> VerbResult<bool> {
+fn repair_row(work: &mut Work<'_>, key: &Key, stamp: u64, record: &Value) -> VerbResult<bool> {
     let Err(problem) = handoff::read(stamp, record) else { return Ok(true) };
     // Use the fields that can still be read.
     let message = record.item(2);
@@ -57,7 +57,7 @@ fn repair_row(work: &mut UnitOfWork<'_>, key: &Key, stamp: u64, record: &Value) 
 }
 
 /// Rebuilds a message's name from its handoff row or its mark, by scanning all of them.
-pub(crate) fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, id: &str) -> VerbResult<bool> {
+pub(crate) fn repair_name(work: &mut Work<'_>, key: &Key, id: &str) -> VerbResult<bool> {
     let id = Uuid::try_parse(id).unwrap_or_default();
     let rows = work.get_keys(StoreName::Delayed, handoff::rows(), None).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Delayed, handoff::rows(), None).map(<[Value]>::to_vec);
@@ -85,7 +85,7 @@ pub(crate) fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, id: &str) -> Ver
 }
 
 /// Rebuilds a message's mark from its name, by scanning all names.
-pub(crate) fn repair_mark(work: &mut UnitOfWork<'_>, key: &Key, side: EndpointId, stamp: u64) -> VerbResult<bool> {
+pub(crate) fn repair_mark(work: &mut Work<'_>, key: &Key, side: EndpointId, stamp: u64) -> VerbResult<bool> {
     let named =
         handoff::names(work)?.into_iter().find(|(_, found)| found.place.stamp == stamp && found.side == Some(side));
     work.write(match named {

@@ -10,7 +10,7 @@ use crate::model::{Class, Fields, Finished, MessageRef, OutcomeState};
 use crate::rules::dependencies::{nodes, release};
 use crate::rules::{by_key, lane_rows};
 use crate::store::{Key, Range, StoreName};
-use crate::work::{UnitOfWork, VerbResult, for_all, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 fn all(tag: &str) -> Range {
     Range::prefix(vec![tag.into()])
@@ -18,7 +18,7 @@ fn all(tag: &str) -> Range {
 
 /// After a quarantine: puts the dependents of messages that are gone on hold. `delayed` says which nodes to check, those
 /// of delayed messages or those of rows.
-pub(crate) fn hold_dependents_of_lost(work: &mut UnitOfWork<'_>, delayed: bool) -> VerbResult<()> {
+pub(crate) fn hold_dependents_of_lost(work: &mut Work<'_>, delayed: bool) -> VerbResult<()> {
     let mut lost = Vec::new();
     for_all(work.members(all(NODES))?.iter().filter_map(|(_, record)| Node::read(record).ok()), &mut |node| {
         let is_there = match (node.location, node.message.dependency()) {
@@ -39,7 +39,7 @@ pub(crate) fn hold_dependents_of_lost(work: &mut UnitOfWork<'_>, delayed: bool) 
 }
 
 /// Rebuilds a node from its lookups and its lane. Its time to live is lost.
-pub(super) fn repair_node(work: &mut UnitOfWork<'_>, key: &Key, record: &Value) -> VerbResult<bool> {
+pub(super) fn repair_node(work: &mut Work<'_>, key: &Key, record: &Value) -> VerbResult<bool> {
     let Err(problem) = Node::read(record) else { return Ok(true) };
     super::problem_of(problem, (StoreName::Members, key))?;
     let message = Fields::part(&key.to_value().slice(1, 4)).and_then(|mut parts| MessageRef::read(&mut parts));

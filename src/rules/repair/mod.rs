@@ -28,7 +28,7 @@ use crate::rules::archive::{Archived, body_keys};
 use crate::rules::dropped::shared_columns;
 use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Why a message without its large body is in the error queue.
 pub(crate) const NO_BODY: &str =
@@ -60,7 +60,7 @@ impl From<bool> for RepairOutcome {
 }
 
 /// Quarantines or rebuilds a record. Runs as a verb of its own.
-pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &RecordAddress) -> VerbResult<RepairOutcome> {
+pub(crate) fn repair(work: &mut Work<'_>, place: &RecordAddress) -> VerbResult<RepairOutcome> {
     // Earlier verbs of this storage transaction may have changed the record.
     work.after_others()?;
     let outcome = match place {
@@ -77,12 +77,12 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &RecordAddress) -> VerbRe
 }
 
 /// Repairs the record that `error` names, within the current verb. Returns false if it cannot, as for a conversation.
-pub(crate) fn quarantine(work: &mut UnitOfWork<'_>, error: &Error) -> VerbResult<bool> {
+pub(crate) fn quarantine(work: &mut Work<'_>, error: &Error) -> VerbResult<bool> {
     let Some(place) = place_of(error) else { return Ok(false) };
     quarantine_at(work, &place)
 }
 
-fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &RecordAddress) -> VerbResult<bool> {
+fn quarantine_at(work: &mut Work<'_>, (store, key): &RecordAddress) -> VerbResult<bool> {
     match store {
         StoreName::Messages => rows::repair_run(work, key),
         StoreName::Bodies => rows::repair_body(work, key),
@@ -99,7 +99,7 @@ fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &RecordAddress) -> Ver
 }
 
 /// Moves an unreadable record of the archive to the error queue, so that the rest can be listed.
-fn repair_archived(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+fn repair_archived(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Some(record) = work.get(StoreName::Archive, key.clone())? else { return Ok(true) };
     if let Err(problem) = Archived::read(&record) {
         let bodies = work.bodies(body_keys(key))?.map(|(_, body)| body).collect();
@@ -112,7 +112,7 @@ fn repair_archived(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
 }
 
 /// Rebuilds a ready-index entry from its conversation, or deletes it.
-fn repair_entry(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+fn repair_entry(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Some(id) = ready_index::side_of(key) else { return Ok(false) };
     let conversation = work.conversation(id.conversation)?;
     let mut record = None;
@@ -149,7 +149,7 @@ impl<'a> Lost<'a> {
     }
 
     /// Reports the messages as dropped, in one report.
-    fn report(&self, work: &mut UnitOfWork<'_>) {
+    fn report(&self, work: &mut Work<'_>) {
         let mut message = shared_columns(self.conversation, self.sender);
         message.push(("messageSequenceNumber", crate::model::record::value(self.shown())));
         work.changes.notification.dropped.push(Dropped { reason: "corrupt".into(), message, envelope: None });
@@ -163,7 +163,7 @@ impl<'a> Lost<'a> {
     }
 
     /// Puts their remains in the error queue. With 0 attempts, they can be discarded but not redriven.
-    fn quarantine(&self, work: &mut UnitOfWork<'_>, row: Row, problem: &str) -> VerbResult<()> {
+    fn quarantine(&self, work: &mut Work<'_>, row: Row, problem: &str) -> VerbResult<()> {
         let service = self.conversation.side(self.role).map(|side| side.service);
         let lane = Lane::of(self.conversation).map(|lane| (lane.key, lane.priority));
         let failed = lost_in(work, service, self.conversation.handle(self.role), self.shown(), problem);
@@ -172,7 +172,7 @@ impl<'a> Lost<'a> {
 }
 
 /// The failure details of a quarantined record, as far as they are known.
-fn lost_in(work: &UnitOfWork<'_>, service: Option<u32>, handle: Rc<str>, sequence: u64, problem: &str) -> FailedAt {
+fn lost_in(work: &Work<'_>, service: Option<u32>, handle: Rc<str>, sequence: u64, problem: &str) -> FailedAt {
     let queue = service.and_then(|service| work.catalog.queue_of(service)).map(|queue| Rc::clone(&queue.name));
     FailedAt {
         queue: queue.unwrap_or_else(|| ERROR_QUEUE.into()),
@@ -195,7 +195,7 @@ fn lost_in(work: &UnitOfWork<'_>, service: Option<u32>, handle: Rc<str>, sequenc
 
 /// Puts a raw record that no endpoint holds into the error queue. The caller deletes the original.
 pub(crate) fn quarantine_record(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     (store, key): (StoreName, &Key),
     (record, count): (Value, u64),
     bodies: Vec<Value>,
@@ -210,7 +210,7 @@ pub(crate) fn quarantine_record(
 }
 
 /// Puts a value from a custom store that is not a valid message into the error queue, unchanged.
-pub(crate) fn quarantine_foreign(work: &mut UnitOfWork<'_>, raw: &Body, problem: &str) -> VerbResult<()> {
+pub(crate) fn quarantine_foreign(work: &mut Work<'_>, raw: &Body, problem: &str) -> VerbResult<()> {
     let problem =
         format!("The delayed message store has given something that is no message: {}.", problem.trim_end_matches('.'));
     let failed = lost_in(work, None, "".into(), 0, &problem);
@@ -221,7 +221,7 @@ pub(crate) fn quarantine_foreign(work: &mut UnitOfWork<'_>, raw: &Body, problem:
 }
 
 /// An error-queue row whose body holds a raw record, its key and its large bodies.
-fn raw_row(work: &UnitOfWork<'_>, store: StoreName, key: &Key, record: Value, bodies: Vec<Value>) -> Row {
+fn raw_row(work: &Work<'_>, store: StoreName, key: &Key, record: Value, bodies: Vec<Value>) -> Row {
     let value = Value::object(vec![
         ("store", Value::from(store.name())),
         ("key", key.to_value()),

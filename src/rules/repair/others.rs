@@ -13,10 +13,10 @@ use crate::rules::repair::quarantine_record;
 use crate::rules::reuse::{Reuse, named};
 use crate::rules::{error_queue, membership};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult, pass_over};
+use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
 /// Quarantines a timer's due row, and rebuilds it so that the timer still fires, without its body.
-pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+pub(crate) fn repair_timer(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let due = Due::read(&key.to_value()).filter(|due| due.kind == DueKind::Timer);
     let (Some(due), Some(record)) = (due, work.get(StoreName::Due, key.clone())?) else { return Ok(false) };
     let problem = match work.timer_body(&due)? {
@@ -44,7 +44,7 @@ pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<b
 }
 
 /// Repairs a record of the store `members`, by its kind.
-pub(crate) fn repair_member(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+pub(crate) fn repair_member(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Key::List(parts) = key else { return Ok(false) };
     let Some(record) = work.get(StoreName::Members, key.clone())? else { return Ok(true) };
     match parts.as_slice() {
@@ -72,7 +72,7 @@ pub(crate) fn repair_member(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<
 }
 
 /// Quarantines an outcome, so that the others can be listed. Its entries expire as usual.
-fn repair_outcome(work: &mut UnitOfWork<'_>, key: &Key, record: Value) -> VerbResult<bool> {
+fn repair_outcome(work: &mut Work<'_>, key: &Key, record: Value) -> VerbResult<bool> {
     if let Err(problem) = MessageOutcome::read(&record) {
         quarantine_record(work, (StoreName::Members, key), (record, 0), Vec::new(), problem)?;
         work.set_member(key.clone(), None);
@@ -81,7 +81,7 @@ fn repair_outcome(work: &mut UnitOfWork<'_>, key: &Key, record: Value) -> VerbRe
 }
 
 /// Rebuilds the name of a lane or reusable dialog, by scanning the service's conversations.
-fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value, service: u32) -> VerbResult<bool> {
+fn repair_name(work: &mut Work<'_>, key: &Key, record: &Value, service: u32) -> VerbResult<bool> {
     if let Err(problem) = named(record) {
         problem_of(problem, (StoreName::Members, key))?;
         let sides = work.sides_of(service)?;
@@ -107,7 +107,7 @@ fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value, service: u3
 }
 
 /// Rebuilds the name that remote brokers use for an endpoint, by scanning all conversations.
-fn repair_remote_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value) -> VerbResult<bool> {
+fn repair_remote_name(work: &mut Work<'_>, key: &Key, record: &Value) -> VerbResult<bool> {
     let Err(problem) = read_side(record) else { return Ok(true) };
     problem_of(problem, (StoreName::Members, key))?;
     let catalog = std::rc::Rc::clone(&work.catalog);
@@ -133,7 +133,7 @@ fn repair_remote_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value) -> V
 }
 
 /// Quarantines a group's state and leaves the state empty.
-fn repair_state(work: &mut UnitOfWork<'_>, key: &Key, record: Value, group: &std::rc::Rc<str>) -> VerbResult<bool> {
+fn repair_state(work: &mut Work<'_>, key: &Key, record: Value, group: &std::rc::Rc<str>) -> VerbResult<bool> {
     let problem = match membership::read_state(&record) {
         Ok(_) => return Ok(true),
         Err(problem) => problem_of(problem, (StoreName::Members, key))?,
@@ -146,7 +146,7 @@ fn repair_state(work: &mut UnitOfWork<'_>, key: &Key, record: Value, group: &std
 }
 
 /// Quarantines a dedupe record. The key becomes free, because no other record holds its message or expiry time.
-pub(crate) fn repair_dedupe_key(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+pub(crate) fn repair_dedupe_key(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Some(dedupe_key) = DedupeKey::of(key) else { return Ok(false) };
     let Some(record) = work.get(StoreName::Seen, key.clone())? else { return Ok(true) };
     let problem = match dedupe::read(&record) {
@@ -175,7 +175,7 @@ pub(crate) fn repair_dedupe_key(work: &mut UnitOfWork<'_>, key: &Key) -> VerbRes
 
 /// Recounts a missing or unreadable queue record from its services' conversations. A readable one with the wrong stamp
 /// only gets the current stamp.
-pub(crate) fn repair_queue(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+pub(crate) fn repair_queue(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Some(number) = crate::rules::repair::number(key).and_then(|number| u32::try_from(number).ok()) else {
         return Ok(false);
     };

@@ -9,7 +9,7 @@ use crate::model::{Class, Conversation, Dropped, EndpointRecord, RUN_ROWS, Read,
 use crate::rules::remote::failing::after_loss;
 use crate::rules::{arrival, error_queue, recoverability, retention};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{Pending, UnitOfWork, VerbResult};
+use crate::work::{Pending, VerbResult, Work};
 
 /// The code of the Error that replaces an unreadable one.
 const REMOVED: i32 = -9672;
@@ -25,7 +25,7 @@ pub(super) struct Rows {
 }
 
 /// Repairs a run, given its key or the number of a row that it should hold.
-pub(crate) fn repair_run(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+pub(crate) fn repair_run(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Some((id, class, number)) = read_key(key) else { return Ok(false) };
     let Some(conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let Some(side) = conversation.side(id.role) else { return Ok(false) };
@@ -65,7 +65,7 @@ pub(crate) fn repair_run(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<boo
 
 /// Reads runs in key order, for a caller that is about to delete them. Unreadable ones are quarantined.
 pub(crate) fn read_or_quarantine(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &Conversation,
     range: Range,
 ) -> VerbResult<Vec<Run>> {
@@ -93,7 +93,7 @@ pub(crate) fn read_or_quarantine(
 }
 
 /// Quarantines up to `max` records from the runs of an endpoint whose conversation is unreadable. False: none was left.
-pub(crate) fn quarantine_some(work: &mut UnitOfWork<'_>, id: EndpointId, max: u32, problem: &str) -> VerbResult<bool> {
+pub(crate) fn quarantine_some(work: &mut Work<'_>, id: EndpointId, max: u32, problem: &str) -> VerbResult<bool> {
     let records = work.get_range(StoreName::Messages, message::keys_of(id), Some(max))?.to_vec();
     let keys = work.get_keys(StoreName::Messages, message::keys_of(id), Some(max))?.to_vec();
     let mut is_moved = false;
@@ -133,7 +133,7 @@ fn read(record: &Value, key: &Key) -> Read<Run> {
 }
 
 /// Moves a message whose body is missing to the error queue.
-pub(crate) fn repair_body(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+pub(crate) fn repair_body(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Some((id, class, number)) = read_key(key) else { return Ok(false) };
     if work.get(StoreName::Bodies, key.clone())?.is_some() {
         return Ok(true);
@@ -180,7 +180,7 @@ pub(crate) fn repair_body(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bo
 }
 
 /// Deletes a run if none of its rows is needed any more.
-fn delete_unneeded(work: &mut UnitOfWork<'_>, run: &Run) -> VerbResult<()> {
+fn delete_unneeded(work: &mut Work<'_>, run: &Run) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(run.side.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(run.side.role).as_mut() else { return Ok(()) };
     if !side.needs(run) {
@@ -193,7 +193,7 @@ fn delete_unneeded(work: &mut UnitOfWork<'_>, run: &Run) -> VerbResult<()> {
 
 /// Removes rows from an endpoint, and quarantines their run if `raw` gives it. Returns their count, or `None` without a
 /// change if they are held or readable rows precede them.
-fn take_out(work: &mut UnitOfWork<'_>, rows: &Rows, raw: Option<(&Key, Value, &str)>) -> VerbResult<Option<u64>> {
+fn take_out(work: &mut Work<'_>, rows: &Rows, raw: Option<(&Key, Value, &str)>) -> VerbResult<Option<u64>> {
     let id = rows.id;
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
     let before = conversation.clone();
@@ -254,7 +254,7 @@ struct Taken {
 
 impl Rows {
     /// The rows of an unreadable run, from its key: they start after the previous run, and number at most `RUN_ROWS`.
-    fn of(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<Option<Self>> {
+    fn of(work: &mut Work<'_>, key: &Key) -> VerbResult<Option<Self>> {
         let Some((id, class, last)) = read_key(key) else { return Ok(None) };
         let lowest = if class == Class::System { last } else { last.saturating_sub(count(RUN_ROWS - 1)) };
         let before = match last.checked_sub(1).filter(|before| *before >= lowest) {
@@ -269,7 +269,7 @@ impl Rows {
     }
 
     /// Removes the rows from the endpoint's record. `None`: they are held, or readable rows precede them.
-    fn take(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> VerbResult<Option<Taken>> {
+    fn take(&self, work: &mut Work<'_>, side: &mut EndpointRecord) -> VerbResult<Option<Taken>> {
         let mut taken = Taken::default();
         match self.class {
             Class::System => {
@@ -328,7 +328,7 @@ impl Rows {
     }
 
     /// Whether no stored run lies between `number` and these rows.
-    fn is_first(&self, work: &mut UnitOfWork<'_>, number: u64) -> VerbResult<bool> {
+    fn is_first(&self, work: &mut Work<'_>, number: u64) -> VerbResult<bool> {
         if self.from <= number {
             return Ok(true);
         }
@@ -341,7 +341,7 @@ impl Rows {
     }
 
     /// Their large bodies, each with its number.
-    fn bodies(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Vec<Value>> {
+    fn bodies(&self, work: &mut Work<'_>) -> VerbResult<Vec<Value>> {
         Ok(work.bodies(self.range())?.map(|(key, body)| Value::list(vec![key.item(2), body])).collect())
     }
 
@@ -361,7 +361,7 @@ impl Rows {
     }
 
     /// Replaces a lost Error or EndDialog that the endpoint's state implies. Lost outgoing rows go to [`after_loss`].
-    fn restore_end(&self, work: &mut UnitOfWork<'_>, conversation: &mut Conversation, taken: &Taken) -> VerbResult<()> {
+    fn restore_end(&self, work: &mut Work<'_>, conversation: &mut Conversation, taken: &Taken) -> VerbResult<()> {
         let role: Role = self.id.role;
         if taken.outgoing > 0 {
             return after_loss(work, conversation, role);

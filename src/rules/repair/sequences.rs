@@ -9,7 +9,7 @@ use crate::model::message::count;
 use crate::model::{Due, FIRST_QUEUE, Numbers, Queue, Run};
 use crate::rules::delayed::handoff;
 use crate::store::{Change, Direction, Key, Range, Source, StoreName};
-use crate::work::{Interrupt, Request, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, Request, VerbResult, Work};
 
 /// The gaps: far more than can have been used up, yet small compared with the range of each sequence.
 const CONVERSATIONS: u64 = 1 << 24;
@@ -17,7 +17,7 @@ const ORDERS: u64 = 1 << 32;
 const DEFINITIONS: u64 = 1 << 16;
 const STAMPS: u64 = 1 << 32;
 
-pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
+pub(crate) fn repair(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     if *key != Numbers::key() {
         return Ok(false);
     }
@@ -81,7 +81,7 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> VerbResult<bool> {
 }
 
 /// The last run of a range, if it can be read.
-fn last_run(work: &mut UnitOfWork<'_>, source: Source, range: Range) -> VerbResult<Option<Run>> {
+fn last_run(work: &mut Work<'_>, source: Source, range: Range) -> VerbResult<Option<Run>> {
     let last = work.reads.answer(Request::Range(source, range, Some(1), Direction::Backward))?;
     Ok(last.first().and_then(|record| Run::read(record).ok()))
 }

@@ -10,7 +10,7 @@ use crate::rules::turn::SetWaiting;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, transact};
 use crate::verbs::Verb;
-use crate::work::{ChangeSet, Purpose, ReadSet, UnitOfWork, VerbResult};
+use crate::work::{ChangeSet, Purpose, ReadSet, VerbResult, Work};
 
 impl Transaction {
     /// Rolls back and calls [`on_lost`](Self::on_lost) if a message that it has received was cancelled. If one of its
@@ -67,7 +67,7 @@ impl Transaction {
     }
 }
 
-fn loss(work: &mut UnitOfWork<'_>, transaction: u64, received: &[Consume]) -> VerbResult<Option<Loss>> {
+fn loss(work: &mut Work<'_>, transaction: u64, received: &[Consume]) -> VerbResult<Option<Loss>> {
     work.need(received.iter().map(|consume| consume.side.conversation), [])?;
     for consume in received {
         let lane = work.conversation(consume.side.conversation)?;

@@ -14,7 +14,7 @@ use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::delayed::tombstones::{self, Known, Removal, may_have_expired, recall, remember};
 use crate::rules::finish;
 use crate::verbs::change_delayed::{Reschedule, is_gone};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Cancels a message that is in neither the built-in store nor the handoff, by writing a tombstone.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub(crate) enum Withdrawn {
 }
 
 impl Withdraw {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Withdrawn> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Withdrawn> {
         work.after_others()?;
         let id = self.id;
         if is_withdrawn(work, id) {
@@ -69,12 +69,12 @@ impl Withdraw {
 }
 
 /// Whether this unit of work has cancelled the message, which the records that it read do not show.
-fn is_withdrawn(work: &UnitOfWork<'_>, id: Uuid) -> bool {
+fn is_withdrawn(work: &Work<'_>, id: Uuid) -> bool {
     work.changes.delayed.get(&id).is_some_and(|shift| shift.is_gone())
 }
 
 /// Cancels a message that went through the handoff, wherever it is now. Returns whether it was still pending.
-pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> VerbResult<bool> {
+pub(crate) fn cancel(work: &mut Work<'_>, id: Uuid) -> VerbResult<bool> {
     if work.changes.delayed.contains_key(&id) {
         return Ok(false);
     }
@@ -121,7 +121,7 @@ pub(crate) struct Recall {
 
 impl Recall {
     /// Returns false if it was dispatched or cancelled meanwhile.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         work.after_others()?;
         let id = self.message.id;
         let (known, name) = (recall(work, id), handoff::find_name(work, id));
@@ -168,7 +168,7 @@ pub(crate) struct Settle {
 
 impl Settle {
     /// Returns whether the message was there. It was if a dispatch met its tombstone, whatever the store says.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         work.after_others()?;
         match (recall(work, self.id)?, self.was_there) {
             (Some(Known::Gone(Removal::Spared, _)), _) => Ok(true),

@@ -7,7 +7,7 @@ use crate::base::Instant;
 use crate::model::{CLAIM, Handoff};
 use crate::rules::delayed::handoff::{find, find_by_id, key, row};
 use crate::store::{Change, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// Claims the handoff row with this stamp.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(crate) struct Claim(pub(crate) u64);
 
 impl Claim {
     /// Returns the claim, or `None` if the row is gone or already claimed.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Claimed>> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Claimed>> {
         work.after_others()?;
         let Some(delayed) = find(work, self.0)? else { return Ok(None) };
         let handoff = delayed.handoff.unwrap_or_default();
@@ -36,7 +36,7 @@ pub(crate) struct Claimed {
 }
 
 /// Releases a claim once the store has answered. A message that was rescheduled meanwhile inherited it, and would wait for it.
-pub(crate) fn give_back(work: &mut UnitOfWork<'_>, claimed: Option<&Claimed>) -> VerbResult<()> {
+pub(crate) fn give_back(work: &mut Work<'_>, claimed: Option<&Claimed>) -> VerbResult<()> {
     let Some(Claimed { id, until }) = claimed else { return Ok(()) };
     let Some(delayed) = find_by_id(work, *id)? else { return Ok(()) };
     let handoff = delayed.handoff.unwrap_or_default();

@@ -11,7 +11,7 @@ use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave};
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, remember};
 use crate::rules::lane;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Incoming {
@@ -56,7 +56,7 @@ pub(crate) enum Arrived {
 }
 
 impl Arrive {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Arrived> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Arrived> {
         work.after_others()?;
         if self.is_stale(work) {
             return Ok(Arrived::Stale);
@@ -92,7 +92,7 @@ impl Arrive {
         Ok(Arrived::Done(moved))
     }
 
-    fn is_stale(&self, work: &UnitOfWork<'_>) -> bool {
+    fn is_stale(&self, work: &Work<'_>) -> bool {
         let (fetched_at, closings) = self.fetched;
         let held_for = work.context.host.pulse.clock.now() - fetched_at;
         work.context.gate.closings() != closings || held_for.abs() > SURELY_HELD
@@ -112,7 +112,7 @@ impl Arrive {
     }
 
     /// Dispatches or dead-letters the message. Returns how many messages were delivered.
-    fn deliver(&self, work: &mut UnitOfWork<'_>, delayed: &Delayed) -> VerbResult<u64> {
+    fn deliver(&self, work: &mut Work<'_>, delayed: &Delayed) -> VerbResult<u64> {
         if let Some((error, attempts)) = &self.refused {
             leave_all(work, delayed)?;
             fail_one(work, delayed, error, *attempts)?;
@@ -123,13 +123,7 @@ impl Arrive {
         dispatch(work, std::slice::from_ref(delayed))
     }
 
-    fn quarantine(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        raw: &Body,
-        id: Option<Uuid>,
-        problem: &str,
-    ) -> VerbResult<Arrived> {
+    fn quarantine(&self, work: &mut Work<'_>, raw: &Body, id: Option<Uuid>, problem: &str) -> VerbResult<Arrived> {
         let known = if let Some(id) = id { recall(work, id)? } else { None };
         self.removed.run(work)?;
         if known.is_none() {
@@ -152,11 +146,7 @@ impl Arrive {
 }
 
 /// Deletes the broker's records of a pending message. Breaks if they show that the fetched copy is out of date.
-fn claim(
-    work: &mut UnitOfWork<'_>,
-    delayed: &Delayed,
-    name: Option<&handoff::Location>,
-) -> VerbResult<ControlFlow<Arrived>> {
+fn claim(work: &mut Work<'_>, delayed: &Delayed, name: Option<&handoff::Location>) -> VerbResult<ControlFlow<Arrived>> {
     if let Some(name) = name.filter(|name| !name.is_in_store) {
         // It is also in the handoff: the forwarder has not yet recorded that the store has it, or it was rescheduled.
         let Some(row) = handoff::find(work, name.place.stamp)? else { return Ok(ControlFlow::Break(Arrived::Done(0))) };
@@ -179,7 +169,7 @@ fn claim(
 }
 
 /// Decrements an endpoint's count of delayed messages.
-pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> VerbResult<()> {
+pub(crate) fn leave_side(work: &mut Work<'_>, side: EndpointId) -> VerbResult<()> {
     let Some(mut conversation) = work.conversation(side.conversation)? else { return Ok(()) };
     if let Some(side) = conversation.side_mut(side.role) {
         side.delayed = side.delayed.saturating_sub(1);
@@ -189,7 +179,7 @@ pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> VerbRes
 }
 
 /// Decrements that count for the endpoint that sends this message, if there is one.
-pub(crate) fn leave_all(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> VerbResult<()> {
+pub(crate) fn leave_all(work: &mut Work<'_>, delayed: &Delayed) -> VerbResult<()> {
     let Some(handle) = delayed.handle() else { return Ok(()) };
     leave(work, delayed.side(), 1).map_err(|interrupt| interrupt.about(handle))
 }

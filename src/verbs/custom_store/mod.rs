@@ -11,7 +11,7 @@ use crate::verbs::custom_store::change::{Recall, Settle, Withdraw, Withdrawn};
 use crate::verbs::custom_store::claim::{Claim, Claimed};
 use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};
 use crate::verbs::custom_store::stored::{NotStored, Stored};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// One database step for a custom store.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Step {
         }
     }
 
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<StepResult> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<StepResult> {
         match self {
             Self::Claim(claim) => claim.run(work).map(StepResult::Claimed),
             Self::Stored(stored) => stored.run(work).map(|()| StepResult::Nothing),

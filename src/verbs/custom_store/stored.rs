@@ -6,7 +6,7 @@ use crate::model::Handoff;
 use crate::rules::delayed::dispatch::fail_one;
 use crate::rules::delayed::handoff::{find, key, name, name_record, row, withdraw};
 use crate::store::{Change, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The store has taken these handoff rows. Each is a stamp, and the forwarder's claim if it made one.
 #[derive(Debug)]
@@ -14,7 +14,7 @@ pub(crate) struct Stored(pub(crate) Vec<(u64, Option<Claimed>)>);
 
 impl Stored {
     /// Deletes the rows. A message that was cancelled meanwhile has no row, and already has its tombstone.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.after_others()?;
         for (stamp, _) in &self.0 {
             work.reads.want(StoreName::Delayed, key(*stamp));
@@ -50,7 +50,7 @@ pub(crate) struct NotStored {
 
 impl NotStored {
     /// Schedules a retry for this row alone, or dead-letters the message.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.after_others()?;
         let Some(mut delayed) = find(work, self.stamp)? else {
             // After a timeout the call may still take effect, so the claim stays.

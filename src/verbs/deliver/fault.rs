@@ -7,11 +7,11 @@ use crate::base::{ErrorCode, Role};
 use crate::model::transmission::inbound::MAX_DESCRIPTION;
 use crate::model::{FIRST_QUEUE, MessageEnvelope, Verdict};
 use crate::rules::remote::failing::Fault;
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// `None` if the message is valid. `Some(Err(_))` if that can't be decided yet, so the sender must retry.
 pub(crate) fn fault(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     contract: &str,
     message: &MessageEnvelope,
     verdict: &Verdict,

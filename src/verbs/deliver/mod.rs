@@ -25,7 +25,7 @@ use crate::rules::remote::{closed, failing};
 use crate::store::StoreName;
 use crate::verbs::deliver::delivery::{DeliverContext, Delivery, later};
 use crate::verbs::deliver::fault::fault;
-use crate::work::{ReadSet, UnitOfWork, VerbResult};
+use crate::work::{ReadSet, VerbResult, Work};
 
 /// Takes in one envelope.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(crate) struct Deliver {
 }
 
 impl Deliver {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Delivery> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Delivery> {
         match &self.envelope {
             Envelope::Message(message, verdict) => self.message(work, message, verdict),
             Envelope::TooLarge(message, refusal) => {
@@ -79,7 +79,7 @@ impl Deliver {
         }
     }
 
-    fn message(&self, work: &mut UnitOfWork<'_>, message: &MessageEnvelope, verdict: &Verdict) -> VerbResult<Delivery> {
+    fn message(&self, work: &mut Work<'_>, message: &MessageEnvelope, verdict: &Verdict) -> VerbResult<Delivery> {
         if let Err(refusal) = self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
             return Ok(self.refuse(work, &refusal));
         }
@@ -90,7 +90,7 @@ impl Deliver {
     }
 
     /// Refuses an envelope whose sender is not the authenticated peer, or that is addressed to another broker.
-    fn check_peer(&self, work: &UnitOfWork<'_>, from: &Rc<str>, to: Option<&Rc<str>>) -> Result<(), Refusal> {
+    fn check_peer(&self, work: &Work<'_>, from: &Rc<str>, to: Option<&Rc<str>>) -> Result<(), Refusal> {
         if self.context.from.as_ref().is_some_and(|proved| !proved.eq_ignore_ascii_case(from)) {
             return Err(refusal("wrong sender", "`fromBroker` is not the peer that the transport has proved"));
         }
@@ -104,7 +104,7 @@ impl Deliver {
 
     fn known(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         conversation: Box<Conversation>,
         message: &MessageEnvelope,
         verdict: &Verdict,
@@ -151,7 +151,7 @@ impl Deliver {
     /// Stores a new message in its endpoint. One that breaks the contract or is invalid fails the conversation instead.
     fn store(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         mut conversation: Box<Conversation>,
         message: &MessageEnvelope,
         verdict: &Verdict,
@@ -188,7 +188,7 @@ impl Deliver {
     /// The receiving endpoint has ended (DO). Only the sender's EndDialog or Error still has an effect.
     fn to_ended(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         mut conversation: Box<Conversation>,
         message: &MessageEnvelope,
     ) -> VerbResult<Delivery> {
@@ -216,7 +216,7 @@ impl Deliver {
     /// checked if the conversation's route no longer exists in this context.
     fn check_partner(
         &self,
-        work: &UnitOfWork<'_>,
+        work: &Work<'_>,
         conversation: &Conversation,
         role: Role,
         from: &Rc<str>,
@@ -237,7 +237,7 @@ impl Deliver {
 
     // ── acknowledgements ──
 
-    fn acknowledgement(&self, work: &mut UnitOfWork<'_>, given: &Acknowledgement) -> VerbResult<Delivery> {
+    fn acknowledgement(&self, work: &mut Work<'_>, given: &Acknowledgement) -> VerbResult<Delivery> {
         if let Err(refusal) = self.check_peer(work, &given.from_broker, Some(&given.to_broker)) {
             return Ok(self.refuse(work, &refusal));
         }
@@ -271,7 +271,7 @@ impl Deliver {
 
     // ── dropping ──
 
-    fn refuse(&self, work: &mut UnitOfWork<'_>, refusal: &Refusal) -> Delivery {
+    fn refuse(&self, work: &mut Work<'_>, refusal: &Refusal) -> Delivery {
         self.drop(work, Rc::clone(&refusal.0), Vec::new());
         Delivery::Refused { reason: Rc::clone(&refusal.0), reply: None }
     }
@@ -279,7 +279,7 @@ impl Deliver {
     /// Drops a message but acknowledges it, so that it is not sent again.
     fn discard(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         message: &MessageEnvelope,
         conversation: Option<&Conversation>,
         reason: &str,
@@ -291,7 +291,7 @@ impl Deliver {
     /// Reports a message as dropped.
     fn report(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         message: &MessageEnvelope,
         conversation: Option<&Conversation>,
         reason: &str,
@@ -311,7 +311,7 @@ impl Deliver {
         self.drop(work, reason.into(), columns);
     }
 
-    fn drop(&self, work: &mut UnitOfWork<'_>, reason: Rc<str>, message: Vec<(&'static str, Value)>) {
+    fn drop(&self, work: &mut Work<'_>, reason: Rc<str>, message: Vec<(&'static str, Value)>) {
         work.changes.notification.dropped.push(Dropped { reason, message, envelope: Some(self.shown.clone()) });
         work.changes.counts.dropped += 1;
     }
@@ -321,11 +321,7 @@ impl Deliver {
 const WAIT: f64 = 1_000.0;
 
 /// Fails the endpoint with an unnumbered Error, by which the remote broker refuses a message.
-fn fail(
-    work: &mut UnitOfWork<'_>,
-    mut conversation: Box<Conversation>,
-    error: &MessageEnvelope,
-) -> VerbResult<Delivery> {
+fn fail(work: &mut Work<'_>, mut conversation: Box<Conversation>, error: &MessageEnvelope) -> VerbResult<Delivery> {
     let body = error.body.value.value();
     let (code, text) = (body.field("code").number(), body.field("description").text());
     failing::end(work, &mut conversation, receiver(error), code.unwrap_or_default(), &text.unwrap_or_default())?;
@@ -346,7 +342,7 @@ fn receiver(message: &MessageEnvelope) -> Role {
     if message.from_initiator { Role::Target } else { Role::Initiator }
 }
 
-fn row(work: &UnitOfWork<'_>, message: &MessageEnvelope) -> Row {
+fn row(work: &Work<'_>, message: &MessageEnvelope) -> Row {
     Row {
         message_type: Rc::clone(&message.message_type),
         id: message.message_id,
@@ -358,7 +354,7 @@ fn row(work: &UnitOfWork<'_>, message: &MessageEnvelope) -> Row {
 }
 
 /// Acknowledges every sequence number through `up_to`. `None` if nothing has arrived in order.
-fn acknowledgement(work: &UnitOfWork<'_>, message: &MessageEnvelope, up_to: Option<u64>) -> Option<Acknowledgement> {
+fn acknowledgement(work: &Work<'_>, message: &MessageEnvelope, up_to: Option<u64>) -> Option<Acknowledgement> {
     Some(Acknowledgement {
         conversation_id: Rc::clone(&message.conversation_id),
         from_initiator: message.from_initiator,
@@ -373,7 +369,7 @@ fn behind_the_last(number: u64) -> Refusal {
 }
 
 /// Asks the sender to retry later if the service's queue is off.
-fn is_off(work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<Option<Delivery>> {
+fn is_off(work: &mut Work<'_>, service: u32) -> VerbResult<Option<Delivery>> {
     let queue = work.queue_of(service)?;
     let reason = || format!("the queue \"{}\" is off", queue.name);
     Ok((!queue.enqueue_enabled).then(|| later(None, reason())))

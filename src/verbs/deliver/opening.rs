@@ -14,7 +14,7 @@ use crate::model::{
 use crate::rules::dropped::HAS_ENDED;
 use crate::rules::remote::failing::{self, Fault};
 use crate::rules::remote::{arriving, closed};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// The retry delay, in milliseconds, when remote brokers have too many conversations open.
 const WAIT: f64 = 60_000.0;
@@ -22,7 +22,7 @@ const WAIT: f64 = 60_000.0;
 impl Deliver {
     pub(super) fn unknown(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         message: &MessageEnvelope,
         verdict: &Verdict,
     ) -> VerbResult<Delivery> {
@@ -66,7 +66,7 @@ impl Deliver {
     /// The service that a first message is for, if it accepts the contract.
     fn accepting(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         message: &MessageEnvelope,
     ) -> VerbResult<Result<Rc<ServiceDefinition>, Fault>> {
         let unknown = || Fault { code: -8490, text: format!("There is no service \"{}\" here.", message.to_service) };
@@ -94,12 +94,7 @@ impl Deliver {
     }
 
     /// Makes the target endpoint, with a group and a priority of its own, and enqueues the first message.
-    fn open(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        service: &ServiceDefinition,
-        message: &MessageEnvelope,
-    ) -> VerbResult<()> {
+    fn open(&self, work: &mut Work<'_>, service: &ServiceDefinition, message: &MessageEnvelope) -> VerbResult<()> {
         let role = Role::Target;
         let number = work.conversation_number()?;
         let lifetime = match message.lifetime {
@@ -139,7 +134,7 @@ impl Deliver {
     }
 
     /// Refuses a first message, and replies with the fault as an Error.
-    fn refuse_with(&self, work: &mut UnitOfWork<'_>, message: &MessageEnvelope, fault: &Fault) -> Delivery {
+    fn refuse_with(&self, work: &mut Work<'_>, message: &MessageEnvelope, fault: &Fault) -> Delivery {
         let name = match fault.code {
             -8490 => "no such service",
             -8409 => "contract not accepted",
@@ -152,7 +147,7 @@ impl Deliver {
     /// Refuses a message, with an Error for its sender. Nothing is stored.
     pub(super) fn refuse_and_reply(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         message: &MessageEnvelope,
         refusal: &Refusal,
         code: i32,

@@ -20,7 +20,7 @@ use crate::rules::dependencies::link;
 use crate::rules::dependencies::relayed::FromRelay;
 use crate::store::StoreName;
 use crate::verbs::errors;
-use crate::work::{ReadSet, UnitOfWork, VerbResult};
+use crate::work::{ReadSet, VerbResult, Work};
 
 /// The default time for which a `dedupe_id` is remembered, in milliseconds.
 pub const DEDUPE_WINDOW: f64 = 300_000.0;
@@ -141,7 +141,7 @@ impl Enqueue {
     }
 
     /// Appends the messages to their lanes, or schedules them.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Enqueued> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Enqueued> {
         let queue = self.find_queue(work)?;
         if let Some(delay) = self.options.delay {
             delay.check(work.now)?;
@@ -151,7 +151,7 @@ impl Enqueue {
     }
 
     /// Refuses a queue that was altered after the bodies were validated.
-    fn find_queue(&self, work: &mut UnitOfWork<'_>) -> VerbResult<QueueDefinition> {
+    fn find_queue(&self, work: &mut Work<'_>) -> VerbResult<QueueDefinition> {
         let queue = work.look_up(|catalog| catalog.queue(&self.queue))?;
         work.queue(queue.number)?;
         if let Some(catalog) = &self.validated_by {
@@ -163,7 +163,7 @@ impl Enqueue {
         Ok(queue)
     }
 
-    fn check_dependencies(&self, work: &mut UnitOfWork<'_>) -> VerbResult<()> {
+    fn check_dependencies(&self, work: &mut Work<'_>) -> VerbResult<()> {
         for dependency in &self.after {
             work.look_up(|catalog| catalog.queue(&dependency.queue))?;
         }
@@ -174,11 +174,11 @@ impl Enqueue {
     }
 
     /// Refuses messages that have nodes and would go to a custom store.
-    fn check_store(&self, work: &UnitOfWork<'_>) -> VerbResult<()> {
+    fn check_store(&self, work: &Work<'_>) -> VerbResult<()> {
         if self.goes_to_custom_store(work) { work.reject(link::in_custom_store()) } else { Ok(()) }
     }
 
-    fn goes_to_custom_store(&self, work: &UnitOfWork<'_>) -> bool {
+    fn goes_to_custom_store(&self, work: &Work<'_>) -> bool {
         self.options.delay.is_some() && work.context.host.delayed_store.is_some()
     }
 

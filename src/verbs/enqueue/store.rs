@@ -21,7 +21,7 @@ use crate::rules::{lane, outcomes, replaced};
 use crate::verbs::errors;
 use crate::verbs::pending::{Scope, cancel};
 use crate::verbs::send::row;
-use crate::work::{Purpose, UnitOfWork, VerbResult};
+use crate::work::{Purpose, VerbResult, Work};
 
 /// Whether the messages follow the pending ones of their key, or take their place.
 #[derive(Clone, Copy, PartialEq)]
@@ -40,7 +40,7 @@ struct Links {
 }
 
 impl Enqueue {
-    pub(super) fn store(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, mode: Mode) -> VerbResult<Enqueued> {
+    pub(super) fn store(&self, work: &mut Work<'_>, queue: &QueueDefinition, mode: Mode) -> VerbResult<Enqueued> {
         let before_replacing = if mode == Mode::Replace { Some(work.changes.savepoint()) } else { None };
         let running = self.make_room(work, queue, mode)?;
         let first = match self.messages.first() {
@@ -76,12 +76,7 @@ impl Enqueue {
 
     /// Removes the messages that are replaced, then checks `maxLength`. A duplicate does neither.
     /// Returns the lanes in which running messages are left to replace.
-    fn make_room(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        queue: &QueueDefinition,
-        mode: Mode,
-    ) -> VerbResult<Vec<Conversation>> {
+    fn make_room(&self, work: &mut Work<'_>, queue: &QueueDefinition, mode: Mode) -> VerbResult<Vec<Conversation>> {
         let needs_room = mode == Mode::Replace || queue.max_length < f64::INFINITY;
         if !needs_room {
             return Ok(Vec::new());
@@ -107,12 +102,7 @@ impl Enqueue {
         Ok(removed.left)
     }
 
-    fn check_length(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        queue: &QueueDefinition,
-        removed: &cancel::Removed,
-    ) -> VerbResult<()> {
+    fn check_length(&self, work: &mut Work<'_>, queue: &QueueDefinition, removed: &cancel::Removed) -> VerbResult<()> {
         let added = count(self.messages.len());
         // Delayed messages take no room yet, but a full queue refuses them too, unless they replace as many.
         let (freed, needed) =
@@ -131,32 +121,32 @@ impl Enqueue {
     }
 
     /// Whether a message waits for one with its key.
-    fn is_awaited(&self, work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
+    fn is_awaited(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         let Some(key) = self.options.key.clone() else { return Ok(false) };
         nodes::is_awaited(work, &Dependency { queue: Rc::clone(&self.queue), key })
     }
 
     /// Answers without touching a lane: messages are invisible until the commit, even to their own transaction.
-    fn preview(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> VerbResult<Enqueued> {
+    fn preview(&self, work: &mut Work<'_>, queue: &QueueDefinition) -> VerbResult<Enqueued> {
         let Some(delay) = self.options.delay else { return Ok(Enqueued::Now) };
         self.schedule(work, None, (delay, self.time_left(queue))).map(Enqueued::Later)
     }
 
     /// An unreadable lane fails the verb here, before a message is stored. Delayed messages need no lane yet.
-    fn read_lanes(&self, work: &mut UnitOfWork<'_>, service: u32) -> VerbResult<Vec<Share<'_>>> {
+    fn read_lanes(&self, work: &mut Work<'_>, service: u32) -> VerbResult<Vec<Share<'_>>> {
         let shares = if self.options.delay.is_none() { self.shares(service) } else { Vec::new() };
         lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
         Ok(shares)
     }
 
     /// The id of an earlier message with the same `dedupeId`.
-    fn find_original(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> VerbResult<Option<Uuid>> {
+    fn find_original(&self, work: &mut Work<'_>, queue: &QueueDefinition) -> VerbResult<Option<Uuid>> {
         let Some(key) = self.dedupe_key(queue.number) else { return Ok(None) };
         key.find_for(work, self.age)
     }
 
     /// Resolves `after`, and takes over the dependencies and dependents of the replaced messages.
-    fn link(&self, work: &mut UnitOfWork<'_>, first: &MessageRef, running: &[Conversation]) -> VerbResult<Links> {
+    fn link(&self, work: &mut Work<'_>, first: &MessageRef, running: &[Conversation]) -> VerbResult<Links> {
         let replaced = std::mem::take(&mut work.changes.finished);
         let (mut node, inherited) = link::node(work, first.clone(), &self.after, &replaced)?;
         // A custom store refuses a message with a node, so there it gets one only if dependents need it.
@@ -169,7 +159,7 @@ impl Enqueue {
 
     fn store_in_lanes(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         queue: &QueueDefinition,
         service: &Rc<str>,
         shares: Vec<Share<'_>>,
@@ -186,7 +176,7 @@ impl Enqueue {
 
     fn store_delayed(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         queue: &QueueDefinition,
         delay: Delay,
         links: &Links,
@@ -202,12 +192,7 @@ impl Enqueue {
     }
 
     /// Schedules the messages, with a time to live. Returns their ids.
-    fn schedule(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        dedupe: Option<&DedupeKey>,
-        when: (Delay, f64),
-    ) -> VerbResult<Vec<Uuid>> {
+    fn schedule(&self, work: &mut Work<'_>, dedupe: Option<&DedupeKey>, when: (Delay, f64)) -> VerbResult<Vec<Uuid>> {
         let (priority, message_type) = (self.priority(), Rc::from(DEFAULT));
         let lane = |message| To::Lane { queue: Rc::clone(&self.queue), key: self.lane_key(message), priority };
         // Unordered messages are grouped by lane, so that each lane's are stored together.
@@ -227,12 +212,7 @@ impl Enqueue {
     }
 
     /// A running message can't be removed before its attempt ends, so its lane notes what replaces it.
-    fn replace_running(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        running: &[Conversation],
-        enqueued: &Enqueued,
-    ) -> VerbResult<()> {
+    fn replace_running(&self, work: &mut Work<'_>, running: &[Conversation], enqueued: &Enqueued) -> VerbResult<()> {
         for lane in running {
             let own: Vec<Uuid> = self.messages.iter().map(|message| message.id).collect();
             replaced::note(work, lane, if let Enqueued::Later(ids) = enqueued { ids } else { &own })?;
@@ -241,7 +221,7 @@ impl Enqueue {
     }
 
     /// A delayed message takes the key now, not when it is due.
-    fn take_dedupe_key(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: Uuid) -> VerbResult<()> {
+    fn take_dedupe_key(&self, work: &mut Work<'_>, queue: &QueueDefinition, id: Uuid) -> VerbResult<()> {
         if let Some(key) = self.dedupe_key(queue.number) {
             key.take_for(work, id, self.options.dedupe_window, self.age)?;
         }
@@ -269,20 +249,20 @@ impl Enqueued {
 }
 
 impl Links {
-    fn note_replaced(&self, work: &mut UnitOfWork<'_>, by: Uuid) {
+    fn note_replaced(&self, work: &mut Work<'_>, by: Uuid) {
         for old in &self.replaced {
             outcomes::set(work, &old.message, Some(OutcomeState::Replaced { by: text(by) }));
         }
     }
 
-    fn form_cycle(self, work: &mut UnitOfWork<'_>) -> VerbResult<bool> {
+    fn form_cycle(self, work: &mut Work<'_>) -> VerbResult<bool> {
         let Some(node) = self.node else { return Ok(false) };
         cycles::waits_for_itself(work, node, &self.inherited)
     }
 }
 
 /// A transaction and `stage` have returned the duplicate's id already, so its outcome leads to the original.
-fn note_duplicate(work: &mut UnitOfWork<'_>, duplicate: &MessageRef, original: Uuid) {
+fn note_duplicate(work: &mut Work<'_>, duplicate: &MessageRef, original: Uuid) {
     if work.purpose != Purpose::Commit && original != duplicate.id {
         outcomes::set(work, duplicate, Some(OutcomeState::Replaced { by: text(original) }));
     }

@@ -19,7 +19,7 @@ use crate::rules::{by_key, discard, finish};
 use crate::store::{Key, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::{Cancel, errors};
-use crate::work::{UnitOfWork, VerbResult, for_all};
+use crate::work::{VerbResult, Work, for_all};
 
 /// The delayed runs examined between two flushes.
 const RUNS: u32 = 32;
@@ -27,13 +27,13 @@ const RUNS: u32 = 32;
 pub(super) const PARTS: [Part; 5] = [all_delayed, all_custom, all_ready, all_lanes, all_failed];
 
 /// Refuses the call if a custom store may hold messages that can't be found.
-pub(crate) fn check_store(work: &UnitOfWork<'_>) -> VerbResult<()> {
+pub(crate) fn check_store(work: &Work<'_>) -> VerbResult<()> {
     let can_select = work.context.host.delayed_store.as_ref().is_none_or(|store| store.can_select());
     if can_select { Ok(()) } else { work.reject(errors::store_lacks("select")) }
 }
 
 /// Removes the messages of a key. In a transaction's commit, that includes those that it has enqueued itself.
-pub(crate) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<u64> {
+pub(crate) fn key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<u64> {
     remove_key(work, scope, key).map(|removed| removed.rows + removed.delayed)
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Removed {
 }
 
 /// [`key`], with the details that `replace` needs.
-pub(crate) fn remove_key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<Removed> {
+pub(crate) fn remove_key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<Removed> {
     // All are requested before the first `?`, so that they share their read phases.
     let stored = by_key::delayed(work, scope.queue, key);
     let names = handoff::names(work);
@@ -71,7 +71,7 @@ pub(crate) fn remove_key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<
 }
 
 /// Removes one message, unless it came by a dialog or the scope leaves it in flight.
-pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, (class, number)): RowAddress) -> VerbResult<u64> {
+pub(super) fn row(work: &mut Work<'_>, scope: &Scope<'_>, (id, (class, number)): RowAddress) -> VerbResult<u64> {
     let lane = work.conversation(id.conversation)?.filter(|conversation| is_enqueued(conversation));
     let Some(lane) = lane else { return Ok(0) };
     let from = number.max(scope.first_removable(work, &lane, class)?);
@@ -79,7 +79,7 @@ pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, (class, num
 }
 
 /// Cancels messages in a custom store that this database can't find by key: another one stored them, or format 1 did.
-pub(super) fn listed(work: &mut UnitOfWork<'_>, ids: &[Uuid]) -> VerbResult<u64> {
+pub(super) fn listed(work: &mut Work<'_>, ids: &[Uuid]) -> VerbResult<u64> {
     let mut count = 0;
     for_all(ids.iter(), &mut |id| {
         let (tombstone, name) = (recall(work, *id), handoff::find_name(work, *id));
@@ -104,7 +104,7 @@ fn is_enqueued(conversation: &Conversation) -> bool {
 }
 
 /// Removes all messages of these lanes that the scope does not leave in flight.
-fn lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: &[Conversation]) -> VerbResult<u64> {
+fn lanes(work: &mut Work<'_>, scope: &Scope<'_>, lanes: &[Conversation]) -> VerbResult<u64> {
     let mut count = 0;
     for_all(lanes.iter().filter(|lane| is_enqueued(lane)), &mut |lane| {
         for class in [Class::Received, Class::System] {
@@ -118,7 +118,7 @@ fn lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: &[Conversation]) -
 
 /// Removes those of the rows that are in the scope's state.
 fn remove_in_state(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     scope: &Scope<'_>,
     lane: &Conversation,
     class: Class,
@@ -145,13 +145,13 @@ fn remove_in_state(
     meant.map(|(_, rows)| remove(work, lane, class, rows.start, rows.end)).sum()
 }
 
-fn remove(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, from: u64, to: u64) -> VerbResult<u64> {
+fn remove(work: &mut Work<'_>, lane: &Conversation, class: Class, from: u64, to: u64) -> VerbResult<u64> {
     finish::cancelled(work, lane, class, from..to)?;
     discard::rows(work, lane, class, from, to)
 }
 
 /// Deletes whole runs. A message that this unit of work has changed is no longer where its run says.
-fn delayed_runs(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, stored: &[Run]) -> VerbResult<u64> {
+fn delayed_runs(work: &mut Work<'_>, scope: &Scope<'_>, stored: &[Run]) -> VerbResult<u64> {
     let queue = work.look_up(|catalog| catalog.queue(scope.queue))?.number;
     let mut count = 0;
     for run in stored {
@@ -177,7 +177,7 @@ fn delayed_runs(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, stored: &[Run]) ->
 }
 
 /// Cancels the messages that went to a custom store through the handoff. The store is asked to remove them later.
-fn custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: Option<&Rc<str>>) -> VerbResult<u64> {
+fn custom(work: &mut Work<'_>, scope: &Scope<'_>, key: Option<&Rc<str>>) -> VerbResult<u64> {
     let mut names = handoff::names(work)?;
     let is_meant =
         |(queue, own): &(Rc<str>, Option<Rc<str>>)| queue == scope.queue && (key.is_none() || key == own.as_ref());
@@ -187,7 +187,7 @@ fn custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: Option<&Rc<str>>) -
     Ok(count)
 }
 
-fn all_delayed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
+fn all_delayed(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     if !scope.has(PendingState::Delayed) {
         return Ok((0, None));
     }
@@ -202,13 +202,13 @@ fn all_delayed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>
     Ok((delayed_runs(work, scope, &found.filter(is_own).collect::<Vec<_>>())?, last))
 }
 
-fn all_custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, _: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
+fn all_custom(work: &mut Work<'_>, scope: &Scope<'_>, _: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     Ok((if scope.has(PendingState::Delayed) { custom(work, scope, None)? } else { 0 }, None))
 }
 
 /// [`all_lanes`] would find these too, but in the order of their keys. Here they come in the order in which they were
 /// stored, so that their records are read and deleted by ranges.
-fn all_ready(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
+fn all_ready(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     if !scope.has(PendingState::Ready) {
         return Ok((0, None));
     }
@@ -220,12 +220,12 @@ fn all_ready(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) 
     Ok((lanes(work, scope, &found)?, last))
 }
 
-fn all_lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
+fn all_lanes(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     let (found, last) = scope.lanes(work, after)?;
     Ok((lanes(work, scope, &found)?, last))
 }
 
-fn all_failed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
+fn all_failed(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     let (found, last) = scope.failed(work, after)?;
     Ok((lanes(work, scope, &found)?, last))
 }

@@ -19,7 +19,7 @@ use crate::rules::{by_key, removal};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::SizeLimit;
 use crate::verbs::{Answer, Verb};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The records examined between two flushes.
 const PAGE: u32 = 256;
@@ -69,7 +69,7 @@ pub(crate) struct Scope<'a> {
 }
 
 impl<'a> Scope<'a> {
-    pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: &'a Rc<str>) -> VerbResult<Self> {
+    pub(crate) fn of(work: &mut Work<'_>, queue: &'a Rc<str>) -> VerbResult<Self> {
         let number = work.look_up(|catalog| catalog.queue(queue))?.number;
         work.queue(number)?;
         let service = work.look_up(|catalog| catalog.service(queue))?.number;
@@ -77,7 +77,7 @@ impl<'a> Scope<'a> {
     }
 
     /// The first row number of a class that `cancel` may remove.
-    fn first_removable(&self, work: &UnitOfWork<'_>, lane: &Conversation, class: Class) -> VerbResult<u64> {
+    fn first_removable(&self, work: &Work<'_>, lane: &Conversation, class: Class) -> VerbResult<u64> {
         if self.has_running { Ok(0) } else { removal::first_free(work, lane, class) }
     }
 
@@ -96,7 +96,7 @@ impl<'a> Scope<'a> {
     }
 
     /// A page of the queue's own lanes.
-    fn lanes(&self, work: &mut UnitOfWork<'_>, after: Option<&Key>) -> VerbResult<(Vec<Conversation>, Option<Key>)> {
+    fn lanes(&self, work: &mut Work<'_>, after: Option<&Key>) -> VerbResult<(Vec<Conversation>, Option<Key>)> {
         let range = after_key(names_of(self.service), after);
         let numbers = work.read_range(StoreName::Members, range.clone(), Some(PAGE), named);
         let (_, last) = page(work, StoreName::Members, &range, PAGE)?;
@@ -104,7 +104,7 @@ impl<'a> Scope<'a> {
     }
 
     /// A page of the lanes in the error queue that hold this queue's messages.
-    fn failed(&self, work: &mut UnitOfWork<'_>, after: Option<&Key>) -> VerbResult<(Vec<Conversation>, Option<Key>)> {
+    fn failed(&self, work: &mut Work<'_>, after: Option<&Key>) -> VerbResult<(Vec<Conversation>, Option<Key>)> {
         let (keys, last) = page(work, StoreName::Members, &after_key(failed_lookups(None), after), PAGE)?;
         let own = keys.iter().filter(|key| key.item(2).text().as_deref() == Some(self.queue));
         let numbers: Vec<u64> = own.filter_map(by_key::failed_lane).collect();
@@ -113,10 +113,10 @@ impl<'a> Scope<'a> {
 }
 
 /// Changes one page of a part of the queue. Returns the count and, if the page was full, its last key.
-type Part = fn(&mut UnitOfWork<'_>, &Scope<'_>, Option<&Key>) -> VerbResult<(u64, Option<Key>)>;
+type Part = fn(&mut Work<'_>, &Scope<'_>, Option<&Key>) -> VerbResult<(u64, Option<Key>)>;
 
 impl ChangePending {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Answer> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
         work.after_others()?;
         let (has_running, size_limit) = (self.action == Action::CancelRunning, self.size_limit.clone());
         let scope = Scope { state: self.state, has_running, size_limit, ..Scope::of(work, &self.queue)? };
@@ -154,12 +154,7 @@ fn after_key(range: Range, after: Option<&Key>) -> Range {
 }
 
 /// The first keys of a range, and the last of them if more may follow.
-fn page(
-    work: &mut UnitOfWork<'_>,
-    store: StoreName,
-    range: &Range,
-    size: u32,
-) -> VerbResult<(Vec<Value>, Option<Key>)> {
+fn page(work: &mut Work<'_>, store: StoreName, range: &Range, size: u32) -> VerbResult<(Vec<Value>, Option<Key>)> {
     let keys = work.get_keys(store, range.clone(), Some(size))?.to_vec();
     let last = keys.last().filter(|_| keys.len().to_u32() == Some(size)).and_then(Key::from_value);
     Ok((keys, last))

@@ -11,11 +11,11 @@ use crate::rules::dependencies::release;
 use crate::rules::{by_key, lane_rows, removal, resume};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::{self, FailedFilter};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 pub(super) const PARTS: [Part; 3] = [all_dependents, all_failed, all_waiting];
 
-pub(super) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<u64> {
+pub(super) fn key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<u64> {
     let lanes = by_key::lanes(work, Some(scope.service), key)?;
     let sides: Vec<EndpointId> = lanes.iter().map(|lane| lane.id_of(ROLE)).collect();
     Ok(dependents(work, scope, &lanes, lane_rows::ALL)?
@@ -23,7 +23,7 @@ pub(super) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -
         + resume::retry_now(work, &sides, &|retry, queue| scope.has_waiting(retry, queue))?)
 }
 
-pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, row): RowAddress) -> VerbResult<u64> {
+pub(super) fn row(work: &mut Work<'_>, scope: &Scope<'_>, (id, row): RowAddress) -> VerbResult<u64> {
     let lanes = by_key::read_all(work, &[id.conversation])?;
     let is_meant = |retry: &Retry, queue: &Rc<str>| retry.row == row && scope.has_waiting(retry, queue);
     let rows = row.1..row.1 + u64::from(row.0 == Class::Received);
@@ -33,7 +33,7 @@ pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, row): RowAd
 }
 
 /// Ends the pauses that servers asked for, and the outages.
-pub(super) fn end_pauses(work: &mut UnitOfWork<'_>, scope: &Scope<'_>) -> VerbResult<()> {
+pub(super) fn end_pauses(work: &mut Work<'_>, scope: &Scope<'_>) -> VerbResult<()> {
     let queue = work.queue_of(scope.service)?.number;
     let record = work.queue(queue)?;
     if !record.pauses.is_empty() || !record.outages.is_empty() {
@@ -44,7 +44,7 @@ pub(super) fn end_pauses(work: &mut UnitOfWork<'_>, scope: &Scope<'_>) -> VerbRe
 }
 
 /// Redrives the messages of those lanes that failed in the queue, in the order in which they failed.
-fn give_back(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: Vec<Conversation>) -> VerbResult<u64> {
+fn give_back(work: &mut Work<'_>, scope: &Scope<'_>, lanes: Vec<Conversation>) -> VerbResult<u64> {
     let mut numbers = Vec::new();
     for lane in lanes.iter().filter(|lane| scope.has(PendingState::Failed) && scope.has_failed(lane)) {
         let cursor = lane.side(ROLE).map_or(0, |side| side.cursor);
@@ -61,7 +61,7 @@ fn give_back(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: Vec<Conversati
 
 /// Retries those of these rows whose dependency was cancelled.
 fn dependents(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     scope: &Scope<'_>,
     lanes: &[Conversation],
     rows: std::ops::Range<u64>,
@@ -69,7 +69,7 @@ fn dependents(
     if scope.has(PendingState::Failed) { release::end_holds(work, lanes, &rows) } else { Ok(0) }
 }
 
-fn all_dependents(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
+fn all_dependents(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     let queue = work.queue_of(scope.service)?.number;
     if !scope.has(PendingState::Failed) || !work.queue(queue)?.has_dependents_on_hold {
         return Ok((0, None));
@@ -79,12 +79,12 @@ fn all_dependents(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&K
     Ok((release::end_holds(work, &lanes, &lane_rows::ALL)?, last))
 }
 
-fn all_failed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
+fn all_failed(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     let (lanes, last) = scope.failed(work, after)?;
     Ok((give_back(work, scope, lanes)?, last))
 }
 
-fn all_waiting(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
+fn all_waiting(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     let (keys, last) = page(work, StoreName::Due, &after_key(Range::all(), after), PAGE)?;
     let sides: Vec<EndpointId> = keys.iter().filter_map(Due::waiting).collect();
     Ok((resume::retry_now(work, &sides, &|retry, queue| scope.has_waiting(retry, queue))?, last))

@@ -10,7 +10,7 @@ use crate::store::Key;
 use crate::verbs::transmit::pick::{Pick, Picked};
 use crate::verbs::transmit::reset_backoff::ResetBackoff;
 use crate::verbs::transmit::settle::Settle;
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// One database step of transmission.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ impl Step {
         }
     }
 
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<StepResult> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<StepResult> {
         match self {
             Self::Pick(pick) => pick.run(work).map(StepResult::Picked),
             Self::Settle(settle) => settle.run(work).map(StepResult::Sent),

@@ -13,7 +13,7 @@ use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry,
 use crate::rules::pauses;
 use crate::rules::run_reader::{copy_row, missing, read_sent};
 use crate::store::{Bound, Key, StoreName};
-use crate::work::{Interrupt, UnitOfWork, VerbResult};
+use crate::work::{Interrupt, VerbResult, Work};
 
 /// The milliseconds of waiting in which a row gains one level of priority.
 const LEVEL: f64 = 30_000.0;
@@ -67,7 +67,7 @@ pub(crate) struct Handed {
 }
 
 impl Pick {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Picked> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Picked> {
         work.after_others()?;
         let mut picked = Picked::default();
         let services = self.services(work, &mut picked)?;
@@ -97,7 +97,7 @@ impl Pick {
     }
 
     /// The services with messages to transmit, starting after `self.after`.
-    fn services(&self, work: &mut UnitOfWork<'_>, picked: &mut Picked) -> VerbResult<Vec<Rc<str>>> {
+    fn services(&self, work: &mut Work<'_>, picked: &mut Picked) -> VerbResult<Vec<Rc<str>>> {
         if let Services::One(service) = &self.services {
             return Ok(vec![Rc::clone(service)]);
         }
@@ -133,10 +133,10 @@ impl Pick {
     }
 
     /// The entries of the endpoints that can transmit now or later, in the order of transmission.
-    fn entries(&self, work: &mut UnitOfWork<'_>, services: &[Rc<str>]) -> VerbResult<Vec<OutgoingEntry>> {
+    fn entries(&self, work: &mut Work<'_>, services: &[Rc<str>]) -> VerbResult<Vec<OutgoingEntry>> {
         let limit = (self.sides + self.except.len()).to_u32().unwrap_or(u32::MAX).saturating_add(1);
         let (mut found, mut is_missing) = (Vec::new(), false);
-        let mut read = |work: &mut UnitOfWork<'_>, range, limit| match work.read_range(
+        let mut read = |work: &mut Work<'_>, range, limit| match work.read_range(
             StoreName::Turns,
             range,
             Some(limit),
@@ -181,7 +181,7 @@ impl Pick {
 
     /// A conversation's next messages. The handover is committed before it happens, so that an acknowledgement of a
     /// message that was never handed over can be refused.
-    fn hand_over(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> VerbResult<Option<Handed>> {
+    fn hand_over(&self, work: &mut Work<'_>, id: EndpointId) -> VerbResult<Option<Handed>> {
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
         let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
@@ -227,7 +227,7 @@ impl Pick {
 
     fn envelopes(
         &self,
-        work: &mut UnitOfWork<'_>,
+        work: &mut Work<'_>,
         conversation: &Conversation,
         id: EndpointId,
         first: u64,
@@ -270,7 +270,7 @@ fn level(entry: &OutgoingEntry, now: Instant) -> f64 {
 }
 
 fn envelope(
-    work: &UnitOfWork<'_>,
+    work: &Work<'_>,
     conversation: &Conversation,
     role: Role,
     sequence: u64,

@@ -4,7 +4,7 @@ use crate::base::EndpointId;
 use crate::model::ready_index::side_of;
 use crate::model::{OutgoingEntry, Services};
 use crate::store::{Bound, Key, StoreName};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The most conversations examined in one storage transaction.
 const PAGE: u32 = 256;
@@ -20,7 +20,7 @@ pub(crate) struct ResetBackoff {
 
 impl ResetBackoff {
     /// Returns `after` for the next page, if there is one.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<Option<Key>> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Key>> {
         work.after_others()?;
         let mut range = OutgoingEntry::all();
         if let Some(after) = &self.after {
@@ -42,7 +42,7 @@ impl ResetBackoff {
 }
 
 /// Offers accepted but unacknowledged messages again: they may have been lost.
-fn offer_again(work: &mut UnitOfWork<'_>, id: EndpointId, services: &Services) -> VerbResult<()> {
+fn offer_again(work: &mut Work<'_>, id: EndpointId, services: &Services) -> VerbResult<()> {
     let conversation = crate::work::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(()) };
     let is_its = services.has(conversation.service(id.role.other()));
@@ -57,7 +57,7 @@ fn offer_again(work: &mut UnitOfWork<'_>, id: EndpointId, services: &Services) -
 }
 
 /// Clears a conversation's retry time. An unreadable conversation is skipped here, and reported when it is picked.
-fn resume(work: &mut UnitOfWork<'_>, id: EndpointId) -> VerbResult<()> {
+fn resume(work: &mut Work<'_>, id: EndpointId) -> VerbResult<()> {
     let conversation = crate::work::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(()) };
     let outgoing = conversation.side_mut(id.role).as_mut().and_then(|side| side.outgoing.as_mut());

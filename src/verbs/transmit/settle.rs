@@ -14,7 +14,7 @@ use crate::rules::remote::acknowledge::{acknowledge, release};
 use crate::rules::remote::failing;
 use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{arrival, clock_skew, error_queue, pauses};
-use crate::work::{UnitOfWork, VerbResult};
+use crate::work::{VerbResult, Work};
 
 /// The default, minimum and maximum delay before an accepted message is offered again, in milliseconds.
 const OFFER_AGAIN: f64 = 60_000.0;
@@ -47,7 +47,7 @@ impl Settle {
     }
 
     /// Applies the results in order, up to the first retry. Returns how many messages were acknowledged or accepted.
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> VerbResult<u64> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<u64> {
         let mut sent = 0;
         let mut settled_before = None;
         let mut results = (self.first..).zip(&self.results).peekable();
@@ -107,7 +107,7 @@ impl Settle {
         Ok(sent)
     }
 
-    fn store_report(&self, work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> VerbResult<()> {
+    fn store_report(&self, work: &mut Work<'_>, conversation: &mut Conversation) -> VerbResult<()> {
         let Some(side) = conversation.side_mut(self.side.role) else { return Ok(()) };
         if let (Some(outgoing), Some(sent)) = (&mut side.outgoing, self.report.sent) {
             outgoing.unsent = outgoing.handed.saturating_sub(self.first.saturating_add(sent));
@@ -129,7 +129,7 @@ fn covers(next: &SendResult, result: &SendResult) -> bool {
 }
 
 /// Binds the conversation to the broker that answered. `Err` says why that broker is not acceptable.
-fn pin(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, from: Option<&Rc<str>>) -> Result<(), Rc<str>> {
+fn pin(work: &mut Work<'_>, conversation: &mut Conversation, from: Option<&Rc<str>>) -> Result<(), Rc<str>> {
     let Some(from) = from else { return Ok(()) };
     let from: Rc<str> = from.to_ascii_lowercase().into();
     if !is_id(&from) {
@@ -153,7 +153,7 @@ fn pin(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, from: Option<
 }
 
 /// The transport has accepted the message. It is offered again unless it is acknowledged within `again` milliseconds.
-fn accept(work: &UnitOfWork<'_>, conversation: &mut Conversation, role: Role, number: u64, again: f64) {
+fn accept(work: &Work<'_>, conversation: &mut Conversation, role: Role, number: u64, again: f64) {
     let Some(outgoing) = conversation.side_mut(role).as_mut().and_then(|side| side.outgoing.as_mut()) else { return };
     let at = work.now + if again.is_nan() { OFFER_AGAIN } else { again.clamp(SOONEST, LATEST) };
     outgoing.accepted = outgoing.accepted.max(number + 1);
@@ -163,7 +163,7 @@ fn accept(work: &UnitOfWork<'_>, conversation: &mut Conversation, role: Role, nu
 
 /// Starts a back-off, which also holds up the conversation's later messages. Returns false: the remaining results are ignored.
 fn put_off(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     after: Option<f64>,
@@ -190,7 +190,7 @@ fn put_off(
 
 /// Dead-letters a refused message, fails the conversation, or both. Returns whether the remaining results still apply.
 fn refuse(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     number: u64,
@@ -252,7 +252,7 @@ fn refuse(
 }
 
 /// Enqueues the reply that came with an acknowledgement, as if the peer had sent it.
-fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, reply: &Reply) -> VerbResult<()> {
+fn take_reply(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, reply: &Reply) -> VerbResult<()> {
     let peer = role.other();
     let state = conversation.side(role).map(|side| side.state);
     let is_numbered = conversation.side(role).is_some_and(|side| side.parked > 0);
@@ -288,7 +288,7 @@ fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: 
 
 /// Why the peer may not send this type, or `None` if it may.
 fn why_not(
-    work: &mut UnitOfWork<'_>,
+    work: &mut Work<'_>,
     conversation: &Conversation,
     peer: Role,
     message_type: &str,
