@@ -273,6 +273,16 @@ withApp(
   },
 );
 
+withApp("the URL of a cancelled upload is forgotten if the server no longer has the upload", async (tab, server) => {
+  server.faults = { PATCH: 503, HEAD: 503, DELETE: 404 };
+  const messageId = await tab.enqueue(SMALL);
+  await tab.waitsAfter("HEAD");
+  await until(tab.page, (id) => globalThis.app.broker.cancel("uploads", { messageId: id }), messageId);
+  assert.equal(await tab.storedUrls(), 1);
+  await tab.reload();
+  await tab.forgetsUrls();
+});
+
 withApp("a tab that dies between the last byte and the commit causes no second upload", async (tab, server) => {
   await tab.page.evaluate(async (address) => {
     const { broker, upload } = globalThis.app;
