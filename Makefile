@@ -154,7 +154,7 @@ test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit 
 	@.ci/tools npm-js $(or $(BROWSER),chromium)
 	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/resilience/fault-matrix*.test.mjs
 
-NODE_TEST := node --test --test-concurrency=1 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
+NODE_TEST := node --test --test-concurrency=2 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
 	--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout
 
 PACKAGING_TESTS := $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
