@@ -45,10 +45,10 @@ export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   return replayWith(() => settings);
 }
 
-/** Runs before each attempt. If it rejects, the message waits. If it gives an answer, that is judged and nothing is sent. */
+/** Runs before each attempt. If it rejects, the message waits. If it gives an answer, that is judged and nothing is sent. @internal */
 export type BeforeAttempt = (message: Message<StoredRequest>) => Promise<EarlierAnswer | undefined>;
 
-/** `replay`, with settings that may change. */
+/** `replay`, with settings that may change. @internal */
 export function replayWith(settingsNow: () => ReplaySettings, before?: BeforeAttempt): Handler<StoredRequest> {
   const standalone = standaloneContext();
   const sender: Sender = async (message, tx, context) => {
