@@ -40,7 +40,7 @@ export interface OfflineFetch {
   /** The queued requests of all tabs, including failed ones. Without the engine, a large request may lack its body. */
   unsent: Live<PendingMessage<StoredRequest>[]>;
   /**
-   * Sends failed and retrying requests now, and resolves with their number. A failed one goes to the end of its key.
+   * Sends failed and retrying requests now, and resolves with their number. A failed one goes before the waiting requests of its key.
    *
    * Errors: InvalidArgument, LoadFailed, Closed, storage errors.
    */

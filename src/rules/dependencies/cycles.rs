@@ -1,7 +1,7 @@
 //! Finds out whether a message depends on another, through dependencies and the order of lanes.
 //!
-//! Nothing waits for a new message, so only two steps could close a cycle: a replacement takes over a rank, and a
-//! message with a rank enters its lane late. Both ask here first.
+//! Nothing waits for a new message, so only three steps could close a cycle: a replacement takes over a rank, it gets
+//! the dependents of a running message, or a message with a rank enters its lane late. Each asks here.
 
 use std::collections::BTreeMap;
 
