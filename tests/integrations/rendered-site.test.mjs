@@ -320,6 +320,22 @@ test("the server's answer comes first, unless it is a gateway's error", async (t
   await site.at("/notes", "Notes");
 });
 
+test("the worker leaves a form without this site's referrer to the browser", async (t) => {
+  const site = await signedIn(t, {}, { "/pay": (_, response) => response.send("Paid") });
+  for (const policy of ["same-origin", "no-referrer"]) {
+    await site.go("/notes");
+    const [response] = await Promise.all([
+      site.page.waitForNavigation(),
+      site.page.evaluate((policy) => {
+        document.head.innerHTML = `<meta name="referrer" content="${policy}">`;
+        document.body.innerHTML = '<form method="post" action="/pay"></form>';
+        document.forms[0].submit();
+      }, policy),
+    ]);
+    assert.equal(response.fromServiceWorker(), policy === "same-origin");
+  }
+});
+
 test("a stalled download of the engine delays neither the worker nor an online form", async (t) => {
   const site = await visit(t, {}, { [WASM]: () => {} });
   await site.signIn("ann");
