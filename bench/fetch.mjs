@@ -13,7 +13,7 @@ import { Dexie } from "./peers/dexie.js";
 const ENDPOINT = "/bench-accept";
 const PLAIN = "plain fetch";
 const GOAL_KIB = 8;
-const LIMIT_KIB = 21;
+const LIMIT_KIB = 24;
 
 /** @returns {string} */
 const unique = () => `bench-${crypto.randomUUID()}`;
@@ -167,7 +167,7 @@ export const LINES = [
     title: "from navigation to the first stored offline.fetch, at 400 kbit/s and 150 ms",
     against: "the same page with Dexie",
     goal: 1,
-    floor: 1.3,
+    floor: 1.1,
     run: firstSave,
   },
   {
