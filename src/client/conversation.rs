@@ -61,7 +61,7 @@ impl<T> Conversation<T> {
     }
 
     /// Gives this end a [`DialogEvent::Timer`](super::DialogEvent::Timer) after `timeout`. It replaces a timer of the same
-    /// name.
+    /// name, even one that has fired and is unread.
     ///
     /// # Errors
     /// `ConversationNotFound`, `InvalidState`, `TimerBeyondLifetime`, `GroupLocked`.
@@ -69,7 +69,7 @@ impl<T> Conversation<T> {
         set_timer(self.scope(), self.handle, name, Some(timeout)).await
     }
 
-    /// Cancels a timer that has not fired.
+    /// Cancels a timer, even if it has fired and is unread.
     pub async fn cancel_timer(&self, name: &str) -> Result<()> {
         set_timer(self.scope(), self.handle, name, None).await
     }

@@ -3,6 +3,8 @@
 //! While its queue is off, rows are *held*: they are stored in their final place but hidden from the queue, and the
 //! transmission queue shows them. An `own` system row is made by the broker, not the peer, so the peer's END leaves it.
 
+use std::rc::Rc;
+
 use crate::base::{Body, Role, Value};
 use crate::model::message::{count, system};
 use crate::model::{Class, Conversation, Expiry, Held, NEVER, Row, State, System, SystemRow};
@@ -76,9 +78,19 @@ pub(crate) fn fail_anew(
 }
 
 /// Adds the DialogTimer of an expired timer. It is received before all other rows.
-pub(crate) fn time_out(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, body: Body) -> VerbResult<()> {
+pub(crate) fn time_out(
+    work: &mut Work<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    name: Rc<str>,
+    body: Body,
+) -> VerbResult<()> {
     let row = system_row(work, system::DIALOG_TIMER, body);
-    arrive_own(work, conversation, role, System::DialogTimer, row)
+    arrive_own(work, conversation, role, System::DialogTimer, row)?;
+    if let Some(added) = conversation.side_mut(role).as_mut().and_then(|side| side.system.last_mut()) {
+        added.timer = Some(name);
+    }
+    Ok(())
 }
 
 pub(crate) fn error_row(work: &Work<'_>, code: f64, description: &str) -> Row {
@@ -148,7 +160,7 @@ fn arrive_system(
     let held = !queue.enqueue_enabled;
     let number = side.next_system;
     side.next_system += 1;
-    side.system.push(SystemRow { kind, number, held, own });
+    side.system.push(SystemRow { kind, number, held, own, timer: None });
     if held {
         work.changes.notification.transmission = true;
         work.count(service, |counters| counters.held += 1)?;

@@ -78,9 +78,8 @@ pub(crate) fn readable(work: &Work<'_>, conversation: &Conversation, id: Endpoin
     let side =
         conversation.side(id.role).filter(|side| !side.retry.as_ref().is_some_and(|retry| retry.is_on_hold()))?;
     let taken = work.changes.taken.get(&id);
-    let is_new = |row: &(System, u64)| taken.is_none_or(|taken| !taken.system.contains(row));
-    let mut system: Vec<_> =
-        side.system.iter().filter(|row| !row.held).map(|row| (row.kind, row.number)).filter(is_new).collect();
+    let system = side.system.iter().filter(|row| !row.held && taken.is_none_or(|taken| !taken.has(row)));
+    let mut system: Vec<_> = system.map(|row| (row.kind, row.number)).collect();
     sort::ascending(&mut system);
     let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
     let to = side.visible_end().min(side.first_blocked().unwrap_or(END)).max(from);

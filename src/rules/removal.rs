@@ -1,4 +1,5 @@
-//! Removes unread rows from a lane, for `cancel`, `replace` and expiry. They are neither retained nor counted as received.
+//! Removes unread rows: a lane's messages for `cancel`, `replace` and expiry, and the DialogTimer of a cancelled timer.
+//! They are neither retained nor counted as received.
 //!
 //! Removal never waits for a reader. A transaction marks the rows that it receives as *in flight*, in the storage
 //! transaction that reads them, so rows without a mark can go without the group's lock. A mark counts only while
@@ -94,7 +95,9 @@ pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, class: Class, from: u6
         _ => (from.max(side.cursor), to.min(side.next_expected)),
     };
     match class {
-        Class::System => remove_returned(work, id, side, from, to),
+        Class::System => {
+            remove_system(work, id, side, &|row| row.kind == System::Returned && (from..to).contains(&row.number))
+        }
         _ => remove_received(work, id, side, from, to)?,
     }
     let (unread, held) = (unread.saturating_sub(side.unread), held.saturating_sub(side.held_count()));
@@ -104,11 +107,7 @@ pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, class: Class, from: u6
     let is_removed = |(other, number): (Class, u64)| other == class && (from..to).contains(&number);
     let is_timer = |number: u64| class == Class::System && side.system.iter().any(|row| row.number == number);
     if side.retry.as_ref().is_some_and(|retry| is_removed(retry.row) && !is_timer(retry.row.1)) {
-        if side.waits() && side.unread > 0 {
-            let queue = work.queue_of(side.service)?;
-            work.changes.notification.enqueue(&queue.name);
-        }
-        recoverability::forget(work, id, side);
+        end_retry(work, id, side)?;
     }
     if is_removed(first) {
         let (counts, is_marked) = (side.attempt_counts, side.rows_in_flight().next().is_some());
@@ -126,18 +125,60 @@ pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, class: Class, from: u6
         // A replacement starts afresh, so that no later sweep walks the orders in between.
         (side.first_order, side.entry, side.held_entry) = (0, None, None);
     }
-    work.count(side.service, |counters| {
-        counters.ready = counters.ready.saturating_sub(unread);
-        counters.held = counters.held.saturating_sub(held);
-    })?;
-    work.changes.notification.transmission |= held > 0;
+    count_removed(work, side.service, unread, held)?;
     work.save(conversation);
     Ok(unread + held)
 }
 
-fn remove_returned(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord, from: u64, to: u64) {
-    let is_meant = |row: &mut SystemRow| row.kind == System::Returned && (from..to).contains(&row.number);
-    for row in side.system.extract_if(.., is_meant) {
+/// Removes the unread DialogTimer of the timer with this name. The caller holds the group, so no other reader has it.
+pub(crate) fn remove_fired_timer(work: &mut Work<'_>, id: EndpointId, name: &Rc<str>) -> VerbResult<()> {
+    if work.is_dry_run() {
+        // By name, because the timer may yet fire before the commit.
+        work.changes.taken.change(id, |taken| taken.cancelled_timers.push(Rc::clone(name)));
+        return Ok(());
+    }
+    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
+    let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
+    let Some(fired) = side.system.iter().find(|row| row.timer.as_ref() == Some(name)).cloned() else { return Ok(()) };
+    remove_system(work, id, side, &|row| row.number == fired.number);
+    // A poll in this storage transaction may have fired it.
+    work.changes.drop_rows(&|new| new.side == id && new.class == Class::System && new.first == fired.number);
+    side.runs = side.runs.saturating_sub(1);
+    if side.retry.as_ref().is_some_and(|retry| retry.row == (Class::System, fired.number)) {
+        end_retry(work, id, side)?;
+    }
+    // Attempts at the timer must not count against the next message.
+    poison::settle(work, side)?;
+    count_removed(work, side.service, u64::from(!fired.held), u64::from(fired.held))?;
+    work.save(conversation);
+    Ok(())
+}
+
+/// Drops the retry state of a removed row, and wakes the readers for the rows that waited behind it.
+fn end_retry(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord) -> VerbResult<()> {
+    if side.waits() && side.unread > 0 {
+        let queue = work.queue_of(side.service)?;
+        work.changes.notification.enqueue(&queue.name);
+    }
+    recoverability::forget(work, id, side);
+    Ok(())
+}
+
+fn count_removed(work: &mut Work<'_>, service: u32, unread: u64, held: u64) -> VerbResult<()> {
+    work.changes.notification.transmission |= held > 0;
+    work.count(service, |counters| {
+        counters.ready = counters.ready.saturating_sub(unread);
+        counters.held = counters.held.saturating_sub(held);
+    })
+}
+
+fn remove_system(
+    work: &mut Work<'_>,
+    id: EndpointId,
+    side: &mut EndpointRecord,
+    is_meant: &dyn Fn(&SystemRow) -> bool,
+) {
+    for row in side.system.extract_if(.., |row| is_meant(row)) {
         side.unread = side.unread.saturating_sub(u64::from(!row.held));
         let key = message::key(id, Class::System, row.number);
         if side.has_bodies {

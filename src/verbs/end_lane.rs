@@ -32,7 +32,7 @@ pub(crate) fn end_lane(
     let taken = work.changes.taken.get(&id).cloned().unwrap_or_default();
     // DialogTimers end with this conversation. Rows redriven from the error queue count as unread.
     let (returned, timers): (Vec<_>, Vec<_>) =
-        side.system.iter().copied().partition(|row| row.kind == System::Returned);
+        side.system.iter().cloned().partition(|row| row.kind == System::Returned);
     let is_unread = |row: &&SystemRow| !taken.system.contains(&(row.kind, row.number));
     let discarded_timers = count(side.timers.len() + timers.iter().filter(is_unread).count());
     let redriven = count(returned.iter().filter(is_unread).count());

@@ -231,8 +231,8 @@ fn fire_timer(work: &mut Work<'_>, due: &Due, body: Body) -> VerbResult<u64> {
     let Some(index) = side.timers.iter().position(|timer| (timer.at, timer.stamp) == (due.at, due.stamp)) else {
         return Ok(0);
     };
-    side.timers.remove(index);
-    arrival::time_out(work, &mut conversation, id.role, body)?;
+    let timer = side.timers.remove(index);
+    arrival::time_out(work, &mut conversation, id.role, timer.name, body)?;
     work.changes.counts.timers += 1;
     work.save(conversation);
     Ok(1)

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use crate::base::{Body, Error, Instant, Result};
+use crate::base::{Body, EndpointId, Error, Instant, Result};
 use crate::context::host::Host;
 use crate::model::countdown::Countdown;
-use crate::model::{Due, MAX_NAME, Timer};
-use crate::rules::clock_skew;
+use crate::model::{Conversation, Due, MAX_NAME, Timer};
 use crate::rules::delayed::schedule::check_lifetime;
+use crate::rules::{clock_skew, removal};
 use crate::verbs::errors;
 use crate::work::{VerbResult, Work};
 
@@ -67,9 +67,9 @@ impl BeginTimer {
         self.options.body.size
     }
 
-    /// Replaces the timer of this name, or cancels it.
+    /// Replaces the timer of this name, or cancels it, even if it has fired and is unread.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
-        let (mut conversation, role) = work.endpoint(&self.handle)?;
+        let (conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
         let id = conversation.id_of(role);
         let Some(state) = conversation.side(role).map(|side| side.state) else {
@@ -84,7 +84,18 @@ impl BeginTimer {
             check_lifetime(work, &conversation, &self.handle, at, "The timer would fire")?;
         }
 
-        let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+        self.replace_running(work, conversation, id, at)?;
+        removal::remove_fired_timer(work, id, &self.options.name)
+    }
+
+    fn replace_running(
+        &self,
+        work: &mut Work<'_>,
+        mut conversation: Box<Conversation>,
+        id: EndpointId,
+        at: Option<Instant>,
+    ) -> VerbResult<()> {
+        let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(()) };
         let before = side.timers.iter().position(|timer| timer.name == self.options.name);
         let before = before.map(|index| side.timers.remove(index));
         let begun = match at {

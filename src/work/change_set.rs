@@ -9,7 +9,9 @@ use crate::base::{Body, EndpointId, Error, Instant, Map, Role, Value};
 use crate::context::cache::IndexChange;
 use crate::model::change_log::Changed;
 use crate::model::outcome::{Finished, OutcomeChange};
-use crate::model::{Checkpoint, Conversation, Counts, Lane, Notification, Numbers, Queue, Row, Shift, System};
+use crate::model::{
+    Checkpoint, Conversation, Counts, Lane, Notification, Numbers, Queue, Row, Shift, System, SystemRow,
+};
 use crate::store::{Change, Key};
 use crate::work::pending::Pending;
 
@@ -39,7 +41,17 @@ impl<T: Clone> Cached<T> {
 pub(crate) struct Taken {
     pub(crate) cursor: u64,
     pub(crate) system: Vec<(System, u64)>,
+    /// The names of the timers that it has cancelled or replaced.
+    pub(crate) cancelled_timers: Vec<Rc<str>>,
     pub(crate) rows: u64,
+}
+
+impl Taken {
+    /// Whether the transaction has received or cancelled this row.
+    pub(crate) fn has(&self, row: &SystemRow) -> bool {
+        self.system.contains(&(row.kind, row.number))
+            || row.timer.as_ref().is_some_and(|name| self.cancelled_timers.contains(name))
+    }
 }
 
 /// The message that has a dedupe key.

@@ -8,6 +8,7 @@ mod dedupe;
 mod end_conversation;
 mod enqueue;
 mod events;
+mod fired_timers;
 mod groups;
 mod lanes;
 mod large;

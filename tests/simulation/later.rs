@@ -104,6 +104,9 @@ impl Model {
         now: f64,
     ) -> Result<(), ErrorCode> {
         self.world.timer(end, name, at, body)?;
+        if self.world.remove_fired(end, name) {
+            self.failures.remove(end);
+        }
         let timers = self.world.sides.get_mut(end).into_iter().flat_map(|side| &mut side.timers);
         timers.filter(|timer| timer.name == name).for_each(|timer| timer.relative = Some(Relative::new(timer.at, now)));
         Ok(())

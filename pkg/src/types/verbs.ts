@@ -96,8 +96,8 @@ export interface Verbs<D extends Definitions = any> {
 
   /**
    * BEGIN CONVERSATION TIMER: a DialogTimer message on this side, once, `timeout` milliseconds after the call; the far side hears nothing of it. It is
-   * received before everything else. Replaces the pending timer of the same name; null cancels it; END cancels all. It survives a reload: what was
-   * due meanwhile comes when a broker is opened.
+   * received before everything else. Replaces the timer of the same name, even if that has fired and is unread; null cancels it; END cancels all.
+   * It survives a reload: what was due meanwhile comes when a broker is opened.
    * Errors: ConversationNotFound, InvalidState, TimerBeyondLifetime, GroupLocked, NotCloneable, MessageTooLarge.
    */
   beginConversationTimer(conversation: ConversationRef, timeout: number | null, options?: TimerOptions): Promise<void>;

@@ -51,7 +51,7 @@ pub(crate) enum System {
 }
 
 /// A system row that has not been received.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SystemRow {
     pub(crate) kind: System,
     /// Its number within the class.
@@ -61,6 +61,8 @@ pub(crate) struct SystemRow {
     /// Created by the broker for this endpoint: a DialogTimer, or the Error of an expired lifetime. The peer's END does
     /// not drop it.
     pub(crate) own: bool,
+    /// Of a DialogTimer: the name of its timer. Builds up to 0.3.0 do not store it.
+    pub(crate) timer: Option<Rc<str>>,
 }
 
 /// A running dialog timer.

@@ -153,12 +153,14 @@ impl EndpointRecord {
             )
         };
         let system = |row: &SystemRow| {
-            Value::list(vec![
+            let mut fields = vec![
                 Value::from(row.kind.number()),
                 record::value(row.number),
                 Value::from(row.held),
                 Value::from(row.own),
-            ])
+            ];
+            fields.extend(row.timer.as_deref().map(Value::from));
+            Value::list(fields)
         };
         let mut side = vec![
             Value::from(self.service),
@@ -287,6 +289,7 @@ fn read_system(value: &Value) -> Read<SystemRow> {
         number: fields.number()?,
         held: fields.flag()?,
         own: fields.flag()?,
+        timer: fields.optional_text()?,
     })
 }
 

@@ -273,7 +273,7 @@ impl Rows {
         let mut taken = Taken::default();
         match self.class {
             Class::System => {
-                let row = side.system.iter().find(|row| row.number == self.from).copied();
+                let row = side.system.iter().find(|row| row.number == self.from).cloned();
                 match row {
                     Some(row) if row.held => return Ok(None),
                     Some(row) => {

@@ -70,7 +70,12 @@ impl Random {
                 Wanted::Group(wanted) => *wanted == group,
             };
             let taken = own_taken(end);
-            let rows: Vec<Row> = side.unread().into_iter().filter(|row| !taken.contains(row)).collect();
+            let is_cancelled = |row: &Row| {
+                let name = side.fired.iter().find(|(_, fired)| *fired == row).map(|(name, _)| name);
+                own.zip(name).is_some_and(|(own, name)| self.open[own].has_cancelled(end, name))
+            };
+            let rows: Vec<Row> =
+                side.unread().into_iter().filter(|row| !taken.contains(row) && !is_cancelled(row)).collect();
             if fits && !rows.is_empty() && !self.is_locked(tab, &group, own) {
                 receivable.entry(group).or_default().insert(end.clone(), rows);
             }

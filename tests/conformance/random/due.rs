@@ -101,6 +101,15 @@ impl World {
         Ok(is_replaced || at.is_some())
     }
 
+    /// The commit of [`Self::timer`] also removes the unread DialogTimer of that name. Returns whether there was one.
+    pub(crate) fn remove_fired(&mut self, end: &End, name: &str) -> bool {
+        let Some(side) = self.sides.get_mut(end) else { return false };
+        let Some(fired) = side.fired.remove(name) else { return false };
+        let is_meant = |row: &mut Row| *row == fired;
+        side.retry.take_if(|retry| is_meant(&mut retry.row));
+        side.rows.extract_if(.., is_meant).chain(side.held.extract_if(.., is_meant)).count() > 0
+    }
+
     /// What is due by now happens. Gives how many messages come of it.
     pub(crate) fn poll(&mut self, now: f64) -> u64 {
         for retry in self.sides.values_mut().filter_map(|side| side.retry.as_mut()) {
@@ -171,8 +180,9 @@ impl World {
             side.timers.push(Timer { at, stamp: self.stamps, relative: Some(Relative::new(at, now)), ..timer });
             return 0;
         }
-        let number = side.next_expected;
-        self.arrive(end, vec![Row::new("DialogTimer", number, &timer.body)]);
+        let row = Row::new("DialogTimer", side.next_expected, &timer.body);
+        side.fired.insert(timer.name, row.clone());
+        self.arrive(end, vec![row]);
         1
     }
 

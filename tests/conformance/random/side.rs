@@ -1,5 +1,6 @@
 //! An end of a conversation, or a lane, and its rows.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::due::{Retry, Timer};
@@ -33,6 +34,8 @@ pub(crate) struct Side {
     pub(crate) next_send: u64,
     pub(crate) next_expected: u64,
     pub(crate) timers: Vec<Timer>,
+    /// The DialogTimer that each name has last given.
+    pub(crate) fired: BTreeMap<&'static str, Row>,
     /// What handlers have made of its first row.
     pub(crate) retry: Option<Retry>,
     /// It is a lane: the only end of its conversation.
@@ -75,6 +78,7 @@ impl Side {
             next_send: 0,
             next_expected: 0,
             timers: Vec::new(),
+            fired: BTreeMap::new(),
             retry: None,
             lane: None,
         }

@@ -258,8 +258,11 @@ impl Random {
             Call::Timer(end, name, timeout, body) => {
                 let is_locked = self.world.sides.contains_key(end) && self.is_locked(tab, &self.group_of(end), None);
                 let at = timeout.map(|timeout| self.now + timeout);
-                let expected =
-                    if is_locked { Err(ErrorCode::GroupLocked) } else { self.world.timer(end, name, at, body) };
+                let expected = if is_locked {
+                    Err(ErrorCode::GroupLocked)
+                } else {
+                    self.world.timer(end, name, at, body).map(|_| self.world.remove_fired(end, name))
+                };
                 agree(answer.map(drop), expected.map(drop));
             }
             Call::Receive(queue, wanted, top) => {

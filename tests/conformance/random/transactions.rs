@@ -55,6 +55,10 @@ impl Open {
         self.done.push(done);
     }
 
+    pub(super) fn has_cancelled(&self, end: &End, timer: &str) -> bool {
+        self.done.iter().any(|done| matches!(done, Done::Timer(on, name, ..) if on == end && *name == timer))
+    }
+
     pub(super) fn has_ended(&self, end: &End) -> bool {
         self.done.iter().any(|done| matches!(done, Done::End(ended, _) if ended == end))
     }
@@ -220,7 +224,11 @@ impl Random {
         let outcome = open.done.iter().try_for_each(|done| match done {
             Done::Send(end, kind, bodies) => world.send(end, kind, bodies, true),
             Done::End(end, ending) => world.end(end, *ending).map(drop),
-            Done::Timer(end, name, at, body) => world.timer(end, name, *at, body).map(drop),
+            Done::Timer(end, name, at, body) => {
+                world.timer(end, name, *at, body)?;
+                world.remove_fired(end, name);
+                Ok(())
+            }
             Done::Take(taken) => taken.iter().try_for_each(|(end, rows)| world.take(end, rows)),
         });
         if outcome.is_ok() {

@@ -111,6 +111,7 @@ async fn l07_the_poller_sleeps_between_10_ms_and_one_minute(shop: &Shop) {
     until_sleeping(shop, &[10.0]).await;
     wake(shop, 0.0);
     until_ready(shop, "counter", 1).await;
+    shop.receive("counter").await;
     timer(&shop.broker, &begun.handle, 1e10).await;
     until_sleeping(shop, &[60_000.0]).await;
     shop.faults.reset_counts();
@@ -119,7 +120,7 @@ async fn l07_the_poller_sleeps_between_10_ms_and_one_minute(shop: &Shop) {
     until_sleeping(shop, &[60_000.0]).await;
     assert_eq!(shop.faults.calls(Operation::Begin), 1, "not yet; it has looked whether anything comes sooner");
     wake(shop, 1e10);
-    until_ready(shop, "counter", 2).await;
+    until_ready(shop, "counter", 1).await;
 }
 
 async fn an_earlier_timer_wakes_the_poller(shop: &Shop) {
@@ -305,7 +306,7 @@ async fn d36_l12_a_series_of_failed_polls_reports_one_critical_error(shop: &Shop
     let begun = shop.begin().await;
     let told = || -> Vec<_> { shop.notices().into_iter().flat_map(|notice| notice.critical).collect() };
     let breaker = async || shop.broker.stats().await.expect("it can be counted").breakers[1];
-    for series in 1..=2 {
+    for _ in 0..2 {
         assert_eq!(breaker().await, BreakerState::Disarmed);
         timer(&shop.broker, &begun.handle, 1_000.0).await;
         until_sleeping(shop, &[1_000.0]).await;
@@ -328,7 +329,8 @@ async fn d36_l12_a_series_of_failed_polls_reports_one_critical_error(shop: &Shop
             }
         }
         wake(shop, 10_000.0);
-        until_ready(shop, "counter", series).await;
+        until_ready(shop, "counter", 1).await;
+        shop.receive("counter").await;
     }
 }
 
