@@ -59,12 +59,13 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
     mut attempt: impl AsyncFnMut() -> Result<T>,
 ) -> Result<T> {
     let mut deadline = None;
+    let mut is_over = wait.timeout <= 0.0;
     loop {
         // Listen before the attempt, so that nothing in between is missed.
         let (woken, released) = (core.wake.listen(&wait.queue), core.locks.released());
         let found = attempt().await?;
         core.watch_holders(call);
-        if wait.timeout <= 0.0 || !found.is_nothing() {
+        if is_over || !found.is_nothing() {
             return Ok(found);
         }
         if cancelled.is_some_and(|cancelled| cancelled()) {
@@ -82,8 +83,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
         if let Some(group) = &elsewhere {
             wakers.push(core.locks.wait(group, call).map(|()| false).boxed_local());
         }
-        if select_all(wakers).await.0 {
-            return Ok(found);
-        }
+        // One more attempt follows the deadline: a message may have come in time, with a late or lost notification.
+        is_over = select_all(wakers).await.0;
     }
 }

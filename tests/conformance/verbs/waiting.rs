@@ -14,6 +14,7 @@ use super::super::support::shop::{Shop, begin, receive, refused, show_all};
 
 mount! {
     b33_a_receive_that_times_out_returns_no_rows,
+    a_message_stored_before_the_timeout_is_received_without_a_notification,
     b34_a_message_ends_the_wait,
     b34_a_message_from_another_tab_ends_the_wait,
     b35_a_queue_that_goes_off_ends_the_wait,
@@ -50,6 +51,17 @@ async fn b33_a_receive_that_times_out_returns_no_rows(shop: &Shop) {
     let at_once = ReceiveOptions { timeout: Some(0.0), ..ReceiveOptions::default() };
     assert_eq!(show_all(&shop.broker.receive("kitchen", at_once, None).await.expect("it is on")), [""; 0]);
     assert_eq!(shop.timer().sleeping(), 0);
+}
+
+async fn a_message_stored_before_the_timeout_is_received_without_a_notification(shop: &Shop) {
+    let other = shop.another_tab().await;
+    let reader = other.receive("house", ReceiveOptions { timeout: Some(500.0), ..for_ever() }, None);
+    let rows = shop.timer().wakes(reader, async || {
+        shop.enqueue("house", "in time").await;
+        shop.timer().advance(500.0);
+    });
+    assert_eq!(show_all(&rows.await.expect("it is on")), ["0 DEFAULT 0 in time"]);
+    other.close().await;
 }
 
 /// D3.
