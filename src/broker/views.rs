@@ -11,6 +11,7 @@ use crate::features::views::stats::BrokerStats;
 use crate::features::views::transmission::TransmissionRow;
 use crate::features::views::{Extent, Page, QueryResult, View, query};
 use crate::model::{DelayedFilter, DelayedMessage, RowFilter, RowQuery, Rows};
+use crate::runtime::breakers::Operation;
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.
@@ -193,9 +194,9 @@ impl Broker {
         };
         if let QueryResult::Stats(stats) = &mut result {
             stats.counts = self.tally.counts();
-            let (poller, stored) = (&self.core.poller, &self.core.store_poller);
-            let fetch = poller.breaker.state().max(stored.fetch.state());
-            stats.breakers = [stored.store.state(), fetch, stored.dispatch.state()];
+            let built_in = &self.core.poller.breakers;
+            let custom = &self.core.store_poller.breakers;
+            stats.breakers = Operation::ALL.map(|one| built_in.of(one).state().max(custom.of(one).state()));
         }
         Ok(result)
     }

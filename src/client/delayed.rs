@@ -11,7 +11,7 @@ use super::time::{instant, millis, system_time};
 use crate::model::{self, DelayedSettings, TransactionMode};
 
 /// The settings of delayed delivery, for [`ClientBuilder::delayed_delivery`](super::ClientBuilder::delayed_delivery).
-/// Most concern a [`DelayedStore`](super::DelayedStore). A circuit breaker reports to
+/// A circuit breaker reports to
 /// [`on_critical_error`](super::ClientBuilder::on_critical_error), and the broker keeps trying.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use]
@@ -53,12 +53,14 @@ impl DelayedDelivery {
         Self(DelayedSettings { fetch_breaker: millis(time), ..self.0 })
     }
 
-    /// How long dispatching may keep failing before that is reported. The default is 30 seconds.
+    /// How long dispatching may keep failing before that is reported. The default is 30 seconds. While it has that value,
+    /// the fetch breaker reports the failed dispatches of the built-in store.
     pub fn time_to_trigger_dispatch_circuit_breaker(self, time: Duration) -> Self {
         Self(DelayedSettings { dispatch_breaker: millis(time), ..self.0 })
     }
 
     /// How often per second, averaged over 30 seconds, recording a failure may fail before that is reported. The default is 1.
+    /// Only a [`DelayedStore`](super::DelayedStore) records failures.
     pub fn maximum_recovery_failures_per_second(self, failures: u32) -> Self {
         Self(DelayedSettings { recovery_failures: failures.into(), ..self.0 })
     }

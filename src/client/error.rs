@@ -12,11 +12,22 @@ pub type Result<T, E = ClientError> = std::result::Result<T, E>;
 pub struct ClientError {
     code: ErrorCode,
     message: String,
+    operation: Option<Box<str>>,
 }
 
 impl ClientError {
     pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), operation: None }
+    }
+
+    pub(super) fn during(self, operation: &str) -> Self {
+        Self { operation: Some(operation.into()), ..self }
+    }
+
+    /// In [`on_critical_error`](super::ClientBuilder::on_critical_error): what keeps failing, as the `source` of
+    /// JavaScript's `critical-error`. The circuit breakers give "store", "fetch", "dispatch" or "recovery".
+    pub fn operation(&self) -> Option<&str> {
+        self.operation.as_deref()
     }
 
     /// The kind of error. JavaScript has the same codes.

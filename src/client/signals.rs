@@ -60,9 +60,9 @@ impl Signals {
         if has_delayed { self.changes.notify_all() } else { self.changes.notify(queues) }
     }
 
-    pub(super) fn critical(&self, code: Option<&str>, message: &str) {
+    pub(super) fn critical(&self, source: &str, code: Option<&str>, message: &str) {
         let code = code.and_then(ErrorCode::named).unwrap_or(ErrorCode::StorageUnavailable);
-        self.report(ClientError::new(code, with_rust_names(message)));
+        self.report(ClientError::new(code, with_rust_names(message)).during(source));
     }
 
     pub(super) fn report(&self, error: ClientError) {

@@ -151,6 +151,9 @@ impl Core {
                     for (command, (result, counts)) in part.into_iter().zip(results) {
                         if result.is_ok() {
                             self.count(command.tally.as_ref(), &counts);
+                            if command.verb.stores_delayed() {
+                                self.poller.breakers.store.success();
+                            }
                         }
                         drop(command.answer.send(result));
                     }
@@ -167,6 +170,9 @@ impl Core {
                     {
                         parts.push(part);
                     } else if part.len() == 1 || (error.is_storage() && !error.may_be_file()) {
+                        if part.iter().any(|command| command.verb.stores_delayed()) {
+                            self.storing_failed(&error);
+                        }
                         for command in part {
                             drop(command.answer.send(Err(error.clone().into())));
                         }

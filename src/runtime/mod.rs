@@ -4,6 +4,7 @@
 pub(crate) mod attempts;
 pub(crate) mod batch;
 mod body_references;
+pub(crate) mod breakers;
 pub(crate) mod call;
 pub(crate) mod commit;
 pub(crate) mod core;

@@ -8,15 +8,16 @@ use std::cell::Cell;
 use std::rc::{Rc, Weak};
 
 use futures_util::FutureExt;
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 
-use crate::base::{BLUR, CircuitBreaker, Error, ErrorCode, Instant, Notifier, Result};
+use crate::base::{BLUR, BreakerState, Error, ErrorCode, Instant, Notifier, Result};
 use crate::model::NEVER;
 use crate::model::Services;
 use crate::model::delayed::all_messages;
 use crate::rules::clock_skew::{self, Scan};
+use crate::runtime::breakers::{Breakers, Operation};
 use crate::runtime::core::Core;
-use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
+use crate::store::{Bound, Direction, Key, Mode, Range, StoreName, Tx, transact};
 use crate::verbs::{Answer, Poll, Polled, Verb, Which};
 use crate::work::Purpose;
 
@@ -40,8 +41,9 @@ pub(crate) struct Poller {
     was_set_back: Cell<bool>,
     /// Wakes the poller when `next` has changed.
     pub(crate) wake: Notifier,
-    /// Covers both reading and doing what is due, which are one storage transaction.
-    pub(crate) breaker: CircuitBreaker,
+    pub(crate) breakers: Breakers,
+    /// Storing has failed again since its breaker was armed. A single failure is only its caller's concern.
+    store_keeps_failing: Cell<bool>,
 }
 
 impl Poller {
@@ -72,6 +74,20 @@ impl Core {
     pub(crate) fn keep_polling(self: &Rc<Self>) {
         if self.is_open() && !self.poller.is_running.replace(true) {
             (self.host.spawn)(run(Rc::downgrade(self)).boxed_local());
+        }
+    }
+
+    /// Counts a failed commit of a delayed message, unless the storage is not the cause.
+    pub(super) fn storing_failed(self: &Rc<Self>, error: &Error) {
+        if error.code() == ErrorCode::Closed || !(error.is_storage() || error.code() == ErrorCode::QuotaExceeded) {
+            return;
+        }
+        let is_repeated = self.poller.breakers.store.state() != BreakerState::Disarmed;
+        let was_repeated = self.poller.store_keeps_failing.replace(is_repeated);
+        self.poller.breakers.failure(self, Operation::Store, error);
+        if is_repeated && !was_repeated {
+            // `watch_store_breaker` has a deadline now.
+            self.poller.wake.notify();
         }
     }
 
@@ -217,13 +233,39 @@ fn is_row_error(error: &Error) -> bool {
     error.is_corrupt() || error.code() == ErrorCode::QuotaExceeded
 }
 
-/// Records a failure, and reports it when the breaker says so. Returns the pause before the next attempt.
-fn report_failure(core: &Rc<Core>, error: &Error) -> f64 {
-    let failing = core.poller.breaker.failure(core.host.clock.now(), core.host.delayed.fetch_breaker);
-    if failing.should_report && core.is_open() {
-        core.warn("fetch", error.into());
+/// Records a failed poll. Returns the pause before the next one, which comes by the time that the breaker triggers.
+async fn report_failure(core: &Rc<Core>, error: &Error) -> f64 {
+    let breakers = &core.poller.breakers;
+    let operation = if core.host.delayed.has_own_dispatch_time() && can_fetch(core).await {
+        breakers.fetch.success();
+        Operation::Dispatch
+    } else {
+        Operation::Fetch
+    };
+    let pause = breakers.failure(core, operation, error);
+    match breakers.trigger_if_due(core, operation) {
+        Some(at) => (at - core.host.clock.now()).max(SHORTEST).min(pause),
+        None => pause,
     }
-    failing.pause
+}
+
+/// A poll fetches and dispatches in one storage transaction. Repeating only a read shows which of the two fails.
+async fn can_fetch(core: &Core) -> bool {
+    let read = transact::<_, Error>(&*core.host.store, &FIRST_DUE, Mode::ReadOnly, async |tx| {
+        first_due(tx, core.host.clock.now()).await?;
+        tx.get_range(StoreName::Delayed, &all_messages(), Some(1), Direction::Forward).await
+    });
+    read.await.is_ok()
+}
+
+/// Triggers the store breaker on time, because no task repeats a failed call. Resolves when it should be called again.
+fn watch_store_breaker(core: &Rc<Core>) -> LocalBoxFuture<'static, ()> {
+    if core.poller.store_keeps_failing.get()
+        && let Some(at) = core.poller.breakers.trigger_if_due(core, Operation::Store)
+    {
+        return core.host.timer.sleep((at - core.host.clock.now()).clamp(SHORTEST, LONGEST));
+    }
+    std::future::pending().boxed_local()
 }
 
 /// Runs while a broker is open and the page is not suspended. It does not keep the database open.
@@ -239,7 +281,7 @@ async fn run(core: Weak<Core>) {
         this.poller.observe(now);
         let next = this.poller.next.get();
         if !std::mem::take(&mut is_more) {
-            let woken = this.poller.wake.listen();
+            let woken = select(this.poller.wake.listen(), watch_store_breaker(&this));
             let sleep = match next {
                 Some(_) if pause > 0.0 => this.host.timer.sleep(pause),
                 Some(next) => this.host.timer.sleep((next - now).clamp(SHORTEST, LONGEST)),
@@ -279,15 +321,18 @@ async fn run(core: Weak<Core>) {
                 match polled.problem {
                     // The other rows go on meanwhile.
                     Some(problem) => {
-                        let again = report_failure(&this, &problem);
+                        let again = report_failure(&this, &problem).await;
                         this.poll_by(this.host.clock.now() + again);
                     }
-                    None => this.poller.breaker.success(),
+                    None => {
+                        this.poller.breakers.fetch.success();
+                        this.poller.breakers.dispatch.success();
+                    }
                 }
             }
             // There is no caller to fail, so try again.
             Err(error) => {
-                pause = report_failure(&this, &error);
+                pause = report_failure(&this, &error).await;
                 this.poll_by(next);
             }
         }

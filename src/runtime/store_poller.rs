@@ -9,10 +9,11 @@ use futures_util::future::select;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{CircuitBreaker, FailureRate, Instant, Map, Notifier};
+use crate::base::{FailureRate, Instant, Map, Notifier};
 use crate::context::election::Election;
 use crate::context::host::Host;
 use crate::model::{Delayed, DelayedMessage, To};
+use crate::runtime::breakers::Breakers;
 use crate::runtime::core::Core;
 
 /// The leader's jobs. They run concurrently, so one that waits does not hold up the others.
@@ -63,10 +64,7 @@ impl State {
 pub(crate) struct StorePoller {
     pub(crate) calls: Calls,
     pub(crate) role: Rc<Election>,
-    /// The breakers for storing, fetching and dispatching.
-    pub(crate) store: CircuitBreaker,
-    pub(crate) fetch: CircuitBreaker,
-    pub(crate) dispatch: CircuitBreaker,
+    pub(crate) breakers: Breakers,
     pub(crate) rate: FailureRate,
     /// Failed dispatch attempts per message, counted here in case the store does not count them.
     pub(crate) attempts: RefCell<Map<Uuid, u64>>,

@@ -362,6 +362,17 @@ impl Verb {
         }
     }
 
+    /// Whether it stores a delayed message.
+    pub(crate) fn stores_delayed(&self) -> bool {
+        match self {
+            Self::Send(send) => send.delay.is_some(),
+            Self::Enqueue(enqueue) => enqueue.options.delay.is_some(),
+            Self::Relay(relay) => relay.records.iter().any(|staged| staged.record.options.delay.is_some()),
+            Self::All(verbs, _) => verbs.iter().any(|verb| verb.stores_delayed()),
+            _ => false,
+        }
+    }
+
     /// Roughly how many bytes it stores.
     pub(crate) fn size(&self) -> f64 {
         match self {

@@ -12,6 +12,8 @@ mount! {
     a_transaction_moves_and_cancels_at_its_commit,
     a_store_that_keeps_failing_is_reported_and_loses_nothing,
     a_message_that_the_store_fails_to_remove_is_delivered_once,
+    each_breaker_reports_once_after_its_own_time,
+    failures_to_count_a_failure_are_reported_above_their_rate,
     failed_messages_move_to_the_chosen_error_queue,
     a_store_can_refuse_to_open,
     the_errors_of_a_store_use_rust_names,
@@ -26,13 +28,15 @@ struct ListStore {
     is_early: Rc<Cell<bool>>,
     /// The method that never answers.
     hangs_in: Rc<Cell<&'static str>>,
+    fails_in: Rc<Cell<&'static [&'static str]>>,
 }
 
 impl ListStore {
-    async fn enter(&self, method: &str) {
+    async fn enter(&self, method: &str) -> Result<(), &'static str> {
         if self.hangs_in.get() == method {
             std::future::pending::<()>().await;
         }
+        if self.fails_in.get().contains(&method) { Err("offline") } else { Ok(()) }
     }
 }
 
@@ -40,11 +44,12 @@ impl DelayedStore for ListStore {
     type Error = &'static str;
 
     async fn initialize(&self, _: &str, mode: TransactionMode) -> Result<(), Self::Error> {
-        self.enter("initialize").await;
+        self.enter("initialize").await?;
         if mode == TransactionMode::None { Err("not this mode") } else { Ok(()) }
     }
 
     async fn store(&self, message: DelayedMessage) -> Result<bool, Self::Error> {
+        self.enter("store").await?;
         #[cfg(target_arch = "wasm32")]
         let message = DelayedMessage::from(wasm_bindgen::JsValue::from(message));
         if self.is_full.get() {
@@ -56,6 +61,7 @@ impl DelayedStore for ListStore {
     }
 
     async fn remove(&self, id: MessageId) -> Result<bool, Self::Error> {
+        self.enter("remove").await?;
         if self.is_full.get() {
             return Err("no room");
         }
@@ -63,7 +69,7 @@ impl DelayedStore for ListStore {
     }
 
     async fn increment_failure_count(&self, id: MessageId, next_attempt: SystemTime) -> Result<bool, Self::Error> {
-        self.enter("increment_failure_count").await;
+        self.enter("increment_failure_count").await?;
         let mut messages = self.messages.borrow_mut();
         let message = messages.iter_mut().find(|message| message.id() == id);
         Ok(message.map(|message| message.record_failure(next_attempt)).is_some())
@@ -74,7 +80,7 @@ impl DelayedStore for ListStore {
     }
 
     async fn fetch_next_due(&self, at: SystemTime) -> Result<Option<DelayedMessage>, Self::Error> {
-        self.enter("fetch_next_due").await;
+        self.enter("fetch_next_due").await?;
         let is_due = |message: &DelayedMessage| message.due_at() <= at || self.is_early.get();
         Ok(self.list().await?.into_iter().filter(is_due).min_by_key(DelayedMessage::due_at))
     }
@@ -84,7 +90,7 @@ impl DelayedStore for ListStore {
     }
 
     async fn list(&self) -> Result<Vec<DelayedMessage>, Self::Error> {
-        self.enter("list").await;
+        self.enter("list").await?;
         Ok(self.messages.borrow().clone())
     }
 }
@@ -158,6 +164,43 @@ async fn a_message_that_the_store_fails_to_remove_is_delivered_once(shop: Shop) 
     store.is_full.set(false);
     assert_eq!(shop.handled_after(60).await, [1]);
     assert!(store.messages.borrow().is_empty());
+    Ok(())
+}
+
+fn reported(shop: &Shop) -> Vec<String> {
+    shop.errors.take().iter().map(|error| error.operation().unwrap().to_owned()).collect()
+}
+
+async fn each_breaker_reports_once_after_its_own_time(mut shop: Shop) -> Result<()> {
+    for (settings, methods, breaker) in [
+        (DelayedDelivery::new().time_to_trigger_store_circuit_breaker(secs(5)), &["store"], "store"),
+        (DelayedDelivery::new().time_to_trigger_fetch_circuit_breaker(secs(5)), &["fetch_next_due"], "fetch"),
+        (DelayedDelivery::new().time_to_trigger_dispatch_circuit_breaker(secs(5)), &["remove"], "dispatch"),
+    ] {
+        let store = ListStore::default();
+        shop = with_store(shop, &store, settings).await?;
+        store.fails_in.set(methods);
+        shop.orders.enqueue(&1).delay(secs(0)).await?;
+        for (seconds, expected) in [(4, vec![]), (2, vec![breaker]), (60, vec![])] {
+            shop.clock.advance(secs(seconds)).await;
+            assert_eq!(reported(&shop), expected);
+        }
+        store.fails_in.take();
+        shop.clock.advance(secs(60)).await;
+        assert_eq!(shop.states().await, [(1, PendingState::Ready)]);
+    }
+    Ok(())
+}
+
+async fn failures_to_count_a_failure_are_reported_above_their_rate(mut shop: Shop) -> Result<()> {
+    for (rate, expected) in [(100, vec![]), (0, vec!["recovery"])] {
+        let store = ListStore::default();
+        shop = with_store(shop, &store, DelayedDelivery::new().maximum_recovery_failures_per_second(rate)).await?;
+        store.fails_in.set(&["remove", "increment_failure_count"]);
+        shop.orders.enqueue(&1).delay(secs(1)).await?;
+        shop.clock.advance(secs(5)).await;
+        assert_eq!(reported(&shop), expected);
+    }
     Ok(())
 }
 
@@ -249,6 +292,7 @@ mod browser {
 
     mount! {
         number_of_retries_decides_whether_a_message_outlasts_a_failed_commit,
+        the_breakers_of_the_built_in_store_report_failing_commits,
         a_timeout_names_the_rust_method,
         a_second_open_names_the_rust_option_that_differs,
     }
@@ -291,6 +335,28 @@ mod browser {
             assert_eq!(Vec::from_iter(orders.pending().await?.iter().map(|order| order.state)), [state]);
             client.close().await;
         }
+        Ok(())
+    }
+
+    async fn the_breakers_of_the_built_in_store_report_failing_commits(shop: Shop) -> Result<()> {
+        const FAIL: &str = "() => { throw new DOMException('The disk has failed.', 'UnknownError'); }";
+        let settings = DelayedDelivery::new()
+            .time_to_trigger_store_circuit_breaker(secs(2))
+            .time_to_trigger_dispatch_circuit_breaker(secs(4));
+        let builder = on_indexed_db(&shop).on_critical_error(shop.errors.writer());
+        let client = builder.delayed_delivery(settings).open().await?;
+        let orders = client.queue::<u32>("orders").await?;
+        orders.enqueue(&1).delay(secs(1)).await?;
+        let patch = Patch::new("IDBObjectStore.prototype.put", FAIL);
+        for _ in 0..10 {
+            orders.enqueue(&2).delay(secs(1)).await.unwrap_err();
+            shop.clock.advance(secs(1)).await;
+        }
+        assert_eq!(reported(&shop), ["store", "dispatch"]);
+        drop(patch);
+        shop.clock.advance(secs(10)).await;
+        assert_eq!(Vec::from_iter(orders.pending().await?.iter().map(|order| order.state)), [PendingState::Ready]);
+        client.close().await;
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Delayed messages in the broker's own database.
 
+mod breakers;
 mod change;
 mod clock_set_back;
 pub(crate) mod delivery;

@@ -220,7 +220,7 @@ export interface BrokerStats {
   oldestReady: Date | null;
   /** The same of those that `transmissionQueued` counts. */
   oldestTransmission: Date | null;
-  /** Of delayed delivery. "fetch": what is due is done, timers and retries included. The others are never armed by the built-in store. */
+  /** The circuit breakers of delayed delivery. "fetch" and "dispatch" also cover timers and retries. */
   breakers: Record<"store" | "fetch" | "dispatch", "disarmed" | "armed" | "triggered">;
 }
 

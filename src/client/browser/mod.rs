@@ -59,8 +59,14 @@ fn on_notification(signals: &Signals, notification: &Value) {
     queues.extend((!hint.is_undefined()).then(|| hint.field("queue")));
     let queues: Vec<Rc<str>> = queues.iter().filter_map(Value::text).map(Rc::from).collect();
     signals.changed(&queues, notification.field("delayed").boolean() == Some(true));
-    for error in notification.field("critical").items().iter().map(|critical| critical.field("error")) {
-        signals.critical(error.field("code").text().as_deref(), &error.field("message").text().unwrap_or_default());
+    for critical in notification.field("critical").items() {
+        let source = critical.field("source").text().unwrap_or_default();
+        let error = critical.field("error");
+        signals.critical(
+            &source,
+            error.field("code").text().as_deref(),
+            &error.field("message").text().unwrap_or_default(),
+        );
     }
 }
 

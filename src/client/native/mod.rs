@@ -50,7 +50,7 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
     broker.listen(Rc::new(move |notification| {
         signals.changed(&notification.queues, notification.delayed);
         for critical in &notification.critical {
-            signals.critical(critical.error.code.as_deref(), &critical.error.message);
+            signals.critical(&critical.source, critical.error.code.as_deref(), &critical.error.message);
         }
     }));
     Ok(Rc::new(broker))

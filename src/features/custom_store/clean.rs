@@ -56,7 +56,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
                 Ok(_) => {
                     // This completes a dispatch whose own `remove` failed, and nothing is left to fetch that could say so.
                     if removal == Removal::Dispatched {
-                        core.store_poller.dispatch.success();
+                        core.store_poller.breakers.dispatch.success();
                     }
                     removed.extend(uuid);
                 }

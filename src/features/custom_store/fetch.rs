@@ -9,6 +9,7 @@ use super::poller::{Round, back_off, pause};
 use crate::base::{Error, ErrorCode, Instant, Map, Result};
 use crate::model::{DelayedMessage, DelayedMessageStore, Fetched};
 use crate::rules::delayed::tombstones::Removed;
+use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
 use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};
 use crate::verbs::custom_store::{Step, StepResult};
@@ -159,7 +160,7 @@ async fn dispatch(
                 let _ = ask_to_the_end(core, "release", store.release(message)).await;
                 return Err(Left::Closed);
             }
-            let wait = pause(core, &core.store_poller.dispatch, settings.dispatch_breaker, "dispatch", &error);
+            let wait = pause(core, Operation::Dispatch, &error);
             let attempts = attempt(core, id, message.number_of_retries);
             if attempts <= settings.number_of_retries {
                 return Err(postpone(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
@@ -209,7 +210,7 @@ async fn remove(
     match ask_to_the_end(core, "remove", store.remove(message.clone())).await {
         Ok(_) => {
             note_lingering(core, id, false);
-            core.store_poller.dispatch.success();
+            core.store_poller.breakers.dispatch.success();
             removed.0.extend(id);
             if let Some(id) = id {
                 core.store_poller.attempts.borrow_mut().remove(&id);
@@ -217,7 +218,7 @@ async fn remove(
             Ok(())
         }
         Err(error) => {
-            let wait = pause(core, &core.store_poller.dispatch, settings.dispatch_breaker, "dispatch", &error);
+            let wait = pause(core, Operation::Dispatch, &error);
             let attempts = attempt(core, id, message.number_of_retries);
             Err(postpone(core, store, message, wait.max(back_off(core, attempts - 1)), error).await)
         }

@@ -9,6 +9,7 @@ use crate::model::message::count;
 use crate::model::{Delayed, DelayedMessage, DelayedMessageStore, delayed};
 use crate::rules::delayed::dispatch::body_lost;
 use crate::rules::delayed::handoff::{behind, read, rows, shown, stamp_of, whole};
+use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
 use crate::runtime::store_poller::Waiting;
 use crate::store::{Bound, Direction, Key, Mode, Range, StoreName};
@@ -112,7 +113,7 @@ pub(crate) async fn forward(
             let mut claimed = None;
             match give(core, store, delayed, handoff, &mut claimed).await {
                 Ok(true) => {
-                    core.store_poller.store.success();
+                    core.store_poller.breakers.store.success();
                     stored.push((delayed.place.stamp, claimed));
                 }
                 Ok(false) => waiting.push(own),
@@ -133,7 +134,7 @@ pub(crate) async fn forward(
             Some((delayed, handoff, claimed, error)) => {
                 let stamp = delayed.place.stamp;
                 if is_unrecoverable(&error) {
-                    core.store_poller.store.success();
+                    core.store_poller.breakers.store.success();
                     let refused = Step::NotStored(NotStored { stamp, claimed, error, again_at: None });
                     commit_step(core, refused).await.map_err(|error| Pause::of(core, &error))?;
                     // The rows after it have not been offered yet.
@@ -232,7 +233,6 @@ impl Pause {
         if error.code() == ErrorCode::Closed {
             return Self::closed();
         }
-        let length = core.host.delayed.store_breaker;
-        Self { wait: pause(core, &core.store_poller.store, length, "store", error), error: Some(error.clone()) }
+        Self { wait: pause(core, Operation::Store, error), error: Some(error.clone()) }
     }
 }

@@ -7,6 +7,7 @@ use futures_util::future::{join, join3, select};
 
 use super::poller::run_round;
 use crate::base::Instant;
+use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
 use crate::runtime::election::lead;
 use crate::runtime::store_poller::Job;
@@ -73,18 +74,9 @@ async fn watch_breakers(core: &Weak<Core>) {
 
 /// Reports the breakers that have failed for long enough. Returns when the next one would trip.
 fn trip(core: &Rc<Core>) -> Option<Instant> {
-    let (now, settings, poller) = (core.host.clock.now(), &core.host.delayed, &core.store_poller);
-    let breakers = [
-        ("store", &poller.store, settings.store_breaker),
-        ("fetch", &poller.fetch, settings.fetch_breaker),
-        ("dispatch", &poller.dispatch, settings.dispatch_breaker),
-    ];
     let mut next: Option<Instant> = None;
-    for (source, breaker, length) in breakers {
-        if let Some(error) = breaker.expire(now, length) {
-            core.warn(source, (&error).into());
-        }
-        let at = breaker.triggers_at(length);
+    for operation in Operation::ALL {
+        let at = core.store_poller.breakers.trigger_if_due(core, operation);
         next = [next, at].into_iter().flatten().reduce(f64::min);
     }
     next

@@ -11,8 +11,9 @@ use super::clean::clean;
 use super::fetch::fetch_all;
 use super::forwarder::forward;
 use super::leader::run;
-use crate::base::{CircuitBreaker, Error, ErrorCode, Instant, doubled};
+use crate::base::{Error, ErrorCode, Instant, doubled};
 use crate::model::DelayedMessageStore;
+use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
 use crate::runtime::store_poller::{Job, State};
 
@@ -45,15 +46,11 @@ pub(crate) fn back_off(core: &Core, failures: u64) -> f64 {
 }
 
 /// Records a failure, and reports it when the breaker says so. Returns the pause before the next attempt.
-pub(crate) fn pause(core: &Rc<Core>, breaker: &CircuitBreaker, length: f64, source: &str, error: &Error) -> f64 {
-    let failing = breaker.failure(core.host.clock.now(), length);
-    breaker.keep(error.clone());
+pub(crate) fn pause(core: &Rc<Core>, operation: Operation, error: &Error) -> f64 {
+    let pause = core.store_poller.breakers.failure(core, operation, error);
     // `watch_breakers` has a new deadline.
     core.store_poller.wake.notify();
-    if failing.should_report && core.is_open() {
-        core.warn(source, error.into());
-    }
-    failing.pause
+    pause
 }
 
 /// Starts the background task if there is a custom store and it is not running.
@@ -166,11 +163,7 @@ pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
 async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: &mut Round) -> Option<f64> {
     let failed = |round: &mut Round, error: Error| {
         let is_closed = error.code() == ErrorCode::Closed;
-        let wait = if is_closed {
-            None
-        } else {
-            Some(pause(core, &core.store_poller.fetch, core.host.delayed.fetch_breaker, "fetch", &error))
-        };
+        let wait = if is_closed { None } else { Some(pause(core, Operation::Fetch, &error)) };
         round.problem = round.problem.take().or(Some(error));
         wait
     };
@@ -181,7 +174,7 @@ async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: 
     }
     match ask(core, "next", store.next()).await {
         Ok(next) => {
-            core.store_poller.fetch.success();
+            core.store_poller.breakers.fetch.success();
             if let Some(next) = next {
                 again_at(&mut round.again, look_again(core, next));
             }

@@ -7,7 +7,10 @@ use serde::Deserialize;
 use super::store::TransactionMode;
 use crate::model::definitions::ERROR_QUEUE;
 
-/// Settings of delayed delivery. Most concern custom stores.
+/// The default of each circuit breaker, in milliseconds.
+const TIME_TO_TRIGGER: f64 = 30_000.0;
+
+/// Settings of delayed delivery.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct DelayedSettings {
@@ -19,7 +22,7 @@ pub struct DelayedSettings {
     /// For how many milliseconds storing may keep failing before it is reported. Default 30 000.
     #[serde(rename = "timeToTriggerStoreCircuitBreaker")]
     pub store_breaker: f64,
-    /// The same for fetching due messages, from a custom or the built-in store. Default 30 000.
+    /// The same for fetching due messages. Default 30 000.
     #[serde(rename = "timeToTriggerFetchCircuitBreaker")]
     pub fetch_breaker: f64,
     /// The same for dispatching. Default 30 000.
@@ -32,15 +35,21 @@ pub struct DelayedSettings {
     pub error_queue: Rc<str>,
 }
 
+impl DelayedSettings {
+    /// Unless it has, the fetch breaker also covers the built-in store's dispatch, which is in the same commit.
+    pub(crate) fn has_own_dispatch_time(&self) -> bool {
+        self.dispatch_breaker.total_cmp(&TIME_TO_TRIGGER).is_ne()
+    }
+}
+
 impl Default for DelayedSettings {
     fn default() -> Self {
-        let length = 30_000.0;
         Self {
             mode: TransactionMode::default(),
             number_of_retries: 0,
-            store_breaker: length,
-            fetch_breaker: length,
-            dispatch_breaker: length,
+            store_breaker: TIME_TO_TRIGGER,
+            fetch_breaker: TIME_TO_TRIGGER,
+            dispatch_breaker: TIME_TO_TRIGGER,
             recovery_failures: 1.0,
             error_queue: ERROR_QUEUE.into(),
         }

@@ -42,7 +42,8 @@ export class Stalls {
 
   /** The poller reports a full disk once, as a critical error. Any later commit shows that there is room again. */
   updatePollError({ critical, queues, delayed }: Notice): void {
-    const full = critical.find(({ source, error }) => source === "fetch" && error.code === "QuotaExceeded");
+    const ofPoller = critical.filter(({ source }) => source === "fetch" || source === "dispatch");
+    const full = ofPoller.find(({ error }) => error.code === "QuotaExceeded");
     const error = full?.error.message ?? (queues.length > 0 || delayed ? undefined : this.#pollError);
     if (error === this.#pollError) return;
     this.#pollError = error;
