@@ -12,7 +12,7 @@ use super::error::Result;
 use super::id::{ConversationHandle, MessageId};
 use super::message::Row;
 use super::queue::Queue;
-use super::receive::Receive;
+use super::receive::{Receive, discard_timer};
 use super::scope::Scope;
 use super::time::{instant, millis};
 use super::transaction::Transaction;
@@ -142,7 +142,8 @@ pub(super) async fn select<T>(queue: &Queue<T>, conversation: Option<Conversatio
 async fn set_timer(scope: Scope, handle: ConversationHandle, name: &str, timeout: Option<Duration>) -> Result<()> {
     let options = TimerOptions { name: name.into(), body: Body::small(Value::object(vec![("name", name.into())])) };
     let timer = BeginTimer::new(&scope.connection.core.host, &handle.text(), timeout.map(millis), options);
-    scope.call(Call::Verb(Verb::BeginTimer(timer))).await.map(drop)
+    let name = name.to_owned();
+    scope.call_then(Call::Verb(Verb::BeginTimer(timer)), move || discard_timer(&handle.text(), name)).await
 }
 
 /// The options of a new [`Conversation`]. Awaiting it begins the conversation.

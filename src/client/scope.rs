@@ -6,6 +6,7 @@ use super::connection::Connection;
 use super::error::{ClientError, Result};
 use super::id::MessageId;
 use crate::base::ErrorCode;
+use crate::broker::Broker;
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::{Answer, Verb};
@@ -32,6 +33,22 @@ impl Scope {
                 "The queue or service belongs to another broker than the transaction. Get both from one `Client`.",
             )),
         }
+    }
+
+    /// [`Self::call`], which also runs `committed` after the commit, even if this future is dropped.
+    pub(super) async fn call_then(&self, call: Call, committed: impl FnOnce() + 'static) -> Result<()> {
+        let transaction = self.transaction.clone();
+        let change = async move |broker: &Broker| {
+            if let Some(transaction) = transaction {
+                transaction.call(call, None).await?;
+                transaction.on_commit(committed);
+            } else {
+                broker.call(call, None).await?;
+                committed();
+            }
+            Ok(())
+        };
+        self.connection.run(change).await
     }
 
     /// Runs a verb that stores the message `id`. A delayed message gets another id, and a duplicate that of the first.

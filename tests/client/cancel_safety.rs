@@ -17,6 +17,7 @@ mount! {
     receives_that_are_each_polled_once_make_progress,
     concurrent_receives_get_each_message_once,
     the_message_of_a_dropped_receive_stays_with_its_conversation,
+    the_timer_of_a_dropped_receive_can_be_cancelled,
 }
 
 /// In a browser on IndexedDB, where a call is still running when its future is dropped.
@@ -219,5 +220,26 @@ async fn the_message_of_a_dropped_receive_outlasts_its_client_and_reaches_no_oth
     client.close().await;
     assert_eq!(body(builder().open().await?.service("Kitchen").await?.receive()).await, None);
     assert_eq!(body(same.open().await?.service("Kitchen").await?.receive()).await, Some(DialogEvent::Message(1)));
+    Ok(())
+}
+
+async fn the_timer_of_a_dropped_receive_can_be_cancelled(shop: Shop) -> Result<()> {
+    let counter = shop.client.service("Counter").await?;
+    let dialog = order(&shop.client, &[]).await?;
+    for (way, expected) in [("call", None), ("commit", None), ("rollback", Some(DialogEvent::Timer("late".into())))] {
+        dialog.begin_timer("late", secs(1)).await?;
+        shop.clock.advance(secs(1)).await;
+        cancel_late(&counter).await;
+        if way == "call" {
+            dialog.cancel_timer("late").await?;
+        } else {
+            let tx = shop.client.begin()?;
+            tx.cancel_timer(&dialog, "late").await?;
+            if way == "commit" {
+                tx.commit().await?;
+            }
+        }
+        assert_eq!(body(dialog.receive()).await, expected, "{way}");
+    }
     Ok(())
 }

@@ -11,7 +11,7 @@ use futures_util::FutureExt;
 use crate::base::Notifier;
 use crate::client::connection::{SharedTask, shared_task};
 use crate::client::error::Result;
-use crate::client::message::Row;
+use crate::client::message::{DialogEvent, Row, read_event};
 use crate::client::queue::Queue;
 use crate::client::signals::{Latch, unless};
 use crate::client::transaction::Transaction;
@@ -95,6 +95,16 @@ impl Buffer {
 
     fn is_unused(&self) -> bool {
         self.receivers.get() == 0
+    }
+}
+
+/// Discards a cancelled timer that a dropped receive has already taken out of its queue.
+pub(in crate::client) fn discard_timer(handle: &str, name: String) {
+    let timer = Ok(DialogEvent::<()>::Timer(name));
+    let is_meant = |row: &Row| *row.stored.conversation_handle == *handle && read_event(&row.stored) == timer;
+    // That fails only while the thread exits.
+    for buffer in BUFFERS.try_with(|buffers| buffers.borrow().clone()).unwrap_or_default() {
+        buffer.entries.borrow_mut().retain(|entry| !(entry.requested.is_set() && is_meant(&entry.row)));
     }
 }
 

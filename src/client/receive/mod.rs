@@ -10,6 +10,7 @@ use futures_util::FutureExt;
 use futures_util::future::{join_all, select};
 use serde::de::DeserializeOwned;
 
+pub(super) use self::buffer::discard_timer;
 use self::buffer::{Buffer, Entry, Receiver};
 use super::connection::{SharedTask, shared_task};
 use super::error::Result;

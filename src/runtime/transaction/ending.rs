@@ -44,6 +44,9 @@ impl Transaction {
         let phase = match &outcome {
             Ok(()) => {
                 self.attempts.forget();
+                for committed in self.on_commit.take() {
+                    committed();
+                }
                 Phase::Over
             }
             Err(error) => {

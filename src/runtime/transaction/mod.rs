@@ -85,6 +85,7 @@ pub struct Transaction {
     is_first_attempt: Cell<bool>,
     stays_open_when_full: Cell<bool>,
     on_lost: RefCell<Option<OnLost>>,
+    on_commit: RefCell<Vec<Box<dyn FnOnce()>>>,
 }
 
 #[derive(Default)]
@@ -128,12 +129,18 @@ impl Transaction {
             is_first_attempt: Cell::new(false),
             stays_open_when_full: Cell::new(false),
             on_lost: RefCell::default(),
+            on_commit: RefCell::default(),
         }
     }
 
     /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks or its messages.
     pub fn on_lost(&self, lost: impl FnOnce(&Error) + 'static) {
         self.on_lost.replace(Some(Box::new(lost)));
+    }
+
+    /// Calls `committed` after a successful commit, while the transaction still holds its groups.
+    pub(crate) fn on_commit(&self, committed: impl FnOnce() + 'static) {
+        self.on_commit.borrow_mut().push(Box::new(committed));
     }
 
     /// Attempts that never ended do not make its receives switch the queue off. The caller decides what they mean, by
