@@ -24,8 +24,15 @@ pub trait DelayedStore: 'static {
     /// What a call fails with.
     type Error: Display;
 
-    /// Prepares the store for the broker `name`, before any other call. Several tabs may call it at once. An error makes
-    /// `open` fail.
+    /// Creates the databases or tables that the broker `name` lacks, before any other call. Several tabs may call it at
+    /// once. An error makes `open` fail.
+    fn setup_infrastructure(&self, name: &str, mode: TransactionMode) -> impl Future<Output = Result<(), Self::Error>> {
+        let _ = (name, mode);
+        ready(Ok(()))
+    }
+
+    /// Prepares the store for the broker `name`, after `setup_infrastructure`. Several tabs may call it at once. An error
+    /// makes `open` fail.
     fn initialize(&self, name: &str, mode: TransactionMode) -> impl Future<Output = Result<(), Self::Error>> {
         let _ = (name, mode);
         ready(Ok(()))
@@ -84,12 +91,16 @@ impl<S: DelayedStore> Adapter<S> {
 impl<S: DelayedStore> DelayedMessageStore for Adapter<S> {
     fn setup_infrastructure(&self, name: &str, mode: TransactionMode, _instance_id: &str) -> Reply<()> {
         let name = name.to_owned();
+        self.call("setup_infrastructure", async move |store| store.setup_infrastructure(&name, mode).await)
+    }
+
+    fn initialize(&self, name: &str, mode: TransactionMode) -> Reply<()> {
+        let name = name.to_owned();
         self.call("initialize", async move |store| store.initialize(&name, mode).await)
     }
 
-    /// The engine would report any error here as an unsupported mode, so the call above does all the work.
-    fn initialize(&self, _name: &str, _mode: TransactionMode) -> Reply<()> {
-        ready(Ok(())).boxed_local()
+    fn initialize_fails_only_for_mode(&self) -> bool {
+        false
     }
 
     fn store(&self, message: model::DelayedMessage) -> Reply<bool> {

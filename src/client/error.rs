@@ -89,7 +89,7 @@ pub(super) fn with_rust_names(text: &str) -> String {
         ("`delayedDelivery.errorQueue`", "`DelayedDelivery::error_queue`"),
         ("`transactionMode` \"transaction-scope\"", "`TransactionMode::TransactionScope`"),
         ("give \"sends-atomic-with-receive\"", "give `TransactionMode::SendsAtomicWithReceive`"),
-        ("`setupInfrastructure`", "`initialize`"),
+        ("`setupInfrastructure`", "`setup_infrastructure`"),
         ("`incrementFailureCount`", "`increment_failure_count`"),
         ("`fetchNextDueTimeout", "`fetch_next_due"),
         ("messages whose `time`", "messages whose `due_at`"),

@@ -16,6 +16,7 @@ mount! {
     failures_to_count_a_failure_are_reported_above_their_rate,
     failed_messages_move_to_the_chosen_error_queue,
     a_store_can_refuse_to_open,
+    a_store_is_set_up_before_it_is_initialized,
     the_errors_of_a_store_use_rust_names,
     the_errors_of_other_calls_use_rust_names,
 }
@@ -42,6 +43,10 @@ impl ListStore {
 
 impl DelayedStore for ListStore {
     type Error = &'static str;
+
+    async fn setup_infrastructure(&self, _: &str, _: TransactionMode) -> Result<(), Self::Error> {
+        self.enter("setup_infrastructure").await
+    }
 
     async fn initialize(&self, _: &str, mode: TransactionMode) -> Result<(), Self::Error> {
         self.enter("initialize").await?;
@@ -236,6 +241,17 @@ async fn a_store_can_refuse_to_open(shop: Shop) -> Result<()> {
     let settings = DelayedDelivery::new().transaction_mode(TransactionMode::None);
     let opened = with_store(shop, &ListStore::default(), settings).await;
     assert_has(opened.err().unwrap(), "has failed in `initialize`: not this mode");
+    Ok(())
+}
+
+async fn a_store_is_set_up_before_it_is_initialized(_: Shop) -> Result<()> {
+    for methods in [&["setup_infrastructure", "initialize"][..], &["initialize"]] {
+        let store = ListStore::default();
+        store.fails_in.set(methods);
+        let error = Client::builder("shop").in_memory().delayed_store(store).open().await.unwrap_err();
+        assert_eq!(error.code(), ErrorCode::DelayedStoreFailed);
+        assert_has(error, methods[0]);
+    }
     Ok(())
 }
 

@@ -24,7 +24,10 @@ pub(crate) async fn initialize_store(core: &Rc<Core>) -> Result<()> {
     let name = Rc::clone(&core.host.name);
     ask(core, "setupInfrastructure", store.setup_infrastructure(&name, mode, &core.instance_id)).await?;
     ask(core, "initialize", store.initialize(&name, mode)).await.map_err(|error| {
-        if error.code() != ErrorCode::DelayedStoreFailed || error.is_timeout() {
+        if error.code() != ErrorCode::DelayedStoreFailed
+            || error.is_timeout()
+            || !store.initialize_fails_only_for_mode()
+        {
             return error;
         }
         let text = format!(

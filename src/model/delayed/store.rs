@@ -114,6 +114,11 @@ pub trait DelayedMessageStore {
     /// Must fail if it can't honour the mode.
     fn initialize(&self, endpoint_name: &str, mode: TransactionMode) -> LocalBoxFuture<'static, Result<()>>;
 
+    /// Whether an error of [`DelayedMessageStore::initialize`] is reported as `UnsupportedTransactionMode`.
+    fn initialize_fails_only_for_mode(&self) -> bool {
+        true
+    }
+
     /// Stores a message. `false`: it holds one with this id already, which stays as it is.
     fn store(&self, message: DelayedMessage) -> LocalBoxFuture<'static, Result<bool>>;
 
