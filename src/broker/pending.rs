@@ -7,6 +7,7 @@ use uuid::Uuid;
 use super::Broker;
 use crate::base::{Decoded, Result};
 use crate::context::locks::Sharing;
+use crate::features::custom_store::pending::list_pending;
 use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
 use crate::features::views::pending_changes::{PendingChanges, locked};
@@ -21,7 +22,8 @@ impl Broker {
     /// delayed ones. With a key, the cost does not depend on the other keys.
     ///
     /// # Errors
-    /// `QueueNotFound`, `InvalidArgument`; `NotSupported` if a custom delayed message store can't list its messages.
+    /// `QueueNotFound`, `InvalidArgument`; `NotSupported` if a custom delayed message store can't list its messages;
+    /// `DelayedStoreFailed` if it fails, and is known to have a message of the queue.
     pub async fn pending(
         &self,
         queue: &str,
@@ -46,7 +48,7 @@ impl Broker {
     ) -> Result<Page<PendingMessage>> {
         filter.check()?;
         self.check_open()?;
-        let listed = list_for(&self.core, queue).await?;
+        let listed = list_pending(&self.core, queue, state).await?;
         // Another page would list the custom store again.
         let extent = if listed.is_empty() { extent } else { Extent::All };
         self.query_pending(PendingQuery { listed, ..PendingQuery::new(queue, filter, state) }, position, extent).await
@@ -67,8 +69,10 @@ impl Broker {
     ) -> Result<PendingChanges> {
         filter.check()?;
         self.check_open()?;
-        let query =
-            PendingQuery { listed: list_for(&self.core, queue).await?, ..PendingQuery::new(queue, filter, state) };
+        let query = PendingQuery {
+            listed: list_pending(&self.core, queue, state).await?,
+            ..PendingQuery::new(queue, filter, state)
+        };
         let mut since = since.to_vec();
         if since.is_empty() && query.can_use_log(&self.core.host) {
             // If this fails, as on a full disk, the list is read whole and the next call tries again.

@@ -66,6 +66,7 @@ pub(crate) struct StorePoller {
     pub(crate) role: Rc<Election>,
     pub(crate) breakers: Breakers,
     pub(crate) rate: FailureRate,
+    pub(crate) listing: Listing,
     /// Failed dispatch attempts per message, counted here in case the store does not count them.
     pub(crate) attempts: RefCell<Map<Uuid, u64>>,
     /// Dispatched messages that the store has yet to remove, in a mode without tombstones. They are not dispatched again.
@@ -153,6 +154,30 @@ impl Core {
                 state.wake.notify();
             }
         }
+    }
+}
+
+/// What `pending` has learnt of the store in this context.
+#[derive(Default)]
+pub(crate) struct Listing {
+    /// The queues whose last list had delayed messages.
+    queues: RefCell<Vec<Rc<str>>>,
+    /// A list was made without the store, and that has been reported.
+    pub(crate) is_reported: Cell<bool>,
+}
+
+impl Listing {
+    pub(crate) fn succeeded(&self, queue: &str, has_messages: bool) {
+        self.is_reported.set(false);
+        let mut queues = self.queues.borrow_mut();
+        queues.retain(|other| **other != *queue);
+        if has_messages {
+            queues.push(queue.into());
+        }
+    }
+
+    pub(crate) fn had_messages(&self, queue: &str) -> bool {
+        self.queues.borrow().iter().any(|other| **other == *queue)
     }
 }
 

@@ -12,5 +12,6 @@ pub(crate) mod clean;
 pub(crate) mod fetch;
 pub(crate) mod forwarder;
 pub(crate) mod leader;
+pub(crate) mod pending;
 pub(crate) mod poller;
 pub(crate) mod views;

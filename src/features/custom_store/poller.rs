@@ -11,8 +11,8 @@ use super::clean::clean;
 use super::fetch::fetch_all;
 use super::forwarder::forward;
 use super::leader::run;
-use crate::base::{Error, ErrorCode, Instant, doubled};
-use crate::model::DelayedMessageStore;
+use crate::base::{BreakerState, Error, ErrorCode, Instant, doubled};
+use crate::model::{DelayedMessageStore, Notification};
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
 use crate::runtime::store_poller::{Job, State};
@@ -174,7 +174,12 @@ async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: 
     }
     match ask(core, "next", store.next()).await {
         Ok(next) => {
-            core.store_poller.breakers.fetch.success();
+            let poller = &core.store_poller;
+            if poller.breakers.fetch.state() != BreakerState::Disarmed || poller.listing.is_reported.get() {
+                // The store is back, so live lists can be completed.
+                core.announce(&Notification { delayed: true, ..Notification::default() });
+            }
+            poller.breakers.fetch.success();
             if let Some(next) = next {
                 again_at(&mut round.again, look_again(core, next));
             }

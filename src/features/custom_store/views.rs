@@ -96,7 +96,16 @@ pub(crate) async fn list_for(core: &Rc<Core>, queue: &str) -> Result<Vec<Delayed
     if core.host.delayed_store.is_none() {
         return Ok(Vec::new());
     }
-    list(core, &DelayedFilter { destination: Some(queue.into()), ..DelayedFilter::default() }).await
+    list(core, &of_queue(queue)).await
+}
+
+/// A queue's messages that the store has yet to accept.
+pub(super) async fn in_handoff(core: &Core, queue: &str) -> Result<Vec<DelayedMessage>> {
+    Ok(read_backlog(core, Some(&of_queue(queue))).await?.wanted)
+}
+
+fn of_queue(queue: &str) -> DelayedFilter {
+    DelayedFilter { destination: Some(queue.into()), ..DelayedFilter::default() }
 }
 
 /// The messages in the handoff and the custom store, earliest first. Reads the handoff first, so that a message that the

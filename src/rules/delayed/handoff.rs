@@ -50,6 +50,10 @@ pub(crate) fn name(id: Uuid) -> Key {
     Key::list(["h".into(), Key::Text(text(id))])
 }
 
+pub(crate) fn all_names() -> Range {
+    Range::prefix(vec!["h".into()])
+}
+
 pub(crate) fn mark(side: EndpointId, stamp: u64) -> Key {
     Key::list(["o".into(), float(side.number()).into(), float(stamp).into()])
 }
@@ -79,6 +83,11 @@ impl Location {
         Self { place: delayed.place, side: delayed.side(), is_in_store, seen, lane }
     }
 
+    /// Whether the message was enqueued for this queue, or for one that the record does not name.
+    pub(crate) fn may_be_for(&self, queue: &str) -> bool {
+        self.side.is_none() && self.lane.as_ref().is_none_or(|(own, _)| **own == *queue)
+    }
+
     pub(crate) fn record(&self) -> Value {
         Value::list(vec![
             Value::from(1u32),
@@ -96,7 +105,7 @@ impl Location {
 
 /// All names that can be read.
 pub(crate) fn names(work: &mut Work<'_>) -> VerbResult<Vec<(Uuid, Location)>> {
-    let range = Range::prefix(vec!["h".into()]);
+    let range = all_names();
     let keys = work.get_keys(StoreName::Members, range.clone(), None).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Members, range, None).map(<[Value]>::to_vec);
     let (keys, records) = (keys?, records?);

@@ -3,7 +3,7 @@
 use pocket_broker::clock::Clock;
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{Broker, Extent};
+use pocket_broker::{Broker, Extent, PendingState};
 
 use super::super::custom_store::delivery::settings;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
@@ -12,6 +12,8 @@ use super::*;
 
 mount! {
     messages_in_the_store_and_the_handoff_are_listed_and_cancelled,
+    a_queue_with_nothing_in_a_failing_store_is_listed_and_the_failure_reported,
+    a_queue_with_a_message_in_a_failing_store_is_not_listed_without_it,
     replace_needs_no_answer_from_the_store,
     messages_of_another_sender_are_listed_and_cancelled,
     a_message_from_a_custom_store_keeps_its_time_to_live,
@@ -56,6 +58,44 @@ async fn messages_in_the_store_and_the_handoff_are_listed_and_cancelled(shop: &S
     pass(shop, &tab, 10.0).await;
     assert_eq!((drain(&tab).await.len(), store.bodies().len()), (0, 0));
     tab.close().await;
+}
+
+async fn a_queue_with_nothing_in_a_failing_store_is_listed_and_the_failure_reported(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    store.always("select", Trouble::Fails);
+    store.always("store", Trouble::Fails);
+    enqueue(shop, &tab, "a1", keyed("a")).await;
+    assert_eq!(states(&tab, &all()).await, ["a1 ready"]);
+    enqueue(shop, &tab, "b1", delayed("b", 1e6)).await;
+    assert_eq!(states(&tab, &all()).await, ["a1 ready", "b1 delayed"]);
+    tab.pending_changes(QUEUE, &all(), None, &[]).await.expect("a live list works too");
+    assert_eq!(shop.notices().iter().flat_map(|notice| &notice.critical).count(), 1);
+    tab.close().await;
+}
+
+async fn a_queue_with_a_message_in_a_failing_store_is_not_listed_without_it(shop: &Shop) {
+    for is_own in [false, true] {
+        let store = shop.elsewhere();
+        let tab = open(shop, &store).await;
+        if is_own {
+            enqueue(shop, &tab, "a1", delayed("a", 1e6)).await;
+        } else {
+            store.foreign("f1", shop.clock().now() + 1e6);
+            assert_eq!(states(&tab, &all()).await, ["f1 delayed"]);
+        }
+        store.always("select", Trouble::Fails);
+        refused(tab.pending(QUEUE, &all(), None, Extent::All).await, ErrorCode::DelayedStoreFailed);
+        tab.pending_with(QUEUE, &all(), Some(PendingState::Failed), None, Extent::All)
+            .await
+            .expect("it needs no store");
+        tab.pending("counter", &all(), None, Extent::All).await.expect("another queue is listed");
+        store.is_well();
+        shop.notices();
+        pass(shop, &tab, 0.0).await;
+        assert!(shop.notices().iter().any(|notice| notice.delayed), "live lists are read again");
+        tab.close().await;
+    }
 }
 
 async fn replace_needs_no_answer_from_the_store(shop: &Shop) {
