@@ -9,6 +9,7 @@ import { closedError, openRaw, rethrowOf, type Core } from "./client/core.js";
 import { DelayedCalls } from "./client/delayed.js";
 import { deliver } from "./features/deliver.js";
 import { normalise, queueOptions, serviceChange } from "./client/definitions.js";
+import { warnOfLimits } from "./client/error-queue-limits.js";
 import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading, safely } from "./util/errors.js";
 import { onResume } from "./util/resume.js";
@@ -59,6 +60,7 @@ export class PocketBroker extends Target implements Broker {
   readonly name: string;
   readonly instanceId: string;
   readonly #core: Core;
+  readonly #errorQueues: readonly string[];
   readonly #line = new Line();
   readonly #verbs: VerbCalls;
   readonly #views: ViewCalls;
@@ -77,9 +79,10 @@ export class PocketBroker extends Target implements Broker {
   #closing: Promise<void> | undefined;
   #announced = false;
 
-  constructor(name: string, raw: RawBroker, settings: Pick<Core, "limits" | "codec" | "hasOwnClock" | "sleep">) {
+  constructor(name: string, raw: RawBroker, settings: Pick<Core, "limits" | "codec" | "hasOwnClock" | "sleep">, errorQueues: readonly string[]) {
     super();
     this.name = name;
+    this.#errorQueues = errorQueues;
     this.instanceId = raw.instanceId;
     raw.setNextTask(nextTurn);
     raw.setStagingClock(cancelTime);
@@ -136,6 +139,7 @@ export class PocketBroker extends Target implements Broker {
   async define(definitions: Definitions): Promise<Broker> {
     const { raw, validators } = reading(() => normalise(definitions));
     await openRaw(this.#core).define(raw).catch(rethrowOf(this.#core));
+    for (const [queue, changes] of raw.queues ?? []) if (this.#errorQueues.includes(queue)) warnOfLimits(this.name, queue, changes);
     this.#routes.servicesChanged();
     for (const [messageType, validator] of validators) this.#core.validators.set(messageType, validator);
     return this;
@@ -145,6 +149,7 @@ export class PocketBroker extends Target implements Broker {
     let body: StandardSchemaV1 | undefined;
     const [queue, changes] = reading(() => [text(name, "name"), queueOptions(options, "options", (schema) => { body = schema; })] as const);
     await this.#inTurn((raw) => raw.alterQueue(queue, changes));
+    if (this.#errorQueues.includes(queue)) warnOfLimits(this.name, queue, changes);
     if (body !== undefined) this.#core.validators.set(bodyKey(queue), body);
   }
 

@@ -70,7 +70,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
     }).then((raw) => verified(raw, codec, signal), rethrow);
   store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
-  broker = new PocketBroker(name, raw, { limits, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep });
+  broker = new PocketBroker(name, raw, { limits, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep }, [DEFAULTS.errorQueue, delayed.errorQueue]);
   if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
   clock?.hook?.watch(broker.watched());

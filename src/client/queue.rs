@@ -16,7 +16,8 @@ use super::handler::{HandlerError, HandlerOutput};
 use super::id::MessageId;
 use super::message::{self, Message};
 use super::outcome::{self, Outcome};
-use super::pending::{Filter, PendingMessage};
+use super::pending::{Filter, PendingMessage, is_error_queue};
+use super::platform;
 use super::scope::Scope;
 use super::time::millis;
 use super::transaction::Transaction;
@@ -64,6 +65,8 @@ impl<T> QueueBuilder<T> {
         let queues = vec![(self.queue.name.to_string(), QueueOptions::default())];
         let define = Verb::Define(Definitions { queues, ..Definitions::default() }, vec![self.limits]);
         Scope::new(&self.queue.connection, None).call(Call::Verb(define)).await?;
+        self.queue.warn_of_limit("time_to_live", self.limits.time_to_live);
+        self.queue.warn_of_limit("max_length", self.limits.max_length);
         Ok(self.queue)
     }
 }
@@ -90,6 +93,17 @@ pub struct Queue<T> {
 impl<T> Queue<T> {
     pub(super) fn new(connection: &Rc<Connection>, name: Rc<str>) -> Self {
         Self { connection: Rc::clone(connection), name, body: PhantomData }
+    }
+
+    /// Warns once if an error queue gets a limit, because no limit deletes a failed message.
+    pub(super) fn warn_of_limit(&self, option: &str, limit: Option<f64>) {
+        let Self { connection, name, .. } = self;
+        let is_ignored = limit.is_some_and(f64::is_finite) && is_error_queue(connection, name);
+        if is_ignored && !connection.signals.has_warned_of_limit.replace(true) {
+            platform::log(&format!(
+                "pocket-broker: `{option}` on the error queue \"{name}\" removes no failed message. Delete them with `Queue::cancel`."
+            ));
+        }
     }
 
     /// The queue's name.

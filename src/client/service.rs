@@ -73,9 +73,13 @@ impl<T> ServiceBuilder<T> {
         let (connection, name) = (Rc::clone(&self.connection), Rc::from(&*self.name));
         // An empty `define` reads what other contexts have defined.
         connection.run(async |broker| broker.define(Definitions::default()).await).await?;
+        let QueueOptions { max_age, max_rows, .. } = self.options;
         let (queue, definitions) = self.definitions(&connection.core.catalog());
         connection.run(async |broker| broker.define(definitions).await).await?;
-        Ok(Service { name, queue: Queue::new(&connection, queue.into()) })
+        let queue = Queue::new(&connection, queue.into());
+        queue.warn_of_limit("retain_for", max_age);
+        queue.warn_of_limit("retain_at_most", max_rows);
+        Ok(Service { name, queue })
     }
 
     /// The service's queue, and definitions that only add to `catalog`.

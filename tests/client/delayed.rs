@@ -309,6 +309,7 @@ mod browser {
     mount! {
         number_of_retries_decides_whether_a_message_outlasts_a_failed_commit,
         the_breakers_of_the_built_in_store_report_failing_commits,
+        a_limit_on_the_error_queue_warns_once,
         a_timeout_names_the_rust_method,
         a_second_open_names_the_rust_option_that_differs,
     }
@@ -373,6 +374,15 @@ mod browser {
         shop.clock.advance(secs(10)).await;
         assert_eq!(Vec::from_iter(orders.pending().await?.iter().map(|order| order.state)), [PendingState::Ready]);
         client.close().await;
+        Ok(())
+    }
+
+    async fn a_limit_on_the_error_queue_warns_once(shop: Shop) -> Result<()> {
+        let _patch = Patch::new("console.error", "function log() { log.calls = (log.calls ?? 0) + 1; }");
+        for (queue, warnings) in [("orders", None), ("error", Some(1.0)), ("error", Some(1.0))] {
+            shop.client.queue::<u32>(queue).time_to_live(secs(1)).await?;
+            assert_eq!(js_sys::eval("console.error.calls").unwrap().as_f64(), warnings);
+        }
         Ok(())
     }
 
