@@ -113,6 +113,7 @@ pub use self::{
     model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind},
     model::outcome::{MessageOutcome, OutcomeState},
     model::pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState},
+    model::reason::Reason,
     model::relay::{Receipt, RelayCheckpoint},
     model::row_filter::RowFilter,
     model::rows::{Message, Rows},

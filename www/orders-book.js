@@ -30,7 +30,7 @@ export const openBook = () => openBroker(DATABASE, { definitions: DEFINITIONS })
  * @param {() => void} told hears of each attempt that this tab makes
  */
 export function routeOrders(broker, tab, told) {
-  const http = httpTransport({ url: "./orders/in", headers: { "X-Tab": tab } });
+  const http = httpTransport({ url: "./orders/in", headers: { "X-Tab": tab }, fetch: fetchAndNote });
   /** @type {typeof http} */
   const transport = {
     send(envelopes, context) {
@@ -39,6 +39,20 @@ export function routeOrders(broker, tab, told) {
     },
   };
   return broker.route({ service: FAR, transport });
+}
+
+/** Where the tab that transmits tells the others what its last request got; the key in localStorage. */
+const LAST_STATUS = "pocket-broker-orders:status";
+
+/** 0 if there was no answer. */
+export const lastStatus = () => Number(localStorage.getItem(LAST_STATUS));
+
+/** @type {typeof fetch} */
+function fetchAndNote(...call) {
+  const answer = fetch(...call);
+  // A note that can't be stored must not fail the order.
+  answer.then(({ status }) => status, () => 0).then((status) => localStorage.setItem(LAST_STATUS, String(status))).catch(() => {});
+  return answer;
 }
 
 /** Stores an order. A table has one conversation, whichever tab began it. @param {Broker} broker @param {OrderBody} order */

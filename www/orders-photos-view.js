@@ -40,11 +40,13 @@ function whileSending({ progress }) {
 }
 
 /** @param {PendingPhoto} photo */
-function whileWaiting({ state, lastError, headers }) {
+function whileWaiting({ state, reason, headers }) {
   if (state === "failed")
     return headers.HttpStatus ? `Refused. The server answered ${headers.HttpStatus}.` : "It could not be sent.";
   if (document.documentElement.dataset.network === "off") return "The network is off.";
-  return lastError === null ? "Waits for its turn." : whyWaiting(lastError);
+  return !reason || ["waiting", "paused"].includes(reason.kind)
+    ? "Waits for its turn."
+    : whyWaiting(reason.status ?? 0);
 }
 
 /** @param {HTMLElement} row @param {PendingPhoto} photo */

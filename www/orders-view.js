@@ -2,7 +2,7 @@
 // Reads what waits, what has come back and what was refused, and shows it beside what the server has. Whatever a message says is put in as text.
 import { byId, cell, conversationMark, el, fillTable, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
-import { BOOK, orderName } from "./orders-book.js";
+import { BOOK, lastStatus, orderName } from "./orders-book.js";
 import { counted, moment, remaining } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
@@ -20,11 +20,9 @@ const tables = new Map();
 /** @param {string} handle */
 export const tableOf = (handle) => tables.get(handle) ?? "A table";
 
-/** The broker's reason is for developers: a browser can't tell it why a request failed, so it lists every cause. This page knows. @param {string} status */
+/** The broker's reason is for developers: a browser can't tell it why a request failed, so it lists every cause. This page knows. @param {number} status of the last answer, or 0 */
 export function whyWaiting(status) {
-  const code = /answered (\d{3})/.exec(status)?.[1];
-  if (code) return `The server can’t take it now (${code}).`;
-  if (!/can't be reached|is offline|took longer|broke off|are failing/.test(status)) return status && "Waits for its turn.";
+  if (status >= 400) return `The server can’t take it now (${status}).`;
   return document.documentElement.dataset.network === "off" ? "The network is off." : "The server did not answer.";
 }
 
@@ -86,7 +84,8 @@ function updateWaiting(row, { attempts, nextAttempt, transmissionStatus }) {
   row.dataset.time = String(nextAttempt?.getTime() ?? 0);
   row.dataset.attempts = String(attempts);
   setText(row.querySelector(".value"), times(attempts, "not yet"));
-  setText(row.querySelector(".t-why"), whyWaiting(transmissionStatus));
+  const isHeldUp = attempts > 0 || document.documentElement.dataset.network === "off";
+  setText(row.querySelector(".t-why"), transmissionStatus && (isHeldUp ? whyWaiting(lastStatus()) : "Waits for its turn."));
   countdown(row);
 }
 

@@ -92,7 +92,7 @@ function wireEvents(broker) {
       left = 0;
     }, TOGETHER);
   });
-  broker.addEventListener("transmission-failed", ({ detail }) => log(`${tableOf(detail.conversationHandle)} is waiting. ${whyWaiting(detail.status)}`, { kind: "note" }));
+  broker.addEventListener("transmission-failed", ({ detail }) => log(`${tableOf(detail.conversationHandle)} is waiting. ${whyWaiting(book.lastStatus())}`, { kind: "note" }));
   broker.addEventListener("message-failed", ({ detail }) => {
     if (detail.queue === book.PHOTOS) return;
     const error = /** @type {{ message?: string }} */ (detail.error);

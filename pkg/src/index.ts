@@ -32,7 +32,7 @@ export type { BrokerStats, ConversationEndpoint, ConversationGroup, Conversation
 export type { NamesOf } from "./types/names.js";
 export type { Relay, RelaySource } from "./types/outbox.js";
 export type { Outcome, OutcomeFilter } from "./types/outcomes.js";
-export type { Dependency, Key, PendingFilter, PendingMessage, Progress } from "./types/pending.js";
+export type { Dependency, Key, PendingFilter, PendingMessage, Progress, Reason } from "./types/pending.js";
 export type { Received, Selected, SystemMessages } from "./types/receiving.js";
 export type { BodyOf, QueueBodyOf, Sends } from "./types/sending.js";
 export type { Acknowledgement, Delivery, Envelope, MessageEnvelope, Route, SendResult, Transport } from "./types/transmission.js";

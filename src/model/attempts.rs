@@ -5,6 +5,7 @@ use std::rc::Rc;
 use crate::base::{Instant, Value};
 use crate::model::expiry::NEVER;
 use crate::model::message::Class;
+use crate::model::reason::Reason;
 use crate::model::record::{self, Fields, Read};
 
 /// The rows that a transaction has received and not committed. They can't be cancelled while it holds the group.
@@ -96,6 +97,8 @@ pub(crate) struct Retry {
     pub(crate) server_failures: u64,
     /// The last request that was sent ran out of time.
     pub(crate) has_timed_out: bool,
+    /// The kind of `error`.
+    pub(crate) reason: Option<Reason>,
 }
 
 impl Retry {
@@ -115,6 +118,7 @@ impl Retry {
             deferrals: 0,
             server_failures: 0,
             has_timed_out: false,
+            reason: None,
         }
     }
 
@@ -147,6 +151,7 @@ impl Retry {
             record::value(self.deferrals),
             record::value(self.server_failures),
             Value::from(self.has_timed_out),
+            self.reason.as_ref().map_or_else(Value::null, Reason::record),
         ])
     }
 
@@ -170,6 +175,7 @@ impl Retry {
             deferrals: fields.optional_number()?.unwrap_or(0),
             server_failures: fields.optional_number()?.unwrap_or(0),
             has_timed_out: fields.any().boolean().unwrap_or(false),
+            reason: Reason::read(&fields.any())?,
         }))
     }
 }

@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::base::{Error, ErrorCode, Instant, Value};
 use crate::model::lane::LaneKey;
 use crate::model::notification::Failed;
+use crate::model::reason::Reason;
 use crate::model::record::{self, Fields, Read};
 use crate::store::Key;
 
@@ -30,6 +31,8 @@ pub(crate) struct FailedAt {
     pub(crate) was_delayed: bool,
     /// An attempt of a handler may have taken effect.
     pub(crate) may_be_applied: bool,
+    /// The kind of `error`, if an attempt has ended with that.
+    pub(crate) reason: Option<Reason>,
 }
 
 impl FailedAt {
@@ -85,6 +88,7 @@ impl FailedAt {
             Value::from(self.at),
             Value::from(self.was_delayed),
             Value::from(self.may_be_applied),
+            self.reason.as_ref().map_or_else(Value::null, Reason::record),
         ])
     }
 
@@ -116,6 +120,7 @@ impl FailedAt {
             was_delayed,
             // Older records end before this field.
             may_be_applied: fields.any().boolean().unwrap_or(attempts > 0 && !was_delayed),
+            reason: Reason::read(&fields.any())?,
         }))
     }
 }

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 
 use crate::base::{BLUR, Instant, Part, Value};
+use crate::model::reason::Reason;
 use crate::model::record::{Fields, Read};
 
 /// The header of a [`Report`] that gives a refused request a new idempotency key.
@@ -62,6 +63,8 @@ pub struct Assessment {
     pub is_deferral: bool,
     /// The queue's other messages for a destination are held back.
     pub outage: Option<Outage>,
+    /// Why the attempt has failed. Default: [`Reason::ERROR`].
+    pub reason: Option<Reason>,
 }
 
 /// What earlier attempts and their [`Assessment`]s mean for the messages of a receive.

@@ -23,6 +23,7 @@ use crate::model::expiry::NEVER;
 use crate::model::failure::FailedAt;
 use crate::model::history::{Outage, Pause};
 use crate::model::message::{Class, system};
+use crate::model::reason::Reason;
 use crate::model::record::float;
 use crate::model::rows::{RowAddress, Rows};
 use crate::store::{Key, Range};
@@ -143,6 +144,7 @@ pub struct PendingMessage {
     pub last_error: Option<Rc<str>>,
     /// When a delayed or retrying message becomes ready.
     pub due_at: Option<Instant>,
+    pub(crate) reason: Option<Reason>,
     pub(crate) place: ListPlace,
     /// Where it is stored. `None`: it is delayed.
     pub(crate) address: Option<RowAddress>,
@@ -221,6 +223,11 @@ impl PendingMessage {
         self.may_be_applied
     }
 
+    /// The kind of `last_error`, if that is from an attempt or a cancelled dependency. Versions up to 0.3.0 stored none.
+    pub fn reason(&self) -> Option<&Reason> {
+        self.reason.as_ref()
+    }
+
     /// Of a ready or retrying message: its obstacles, if it has any.
     pub fn obstacles(&self) -> Option<&Obstacles> {
         self.obstacles.as_deref()
@@ -283,6 +290,7 @@ impl PendingMessage {
                 state,
                 attempts,
                 last_error,
+                reason: failed.map_or(rows.reason().filter(|_| index == 0), |failed| failed.reason.as_ref()).cloned(),
                 due_at: message.retry_at.filter(|_| state == PendingState::Retrying),
                 place: ListPlace {
                     part: if failed.is_some() { FAILED } else { QUEUED },
@@ -331,6 +339,7 @@ impl PendingMessage {
             state: PendingState::Delayed,
             attempts: 0,
             last_error: None,
+            reason: None,
             due_at: Some(message.time),
             place: ListPlace { part: DELAYED, order: f64::INFINITY, source: 0, row: None },
             address: None,

@@ -12,6 +12,7 @@ use crate::model::failure::FailedAt;
 use crate::model::history::{History, Precedents};
 use crate::model::lane::LaneRecord;
 use crate::model::message::{Class, Run, Status, count, system};
+use crate::model::reason::Reason;
 
 /// An endpoint, and the class and number of one of its rows.
 pub(crate) type RowAddress = (EndpointId, (Class, u64));
@@ -159,6 +160,11 @@ impl Rows {
     /// Of the first row: what the last attempt failed with.
     pub fn last_error(&self) -> Option<&str> {
         self.retry.as_ref().and_then(|retry| retry.error.as_deref())
+    }
+
+    /// The kind of [`last_error`](Self::last_error). `None` if version 0.3.0 or an earlier one has stored that.
+    pub fn reason(&self) -> Option<&Reason> {
+        self.retry.as_ref()?.reason.as_ref()
     }
 
     /// What is known about earlier attempts. Only the first rows of a receive with

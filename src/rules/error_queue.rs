@@ -97,6 +97,7 @@ pub(crate) fn dead_letter(work: &mut Work<'_>, unread: Unread, retry: &Retry, fa
         endpoint: Rc::clone(&failure.endpoint),
         at: work.now,
         was_delayed: false,
+        reason: retry.reason.clone(),
         may_be_applied: unread.may_be_applied(&conversation),
     };
     unread.consume(work)?;

@@ -173,6 +173,7 @@ fn dead_letter(work: &mut Work<'_>, lane: &Conversation, id: EndpointId, expired
             endpoint: Rc::clone(&work.context.host.name),
             at: work.now,
             was_delayed: false,
+            reason: None,
             may_be_applied: side.may_be_applied((Class::Received, number)),
         };
         work.changes.notification.failed.push(failed.notification(text(row.id)));

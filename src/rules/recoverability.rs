@@ -13,7 +13,7 @@ use crate::base::{Decoded, EndpointId, Instant, doubled};
 use crate::model::message::header_object;
 use crate::model::{
     Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, OutcomeState,
-    RETRY_KEY, Recoverability, Recovered, Report, Retry, due,
+    RETRY_KEY, Reason, Recoverability, Recovered, Report, Retry, due,
 };
 use crate::rules::consume::Consume;
 use crate::rules::poison::{self, Attempt};
@@ -146,6 +146,7 @@ impl Recover {
             work.change_queue(queue, |queue| queue.outages.push(outage.clone()));
         }
         retry.error = Some(Rc::clone(&self.failure.error.message));
+        retry.reason = Some(self.assessment.reason.clone().unwrap_or_else(|| Reason::new(Reason::ERROR)));
         let (mut next, mut wait) = self.decide(&mut retry);
         if self.waits_for_ended_pause(work, side.service)? {
             wait = wait.and(Some(0.0));

@@ -386,6 +386,7 @@ fn fail(
         endpoint: Rc::clone(&work.context.host.name),
         at: work.now,
         was_delayed: true,
+        reason: None,
         may_be_applied: false,
     };
     work.changes.notification.failed.push(failed.notification(text(message.id)));

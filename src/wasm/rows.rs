@@ -9,7 +9,7 @@ use crate::features::views::transmission::TransmissionRow;
 use crate::model::columns::Column;
 use crate::model::history::Outage;
 use crate::model::record::float;
-use crate::model::{Awaited, DelayedMessage, FailedAt, Obstacles, PendingMessage, Precedents, Rows};
+use crate::model::{Awaited, DelayedMessage, FailedAt, Obstacles, PendingMessage, Precedents, Reason, Rows};
 use crate::web::convert::Opaque;
 
 /// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.
@@ -37,6 +37,8 @@ pub(super) struct Batch<'a> {
     attempts: f64,
     retry_at: Option<f64>,
     last_error: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<RawReason<'a>>,
     is_on_hold: bool,
     is_blocked: bool,
     reverse: bool,
@@ -77,6 +79,7 @@ impl<'a> From<&'a Rows> for Batch<'a> {
             attempts: float(rows.attempts()),
             retry_at: rows.retry_at(),
             last_error: rows.last_error(),
+            reason: rows.reason().map(RawReason::from),
             is_on_hold: rows.is_on_hold(),
             is_blocked: rows.is_blocked(),
             reverse: rows.is_reversed,
@@ -86,6 +89,22 @@ impl<'a> From<&'a Rows> for Batch<'a> {
             history: rows.history().map(RawHistory::from),
             precedents: rows.precedents(),
         }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RawReason<'a> {
+    kind: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    is_page: Option<bool>,
+}
+
+impl<'a> From<&'a Reason> for RawReason<'a> {
+    fn from(Reason { kind, status, is_page }: &'a Reason) -> Self {
+        Self { kind, status: *status, is_page: *is_page }
     }
 }
 
@@ -117,6 +136,8 @@ pub(super) struct RawPending<'a> {
     state: &'static str,
     attempts: u64,
     last_error: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<RawReason<'a>>,
     due_at: Option<f64>,
     running: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -185,6 +206,7 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
             state: message.state.name(),
             attempts: message.attempts,
             last_error: message.last_error.as_deref(),
+            reason: message.reason().map(RawReason::from),
             due_at: message.due_at,
             running: message.is_running(),
             reader: message.is_running().then_some(message.reader),

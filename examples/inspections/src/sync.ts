@@ -40,7 +40,7 @@ export async function startSync(db: UserDatabase, show: (pending?: PendingMessag
   broker.activate("changes", send, { maxReaders: 4, recoverability: { finally: "hold" } });
   watch(broker, (views) => views.pending("changes").toArray()).subscribe((pending) => {
     // The record after a discarded one is put on hold. It only waited for its turn, so it can go.
-    const held = pending?.filter(({ lastError }) => lastError?.startsWith("DependencyCancelled")) ?? [];
+    const held = pending?.filter(({ reason }) => reason?.kind === "dependencyCancelled") ?? [];
     for (const { key } of held) broker.retryNow("changes", { key: String(key) }).catch(console.error);
     show(pending?.filter((message) => !held.includes(message)));
   });

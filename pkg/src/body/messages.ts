@@ -1,4 +1,5 @@
 // Rows on their way out: what the wasm side gives in columns, as the objects that the application sees.
+import { reasonField } from "../util/reasons.js";
 import { unpack } from "./blobs.js";
 import type { Batch, RawDelayed, RawEndpoint, RawOutcome, RawPending, RawStats, RawTransmissionRow } from "../wasm/raw.js";
 import { inTurns } from "../util/turns.js";
@@ -89,6 +90,7 @@ function expandInto(rows: Message[], batch: Batch): void {
       retryAt: row === 0 ? dateOrNull(batch.retryAt) : null,
       lastError: row === 0 ? batch.lastError : null,
     });
+    if (row === 0) Object.assign(rows.at(-1) as Message, reasonField(batch, batch.isOnHold ? own : undefined));
     if (row === 0 && (batch.isOnHold || batch.isBlocked)) stuck.add(rows.at(-1) as Message);
   }
 }
@@ -121,6 +123,7 @@ export function pendingMessage(raw: RawPending): PendingMessage {
   return {
     messageId, key, body: unpack(body, packing), headers: { ...headers }, state, attempts, lastError, dueAt: dateOrNull(dueAt), running, blockedBy, mayBeApplied, progress: null,
     after, priority, ordered, onHold, returned, expiresAt: dateOrNull(raw.expiresAt), timeToLive: raw.timeToLive ?? null,
+    ...reasonField(raw, state === "failed" ? { ...headers } : undefined),
   };
 }
 

@@ -92,7 +92,11 @@ export class Attempt implements AttemptContext {
       marking &&
       (await marking.then(
         () => undefined,
-        (error: unknown): Retry => ({ ...WITHHELD, reason: `Not sent yet: ${fromRaw(error).message}` }),
+        (error: unknown): Retry => ({
+          ...WITHHELD,
+          reason: `Not sent yet: ${fromRaw(error).message}`,
+          why: { kind: "waiting" },
+        }),
       ));
     this.#noteFallbackMark(messageId);
     const past = this.#past(messageId);
@@ -172,11 +176,12 @@ export class Attempt implements AttemptContext {
     // A refused request counts as not sent, because a conversation takes each sent one as possibly applied.
     const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, applied), applied };
     const last = this.results.get(messageId) ?? this.batchResult;
-    if (last?.kind !== "retry") return { ...counts, headers: last?.kind === "fail" ? last.headers : undefined };
+    if (last?.kind === "fail") return { ...counts, headers: last.headers, reason: last.why };
+    if (last?.kind !== "retry") return counts;
     const { isFirm, isDeferral = false, isServerFailure = false } = last;
     const refusedSince = last.effect === "unsent" ? this.#past(messageId).refusedSince : last.refusedSince;
     const hasTimedOut = last.effect === "unsent" ? this.hasTimedOut(messageId) : last.isTimeout === true;
-    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, hasTimedOut };
+    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, hasTimedOut, reason: last.why };
   }
 
   /** Lets another attempt probe. A handler that was given up on may still be running, and is ignored from here on. */
@@ -189,13 +194,15 @@ export class Attempt implements AttemptContext {
   #withhold(destination: string): Retry | undefined {
     return (
       this.#paused(destination) ??
-      (this.claim(destination) ? undefined : { ...WITHHELD, reason: outageText(destination) })
+      (this.claim(destination) ? undefined : { ...WITHHELD, reason: outageText(destination), why: { kind: "outage" } })
     );
   }
 
   #paused(destination: string): Retry | undefined {
     const after = this.#backoffs.pauses.left(destination);
-    return after > 0 ? { ...WITHHELD, after, isFirm: true, reason: pauseText(destination) } : undefined;
+    return after > 0
+      ? { ...WITHHELD, after, isFirm: true, reason: pauseText(destination), why: { kind: "paused" } }
+      : undefined;
   }
 
   #past(messageId: string): Past {

@@ -4,6 +4,7 @@ import type { RelaySource } from "../types/outbox.js";
 import { completion, resultOf } from "../util/indexed-db.js";
 import { openExisting } from "../util/open-existing.js";
 import type { StagedValue } from "../util/staged.js";
+import { waiting } from "../util/reasons.js";
 import type { Batch, RawPending } from "../wasm/raw.js";
 import { type Core, openRaw } from "./core.js";
 
@@ -39,7 +40,12 @@ export function withStagedBodies<R extends { body: unknown; packing: number }>(
       remember(core, placeholder);
       // A message whose body can't be read is listed without it, so that the user can cancel it.
       const body = await stagedBody(placeholder, "read").catch((): undefined => undefined);
-      return { ...row, body, packing: AS_IS, lastError: (row as Partial<RawPending>).lastError ?? placeholder.reason };
+      return {
+        ...row,
+        body,
+        packing: AS_IS,
+        ...((row as Partial<RawPending>).lastError == null && waiting(placeholder.reason)),
+      };
     }),
   );
 }

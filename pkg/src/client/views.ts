@@ -180,7 +180,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     const sent = fallbackMarks.all();
     return rows.map((row) => {
       const message = pendingMessage(row);
-      message.lastError = waitReason(message, row.obstacles, hints.stallOf(queue, message));
+      Object.assign(message, waitReason(message, row.obstacles, hints.stallOf(queue, message)));
       if (row.reader !== undefined) message.progress = hints.progressOf(row.reader, message.messageId);
       message.mayBeApplied ||= wasAttempted(message.headers) || sent.includes(message.messageId) || hints.isUnstored(message.messageId);
       return message;

@@ -1,10 +1,13 @@
-// The `lastError` of a pending message that waits for a reason other than its own failure.
+// The `lastError` and `reason` of a pending message that waits for something other than its own failure.
 import { destinationOf, EVERYWHERE } from "../util/attempts.js";
+import { waiting } from "../util/reasons.js";
 import type { RawObstacles } from "../wasm/raw.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { Stall } from "./hints/stalls.js";
 
 const TURN = "Not sent yet: it waits for its turn behind other requests to the same origin.";
+const LEASED =
+  "Not handled yet: another tab holds the lock of its key. If that tab has closed, the lock ends within 150 s.";
 
 const STALLS: Record<Stall["of"], string> = {
   wait: "Its wait can't end while the storage is full.",
@@ -25,19 +28,18 @@ export function waitReason(
   message: PendingMessage,
   obstacles: RawObstacles | undefined,
   stall: Stall | undefined,
-): string | null {
+): Pick<PendingMessage, "lastError" | "reason"> {
   const { lastError, blockedBy } = message;
   const general =
     (obstacles?.awaitsTurn ? TURN : offText(obstacles)) ?? (stall && `${STALLS[stall.of]} ${stall.error}`);
-  if (general !== undefined) return lastError === null ? general : `${general} The last failure: ${lastError}`;
-  if (obstacles === undefined || lastError !== null || blockedBy !== null) return lastError;
-  if (obstacles.isLeased)
-    return "Not handled yet: another tab holds the lock of its key. If that tab has closed, the lock ends within 150 s.";
+  if (general !== undefined)
+    return lastError === null ? waiting(general) : { lastError: `${general} The last failure: ${lastError}` };
+  if (obstacles === undefined || lastError !== null || blockedBy !== null) return { lastError };
+  if (obstacles.isLeased) return waiting(LEASED);
   const origin = destinationOf(message);
-  if (obstacles.paused.includes(origin)) return pauseText(origin);
-  return (
-    obstacles.outages.find(({ destination }) => destination === origin || destination === EVERYWHERE)?.reason ?? null
-  );
+  if (obstacles.paused.includes(origin)) return { lastError: pauseText(origin), reason: { kind: "paused" } };
+  const outage = obstacles.outages.find(({ destination }) => destination === origin || destination === EVERYWHERE);
+  return outage ? { lastError: outage.reason, reason: { kind: "outage" } } : { lastError };
 }
 
 function offText(obstacles: RawObstacles | undefined): string | undefined {

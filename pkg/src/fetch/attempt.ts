@@ -9,6 +9,7 @@ import { judgeDirect } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { shown } from "../util/errors.js";
+import { reasonField, thrownReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { within } from "../util/waiting.js";
@@ -111,16 +112,26 @@ export async function attempt(
   const run = async (call: Call): Promise<Attempted> => {
     const wasOffline = isOffline();
     try {
-      const isSuspect = past && mayBeBlocked(past.mayBeApplied, past.lastError);
+      const isSuspect = past && mayBeBlocked(past.mayBeApplied, reasonField(past).reason);
       return await (isSuspect ? unlessBlocked(call, settings, exchange) : exchange(call));
     } catch (error) {
       abort.signal.throwIfAborted();
       const lastError = shown(error).message;
       const cause = error instanceof Unanswered ? error.cause : error;
       if (error instanceof Blocked)
-        return { changes: { mayBeApplied: true, lastError, answer: { error: lastError, isBlocked: true } } };
+        return {
+          changes: {
+            mayBeApplied: true,
+            lastError,
+            reason: { kind: "unsure" },
+            answer: { error: lastError, isBlocked: true },
+          },
+        };
       if (mayForbidKey(call)) report("A request to another origin was queued", cause, lastError);
-      return { error: cause, changes: { mayBeApplied: !neverLeft(error, wasOffline), lastError } };
+      return {
+        error: cause,
+        changes: { mayBeApplied: !neverLeft(error, wasOffline), lastError, reason: { kind: "unanswered" } },
+      };
     }
   };
   try {
@@ -131,7 +142,10 @@ export async function attempt(
     const lastError = isSent
       ? `The answer took longer than \`timeout\`, ${limit} ms.`
       : `Its headers could not be made (${failureText(error)}).`;
-    return { error, changes: { mayBeApplied: isSent, lastError } };
+    return {
+      error,
+      changes: { mayBeApplied: isSent, lastError, reason: isSent ? { kind: "unanswered" } : thrownReason(error) },
+    };
   }
 }
 
@@ -147,6 +161,6 @@ async function answered(response: Response, call: Call): Promise<Attempted> {
     answer: { response, call },
     isFinal,
     error: rejection && new TypeError(rejection),
-    changes: { mayBeApplied, lastError, retryAfter },
+    changes: { mayBeApplied, lastError, reason: { kind: "answered", status }, retryAfter },
   };
 }

@@ -2,6 +2,7 @@
 import { MOST_AT_ONCE } from "../http/gates.js";
 import { timeLimit } from "../http/settings.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
+import { withReason } from "../util/reasons.js";
 import { uuid } from "../util/uuid.js";
 import { doubled } from "../util/waiting.js";
 import { attempt, type Outgoing } from "./attempt.js";
@@ -135,7 +136,7 @@ export class EarlyAttempts {
     if (past === undefined) return false;
 
     const checkUser = async (): Promise<void> => {
-      if (await store.isSignedOut()) throw new Error(SIGNED_OUT);
+      if (await store.isSignedOut()) throw withReason("signIn", new Error(SIGNED_OUT));
     };
     const { url, method, headers } = stored;
     const request = new Request(url, { method, headers });

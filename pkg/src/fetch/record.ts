@@ -2,7 +2,7 @@
 import { retryAfter } from "../http/answer.js";
 import type { StoredAnswer, StoredResponse } from "../http/stored-answer.js";
 import type { StoredRequest } from "../types/http.js";
-import type { PendingFilter } from "../types/pending.js";
+import type { PendingFilter, Reason } from "../types/pending.js";
 
 /** A body of so many bytes gets commits of its own, because there may be no room for it. */
 export const LARGE_BODY = 8_192;
@@ -46,6 +46,8 @@ export interface RequestRecord {
   isDone?: boolean;
   mayBeApplied: boolean;
   lastError: string | null;
+  /** The kind of `lastError`. Older records have none, so read it with `reasonField`. */
+  reason?: Reason | undefined;
   /** The headers `Retry-After` and `Date` of the last answer, and when it came. */
   retryAfter?: { value: string; date: string; at: number } | undefined;
   /** The message's headers when it last failed for good. They stay after a retry. */

@@ -113,17 +113,20 @@ function rowOf(record: Listed, blockedBy: string | null, problem?: string): Row 
     returned: false,
     expiresAt: null,
     timeToLive: null,
+    ...(lastError !== null && record.reason && { reason: { ...record.reason } }),
   };
   if (isFailed(record)) return { ...row, state: "failed", attempts: 1, blockedBy: null, mayBeApplied, lastError };
   const reasons = [lastError, problem ?? (record.answer && "It waits for the engine to load.")]
     .filter(Boolean)
     .join(" ");
+  const text = reasons || (running || blockedBy ? null : "It waits for a tab to send it.");
   return {
     ...row,
     state: "ready",
     attempts: 0,
     blockedBy,
     mayBeApplied: mayBeApplied || isRelayed(record),
-    lastError: reasons || (running || blockedBy ? null : "It waits for a tab to send it."),
+    lastError: text,
+    ...(text !== null && lastError === null && { reason: { kind: "waiting" } }),
   };
 }

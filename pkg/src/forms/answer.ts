@@ -2,7 +2,7 @@
 import { isForbidden } from "../http/answer.js";
 import { type Decision, headerRedirectOf, wantsOnlyJson } from "../http/verdict.js";
 import { safely } from "../util/errors.js";
-import { REFUSED, SIGNED_OUT } from "../util/forms-hook.js";
+import { SIGNED_OUT } from "../util/forms-hook.js";
 import { within } from "../util/waiting.js";
 import { isForm } from "./fields.js";
 import { collapsed, type Html, type Message, readHtml } from "./html.js";
@@ -29,6 +29,7 @@ const DONE: Decision = { verdict: "done", isFinal: true };
 
 const inDoubt = (why: string): Decision => ({
   verdict: "fail",
+  kind: "unsure",
   description: `${why}, so the form may or may not have been saved.`,
 });
 
@@ -36,7 +37,13 @@ const mayBeSignIn = (url: string): Decision => inDoubt(`The server redirected to
 
 function refused(reasons: string[], isUnapplied = true): Decision {
   const body = [...[...new Set(reasons)].join("\n")].slice(0, LONGEST_REASON).join("");
-  return { verdict: "fail", description: `${REFUSED}${body ? `: ${body}` : "."}`, body, isUnapplied };
+  return {
+    verdict: "fail",
+    kind: "refused",
+    description: `The server refused the form${body ? `: ${body}` : "."}`,
+    body,
+    isUnapplied,
+  };
 }
 
 /** Reads the response's body. */
@@ -76,7 +83,7 @@ async function afterHiddenRedirect({ site, sent, revisit }: Context): Promise<De
 function afterRedirectTo(url: string, { site, sent }: Context): Decision {
   if (!isSignIn(site, url, sent.page)) return DONE;
   if (site.signIn === undefined) return mayBeSignIn(url);
-  return { verdict: "retry", reason: `Not saved yet: ${SIGNED_OUT}.`, isUnapplied: true };
+  return { verdict: "retry", kind: "signIn", reason: `Not saved yet: ${SIGNED_OUT}.`, isUnapplied: true };
 }
 
 async function afterRedirect(response: Response, context: Context): Promise<Decision> {

@@ -36,7 +36,8 @@ export function forms(options?: FormsOptions): FormHandling {
     queuedResponse: (request, messageId) => answerQueued(site, request, messageId),
     async request(request, message) {
       // A sender that saw the answer has judged it better than the worker could.
-      const wasJudged = "HttpStatus" in message.headers || message.lastError?.includes("onResponse");
+      const kind = message.reason?.kind;
+      const wasJudged = "HttpStatus" in message.headers || kind === "answered" || kind === "portal";
       if (!wasJudged && (await hasReceipt(request))) return "done";
       const sent = await submissionOf(message.body);
       const before = await visit(site, sent, request.signal);

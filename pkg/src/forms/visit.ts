@@ -1,7 +1,9 @@
 // Before each attempt, the form's page names the signed-in user, and has the current CSRF token.
 import { retryAfter } from "../http/answer.js";
 import { mayBeIntercepted } from "../http/own-attempts.js";
+import type { Reason } from "../types/pending.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
+import { withReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
 import { uuid } from "../util/uuid.js";
 import { type Html, readHtml, USER_TAG } from "./html.js";
@@ -19,8 +21,8 @@ export interface Visit {
 const RECONNECT = 5_000;
 
 // The engine knows its errors by name. Their classes would bring the main entry into this one.
-const retryLater = (why: string, after?: number): Error =>
-  Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after });
+const retryLater = (kind: Reason["kind"], why: string, after?: number): Error =>
+  withReason(kind, Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after }));
 const unrecoverable = (why: string): Error => Object.assign(new Error(why), { name: "UnrecoverableError" });
 
 /** Throws if the form must not be sent now. */
@@ -31,11 +33,11 @@ export async function visit(site: Site, sent: Submission, signal: AbortSignal): 
   let { html } = own.isPage ? own : await load(site, sent, site.afterQueued ?? "/", signal);
   const user = own.html.user ?? html.user;
   const isUser = site.user === undefined || site.user === (user ?? "");
-  if (!isUser && user !== undefined) throw retryLater(SIGNED_OUT);
+  if (!isUser && user !== undefined) throw retryLater("signIn", SIGNED_OUT);
   const lacksToken = hasToken(sent) && html.tokens.length === 0;
-  if (own.status === 500 && (!isUser || lacksToken)) throw retryLater("the form's page answered 500");
+  if (own.status === 500 && (!isUser || lacksToken)) throw retryLater("failing", "the form's page answered 500");
   if (!isUser && isGone) throw unrecoverable("The form's page no longer exists.");
-  if (!isUser) throw retryLater(`${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
+  if (!isUser) throw retryLater("signIn", `${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
   // A form that a script has loaded into its page usually came from its own action.
   if (lacksToken && !isSamePath(sent.page, sent.request.url))
     ({ html } = await load(site, sent, sent.request.url, signal));
@@ -55,18 +57,18 @@ async function load(
   const get = (redirect: RequestRedirect): Promise<Response> =>
     fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, redirect, signal });
   const unreachable = (): never => {
-    throw retryLater("the form's page can't be reached", isOffline() ? undefined : RECONNECT);
+    throw retryLater("unanswered", "the form's page can't be reached", isOffline() ? undefined : RECONNECT);
   };
 
   const response = await get("follow").catch(async (): Promise<Response> => {
     // A redirect to a sign-in on another site looks like a network error.
     if (isOffline() || (await get("manual").catch(unreachable)).type !== "opaqueredirect") return unreachable();
-    throw retryLater(SIGNED_OUT);
+    throw retryLater("signIn", SIGNED_OUT);
   });
   const { status, redirected, headers } = response;
   const text = await response.text().catch(unreachable);
-  if (status === 401 || (redirected && isSignIn(site, response.url, page))) throw retryLater(SIGNED_OUT);
+  if (status === 401 || (redirected && isSignIn(site, response.url, page))) throw retryLater("signIn", SIGNED_OUT);
   if (status > 501 || status === 408 || status === 429)
-    throw retryLater(`the form's page answered ${status}`, retryAfter(headers));
+    throw retryLater("failing", `the form's page answered ${status}`, retryAfter(headers));
   return { status, isPage: response.ok && !headers.get("content-type")?.includes("script"), html: readHtml(text) };
 }

@@ -34,12 +34,12 @@ export async function judge(arrived: Arrived): Promise<Answer> {
 }
 
 /** The start of the body, and a sentence with the status that quotes it. */
-export async function readRefusal(arrived: Arrived): Promise<{ description: string; body: string }> {
+export async function readRefusal(arrived: Arrived): Promise<{ description: string; body: string; isPage: boolean }> {
   const { response } = arrived;
   const body = text(await readUpTo(arrived, KEPT, true));
   const isPage = /html/i.test(response.headers.get("content-type") ?? "") && body.includes("<");
   const quoted = isPage ? "" : clip(body.trim(), QUOTED);
-  return { description: `The server answered ${named(response)}${quoted === "" ? "." : `: ${quoted}`}`, body };
+  return { description: `The server answered ${named(response)}${quoted === "" ? "." : `: ${quoted}`}`, body, isPage };
 }
 
 /** Sets fields that the constructor can't, such as `url` and `redirected`. Its clones have them too. */

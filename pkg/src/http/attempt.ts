@@ -1,8 +1,10 @@
 // One attempt to send one message, for `replay` and for the plain transport.
+import type { Reason } from "../types/pending.js";
 import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Retry } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { DECISION } from "../util/forms-hook.js";
+import { failureKind, thrownReason } from "../util/reasons.js";
 import { copyOf, drain, isForbidden, named, pauseOf, readRefusal, retryAfter, type Arrived } from "./answer.js";
 import { Blocked, type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
 import { fetchWithin, limited, textOf, TimedOut, tookLonger, uploadOf } from "./call.js";
@@ -37,7 +39,7 @@ export interface Job<T> {
   readonly wasAttempted: boolean;
   /** The request was made with the mode "no-cors". */
   readonly wantsNoAnswer?: boolean;
-  readonly lastError?: string | null;
+  readonly lastReason?: Reason | undefined;
   readonly maxServerFailures?: number | undefined;
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
   readonly read: (arrived: Arrived, orElse: (value: T) => void, asked: Asked) => Promise<T>;
@@ -78,6 +80,7 @@ export function deferral(cause: unknown): Retry {
     kind: "retry",
     after,
     reason: textOf(cause),
+    why: cause instanceof TimedOut ? { kind: "unanswered" } : thrownReason(cause),
     cause,
     isThrown: true,
     isDeferral: true,
@@ -123,7 +126,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
       concludeThrown(turn, arrived, asked, error, wasOffline),
     );
   };
-  const { call, earlier, upload, lastError } = turn;
+  const { call, earlier, upload, lastReason } = turn;
   const exchange: Exchange<AttemptResult<T>> = (form, check) => {
     if (Number.isFinite(upload.limit)) turn.context.extend?.(upload.limit);
     return fetchWithin(form, settings, upload, signal, (arrived) => {
@@ -136,7 +139,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
       return await limited(upload.limit, signal, tookLonger("`onResponse`", upload.limit), async () =>
         judge(...(await restore(earlier.answer, call, settings))),
       );
-    return await (mayBeBlocked(mayBeApplied, lastError) ? unlessBlocked(call, settings, exchange) : exchange(call));
+    return await (mayBeBlocked(mayBeApplied, lastReason) ? unlessBlocked(call, settings, exchange) : exchange(call));
   } catch (cause) {
     signal.throwIfAborted();
     if (unread !== undefined) return unread;
@@ -144,6 +147,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
       return {
         kind: "fail",
         reason: cause.message,
+        why: { kind: "unsure" },
         headers: { HttpStatus: "0", ...turn.keyHeaders(true, true) },
         effect,
         health: "up",
@@ -155,6 +159,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
       return {
         kind: "fail",
         reason: sentences(textOf(cause), note),
+        why: { kind: "unsure" },
         headers: turn.keyHeaders(true, true),
         ...evidence,
       };
@@ -166,6 +171,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
       after,
       isFirm: firm !== undefined,
       reason: textOf(cause),
+      why: { kind: "unanswered", ...statusOf(response) },
       cause,
       refusedSince,
       isServerFailure,
@@ -190,9 +196,9 @@ async function conclude<T>(
   const effect = decision.isUnapplied ? "refused" : effectOf(arrived, asked, decision.verdict === "retry");
   const fail = async (
     health: Evidence["health"],
-    { description, note, body: reasons }: { description?: string; note?: string; body?: string },
+    { kind, description, note, body: reasons }: Partial<Extract<Decision, { verdict: "fail" }>>,
   ): Promise<AttemptResult<T>> => {
-    const { description: quoted, body } = await readRefusal(arrived);
+    const { description: quoted, body, isPage } = await readRefusal(arrived);
     const reason = description ?? sentences(quoted, redirectNote(arrived, asked), note);
     const mayBeApplied = turn.past.mayBeApplied || effect === "possible";
     // A 409 may answer a repeat that the browser has made by itself.
@@ -204,6 +210,11 @@ async function conclude<T>(
     return {
       kind: "fail",
       reason,
+      why: {
+        kind: kind ?? failureKind(status, asked.isRedirected),
+        ...statusOf(arrived.response),
+        ...(isPage && reasons === undefined && { isPage }),
+      },
       effect,
       health,
       headers: { HttpStatus: String(status), HttpBody: reasons ?? body, ...keyHeaders },
@@ -219,6 +230,7 @@ async function conclude<T>(
   return {
     kind: "retry",
     reason: sentences(decision.reason, decision.isUnapplied ? undefined : redirectNote(arrived, asked)),
+    why: { kind: decision.kind ?? "answered", ...statusOf(arrived.response) },
     after,
     effect,
     isServerFailure,
@@ -246,8 +258,19 @@ async function concludeThrown<T>(
   const result = await conclude(turn, arrived, asked, decision, wasOffline);
   if (result.kind !== "retry") return result;
   const wait = own.after === undefined ? {} : { after: Math.max(own.after, result.after ?? 0), health: own.health };
-  return { ...own, ...result, ...wait, reason: own.reason, isDeferral: !result.isFirm && !result.isServerFailure };
+  return {
+    ...own,
+    ...result,
+    ...wait,
+    reason: own.reason,
+    why: { ...result.why, kind: "thrown" },
+    isDeferral: !result.isFirm && !result.isServerFailure,
+  };
 }
+
+/** An opaque response has the status 0, which says nothing. */
+const statusOf = (response: Response | undefined): Pick<Reason, "status"> =>
+  response?.status ? { status: response.status } : {};
 
 /** Whether an answer, or the lack of one, counts toward `maxServerFailures`. */
 function hasServerFailed(response: Response | undefined, wasOffline: boolean): boolean {

@@ -1,5 +1,6 @@
 // A browser reports an answer that it blocks, such as a redirect to a site without CORS, as a network error.
 // The request would then be applied again at every retry, so a repeat that fails finds out which of the two it is.
+import type { Reason } from "../types/pending.js";
 import { safely } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
 import { within } from "../util/waiting.js";
@@ -16,8 +17,8 @@ const MAY_BE_APPLIED = "The request may have been applied. The browser's console
 export type Exchange<T> = (call: Call, check?: (response: Response) => void) => Promise<T>;
 
 /** After an answer, one network error is no sign that answers are blocked. */
-export const mayBeBlocked = (mayBeApplied: boolean, lastError: string | null | undefined): boolean =>
-  mayBeApplied && !lastError?.startsWith("The server answered");
+export const mayBeBlocked = (mayBeApplied: boolean, last: Reason | undefined): boolean =>
+  mayBeApplied && last?.status === undefined;
 
 /**
  * After a network error, sends the request again at once, in case only a connection was cut. After a second error, sends it in a form

@@ -100,7 +100,15 @@ async function send(
   } catch (cause) {
     aborted.throwIfAborted();
     const effect = neverLeft(cause, wasOffline) ? "unsent" : "possible";
-    return { kind: "retry", reason: textOf(cause), cause, effect, health: "unknown", isOwn: !isOffline() };
+    return {
+      kind: "retry",
+      reason: textOf(cause),
+      why: { kind: "unanswered" },
+      cause,
+      effect,
+      health: "unknown",
+      isOwn: !isOffline(),
+    };
   } finally {
     for (const signal of signals) signal?.removeEventListener("abort", follow);
   }
@@ -110,7 +118,7 @@ async function judge(arrived: Arrived, pause: number | undefined): Promise<Attem
   const { response } = arrived;
   const { ok, status } = response;
   // A server may apply some items before it refuses one.
-  const evidence = { effect: "possible", health: "unknown" } as const;
+  const evidence = { effect: "possible", health: "unknown", why: { kind: "answered", status } } as const;
   if (response.redirected) {
     drain(arrived);
     const reason = `The server redirected the request to ${response.url}. If that is no sign-in page, send the request there.`;
@@ -120,11 +128,13 @@ async function judge(arrived: Arrived, pause: number | undefined): Promise<Attem
     // A body that breaks off is the link's failure, and must not become the handler's.
     await peek(response, Infinity);
     if (isQueued(response)) return { kind: "retry", reason: QUEUED, ...evidence };
-    if (await isWebPage(arrived.response)) return { kind: "retry", reason: PAGE, ...evidence };
+    if (await isWebPage(arrived.response))
+      return { kind: "retry", reason: PAGE, ...evidence, why: { kind: "portal", status } };
     return { kind: "done", value: response, ...evidence };
   }
   const { description: reason } = await readRefusal(arrived);
-  if (REFUSED.includes(status)) return { kind: "fail", reason, headers: {}, ...evidence };
+  if (REFUSED.includes(status))
+    return { kind: "fail", reason, headers: {}, ...evidence, why: { kind: "refused", status } };
   const isOwn = status === 408 || (status >= 500 && status !== 503);
   return { kind: "retry", reason, after: pause, isFirm: pause !== undefined, isOwn, ...evidence };
 }

@@ -113,7 +113,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     const isFinal = errorKind(cause) === "unrecoverable";
     // `request` decides for one message, while `headers` usually lacks a token for all.
     const isOwn = isInRequest && errorKind(cause) === "later" && !isOffline();
-    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), cause, headers: {}, ...unsent } : { ...deferral(cause), isOwn }));
+    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), why: { kind: "thrown" }, cause, headers: {}, ...unsent } : { ...deferral(cause), isOwn }));
   }
   if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
   if (settings.progress && !settings.isFetchGiven && fitsXhr(call.init)) call = { ...call, onProgress: (progress) => tx.progress(progress) };
@@ -121,7 +121,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     messageId, call, maxServerFailures,
     earlier: answered,
     wasAttempted: wasAttempted(message.headers),
-    lastError: message.lastError,
+    lastReason: message.reason,
     wantsNoAnswer: message.body.mode === "no-cors",
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
     async read(arrived, orElse, { hasKey }) {

@@ -1,5 +1,6 @@
 // The answer table: what a response means for a request of `replay`, of the plain transport or of `pocket-broker/fetch`.
 // A request is done only on evidence that the server applied it, and is retried only while a retry can help.
+import type { Reason } from "../types/pending.js";
 import type { Evidence } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
 import { isForbidden, named, readUpTo, text, type Arrived, type Content } from "./answer.js";
@@ -25,6 +26,8 @@ const REDIRECT_HEADERS = ["hx-redirect", "hx-location", "x-remix-redirect", "x-a
 export type Decision = {
   /** The answer shows that the request was not applied, whatever its status is. */
   readonly isUnapplied?: boolean;
+  /** The kind of its reason, where the status does not tell it. */
+  readonly kind?: Reason["kind"];
 } /** `isFinal`: the request is not repeated for a body that breaks off. */ & (
   | { readonly verdict: "done"; readonly isFinal?: boolean }
   /** `isRefusal`: the retries end after an hour. */
@@ -235,6 +238,7 @@ function decideSuccess(response: Response, doubt: Doubt | undefined): Decision {
     case "page":
       return {
         verdict: "retry",
+        kind: "portal",
         reason: `The request asked for JSON and got an HTML page with ${named(response)}: a captive portal or a proxy may have answered. If the server did, decide in \`onResponse\`.`,
       };
     case "failure":

@@ -1,10 +1,9 @@
 // A stored request in a list: "POST /notes · 403". Printed as objects, all requests would begin alike.
+import type { Reason } from "../types/pending.js";
 import { safely } from "../util/errors.js";
 import { clipped } from "./format.js";
 
 const PATH_LENGTH = 200;
-/** Only a final refusal is stored as `HttpStatus`. While a request is retried, its status is only in the text of http/verdict.ts. */
-const ANSWERED = /(?:^|The last failure: )The server answered (\d{3})\b/;
 
 /** In two parts, so that a narrow column can shorten the path and keep the status. */
 export type RequestLine = [target: string, status: string];
@@ -12,11 +11,11 @@ export type RequestLine = [target: string, status: string];
 interface Row {
   body?: unknown;
   headers?: Record<string, string>;
-  lastError?: string | null;
+  reason?: Reason;
 }
 
 /** Undefined if the row's body is no stored request. */
-export function requestLine({ body, headers, lastError }: Row): RequestLine | undefined {
+export function requestLine({ body, headers, reason }: Row): RequestLine | undefined {
   const { url, method } = (body ?? {}) as Record<string, unknown>;
   if (
     typeof url !== "string" ||
@@ -27,7 +26,7 @@ export function requestLine({ body, headers, lastError }: Row): RequestLine | un
     return undefined;
   const parsed = safely(() => new URL(url));
   if (parsed === undefined) return undefined;
-  const status = ANSWERED.exec(lastError ?? "")?.[1] ?? headers?.["HttpStatus"] ?? "";
+  const status = reason?.status?.toString() ?? headers?.["HttpStatus"] ?? "";
   return [
     `${method.toUpperCase()} ${clipped(parsed.pathname + parsed.search, PATH_LENGTH)}`,
     /^\d{3}$/.test(status) ? ` · ${status}` : "",

@@ -114,21 +114,21 @@ export const CHECKS: readonly Check[] = [
     async run(trial) {
       const { one, base } = trial;
       const given = new Map<string, [string, unknown]>();
-      const wrong: string[] = [];
+      const wrong: [kind: string, problem: string][] = [];
       for (const [kind, body] of Object.entries({ ...JSON_BODIES, ...OTHER_BODIES })) {
         const message = trial.message({ body });
         const outcome = await one.outcome("store", (signal) => one.store.store(message, signal));
-        if ("error" in outcome) wrong.push(`${kind} was refused by store: ${String(outcome.error)}`);
+        if ("error" in outcome) wrong.push([kind, `was refused by store: ${String(outcome.error)}`]);
         else given.set(message.messageId, [kind, body]);
       }
       for (const { messageId, body } of await one.fetchAll(base, given.size)) {
         const [kind, was] = given.get(messageId) ?? ["a message that nobody stored", undefined];
         given.delete(messageId);
-        if (difference(body, was, "body") !== undefined) wrong.push(`${kind} came back as ${say(body)}`);
+        if (difference(body, was, "body") !== undefined) wrong.push([kind, `came back as ${say(body)}`]);
       }
-      for (const [kind] of given.values()) wrong.push(`${kind} was not fetched`);
-      const isJson = wrong.every((text) => Object.keys(OTHER_BODIES).some((kind) => text.startsWith(kind)));
-      expect(wrong.length === 0, "every body to come back as it was given", `${wrong.join("; ")}.${isJson ? ` ${ADVICE}` : ""}`);
+      for (const [kind] of given.values()) wrong.push([kind, "was not fetched"]);
+      const isJson = wrong.every(([kind]) => kind in OTHER_BODIES);
+      expect(wrong.length === 0, "every body to come back as it was given", `${wrong.map((parts) => parts.join(" ")).join("; ")}.${isJson ? ` ${ADVICE}` : ""}`);
     },
   },
   {

@@ -24,12 +24,14 @@ class NotOurs extends Breach {}
 export async function checkDelayedMessageStore(make: () => DelayedMessageStore | Promise<DelayedMessageStore>): Promise<void> {
   if (typeof make !== "function") throw new BrokerError("InvalidArgument", `\`make\` must be a function that gives a store, not ${describe(make)}.`, { details: { argument: "make" } });
   const breaches: Error[] = [];
+  const names: string[] = [];
   const attempt = async <T>(name: string, check: () => Promise<T>): Promise<T | undefined> => {
     try {
       return await check();
     } catch (error) {
       // What is no Breach was thrown by `make`, or by what a method gave.
       const text = error instanceof Breach ? error.message : `expected this check to run; but it failed with ${String(error)}`;
+      names.push(name);
       breaches.push(new Error(`${name}: ${text}`, { cause: error instanceof Breach ? error.cause : error }));
       if (error instanceof NotOurs) throw error;
       return undefined;
@@ -52,7 +54,6 @@ export async function checkDelayedMessageStore(make: () => DelayedMessageStore |
     if (!(error instanceof NotOurs)) throw error;
   }
   if (breaches.length > 0) {
-    const names = breaches.map(({ message }) => message.slice(0, message.indexOf(": expected")));
     throw new AggregateError(breaches, `The store breaks the contract in ${breaches.length} of ${ran + FIRST} checks: ${names.join("; ")}. Each of \`errors\` says more.`);
   }
 }

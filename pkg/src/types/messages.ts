@@ -1,4 +1,4 @@
-import type { Key } from "./pending.js";
+import type { Key, Reason } from "./pending.js";
 import type { ConversationRef, GroupId, Handle, Instant, MessageId } from "./verbs.js";
 
 /** The message types of the broker itself. They can't be sent or defined. */
@@ -70,6 +70,8 @@ export interface Message<B = any, N extends string = string, S = any> {
   retryAt: Date | null;
   /** The last failure's text. */
   lastError: string | null;
+  /** The kind of `lastError`. Absent while that is null or your own handler's error. */
+  reason?: Reason;
 }
 
 /** Which rows a view gives. All of it is optional; together they narrow. */

@@ -34,6 +34,28 @@ export interface Progress {
   total: number | null;
 }
 
+/** Why a message has failed or waits. Decide by this, because the words of `lastError` may change. */
+export interface Reason {
+  /** docs/pending.md explains each. Later versions may add kinds. */
+  kind:
+    | "unanswered"
+    | "answered"
+    | "portal"
+    | "signIn"
+    | "failing"
+    | "paused"
+    | "outage"
+    | "refused"
+    | "unsure"
+    | "dependencyCancelled"
+    | "waiting"
+    | "thrown";
+  /** The HTTP status, if the last attempt got one. */
+  status?: number;
+  /** Of a failed request: its header `HttpBody` is the start of an HTML page. */
+  isPage?: boolean;
+}
+
 /**
  * A message that is not done.
  * @typeParam B The body.
@@ -64,6 +86,8 @@ export interface PendingMessage<B = unknown> {
   attempts: number;
   /** The text of the last failure, or why it waits: its queue is off, its server is down or has asked for a pause, or the storage is full. */
   lastError: string | null;
+  /** The kind of its last failure, or else of its wait. Absent without a `lastError`, after an expiry, and for your own handler's error. */
+  reason?: Reason;
   /** When a "delayed" or "retrying" message becomes ready; otherwise null. */
   dueAt: Date | null;
   /** The keys of its `after` that it still waits for. */

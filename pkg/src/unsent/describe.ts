@@ -1,30 +1,62 @@
-// A row of `unsent` as its user needs it. `lastError` is for developers, so it only selects the words.
+// A row of `unsent` as its user needs it. `lastError` is for developers, so `reason` selects the words.
 import type { Row } from "../fetch/host.js";
 import { type Field, isSecret, valuesOf } from "../forms/fields.js";
+import { isForbidden } from "../http/answer.js";
+import type { Reason } from "../types/pending.js";
 import type { UnsentState } from "../types/unsent.js";
+import { destinationOf } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
-import { REFUSED } from "../util/forms-hook.js";
+import { reasonField } from "../util/reasons.js";
 
-const WAITS: [UnsentState, RegExp][] = [
-  ["signIn", /sign.in|answered 401/],
-  ["forbidden", /answered 4(03|19)/],
-  ["failing", /answered (5|408|429)|pause/],
-  ["offline", /reached|offline|took longer|broke off|portal|failing/],
-];
+const WAITS: Partial<Record<Reason["kind"], UnsentState>> = {
+  signIn: "signIn",
+  failing: "failing",
+  paused: "failing",
+  unanswered: "offline",
+  portal: "offline",
+  outage: "offline",
+};
 
 const clipped = (text: string, most: number): string => (text.length > most ? `${text.slice(0, most)}…` : text);
 
-/** `ahead`: the state of the row that it waits for. */
-export function stateOf({ state, running, lastError, mayBeApplied, headers }: Row, ahead?: string): UnsentState {
-  const [error, status] = [lastError ?? "", Number(headers["HttpStatus"])];
-  if (state === "failed") {
-    if (!mayBeApplied || error.includes(REFUSED)) return "refused";
-    return !(status >= 400) || error.includes("redirect") ? "unsure" : status < 500 ? "refused" : "failing";
+/** Until the engine has loaded, the row of an older record has no reason. */
+export const withStoredReason = (row: Row): Row => ({
+  ...row,
+  ...reasonField(row, row.state === "failed" ? row.headers : undefined),
+});
+
+/** `ahead`: the state of the row that it waits for. `outages`: from `outageStates`. */
+export function stateOf(row: Row, ahead: string | undefined, outages: Map<string, UnsentState>): UnsentState {
+  const kind = row.reason?.kind;
+  if (row.state === "failed") {
+    if (!row.mayBeApplied || kind === "refused") return "refused";
+    return kind === "failing" ? kind : "unsure";
   }
   if (!navigator.onLine) return "offline";
-  if (running) return "sending";
+  if (row.running) return "sending";
   if (ahead) return ahead === "offline" || ahead === "signIn" ? ahead : "behind";
-  return WAITS.find(([, pattern]) => pattern.test(error))?.[0] ?? "behind";
+  return (kind === "outage" && outages.get(destinationOf(row))) || waitOf(row);
+}
+
+/** By origin, what its requests have met. Those that its outage holds back wait for the same. */
+export function outageStates(rows: Row[]): Map<string, UnsentState> {
+  const states = new Map<string, UnsentState>();
+  for (const row of rows) {
+    if (row.state === "failed" || row.reason?.kind === "outage") continue;
+    const state = waitOf(row);
+    // "forbidden" is about one request.
+    if (state !== "behind" && state !== "forbidden") states.set(destinationOf(row), state);
+  }
+  return states;
+}
+
+function waitOf({ reason }: Row): UnsentState {
+  const state = reason && WAITS[reason.kind];
+  if (state) return state;
+  const status = reason?.status ?? 0;
+  if (status === 401) return "signIn";
+  if (isForbidden(status)) return "forbidden";
+  return status >= 500 || status === 408 || status === 429 ? "failing" : "behind";
 }
 
 /** The name and the text of each field that is neither empty nor secret. */
@@ -43,14 +75,13 @@ export function labelOf({ body: { url, method } }: Row, fields: Field[], deletio
 }
 
 /** Why a request was refused, from an answer in JSON, HTML or plain text. */
-export function reasonOf({ headers: { HttpBody: body, HttpStatus: status }, lastError }: Row): string {
-  // A callback has failed the request, in its own words.
-  if (body === undefined) return String(lastError).replace(/^\w+Error: /, "");
+export function reasonOf({ headers: { HttpBody: body, HttpStatus: status }, lastError, reason }: Row): string {
+  // A callback has failed the request, in its own words. Any `HttpBody` is then from before a retry.
+  if (body === undefined || reason?.kind === "thrown") return String(lastError);
   const lines = valuesOf(body)?.map(([name, value]) =>
     `${name}: ${value}`.replace(/^((errors?|message|detail)\b[.:] ?|: )+/, ""),
   );
-  // `lastError` quotes any answer but a page.
-  const text = lines?.join("\n") ?? (lastError?.includes(body.trim().slice(0, 50)) ? body : safely(() => textIn(body)));
+  const text = lines?.join("\n") ?? (reason?.isPage ? safely(() => textIn(body)) : body);
   return clipped(text?.trim() || (status === "200" ? "" : `HTTP ${status}`), 500);
 }
 

@@ -2,9 +2,9 @@
 import type { Row } from "../fetch/host.js";
 import { type Field, fieldsOf, isForm } from "../forms/fields.js";
 import type { OfflineFetch } from "../types/fetch.js";
-import type { UnsentTexts } from "../types/unsent.js";
+import type { UnsentState, UnsentTexts } from "../types/unsent.js";
 import { safely } from "../util/errors.js";
-import { labelOf, reasonOf, stateOf } from "./describe.js";
+import { labelOf, outageStates, reasonOf, stateOf, withStoredReason } from "./describe.js";
 import { followFix, openForm } from "./fix.js";
 import { STYLE, TEXTS } from "./texts.js";
 
@@ -54,7 +54,7 @@ export function viewIn(root: ShadowRoot): (properties: Properties) => void {
     }
     const draw = async (): Promise<void> => {
       const snapshot = offline.unsent.getSnapshot();
-      const rows = await Promise.all((snapshot ?? []).map(withFields));
+      const rows = await Promise.all((snapshot ?? []).map(withStoredReason).map(withFields));
       if (signal.aborted || snapshot !== offline.unsent.getSnapshot()) return;
       if (rows.length === 0) return live.replaceChildren();
       drawList(part(live, "section", "panel"), rows, properties);
@@ -71,12 +71,14 @@ function drawList(panel: HTMLElement, rows: [Row, Field[]][], properties: Proper
   const list = part(panel, "ul", "list");
   const items = new Map([...list.querySelectorAll("li")].map((item) => [item.id, item]));
   const gone = new Set(items.values());
+  const outages = outageStates(rows.map(([row]) => row));
   for (const [row, fields] of rows) {
     const item = items.get(row.messageId) ?? list.appendChild(document.createElement("li"));
     items.set(row.messageId, item);
     gone.delete(item);
     const label = safely(() => properties.label?.(row)) || labelOf(row, fields, texts.deletion);
-    drawRow(item, row, label, items.get(row.blockedBy ?? "")?.dataset["state"], texts, properties);
+    const ahead = items.get(row.blockedBy ?? "")?.dataset["state"];
+    drawRow(item, row, label, stateOf(row, ahead, outages), texts, properties);
   }
   list.tabIndex = -1;
   for (const item of gone) {
@@ -90,12 +92,11 @@ function drawRow(
   item: HTMLElement,
   row: Row,
   label: string,
-  ahead: string | undefined,
+  state: UnsentState,
   texts: UnsentTexts,
   { offline }: Properties,
 ): void {
   const { messageId } = row;
-  const state = stateOf(row, ahead);
   const [isRefused, isFailed] = [state === "refused", row.state === "failed"];
   const doubt =
     isFailed && row.mayBeApplied && state !== "unsure" ? ` ${isRefused ? texts.earlier : texts.unsure}` : "";

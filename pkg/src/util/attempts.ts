@@ -1,6 +1,7 @@
 // The values that pass between an activation or a route and the HTTP entry, which is bundled apart.
 import type { Transaction } from "../types/broker.js";
 import type { Message } from "../types/messages.js";
+import type { Reason } from "../types/pending.js";
 
 /** How a call of a handler has ended. `after` is in milliseconds. */
 export type HandlerResult = { readonly kind: "done" } | HandlerFailure;
@@ -47,6 +48,8 @@ export interface Done<T> extends Evidence {
 export interface Retry extends Evidence {
   readonly kind: "retry";
   readonly reason: string;
+  /** `reason` for programs. */
+  readonly why?: Reason;
   readonly cause?: unknown;
   /** The wait in milliseconds. Default: the back-off. */
   readonly after?: number | undefined;
@@ -67,6 +70,8 @@ export interface Retry extends Evidence {
 export interface Fail extends Evidence {
   readonly kind: "fail";
   readonly reason: string;
+  /** `reason` for programs. */
+  readonly why?: Reason;
   readonly cause?: unknown;
   readonly headers: FailureHeaders;
 }

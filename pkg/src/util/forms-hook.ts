@@ -18,9 +18,6 @@ export const FORMS: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.fo
 /** The BroadcastChannel that gets each form that a direct attempt has saved. */
 export const SAVED_FORMS = "pocket-broker:saved-forms";
 
-/** How the `lastError` of a refused form begins, whatever the status was. */
-export const REFUSED = "The server refused the form";
-
 export const SIGNED_OUT = "it waits for its user to sign in";
 
 /** `onResponse` can return only a verdict, so `forms` puts its whole `Decision` under this key on the response. */

@@ -67,7 +67,9 @@ none<Different<keyof Rust.RawAnswer, "results">>();
 none<Exclude<keyof Rust.Received, keyof Rust.RawNotification>>();
 
 // Optional fields that the package sets by spreading, where the compiler does not check their names.
-none<Different<keyof Rust.Assessment, "applied" | "isServerFailure" | "hasTimedOut" | "isDeferral" | "outage">>();
+none<
+  Different<keyof Rust.Assessment, "applied" | "isServerFailure" | "hasTimedOut" | "isDeferral" | "outage" | "reason">
+>();
 none<Different<keyof Rust.RawReport, "sent" | "refusedSince" | "isFirm" | "jitter" | "headers">>();
 none<Exclude<"after", keyof Rust.RawFailure> | Exclude<"step", keyof Rust.RawTarget>>();
 none<Exclude<"problem", keyof Rust.RawReply>>();

@@ -1,5 +1,6 @@
 // The lower side: the one class that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
 // The fields come from generated.ts. checks.ts compares it with the types that are written by hand.
+import type { Reason } from "../types/pending.js";
 import type { BrokerError } from "../util/errors.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { StandardSchemaV1 } from "../types/definitions.js";
@@ -35,7 +36,7 @@ export type RawFilter = Omit<RawArchiveFilter, "queue" | "conversationId">;
 export type RawPendingFilter = Rust.PendingFilter & Rust.InState;
 export type RawFailedFilter = Rust.FailedFilter & Pick<Rust.Selection, "key">;
 /** `reader`: of a running one, the `reader` of its transaction. */
-export type RawPending = Narrow<Rust.RawPending, { headers: Headers | null | undefined; state: Rust.PendingState; obstacles: Rust.RawObstacles | undefined }>;
+export type RawPending = Narrow<Rust.RawPending, { reason: Reason; headers: Headers | null | undefined; state: Rust.PendingState; obstacles: Rust.RawObstacles | undefined }>;
 /** `rows` replace those of these stamps and conversations, except the rows `from..to` of each; or all. `places` has four numbers for each row. */
 export type RawPendingChanges = Narrow<Rust.RawChanges, {
   rows: RawPending[]; places: Float64Array; conversations: [conversation: number, from: number, to: number][]; heads: [lane: number, messageId: string][];
@@ -85,6 +86,7 @@ type BreakerState = BrokerStats["breakers"]["fetch"];
  */
 export type Batch = Narrow<Rust.Batch, {
   status: Message["status"];
+  reason: Reason;
   validations: Rust.Column<Rust.Validation>;
   /** 16 bytes a row. */
   ids: Uint8Array;

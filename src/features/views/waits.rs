@@ -10,7 +10,9 @@ use crate::context::locks::Sharing;
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Node, RANKS, Wait};
 use crate::model::pending::{Lifetime, MAX_AWAITED};
-use crate::model::{Awaited, Class, EndpointRecord, MessageRef, Obstacles, PendingMessage, PendingState, System};
+use crate::model::{
+    Awaited, Class, EndpointRecord, MessageRef, Obstacles, PendingMessage, PendingState, Reason, System,
+};
 use crate::rules::dependencies::nodes;
 use crate::rules::pauses;
 use crate::rules::run_reader::read_id;
@@ -49,6 +51,7 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
         if let Some((node, after)) = dependency {
             if node.hold.is_some() {
                 (message.state, message.last_error) = (PendingState::Failed, node.hold);
+                message.reason = Some(Reason::new(Reason::DEPENDENCY_CANCELLED));
             } else if let Some(first) = after.first().and_then(|awaited| awaited.message_ids.first()) {
                 message.blocked_by = Some(Rc::clone(first));
             }

@@ -180,6 +180,7 @@ pub(crate) fn fail_one(work: &mut Work<'_>, delayed: &Delayed, error: &Error, at
         endpoint: Rc::clone(&work.context.host.name),
         at: work.now,
         was_delayed: true,
+        reason: None,
         may_be_applied: false,
     };
     work.changes.notification.failed.push(failed.notification(text(row.id)));

@@ -189,6 +189,7 @@ fn lost_in(work: &Work<'_>, service: Option<u32>, handle: Rc<str>, sequence: u64
         endpoint: Rc::clone(&work.context.host.name),
         at: work.now,
         was_delayed: false,
+        reason: None,
         may_be_applied: false,
     }
 }

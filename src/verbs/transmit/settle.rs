@@ -238,6 +238,7 @@ fn refuse(
         endpoint: Rc::clone(&work.context.host.name),
         at: work.now,
         was_delayed: true,
+        reason: None,
         may_be_applied: false,
     };
     work.changes.notification.failed.push(failed.notification(text(row.id)));

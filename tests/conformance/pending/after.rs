@@ -199,6 +199,8 @@ async fn a_cancelled_dependency_puts_its_dependents_on_hold(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, ["0 failed", "1 failed", "c ready", "d failed"]);
     let error = list(&shop.broker, &key("d")).await[0].last_error.clone().expect("it says why");
     assert!(error.starts_with("DependencyCancelled") && error.contains("\"a\""), "{error}");
+    let reason = list(&shop.broker, &key("d")).await[0].reason().cloned();
+    assert_eq!(reason, Some(pocket_broker::Reason::new("dependencyCancelled")));
     assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "1").await).await, 1);
     assert_eq!(retry_now(&shop.broker, &key("c")).await, 1);
     assert_eq!(blocker(shop, "c").await.as_deref(), Some("0"));

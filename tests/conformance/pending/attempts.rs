@@ -2,7 +2,7 @@
 
 use pocket_broker::clock::Clock;
 use pocket_broker::definitions::Status;
-use pocket_broker::{Assessment, Outage, PendingState, Precedents, ReceiveOptions};
+use pocket_broker::{Assessment, Outage, PendingState, Precedents, Reason, ReceiveOptions};
 
 use super::*;
 
@@ -16,6 +16,7 @@ mount! {
     a_refusal_stores_no_retry_key_if_another_reader_has_taken_the_message_over,
     tolerated_unfinished_attempts_count_down_and_leave_the_queue_on,
     only_retry_now_resets_server_failures,
+    a_reason_lasts_as_long_as_the_text_of_its_failure,
     explicit_waits_and_deferrals_do_not_lengthen_the_back_off,
     an_outage_is_shown_until_it_ends_or_the_queue_is_empty,
     a_pause_is_stored_without_a_failure_and_never_shortened,
@@ -155,6 +156,28 @@ async fn tolerated_unfinished_attempts_count_down_and_leave_the_queue_on(shop: &
     shop.pass(1.0).await;
     let (precedents, _) = postpone(shop, None, Assessment::default()).await;
     assert_eq!((precedents.attempts_left, precedents.applied), (None, vec![0]));
+}
+
+async fn a_reason_lasts_as_long_as_the_text_of_its_failure(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "m").await;
+    let tab = shop.tab_without_locks().await;
+    let listed = async || list(&tab, &all()).await[0].reason().cloned();
+    let mut reason = Reason::new("refused");
+    (reason.status, reason.is_page) = (Some(422), Some(true));
+    for (given, expected) in [(Some(reason.clone()), reason.clone()), (None, Reason::new(Reason::ERROR))] {
+        postpone(shop, Some(1.0), assessment(|it| it.reason = given)).await;
+        shop.pass(1.0).await;
+        assert_eq!(listed().await, Some(expected));
+    }
+    for then in [Then::Hold, Then::ErrorQueue] {
+        let (transaction, _) = activated(&shop.broker).await;
+        transaction.assess(assessment(|it| it.reason = Some(reason.clone())));
+        fail_with(&transaction, FailureKind::Unrecoverable, then, Report::default()).await;
+        assert_eq!(listed().await, Some(reason.clone()));
+        retry_now(&shop.broker, &all()).await;
+        assert_eq!(listed().await, None);
+    }
+    tab.close().await;
 }
 
 async fn only_retry_now_resets_server_failures(shop: &Shop) {

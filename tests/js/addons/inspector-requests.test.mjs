@@ -61,6 +61,21 @@ onPage("a stored request is listed and found by its method, path and status", as
   );
 });
 
+onPage("a status is not read from the words of an error", async (page) => {
+  await openShop(page);
+  await page.evaluate(async () => {
+    const { broker } = globalThis;
+    await broker.enqueue("jobs", { url: `${location.origin}/notes`, method: "POST" });
+    const error = new DOMException("The server answered 418", "UnrecoverableError");
+    broker.addEventListener("message-failed", () => {});
+    await broker.drain("jobs", () => Promise.reject(error));
+  });
+  const ui = await inspect(page);
+  await ui.view("Pending");
+  await ui.set("[aria-label=Queue]", "jobs");
+  await ui.hasRows(["Body"], ["POST /notes"]);
+});
+
 onPage("the Key column appears with the first key, and a phone shows the status after a long path", async (page) => {
   const ui = await inspectRequests(page);
   await ui.says(".total", /^3 pending/);

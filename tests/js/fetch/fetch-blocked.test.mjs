@@ -53,3 +53,23 @@ test("the repeats stop when `headers` finds another user", async (t) => {
   await post(page, "a", {}, api(303, { Location: site.forbidding + api(200) }));
   assert.deepEqual([await page.evaluate("offline.flush()"), site.bodies()], [1, ["a", "a"]]);
 });
+
+test("a network error after an answer is not repeated at once, although `onResponse` has thrown", async (t) => {
+  const site = await origins(t);
+  const page = await site.open();
+  await page.evaluate(
+    async (paths) => {
+      const { openBroker, RetryLater } = await import("/pkg/dist/index.js");
+      const { replay } = await import("/pkg/dist/http.js");
+      const broker = await openBroker("own", { definitions: { queues: { requests: {} } } });
+      await broker.enqueue("requests", { url: location.href, method: "POST", headers: {} });
+      for (const path of paths) {
+        const request = () => new Request(path, { method: "POST", body: "a" });
+        await broker.drain("requests", replay({ request, onResponse: () => Promise.reject(new RetryLater(60_000)) }));
+        await broker.retryNow("requests");
+      }
+    },
+    [api(500), api(303, { Location: site.forbidding + api(200) })],
+  );
+  assert.deepEqual(site.bodies(), ["a", "a"]);
+});

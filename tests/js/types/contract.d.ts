@@ -133,7 +133,7 @@ export interface Message<B = any> {
   messageId: MessageId; messageEnqueueTime: Date; headers: Record<string, string>;
   key: string | null;
   body: B;
-  attempts: number; retryAt: Date | null; lastError: string | null;
+  attempts: number; retryAt: Date | null; lastError: string | null; reason?: Reason;
 }
 export const SystemMessage: {
   readonly EndDialog: "http://schemas.microsoft.com/SQL/ServiceBroker/EndDialog";
@@ -170,6 +170,10 @@ export interface Transaction extends Verbs, Views {
   fail(message: Pick<Message, "messageId"> | MessageId, error: unknown): void;
 }
 
+export interface Reason {
+  kind: "unanswered" | "answered" | "portal" | "signIn" | "failing" | "paused" | "outage" | "refused" | "unsure" | "dependencyCancelled" | "waiting" | "thrown";
+  status?: number; isPage?: boolean;
+}
 export interface Progress { loaded: number; total: number | null }
 
 export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
@@ -222,7 +226,7 @@ export type Outcome<R = unknown> = { messageId: MessageId; key: string | null; a
 export interface PendingFilter { key?: Key | null; messageId?: MessageId; state?: PendingMessage<unknown>["state"] }
 export interface PendingMessage<B> {
   messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;
-  state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; dueAt: Date | null;
+  state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; reason?: Reason; dueAt: Date | null;
   running: boolean; progress: Progress | null; blockedBy: MessageId | null; mayBeApplied: boolean;
   after: { queue: string; key: string; messageIds: MessageId[] }[]; priority: number; ordered: boolean; onHold: boolean; returned: boolean;
   expiresAt: Date | null; timeToLive: number | null;

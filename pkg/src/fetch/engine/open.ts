@@ -131,5 +131,5 @@ function canAnyGo(rows: Row[]): boolean {
 /** The broker gives no reason while all readers are busy, or while a tab that hangs holds a message that it has not begun. */
 function explained(row: Row): Row {
   const isUnexplained = row.state === "ready" && !row.running && row.blockedBy === null && row.lastError === null;
-  return isUnexplained ? { ...row, lastError: "It waits for a tab to send it." } : row;
+  return isUnexplained ? { ...row, lastError: "It waits for a tab to send it.", reason: { kind: "waiting" } } : row;
 }

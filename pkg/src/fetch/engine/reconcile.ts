@@ -21,16 +21,21 @@ export async function reconcile(store: RequestStore, records: Listed[], pending:
 }
 
 /** The changes to the record of a request that has failed. */
-export const failed = ({ headers, lastError, mayBeApplied }: Row): Partial<RequestRecord> => ({
+export const failed = ({ headers, lastError, reason, mayBeApplied }: Row): Partial<RequestRecord> => ({
   lane: undefined,
   answer: undefined,
   failure: headers,
   lastError,
+  reason,
   mayBeApplied,
 });
 
 /** The changes to the record of a failed request that is sent again. */
-export const retried = ({ key }: RequestRecord): Partial<RequestRecord> => ({ lane: laneOf(key), lastError: null });
+export const retried = ({ key }: RequestRecord): Partial<RequestRecord> => ({
+  lane: laneOf(key),
+  lastError: null,
+  reason: undefined,
+});
 
 /** Changes records by id. The broker has the truth, so a power failure may undo this. */
 export async function change(store: RequestStore, changes: Map<string, Partial<RequestRecord>>): Promise<void> {

@@ -7,6 +7,7 @@ import type { StoredRequest } from "../../types/http.js";
 import { shown } from "../../util/errors.js";
 import { IS_CURRENT } from "../../util/fetch-hooks.js";
 import { SIGNED_OUT } from "../../util/forms-hook.js";
+import { withReason } from "../../util/reasons.js";
 import { POLL } from "../cache.js";
 import type { Host, Row } from "../host.js";
 import { isFailed, isLeased } from "../record.js";
@@ -26,7 +27,7 @@ export function sender(
 
   const checkUser = async (): Promise<void> => {
     if ((await store.isSignedOut()) || (await Reflect.get(broker, IS_CURRENT)?.()) === false)
-      throw new RetryLater(POLL, `Not sent yet: ${SIGNED_OUT}.`);
+      throw withReason("signIn", new RetryLater(POLL, `Not sent yet: ${SIGNED_OUT}.`));
   };
 
   /** Why a message must not be sent now, if so. Usually that needs no read. */

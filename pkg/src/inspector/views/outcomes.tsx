@@ -49,7 +49,7 @@ async function* outcomesOf(
       for await (const outcome of broker.outcomes(queue, filter)) yield { queue, ...outcome };
     } catch (error) {
       // Only this error tells that a queue keeps none.
-      if (!(isBrokerError(error, "InvalidArgument") && error.message.includes("keepOutcomes"))) throw error;
+      if (!(isBrokerError(error, "InvalidArgument") && error.details["argument"] === "keepOutcomes")) throw error;
     }
   }
 }

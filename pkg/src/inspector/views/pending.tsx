@@ -63,9 +63,9 @@ function reason(
 const only = ({ key, messageId }: PendingMessage): PendingFilter => ({ key, messageId });
 const canRetry = ({ state }: PendingMessage): boolean => state === "retrying" || state === "failed";
 
-function effectOfRetry({ state, lastError }: PendingMessage): string {
-  if (state !== "failed") return "It becomes ready at once.";
-  return lastError?.includes("DependencyCancelled")
+function effectOfRetry(row: PendingMessage): string {
+  if (row.state !== "failed") return "It becomes ready at once.";
+  return row.reason?.kind === "dependencyCancelled"
     ? "It will run although a message that it waited for was cancelled."
     : "It becomes ready at once, with a new set of attempts.";
 }
