@@ -39,8 +39,13 @@ impl Broker {
         revision: u64,
         records: Vec<(StagedRecord, Vec<Dependency>)>,
     ) -> Result<Relayed> {
-        let staged =
-            |(record, after): (StagedRecord, _)| Staged { at: record.staged_at, record, after, step: Step::Enqueue };
+        let staged = |(record, after): (StagedRecord, _)| Staged {
+            at: record.staged_at,
+            record,
+            after,
+            step: Step::Enqueue,
+            reason: None,
+        };
         let records = records.into_iter().map(staged).collect();
         let relay = Relay { source: Rc::from(source), revision, records, polled_at: 0.0, validated_by: None };
         Ok(self.commit_relay(relay).await?.relayed)

@@ -29,6 +29,7 @@ pub(crate) mod receive_next;
 mod receive_selection;
 pub(crate) mod redrive;
 pub(crate) mod relay;
+mod relay_failures;
 pub(crate) mod send;
 pub(crate) mod timer;
 pub(crate) mod transmit;

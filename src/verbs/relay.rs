@@ -9,21 +9,19 @@ use std::rc::Rc;
 
 use serde::Deserialize;
 
-use crate::base::ids::text;
-use crate::base::{Error, ErrorCode, Instant, sort};
+use crate::base::{ErrorCode, Instant, sort};
 use crate::model::dependency::Node;
 use crate::model::relay::{Receipt, RelayCheckpoint, SourceRecord};
 use crate::model::{
-    Catalog, Class, DEFAULT, Delay, Dependency, FailedAt, MessageRef, NEVER, OutgoingMessage, QueueDefinition, Thrown,
-    Unreadable,
+    Catalog, Class, Delay, Dependency, MessageRef, NEVER, OutgoingMessage, QueueDefinition, Reason, Thrown, Unreadable,
 };
 use crate::rules::delayed::handoff;
 use crate::rules::dependencies::relayed::FromRelay;
 use crate::rules::dependencies::{cancellations, link};
-use crate::rules::{by_key, error_queue, finish, placeholder, removal};
+use crate::rules::{by_key, finish, placeholder, removal};
 use crate::store::{Change, StoreName};
 use crate::verbs::pending::{Scope, cancel};
-use crate::verbs::send::row;
+use crate::verbs::relay_failures::{Cause, dead_letter, fail, is_refusal};
 use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, errors};
 use crate::work::{Interrupt, Purpose, VerbResult, Work, for_all};
 
@@ -96,6 +94,8 @@ pub(crate) struct Staged {
     pub(crate) step: Step,
     /// When it was staged, by the staging clock.
     pub(crate) at: Instant,
+    /// If set, the record's problem is the failure of its last attempt, and it can be redriven.
+    pub(crate) reason: Option<Reason>,
 }
 
 impl Staged {
@@ -233,7 +233,12 @@ impl Relay {
         let invalid = || enqueue.check().err().as_ref().map(Thrown::from);
         let problem = first.problem.clone().filter(|problem| !problem.is_too_large()).or_else(invalid);
         if let Some(problem) = problem.or_else(|| first.problem.clone()) {
-            return dead_letter(work, &enqueue, &problem, false);
+            return dead_letter(
+                work,
+                &enqueue,
+                &problem,
+                staged.reason.as_ref().map_or(Cause::Invalid, Cause::Attempt),
+            );
         }
         let start = work.changes.savepoint();
         let outcome = queue.map_err(Interrupt::from).and_then(|_| {
@@ -248,7 +253,7 @@ impl Relay {
         if error.code() == ErrorCode::QueueFull {
             Ok(false)
         } else {
-            dead_letter(work, &enqueue, &Thrown::from(&error), true)
+            dead_letter(work, &enqueue, &Thrown::from(&error), Cause::Refused)
         }
     }
 
@@ -274,7 +279,13 @@ impl Relay {
                 removal::remove(work, lane, Class::Received, number, number + 1)?;
                 // The notice of a lost record has no options.
                 enqueue.options.key.clone_from(&message.key);
-                fail(work, (&enqueue, &record.message), Some(Node { lacks_body: false, ..node }), problem, false)?;
+                fail(
+                    work,
+                    (&enqueue, &record.message),
+                    Some(Node { lacks_body: false, ..node }),
+                    problem,
+                    Cause::Invalid,
+                )?;
                 true
             }
         };
@@ -325,14 +336,6 @@ impl StagedRecord {
     }
 }
 
-/// Whether `enqueue` has refused the message itself.
-fn is_refusal(error: &Error) -> bool {
-    matches!(
-        error.code(),
-        ErrorCode::QueueFull | ErrorCode::QueueNotFound | ErrorCode::InvalidArgument | ErrorCode::NotSupported
-    )
-}
-
 /// Runs a staged cancel. One that `cancel` would refuse goes to the error queue.
 fn cancel_key(work: &mut Work<'_>, staged: &Staged, enqueue: &Enqueue) -> VerbResult<bool> {
     let problem = match cancel::check_store(work).and_then(|()| Scope::of(work, &enqueue.queue)) {
@@ -347,48 +350,5 @@ fn cancel_key(work: &mut Work<'_>, staged: &Staged, enqueue: &Enqueue) -> VerbRe
     };
     finish::settle_as_of(work, Some(staged.at))?;
     let Some(problem) = problem else { return Ok(true) };
-    dead_letter(work, enqueue, &problem, false)
-}
-
-/// Moves the messages to the error queue. An invalid one is quarantined, because a redrive would skip its validation.
-fn dead_letter(work: &mut Work<'_>, enqueue: &Enqueue, error: &Thrown, is_valid: bool) -> VerbResult<bool> {
-    // A reader of the error queue would get no body.
-    if enqueue.from_relay.lacks_body {
-        return Ok(false);
-    }
-    for message in &enqueue.messages {
-        // It keeps its dependencies for a redrive. If it can't, it is quarantined too.
-        let after = if enqueue.check().is_ok() { enqueue.after.as_slice() } else { &[] };
-        let (node, is_valid) = match link::node(work, enqueue.message(message.id), after, &[]) {
-            Err(Interrupt::Failed(error)) if is_refusal(&error) => (None, false),
-            node => (enqueue.from_relay.apply(work, node?.0, enqueue.message(message.id))?, is_valid),
-        };
-        fail(work, (enqueue, message), node, error, is_valid)?;
-    }
-    Ok(true)
-}
-
-fn fail(
-    work: &mut Work<'_>,
-    (enqueue, message): (&Enqueue, &OutgoingMessage),
-    node: Option<Node>,
-    error: &Thrown,
-    is_valid: bool,
-) -> VerbResult<()> {
-    let failed = FailedAt {
-        queue: Rc::clone(&enqueue.queue),
-        handle: "".into(),
-        lane: Some((enqueue.lane_key(message), enqueue.priority())),
-        sequence: 0,
-        attempts: is_valid.into(),
-        error: error.clone(),
-        stack: "".into(),
-        endpoint: Rc::clone(&work.context.host.name),
-        at: work.now,
-        was_delayed: true,
-        reason: None,
-        may_be_applied: false,
-    };
-    work.changes.notification.failed.push(failed.notification(text(message.id)));
-    error_queue::put_with(work, failed, row(work.now, DEFAULT.into(), message), node)
+    dead_letter(work, enqueue, &problem, Cause::Invalid)
 }

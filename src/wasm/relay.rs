@@ -15,7 +15,7 @@ use super::output;
 use crate::base::Result;
 use crate::base::ids::text;
 use crate::model::record::float;
-use crate::model::{OutgoingMessage, Thrown};
+use crate::model::{OutgoingMessage, Reason, Thrown};
 use crate::verbs::relay::{Relay, RelayAnswer, Relayed, Staged, StagedRecord, Step};
 use crate::web::convert::{Opaque, read, write};
 
@@ -66,11 +66,13 @@ struct RawTarget {
     queue: Rc<str>,
     step: Option<Step>,
     problem: Option<Problem>,
+    reason: Option<Reason>,
 }
 
-/// The `BrokerError` that sends a record to the error queue.
+/// The error that sends a record to the error queue.
 #[derive(Deserialize)]
 struct Problem {
+    name: Rc<str>,
     message: Rc<str>,
     code: Option<Rc<str>>,
 }
@@ -83,15 +85,20 @@ fn records(messages: Vec<OutgoingMessage>, numbers: &[f64], targets: &Array) -> 
         records.push(match records.last().filter(|_| target.is_undefined()) {
             Some(previous) => {
                 let record = StagedRecord { key, staged_at, message, ..previous.record.clone() };
-                Staged { record, after: previous.after.clone(), step: previous.step, at }
+                Staged {
+                    record,
+                    after: previous.after.clone(),
+                    step: previous.step,
+                    at,
+                    reason: previous.reason.clone(),
+                }
             }
             None => {
-                let RawTarget { queue, step, problem } = read(&target, "target")?;
-                let problem =
-                    problem.map(|Problem { message, code }| Thrown { name: "BrokerError".into(), message, code });
+                let RawTarget { queue, step, problem, reason } = read(&target, "target")?;
+                let problem = problem.map(|Problem { name, message, code }| Thrown { name, message, code });
                 let (options, pending, after) = enqueue_options(&target)?;
                 let record = StagedRecord { key, staged_at, queue, message, options, pending, problem };
-                Staged { record, after, step: step.unwrap_or(Step::Enqueue), at }
+                Staged { record, after, step: step.unwrap_or(Step::Enqueue), at, reason }
             }
         });
     }

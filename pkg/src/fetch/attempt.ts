@@ -9,7 +9,7 @@ import { judgeDirect } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { shown } from "../util/errors.js";
-import { reasonField, thrownReason } from "../util/reasons.js";
+import { thrownReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { within } from "../util/waiting.js";
@@ -25,6 +25,8 @@ export interface Outgoing {
   readonly settings: Settings;
   /** Aborts when the page is left. */
   readonly left: AbortSignal;
+  /** The idempotency key after a refusal. */
+  readonly retryKey?: string | undefined;
   /** Ends the attempt. */
   readonly abort: AbortController;
 }
@@ -72,7 +74,7 @@ async function withCall<T>(
       report("`headers` has no Authorization header", url, "If this request is queued, it is sent without one.");
     given.delete("authorization");
   }
-  addHeaders(init, given, settings, id);
+  addHeaders(init, given, settings, id, write.retryKey);
   let call: Call = { input: stored ? url : request, init };
   if (stored?.body && goesNative(call, settings)) call = await forBridge(call, new Blob([stored.body]), init.headers);
   return write.left.aborted ? work(call) : announced(call, () => work(call));
@@ -112,7 +114,8 @@ export async function attempt(
   const run = async (call: Call): Promise<Attempted> => {
     const wasOffline = isOffline();
     try {
-      const isSuspect = past && mayBeBlocked(past.mayBeApplied, reasonField(past).reason);
+      // The `lastError` of an older record has no reason, and may be of an answer.
+      const isSuspect = past && (past.reason || !past.lastError) && mayBeBlocked(past.mayBeApplied, past.reason);
       return await (isSuspect ? unlessBlocked(call, settings, exchange) : exchange(call));
     } catch (error) {
       abort.signal.throwIfAborted();
@@ -123,7 +126,7 @@ export async function attempt(
           changes: {
             mayBeApplied: true,
             lastError,
-            reason: { kind: "unsure" },
+
             answer: { error: lastError, isBlocked: true },
           },
         };

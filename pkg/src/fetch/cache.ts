@@ -5,7 +5,15 @@ import { resultOf } from "../util/indexed-db.js";
 import { sleep } from "../util/waiting.js";
 import { type Database, entryOf, recordWith, type Stores } from "./database.js";
 import { leaseIdOf, type Leases } from "./leases.js";
-import { type Entry, isBacklog, isCallerWaiting, type Listed, type Phase, type RequestRecord } from "./record.js";
+import {
+  type Entry,
+  isBacklog,
+  isCallerWaiting,
+  isFailed,
+  type Listed,
+  type Phase,
+  type RequestRecord,
+} from "./record.js";
 
 /** Milliseconds between reads while waiting for another tab. One that dies sends no notification. */
 export const POLL = 1_000;
@@ -150,9 +158,9 @@ export class RecordCache {
     return listed;
   }
 
-  /** The stored end of the lease, or a failure that the engine has stored, is newer than any update that failed. */
+  /** The stored end of the lease, or a stored failure, is newer than any update that failed. */
   withUnstored(record: RequestRecord): RequestRecord {
-    return record.lease && !record.failure ? { ...record, ...this.#unstored.get(leaseIdOf(record)) } : record;
+    return record.lease && !isFailed(record) ? { ...record, ...this.#unstored.get(leaseIdOf(record)) } : record;
   }
 
   noteAdded(record: RequestRecord): void {

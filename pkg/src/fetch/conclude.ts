@@ -1,15 +1,20 @@
 // What is stored after an attempt whose answer no caller gets.
-import { text } from "../http/answer.js";
+import { type Content, text } from "../http/answer.js";
 import { hintAtForms } from "../http/form-hint.js";
 import { hasCapacitorHttp } from "../http/capacitor.js";
+import { blocked, conclude as concludeAnswer, hasServerFailed, lastUnanswered, type Sent } from "../http/conclusion.js";
+import { keyForRetry } from "../http/key.js";
 import { MAX_BODY_BYTES } from "../http/result.js";
-import { toStoredResponse } from "../http/stored-answer.js";
-import { askedBy, isDone, peek } from "../http/verdict.js";
+import { fromStoredResponse, toStoredResponse } from "../http/stored-answer.js";
+import { askedBy, decide, decideForeign, peek } from "../http/verdict.js";
+import type { Fail, Retry } from "../util/attempts.js";
 import { within } from "../util/waiting.js";
 import type { Attempted } from "./attempt.js";
 import { GRACE, timeLeft } from "./leases.js";
 import type { RequestRecord } from "./record.js";
 import type { Settings } from "./settings.js";
+
+type Changes = Partial<RequestRecord>;
 
 /**
  * Whether only the engine may retry and judge. `request` and `onResponse` need its transaction. With CapacitorHttp, only
@@ -21,33 +26,93 @@ export const isForEngine = ({ request, onResponse }: Settings): boolean =>
 /** Never rejects, and leaves the response unread. `isRepeated`: an earlier attempt may have been applied. */
 export async function conclude(
   settings: Settings,
-  { lease, tries, request }: RequestRecord,
+  record: RequestRecord,
   attempted: Attempted,
   isRepeated = false,
-): Promise<Partial<RequestRecord>> {
-  const { answer, isFinal } = attempted;
+): Promise<Changes> {
+  const { lease, tries, request, refusedSince } = record;
+  const { answer } = attempted;
   const { lastError, mayBeApplied, retryAfter } = attempted.changes;
   const changes = { ...attempted.changes, lease: undefined, mayBeApplied: mayBeApplied || isRepeated };
   if (!lease || !lastError) return changes;
   changes.triedAt = lease.since;
-  // Only the engine counts failures.
+  const mayJudge = !isForEngine(settings);
   const isCounted = settings.maxServerFailures !== undefined;
-  if (!answer && isCounted && tries && mayBeApplied) changes.answer ??= { error: lastError };
+  const sent = sentOf(settings, { ...record, ...changes });
+  if (!answer) {
+    if (changes.answer) return failed(record, changes, blocked(sent, lastError));
+    if (!(isCounted && tries && mayBeApplied && hasServerFailed(undefined, false))) return changes;
+    const failure = lastUnanswered(sent, lastError);
+    return failure ? failed(record, changes, failure) : { ...changes, serverFailures: sent.past.serverFailures + 1 };
+  }
   // A stored `Retry-After` holds for every tab. `replay` would begin that pause a second time.
-  if (!answer || retryAfter || !(isFinal || isCounted || isForEngine(settings))) return changes;
+  if (retryAfter && !mayJudge) return changes;
 
   const inTime = <T>(reading: Promise<T>): Promise<T | undefined> =>
     within(Math.max(timeLeft(lease), GRACE) - GRACE / 2, reading).catch(() => undefined);
   const { response, call } = answer;
-  const known = { isRepeated, wantsNoAnswer: request.mode === "no-cors", refusedFor: 0 };
+  const refusedFor = refusedSince === undefined ? 0 : Date.now() - refusedSince;
+  const known = { isRepeated, wantsNoAnswer: request.mode === "no-cors", refusedFor };
   const asked = await inTime(askedBy(call, response, settings.isFetchGiven, known));
   if (!asked) return changes;
-  const [content, isAccepted] = await Promise.all([
-    inTime(peek(response, settings.onResponse ? Infinity : MAX_BODY_BYTES + 1)),
-    !isForEngine(settings) && inTime(isDone(response, asked)),
-  ]);
+  const read = (): Promise<Content | undefined> =>
+    inTime(peek(response, settings.onResponse ? Infinity : MAX_BODY_BYTES + 1));
+  if (!mayJudge) return { ...changes, answer: toStoredResponse(response, (await read())?.bytes, asked) };
+
+  const arrived = { response, cut(): void {} };
+  const decision = decideForeign(arrived, asked) ?? (await inTime(decide(arrived, asked)));
+  if (!decision) return changes;
+  const content = decision.verdict !== "retry" || isCounted ? await read() : undefined;
+  const stored = toStoredResponse(response, content?.bytes, asked);
+  if (decision.verdict !== "done") {
+    const result = await concludeAnswer(sent, fromStoredResponse(stored), asked, decision, false);
+    return result.kind === "fail"
+      ? failed(record, { ...changes, answer: stored }, result)
+      : postponed(sent, changes, result);
+  }
   // As in `replay`, a key makes it safe to ask again for a body that has broken off.
-  if (isAccepted && !content && asked.hasKey && response.ok) return changes;
-  if (isAccepted && content) void hintAtForms(request, text(content));
-  return { ...changes, answer: toStoredResponse(response, content?.bytes, asked), isDone: isAccepted === true };
+  if (!content && asked.hasKey && response.ok) return changes;
+  if (content) void hintAtForms(request, text(content));
+  return { ...changes, answer: stored, isDone: true };
+}
+
+function sentOf({ maxServerFailures }: Settings, record: RequestRecord): Sent {
+  const { mayBeApplied, refusedSince, serverFailures = 0, failure } = record;
+  return {
+    maxServerFailures,
+    past: { mayBeApplied, refusedSince, serverFailures },
+    context: Date,
+    keyHeaders: (keepsKey) => keyForRetry(keepsKey, failure),
+  };
+}
+
+function postponed({ past, maxServerFailures }: Sent, changes: Changes, result: Retry): Changes {
+  const { reason, why, refusedSince, isServerFailure } = result;
+  return {
+    ...changes,
+    // The attempt's own text names the pause.
+    ...(!changes.retryAfter && { lastError: reason }),
+    reason: why,
+    refusedSince,
+    ...(isServerFailure && maxServerFailures !== undefined && { serverFailures: past.serverFailures + 1 }),
+  };
+}
+
+/**
+ * The record keeps an `answer` that fails it again, because builds up to 0.3.0 hand it over as a waiting request.
+ * They have no count of its server failures, and would retry the answer that has reached the limit.
+ */
+function failed({ failure }: RequestRecord, changes: Changes, { reason, why, headers, health }: Fail): Changes {
+  return {
+    ...changes,
+    ...(health === "down" && { answer: { error: reason, isBlocked: true } }),
+    lane: undefined,
+    // `engine/sender` tells by `HttpStatus` that the answer is judged.
+    failure: { HttpStatus: "0", ...failure, ...headers },
+    lastError: reason,
+    reason: why,
+    retryAfter: undefined,
+    refusedSince: undefined,
+    serverFailures: 0,
+  };
 }

@@ -13,7 +13,8 @@ import type { OpenEngine, Row } from "./host.js";
 import { Intake } from "./intake.js";
 import { liveValue } from "./live-value.js";
 import { matchingRequest } from "./match.js";
-import { awaitsEngine, isRelayed, isSelected, type Listed } from "./record.js";
+import { awaitsEngine, isFailed, isRelayed, isSelected, type Listed } from "./record.js";
+import { retry } from "./retry.js";
 import { readFilter, readSettings, type Settings } from "./settings.js";
 
 const FLUSH_TIMEOUT = 10_000;
@@ -82,23 +83,12 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch & { [F
   };
 }
 
-async function retry({ store, loader, early, refresh }: Coordinator, filter: PendingFilter): Promise<number> {
-  let count = 0;
-  if (!loader.engine) {
-    const selected = (await store.list()).filter((record) => isSelected(record, filter));
-    if ((filter.state ?? "retrying") === "retrying")
-      count = selected.filter((record) => record.triedAt && early.canSend(record)).length;
-    if (count > 0) early.endWaits(true);
-    await refresh();
-    if (!selected.some(early.needsEngine)) return count;
-  }
-  return count + (await (await loader.load()).retry(filter));
-}
-
 async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Promise<number> {
   const matching = async (isInPhase: (record: Listed) => boolean): Promise<Listed[]> =>
     (await store.list()).filter((record) => isSelected(record, filter) && isInPhase(record));
-  const removed = (filter.state ?? "ready") === "ready" ? await store.cancel(await matching(awaitsEngine)) : 0;
+  const hasState = (record: Listed): boolean =>
+    filter.state === undefined || filter.state === (isFailed(record) ? "failed" : "ready");
+  const removed = await store.cancel((await matching(awaitsEngine)).filter(hasState));
   try {
     if (!loader.engine && (await matching(isRelayed)).length === 0) return removed;
     return removed + (await (await loader.load()).cancel(filter, removed > 0));

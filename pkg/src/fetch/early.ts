@@ -78,6 +78,8 @@ export class EarlyAttempts {
     const paused = new Set(records.filter((record) => this.#pauseLeft(record) > 0).map(originOf));
     const firstOfLane = new Map<string | undefined, Listed>();
     for (const record of records) if (!firstOfLane.has(record.lane)) firstOfLane.set(record.lane, record);
+    // While a request was failed, a later one of its lane may have begun.
+    for (const { lane } of records.filter(isLeased)) if (firstOfLane.get(lane)?.failure) firstOfLane.delete(lane);
     const free = [...firstOfLane.values()].filter(
       (record) => isSendable(record) && !this.#running.has(record.id) && !paused.has(originOf(record)),
     );
@@ -140,7 +142,15 @@ export class EarlyAttempts {
     };
     const { url, method, headers } = stored;
     const request = new Request(url, { method, headers });
-    const outgoing: Outgoing = { id: seen.id, request, init: {}, settings: { ...settings, checkUser }, left, abort };
+    const outgoing: Outgoing = {
+      id: seen.id,
+      request,
+      init: {},
+      settings: { ...settings, checkUser },
+      left,
+      abort,
+      retryKey: past.failure?.["HttpRetryKey"],
+    };
     const attempted = await attempt(outgoing, stored, () => !left.aborted && isLive(lease, began), past);
     const leased = { ...past, lease, tries };
     const conclusion = await conclude(settings, leased, attempted, past.mayBeApplied);

@@ -36,7 +36,7 @@ export interface RequestRecord {
   /** `request` lacks its body. */
   isLarge: boolean;
   lease?: Lease | undefined;
-  /** How many early attempts have begun. A tab compares it to learn whether another has taken a lease since. */
+  /** How many early attempts have begun, and how often `retry` has ended a failure. A tab compares it to learn whether another has taken a lease since. */
   tries?: number;
   /** When the lease of the last attempt began. */
   triedAt?: number;
@@ -46,12 +46,15 @@ export interface RequestRecord {
   isDone?: boolean;
   mayBeApplied: boolean;
   lastError: string | null;
-  /** The kind of `lastError`. Older records have none, so read it with `reasonField`. */
+  /** The kind of `lastError`. Builds up to 0.3.0 stored none. */
   reason?: Reason | undefined;
   /** The headers `Retry-After` and `Date` of the last answer, and when it came. */
   retryAfter?: { value: string; date: string; at: number } | undefined;
+  /** As in `Past`, of the attempts without the engine. The engine adds `serverFailures` to its own count. */
+  refusedSince?: number | undefined;
+  serverFailures?: number;
   /** The message's headers when it last failed for good. They stay after a retry. */
-  failure?: Record<string, string>;
+  failure?: Record<string, string> | undefined;
 }
 
 export type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
@@ -94,6 +97,17 @@ export const isSelected = ({ id, key }: RequestRecord, filter: PendingFilter): b
   id === (filter.messageId ?? id) && key === (filter.key ?? key);
 
 export const isFailed = ({ lane }: RequestRecord): boolean => lane === undefined;
+
+/** The changes to the record of a failed request that is sent again. */
+export const retried = ({ key, failure, answer }: RequestRecord): Partial<RequestRecord> => ({
+  lane: laneOf(key),
+  lastError: null,
+  reason: undefined,
+  // There may have been no room to store the end of its attempt.
+  lease: undefined,
+  failure,
+  answer,
+});
 
 export const isCallerWaiting = ({ lease }: RequestRecord): boolean =>
   lease !== undefined && Date.now() < lease.queuedAt;

@@ -128,19 +128,28 @@ export class RequestStore {
   /** Begins an early attempt, unless the request has changed or is not first in its lane. Returns its record from before. */
   async claim(seen: RequestRecord, changes: Partial<RequestRecord>): Promise<RequestRecord | undefined> {
     const [before] = await this.edit("strict", [seen], async ({ record, stage }, { requests }) => {
-      const first = await resultOf(requests.index("lane").getKey(seen.lane as string));
-      const isFree = first === record.order && stage === "queued" && !record.answer;
+      const isFree = stage === "queued" && !record.answer && (await this.#hasTurn(record, requests));
       return isFree && requests.put({ ...record, ...changes });
     });
     return before;
   }
 
+  async #hasTurn({ id, lane, failure }: RequestRecord, requests: IDBObjectStore): Promise<boolean> {
+    // Later requests have not waited for one that had failed, so any of them may be under way.
+    const stored = await resultOf<RequestRecord[]>(requests.index("lane").getAll(lane, failure ? undefined : 1));
+    const [first, ...later] = stored.map((record) => this.cache.withUnstored(record));
+    // A failure for which there was no room has to leave the index.
+    if (first && isFailed(first)) requests.put(first);
+    return first?.id === id && later.every((record) => this.leases.hasEnded(record));
+  }
+
   /** Stores what an attempt has shown. Returns false if the request is gone, or has had a newer lease. */
   update(leased: RequestRecord, changes: Partial<RequestRecord>): Promise<boolean> {
     return this.edit("strict", [leased], ({ record, stage }, stores) => {
-      if (!changes.isDone || stage !== "queued")
-        return isFailed(record) || stores.requests.put({ ...record, ...changes });
-      return finish(stores, { ...record, ...changes });
+      const updated = { ...record, ...changes };
+      if (stage === "queued") return changes.isDone ? finish(stores, updated) : stores.requests.put(updated);
+      // From the offer on, only the engine fails a request.
+      return isFailed(record) || stores.requests.put({ ...updated, lane: record.lane, failure: record.failure });
     }).then(
       ({ length }) => length > 0,
       (): boolean => {

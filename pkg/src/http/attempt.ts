@@ -1,35 +1,27 @@
 // One attempt to send one message, for `replay` and for the plain transport.
 import type { Reason } from "../types/pending.js";
-import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Retry } from "../util/attempts.js";
+import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { DECISION } from "../util/forms-hook.js";
-import { failureKind, thrownReason } from "../util/reasons.js";
-import { copyOf, drain, isForbidden, named, pauseOf, readRefusal, retryAfter, type Arrived } from "./answer.js";
+import { thrownReason } from "../util/reasons.js";
+import { copyOf, drain, named, pauseOf, retryAfter, type Arrived } from "./answer.js";
 import { Blocked, type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
 import { fetchWithin, limited, textOf, TimedOut, tookLonger, uploadOf } from "./call.js";
+import { blocked, conclude, hasServerFailed, lastUnanswered, type Policy, statusOf } from "./conclusion.js";
 import { neverLeft } from "./send.js";
 import type { RequestSettings } from "./settings.js";
 import { type EarlierAnswer, restore } from "./stored-answer.js";
 import { targetOf, type Call } from "./target.js";
 import { inTurn, mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
-import {
-  askedBy,
-  decide,
-  decideForeign,
-  effectOf,
-  headerRedirectOf,
-  redirectNote,
-  type Asked,
-  type Decision,
-} from "./verdict.js";
+import { askedBy, decide, decideForeign, effectOf, headerRedirectOf, type Asked, type Decision } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
 
 /** An upload that is about to get the link to itself waits so many milliseconds, however long its back-off has become. */
 const RETRY_ALONE = 1_000;
 
 /** One message, and what differs between `replay` and the transport. */
-export interface Job<T> {
+export interface Job<T> extends Policy {
   readonly messageId: string;
   readonly call: Call;
   /** A stored answer, which is judged instead of sending the request. */
@@ -40,11 +32,10 @@ export interface Job<T> {
   /** The request was made with the mode "no-cors". */
   readonly wantsNoAnswer?: boolean;
   readonly lastReason?: Reason | undefined;
-  readonly maxServerFailures?: number | undefined;
+  /** The server failures that the broker's history lacks. */
+  readonly earlierFailures?: number | undefined;
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
   readonly read: (arrived: Arrived, orElse: (value: T) => void, asked: Asked) => Promise<T>;
-  /** The headers that decide its idempotency key if it fails and is sent again. */
-  readonly keyHeaders: (keepsKey: boolean, mayBeApplied: boolean) => FailureHeaders;
   /** Asked when a connection is free: whether it is too late to begin. */
   readonly isLate?: () => boolean;
 }
@@ -65,7 +56,11 @@ export async function attempt<T>(
     job.isLate?.()
       ? undefined
       : context.run(job.messageId, upload.origin, async (past) => {
-          const known = job.wasAttempted ? { ...past, mayBeApplied: true } : past;
+          const known = {
+            ...past,
+            mayBeApplied: past.mayBeApplied || job.wasAttempted,
+            serverFailures: past.serverFailures + (job.earlierFailures ?? 0),
+          };
           const result = await send({ ...job, upload, past: known, context }, settings, signal);
           if (result.kind !== "done") job.earlier?.discard();
           return result;
@@ -119,12 +114,13 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
       const decision = own ?? (await decide(arrived, asked));
       if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
       const value = await turn.read(arrived, orElse, decision.isFinal ? { ...asked, hasKey: false } : asked);
-      drain(arrived);
       return done(value);
     };
-    return ask(turn, arrived, asked).then(conclusion, (error: unknown) =>
+    const result = await ask(turn, arrived, asked).then(conclusion, (error: unknown) =>
       concludeThrown(turn, arrived, asked, error, wasOffline),
     );
+    if (result.kind !== "fail") drain(arrived);
+    return result;
   };
   const { call, earlier, upload, lastReason } = turn;
   const exchange: Exchange<AttemptResult<T>> = (form, check) => {
@@ -143,26 +139,11 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   } catch (cause) {
     signal.throwIfAborted();
     if (unread !== undefined) return unread;
-    if (cause instanceof Blocked)
-      return {
-        kind: "fail",
-        reason: cause.message,
-        why: { kind: "unsure" },
-        headers: { HttpStatus: "0", ...turn.keyHeaders(true, true) },
-        effect,
-        health: "up",
-      };
+    if (cause instanceof Blocked) return blocked(turn, cause.message);
     const evidence = { effect: neverLeft(cause, wasOffline) ? "unsent" : effect, health: "down" } as const;
     const isServerFailure = !leaving?.signal.aborted && hasServerFailed(response, wasOffline);
-    const note = isServerFailure ? givingUp(turn) : undefined;
-    if (note !== undefined)
-      return {
-        kind: "fail",
-        reason: sentences(textOf(cause), note),
-        why: { kind: "unsure" },
-        headers: turn.keyHeaders(true, true),
-        ...evidence,
-      };
+    const failure = isServerFailure && lastUnanswered(turn, textOf(cause));
+    if (failure) return { ...failure, ...evidence };
     const firm = response && retryAfter(response.headers);
     const after =
       firm ?? (cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause));
@@ -184,63 +165,6 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
 }
 
 const done = <T>(value: T): AttemptResult<T> => ({ kind: "done", value, effect: "possible", health: "up" });
-
-async function conclude<T>(
-  turn: Turn<T>,
-  arrived: Arrived,
-  asked: Asked,
-  decision: Exclude<Decision, { verdict: "done" }>,
-  wasOffline: boolean,
-): Promise<AttemptResult<T>> {
-  const { status, headers } = arrived.response;
-  const effect = decision.isUnapplied ? "refused" : effectOf(arrived, asked, decision.verdict === "retry");
-  const fail = async (
-    health: Evidence["health"],
-    { kind, description, note, body: reasons }: Partial<Extract<Decision, { verdict: "fail" }>>,
-  ): Promise<AttemptResult<T>> => {
-    const { description: quoted, body, isPage } = await readRefusal(arrived);
-    const reason = description ?? sentences(quoted, redirectNote(arrived, asked), note);
-    const mayBeApplied = turn.past.mayBeApplied || effect === "possible";
-    // A 409 may answer a repeat that the browser has made by itself.
-    const isInDoubt = !mayBeApplied && (status === 409 || asked.mayHideRedirect);
-    const keyHeaders = {
-      ...turn.keyHeaders(mayBeApplied || isInDoubt, mayBeApplied),
-      ...(isInDoubt && { HttpKeepKey: "true" }),
-    };
-    return {
-      kind: "fail",
-      reason,
-      why: {
-        kind: kind ?? failureKind(status, asked.isRedirected),
-        ...statusOf(arrived.response),
-        ...(isPage && reasons === undefined && { isPage }),
-      },
-      effect,
-      health,
-      headers: { HttpStatus: String(status), HttpBody: reasons ?? body, ...keyHeaders },
-    };
-  };
-  if (decision.verdict === "fail") return fail("up", decision);
-  const isServerFailure = hasServerFailed(arrived.response, wasOffline);
-  const note = isServerFailure ? givingUp(turn) : undefined;
-  if (note !== undefined) return fail("down", { note });
-  drain(arrived);
-  const after = retryAfter(headers);
-  const now = turn.context.now();
-  return {
-    kind: "retry",
-    reason: sentences(decision.reason, decision.isUnapplied ? undefined : redirectNote(arrived, asked)),
-    why: { kind: decision.kind ?? "answered", ...statusOf(arrived.response) },
-    after,
-    effect,
-    isServerFailure,
-    // These answers are about one request, and each has to be tried to reach the end of its hour.
-    health: pauseOf(arrived) !== undefined || isForbidden(status) || status === 409 || status === 423 ? "up" : "down",
-    isFirm: after !== undefined,
-    // A refusal that began in the future begins now: the clock was set back.
-    refusedSince: decision.isRefusal ? Math.min(turn.past.refusedSince ?? now, now) : undefined,
-  };
-}
 
 /** `onResponse` has thrown. That means a retry, but the answer's waits and limits still hold. */
 async function concludeThrown<T>(
@@ -266,33 +190,6 @@ async function concludeThrown<T>(
     why: { ...result.why, kind: "thrown" },
     isDeferral: !result.isFirm && !result.isServerFailure,
   };
-}
-
-/** An opaque response has the status 0, which says nothing. */
-const statusOf = (response: Response | undefined): Pick<Reason, "status"> =>
-  response?.status ? { status: response.status } : {};
-
-/** Whether an answer, or the lack of one, counts toward `maxServerFailures`. */
-function hasServerFailed(response: Response | undefined, wasOffline: boolean): boolean {
-  return (
-    !wasOffline &&
-    !isOffline() &&
-    (response === undefined || (response.status >= 500 && !response.headers.has("retry-after")))
-  );
-}
-
-/** What to say if one more server failure reaches the limit. */
-function givingUp<T>({ past, maxServerFailures = Infinity }: Turn<T>): string | undefined {
-  return past.serverFailures + 1 >= maxServerFailures
-    ? `The request has reached \`maxServerFailures\` (${maxServerFailures}), and may have been applied.`
-    : undefined;
-}
-
-function sentences(first: string, ...more: (string | undefined)[]): string {
-  return more.reduce<string>(
-    (text, next) => (next === undefined ? text : `${text}${/[.!?]$/.test(text) ? "" : "."} ${next}`),
-    first,
-  );
 }
 
 /** The application's verdict, if it gives one. It gets a copy, so that the body can still be read here. */

@@ -1,4 +1,6 @@
 // The Idempotency-Key header.
+import type { FailureHeaders } from "../util/attempts.js";
+import { uuid } from "../util/uuid.js";
 import type { RequestSettings } from "./settings.js";
 
 export const KEY_HEADER = "idempotency-key";
@@ -14,10 +16,6 @@ export function setKey(headers: Headers, key: string, { idempotencyKey }: Reques
   headers.set(KEY_HEADER, value);
 }
 
-/** A random UUID. `crypto.randomUUID` is missing on plain http. */
-export function newKey(): string {
-  const digit = (mask: number): number => (crypto.getRandomValues(new Uint8Array(1))[0] as number) & mask;
-  return "xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx".replace(/[xy]/g, (place) =>
-    (place === "x" ? digit(15) : 8 + digit(3)).toString(16),
-  );
-}
+/** Servers answer a known key with the response that they saved for it. `earlier`: the headers of earlier failures. */
+export const keyForRetry = (keepsKey: boolean, earlier: FailureHeaders = {}): FailureHeaders =>
+  keepsKey || earlier.HttpKeepKey ? {} : { HttpRetryKey: uuid() };

@@ -5,7 +5,8 @@ import { readUpTo, text, type Arrived } from "./answer.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, tookLonger } from "./call.js";
 import { forCapacitor } from "./capacitor-limits.js";
-import { KEY_HEADER, newKey, setKey } from "./key.js";
+import { KEY_HEADER, setKey } from "./key.js";
+import { uuid } from "../util/uuid.js";
 import { toHeaders } from "./settings.js";
 import type { Call } from "./target.js";
 import { parseJson } from "../util/parse-json.js";
@@ -97,7 +98,7 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
 /** A message that comes back from the error queue has a new sequence number, and with it a new default key and no history. */
 function keyHeaders(envelope: MessageEnvelope, keepsKey: boolean, mayBeApplied: boolean): FailureHeaders {
   if (keepsKey || envelope.headers["HttpKeepKey"]) return { HttpRetryKey: keyOf(envelope), ...(mayBeApplied && { HttpAttempted: "true" }) };
-  return envelope.headers["HttpRetryKey"] === undefined ? {} : { HttpRetryKey: newKey() };
+  return envelope.headers["HttpRetryKey"] === undefined ? {} : { HttpRetryKey: uuid() };
 }
 
 function resultOf(outcome: AttemptResult<Reply>, { onRefused }: TransportSettings): SendResult {

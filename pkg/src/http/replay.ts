@@ -4,19 +4,18 @@ import { describe } from "../util/check.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { copyOf } from "./answer.js";
-import { attempt, deferral, standaloneContext } from "./attempt.js";
+import { attempt, deferral, standaloneContext, type Job } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
 import { addHeaders, initOf } from "./send.js";
 import { forCapacitor } from "./capacitor-limits.js";
 import { hintAtForms } from "./form-hint.js";
-import { KEY_HEADER, newKey, setKey } from "./key.js";
+import { keyForRetry } from "./key.js";
 import { replayOptions } from "./options.js";
 import { headersToSend, type ReplaySettings } from "./settings.js";
 import { requestFor } from "./request-for.js";
 import { trackHeaders } from "./request-headers.js";
 import { callInstead } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
-import type { EarlierAnswer } from "./stored-answer.js";
 import { fromStoredRequest, sendable } from "./stored-request.js";
 import type { Call } from "./target.js";
 import { fitsXhr } from "./xhr.js";
@@ -45,8 +44,11 @@ export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   return replayWith(() => settings);
 }
 
+/** What attempts without the engine have left. @internal */
+type Early = Pick<Job<Kept>, "earlier" | "earlierFailures">;
+
 /** Runs before each attempt. If it rejects, the message waits. If it gives an answer, that is judged and nothing is sent. @internal */
-export type BeforeAttempt = (message: Message<StoredRequest>) => Promise<EarlierAnswer | undefined>;
+export type BeforeAttempt = (message: Message<StoredRequest>) => Promise<Early>;
 
 /** `replay`, with settings that may change. @internal */
 export function replayWith(settingsNow: () => ReplaySettings, before?: BeforeAttempt): Handler<StoredRequest> {
@@ -93,7 +95,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   const destination = destinationOf(message);
   const unsent = { effect: "unsent", health: "unknown" } as const;
   let call: Call | "done";
-  let answered: EarlierAnswer | undefined;
+  let early: Early | undefined;
   let isInRequest = false;
   const request: typeof settings.request = settings.request && ((...given) => {
     isInRequest = true;
@@ -105,8 +107,8 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     // What `onResponse` did on the earlier transaction was rolled back.
     if (earlier?.kind === "done" && earlier.value?.copy !== undefined) await onResponse?.(earlier.value.copy.clone(), message, tx);
     if (earlier !== undefined) return earlier;
-    answered = before && await before(message);
-    call = answered ? { input: message.body.url, init: { ...initOf(message.body), body: null } } : await callFor({ ...settings, request }, message, tx);
+    early = before && await before(message);
+    call = early?.earlier ? { input: message.body.url, init: { ...initOf(message.body), body: null } } : await callFor({ ...settings, request }, message, tx);
     if (call !== "done") call = await forCapacitor(call, settings);
   } catch (cause) {
     tx.signal.throwIfAborted();
@@ -119,7 +121,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   if (settings.progress && !settings.isFetchGiven && fitsXhr(call.init)) call = { ...call, onProgress: (progress) => tx.progress(progress) };
   return await attempt<Kept>({
     messageId, call, maxServerFailures,
-    earlier: answered,
+    ...early,
     wasAttempted: wasAttempted(message.headers),
     lastReason: message.reason,
     wantsNoAnswer: message.body.mode === "no-cors",
@@ -134,8 +136,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
       if (!onResponse && typeof result.body === "string") void hintAtForms(message.body, result.body);
       return { copy, result };
     },
-    // Servers answer a known key with the response that they saved for it.
-    keyHeaders: (keepsKey) => (keepsKey || message.headers["HttpKeepKey"] ? {} : { HttpRetryKey: newKey() }),
+    keyHeaders: (keepsKey) => keyForRetry(keepsKey, message.headers),
   }, settings, context, tx.signal) as AttemptResult<Kept>;
 }
 
@@ -154,10 +155,7 @@ async function make(settings: ReplaySettings, message: Message<StoredRequest>, t
   const { url, init } = fromStoredRequest(message.body);
   if (init.body) init.body = await sendable(init.body);
   const given = await headersToSend(settings, url, init);
-  const own = given.get(KEY_HEADER) ?? init.headers.get(KEY_HEADER);
-  const retryKey = message.headers["HttpRetryKey"];
-  addHeaders(init, given, settings, retryKey ?? message.messageId);
-  if (own !== null && retryKey !== undefined) setKey(init.headers, own.startsWith("\"") && settings.idempotencyKey === undefined ? `"${retryKey}"` : retryKey, settings);
+  addHeaders(init, given, settings, message.messageId, message.headers["HttpRetryKey"]);
   if (settings.request === undefined) return { input: url, init };
 
   const request = requestFor(url, { ...init, signal });

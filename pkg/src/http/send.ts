@@ -24,11 +24,21 @@ export function initOf(stored: StoredRequest): Init {
   };
 }
 
-/** Adds what the option `headers` has given, and the idempotency key. The request's own key stays. */
-export function addHeaders({ headers, mode }: Init, given: Headers, settings: RequestSettings, key: string): void {
+/** Adds what the option `headers` has given, and the idempotency key. The request's own key stays, unless there is a `retryKey`. */
+export function addHeaders(
+  { headers, mode }: Init,
+  given: Headers,
+  settings: RequestSettings,
+  id: string,
+  retryKey?: string,
+): void {
   for (const [name, value] of given) headers.set(name, value);
+  const own = headers.get(KEY_HEADER);
   // With "no-cors", the browser would drop it.
-  if (mode !== "no-cors" && !headers.has(KEY_HEADER)) setKey(headers, key, settings);
+  if (own === null && mode !== "no-cors") setKey(headers, retryKey ?? id, settings);
+  if (own === null || retryKey === undefined) return;
+  const isQuoted = own.startsWith('"') && settings.idempotencyKey === undefined;
+  setKey(headers, isQuoted ? `"${retryKey}"` : retryKey, settings);
 }
 
 /** Sends a request, and resolves when the head of its response is there. */

@@ -14,6 +14,7 @@ export interface StoredResponse {
   asked: Asked;
 }
 
+/** `isBlocked`: the error fails the request for good. */
 export type StoredAnswer = StoredResponse | { error: string; isBlocked?: boolean };
 
 export interface EarlierAnswer {

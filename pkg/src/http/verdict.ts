@@ -146,10 +146,6 @@ export function headerRedirectOf(
   return safely(() => new URL(place, url || sentTo).href) ?? place;
 }
 
-/** Whether the table says "done", without the words for its other verdicts. Leaves the response's body unread. */
-export const isDone = async (response: Response, asked: Asked): Promise<boolean> =>
-  !asked.rejection && !isQueued(response) && isSuccess(response, asked) && !(await doubtAbout(response, asked));
-
 const isSuccess = ({ ok, type, status }: Response, asked: Asked): boolean =>
   ok ||
   (type === "opaque" && asked.wantsNoAnswer) ||

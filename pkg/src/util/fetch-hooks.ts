@@ -1,6 +1,6 @@
 // How `pocket-broker/fetch` reaches a broker, and how `handleSync` reaches that entry: by symbols, because they are bundled apart.
 import type { ReplayResult } from "../types/http.js";
-import type { PendingMessage } from "../types/pending.js";
+import type { PendingMessage, Reason } from "../types/pending.js";
 import type { Staged } from "./staged.js";
 
 /** The database of `createOfflineFetch`. */
@@ -26,11 +26,18 @@ export interface EarlyOutcome {
   mayBeApplied?: boolean;
 }
 
+/** A request for the broker. With `failure`, it has failed for good, and goes to the error queue. */
+export interface Offer {
+  key: number;
+  staged: Staged;
+  failure?: { message: string; reason: Reason };
+}
+
 /** What the entry needs of a broker beyond its public API. */
 export interface FetchHook {
   lastBatch(): Promise<LastBatch>;
   /** Enqueues the entries, unless another batch has come since `revision`. Resolves with the last batch in both cases. */
-  relay(revision: number, entries: { key: number; staged: Staged }[]): Promise<LastBatch>;
+  relay(revision: number, entries: Offer[]): Promise<LastBatch>;
   /** Stores a `Retry-After` pause, which ends at `until` in epoch milliseconds. */
   pause(queue: string, origin: string, until: number): Promise<void>;
   recordOutcome(queue: string, outcome: EarlyOutcome): Promise<void>;

@@ -58,7 +58,7 @@ none<Passed<Recoverability, Rust.RawRecoverability>>();
 none<Passed<Omit<DelayedDeliverySettings, "store">, Rust.DelayedSettings>>();
 none<Passed<Pick<OpenOptions, "durability" | "storage" | "lockTimeout">, Omit<Rust.Settings, "delayed">>>();
 none<Passed<FailureHeaders, Rust.FailureHeaders>>();
-none<Passed<Pick<BrokerError, "message" | "code">, Rust.Problem>>();
+none<Passed<Pick<BrokerError, "name" | "message" | "code">, Rust.Problem>>();
 none<Passed<Raw.RawSendResult, Rust.RawSendResult>>();
 none<Passed<Raw.RawGivenEnvelope, Rust.RawGivenEnvelope & Partial<Omit<Rust.RawBody, "size">>>>();
 none<Passed<Omit<Extract<Raw.RawFetched, { problem: string }>, keyof Rust.RawBody>, Rust.RawFetched>>();

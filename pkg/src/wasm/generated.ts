@@ -57,7 +57,7 @@ export type Precedents = { applied: number[]; serverFailures: number; hasTimedOu
   attemptsLeft: number | null; outages: string[] };
 export type PriorityRule = { contract?: string | undefined; localService?: string | undefined;
   remoteService?: string | undefined; level: number };
-export type Problem = { message: string; code?: string | undefined };
+export type Problem = { name: string; message: string; code?: string | undefined };
 export type QueueInfo = { name: string; isReceiveEnabled: boolean; isEnqueueEnabled: boolean;
   isRetentionEnabled: boolean; isPoisonMessageHandlingEnabled: boolean; isActivationEnabled: boolean; ready: number;
   retained: number; consecutiveRollbacks: number };
@@ -129,7 +129,8 @@ export type RawSendResult = { status: SendStatus; upTo?: number | undefined; fro
   description?: string; ends?: boolean; headers?: FailureHeaders | undefined };
 export type RawStats = Counts & { openConversations: unknown; transmissionQueued: number; delayed: number;
   failed: number; breakers: [string, string, string]; oldestReady: number | null; oldestTransmission: number | null };
-export type RawTarget = { queue: string; step?: Step | undefined; problem?: Problem | undefined };
+export type RawTarget = { queue: string; step?: Step | undefined; problem?: Problem | undefined;
+  reason?: Reason | undefined };
 export type RawTransmissionRow = { conversationHandle: string; toService: string; toBroker: string | null;
   fromService: string; contract: string; enqueueTime: number; messageSequenceNumber: number; messageType: string;
   isConversationError: boolean; isEndOfDialog: boolean; priority: number; attempts: number; nextAttempt: number | null;

@@ -66,6 +66,7 @@ export interface RawDelayedStore {
 export type RawEnqueue = Rust.RawEnqueue & Rust.RawWhen;
 /** Where a staged record goes. With a `problem` it goes to the error queue instead. */
 export type RawTarget = RawEnqueue & Narrow<Rust.RawTarget, { problem: BrokerError }>;
+export type RawFailedTarget = RawEnqueue & Rust.RawTarget;
 /** The checkpoint of a relay's source, with a key and 16 bytes of `ids` per receipt. `full` names queues; it is null if the batch was stale. */
 export type RawRelayed = Narrow<Rust.RawRelayed, { ids: Uint8Array; placeholders: [messageId: string, queue: string, isGone: boolean][] }>;
 /** `after`: milliseconds, of what is put off. */
@@ -257,7 +258,7 @@ export interface RawBroker extends RawVerbs {
   cancelRunning(queue: string, filter: RawPendingFilter): Promise<number>;
   /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */
   relay(
-    source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | undefined)[],
+    source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | RawFailedTarget | undefined)[],
     bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: (Headers | undefined)[] | undefined,
   ): Promise<RawRelayed>;
   setStagingClock(now: () => number): void;

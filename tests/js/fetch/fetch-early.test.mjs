@@ -64,24 +64,12 @@ check("an outage costs four attempts at a time, and each key gets its turn", asy
   }
 });
 
-check("an answer that is not done holds its key for the engine, and so do the callbacks", async (h, f) => {
-  for (const [options, answer, expected] of [
-    [{}, [422], "aa"],
-    [{}, [500], "aa"],
-    [{}, [200, { "HX-Redirect": "/login" }], "aa"],
-    [{}, [200, { "Content-Type": "text/html" }, "<p>Log in to the Wi-Fi"], "aa"],
-    [{}, [200, { "Content-Type": "text/html" }, "OK"], "aab"],
-    [{ maxServerFailures: 1 }, [503], "aa"],
-    [{ request() {} }, [201], "a"],
-    [{ onResponse() {} }, [201], "a"],
-  ]) {
-    const [sent, [status, headers, text]] = [[], answer];
-    const fetch = async (_, { body }) =>
-      new Response(text, sent.push(body) > 1 ? { status, headers } : { status: 503 });
-    const { offline, post } = f.open({ ...f.NO_ENGINE, ...options, fetch });
-    await Promise.all(["a", "b"].map((body) => post(body, { headers: { Accept: "application/json" } })));
-    await offline.flush();
-    h.equal([await offline.flush(), sent.join("")], [expected === "aab" ? 0 : 2, expected]);
+check("with `request` or `onResponse`, a queued request waits for the engine", async (h, f) => {
+  for (const options of [{ request() {} }, { onResponse() {} }]) {
+    const { offline, direct, post, requests } = f.open({ ...f.NO_ENGINE, ...options });
+    await direct("a", 503);
+    await post("b");
+    h.equal([await offline.flush(), requests.length], [2, 1]);
   }
 });
 
@@ -100,7 +88,7 @@ check("`timeout` follows a larger `wait`, unless it is given", async (h, f) => {
   }
 });
 
-check("another page judges the stored answers to late and early attempts, and repeats none", async (h, f) => {
+check("another page gets the outcomes of late and early attempts, and repeats none", async (h, f) => {
   const first = f.open({ ...f.NO_ENGINE, wait: 0, key: () => "note" });
   const ids = [];
   for (const body of "abc") ids.push(f.idOf(await first.post(body)));
@@ -109,6 +97,9 @@ check("another page judges the stored answers to late and early attempts, and re
   await first.offline.close();
 
   const { offline, requests, shows } = f.open({ name: first.name });
+  await shows(() => true);
+  await offline.broker();
+  await offline.flush();
   const [row] = await shows(([{ state }]) => state === "failed");
   const outcomes = await (await offline.broker()).outcomes("requests", { key: "note" }).toArray();
   h.equal(

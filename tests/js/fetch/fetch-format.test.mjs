@@ -174,8 +174,51 @@ withPages(
         h.equal(await (await form.formData()).get("photo").text(), "pixels");
         const [failed] = await shows((rows) => rows.length === 1);
         h.equal([failed.state, failed.headers.HttpBody], ["failed", "422 to failed"]);
+        h.equal(failed.reason, { kind: "refused", status: 422 });
         h.equal((await (await offline.broker()).outcome("requests", done)).result.body, "201 to done");
       }),
       await fixtureOf(page, "fetch-1-released"),
+    ),
+);
+
+const saveJudged = withFetch(async (_, f, pb) => {
+  const { dump } = await import("/fixtures/database.mjs");
+  const { offline, direct, next, shows } = f.open({ name: "saved", ...f.NO_ENGINE, maxServerFailures: 1 });
+  let messageId;
+  for (const [body, status] of [
+    ["refused", 422],
+    ["given up", 500],
+    ["retried", 422],
+  ]) {
+    messageId = f.idOf(await direct(body, 429));
+    (await next()).answer(status);
+    await shows((rows) => rows.every(({ state }) => state === "failed"));
+  }
+  await offline.retry({ messageId });
+  const { key } = await next();
+  await offline.close();
+  return JSON.stringify(await pb.encodeBody([await dump("pocket-broker:fetch:saved"), key]));
+});
+
+withPages(
+  "requests that have failed without the engine stay failed, and a retried one keeps its new key",
+  1,
+  async ([page]) =>
+    page.run(
+      withFetch(async (h, f, pb, saved) => {
+        const { restore } = await import("/fixtures/database.mjs");
+        const [entry, key] = await pb.decodeBody(JSON.parse(saved));
+        await restore(entry, "pocket-broker:fetch:saved");
+        const sent = [];
+        const fetch = async (_, { body, headers }) => new Response(sent.push([body, headers.get("Idempotency-Key")]));
+        const { offline, shows } = f.open({ name: "saved", fetch });
+        await shows(() => true);
+        const broker = await offline.broker();
+        h.equal(
+          [await offline.flush({ timeout: Infinity }), await broker.count("error"), sent],
+          [2, 2, [["retried", key]]],
+        );
+      }),
+      await fixtureOf(page, "fetch-3-judged", saveJudged),
     ),
 );

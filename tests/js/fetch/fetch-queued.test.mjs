@@ -278,7 +278,8 @@ withPages(
     const names = await page.step(
       withFetch(async (_, f) => {
         const apps = [f.open(), f.open()];
-        for (const [index, { direct, next, shows }] of apps.entries()) {
+        for (const [index, { offline, direct, next, shows }] of apps.entries()) {
+          await offline.broker();
           await direct("a".repeat([9_000, 70_000][index]));
           (await next()).answer(422);
           await shows(([row]) => row.state === "failed");

@@ -7,8 +7,9 @@ import { type Placeholder, STAGED } from "../../client/placeholders.js";
 import { queueCheck } from "../../client/validation.js";
 import { keyText, text } from "../../util/check.js";
 import { BrokerError, fromRaw, isBrokerError, safely } from "../../util/errors.js";
+import type { Offer } from "../../util/fetch-hooks.js";
 import type { Staged } from "../../util/staged.js";
-import type { Headers, RawDependency, RawRelayed, RawTarget } from "../../wasm/raw.js";
+import type { Headers, RawDependency, RawFailedTarget, RawRelayed, RawTarget } from "../../wasm/raw.js";
 import { LOST } from "./lost.js";
 import type { Entry, Receipts, Source } from "./source.js";
 
@@ -18,7 +19,7 @@ export interface Checkpoint extends Receipts, Pick<RawRelayed, "revision" | "pla
 export const NO_CHECKPOINT: Checkpoint = { revision: 0, keys: [], ids: new Uint8Array(), placeholders: [] };
 
 /** A record, and what to do with it other than the usual. `Step` in src/verbs/relay.rs explains that. */
-export interface Task extends Entry {
+export interface Task extends Entry, Pick<Offer, "failure"> {
   step?: "fill" | "drop";
   placeholder?: Placeholder;
   problem?: BrokerError;
@@ -34,7 +35,7 @@ export interface Relayed {
 /** The queues whose records stay staged, each with its error unless it is only full or waits for another of them. */
 export type Blocked = Map<string, BrokerError | undefined>;
 
-interface Item extends Entry {
+interface Item extends Entry, Pick<Offer, "failure"> {
   target: RawTarget;
   headers?: Headers | undefined;
   body: Body;
@@ -133,6 +134,7 @@ function itemOf(core: Core, task: Task, check: ((body: unknown) => void) | undef
   if (placeholder === undefined) {
     const item = messageOf(core, task, check);
     if (step !== undefined) item.target.step = step;
+    if (task.failure !== undefined) item.failure = task.failure;
     return item;
   }
   const item = messageOf({ ...core, codec: undefined, storesBlobs: true }, task, check);
@@ -213,9 +215,15 @@ function commit(
   const isBare = (item: Item | undefined, queue: string): boolean =>
     item?.staged.queue === queue && item.staged.options === undefined && item.target.problem === undefined;
   const targets = items.map((item, index) =>
-    isBare(item, item.staged.queue) && isBare(items[index - 1], item.staged.queue) ? undefined : item.target,
+    isBare(item, item.staged.queue) && isBare(items[index - 1], item.staged.queue) ? undefined : targetOf(item),
   );
   const headers = items.some((item) => item.headers !== undefined) ? items.map((item) => item.headers) : undefined;
   const ids = items.map(({ staged }) => staged.messageId).join("");
   return raw.relay(source, revision, ids, numbers, targets, ...columnsOf(items.map(({ body }) => body)), headers);
+}
+
+/** A problem of the record itself comes first, because it rules out a retry. */
+function targetOf({ target, failure }: Item): RawTarget | RawFailedTarget {
+  if (failure === undefined || target.problem !== undefined) return target;
+  return { ...target, problem: { name: "UnrecoverableError", message: failure.message }, reason: failure.reason };
 }

@@ -4,12 +4,12 @@ import { LOST, readFailure } from "../../features/relay/lost.js";
 import type { Broker } from "../../types/broker.js";
 import { coalesced } from "../../util/coalesce.js";
 import { shown } from "../../util/errors.js";
-import type { FetchHook, LastBatch } from "../../util/fetch-hooks.js";
+import type { FetchHook, LastBatch, Offer } from "../../util/fetch-hooks.js";
 import { resultOf } from "../../util/indexed-db.js";
 import type { Staged } from "../../util/staged.js";
 import { queuedMark } from "../database.js";
 import { type Host, QUEUE, type Row } from "../host.js";
-import { isLeased, LARGE_BODY, type Listed, pauseLeft, type RequestRecord, sizeOf } from "../record.js";
+import { isFailed, isLeased, LARGE_BODY, type Listed, pauseLeft, type RequestRecord, sizeOf } from "../record.js";
 import { moveOutcomes } from "./outcomes.js";
 
 const BATCH = 64;
@@ -72,7 +72,7 @@ export class HandOver {
   );
 
   async #relay(revision: number, batch: Listed[]): Promise<void> {
-    const entries: { key: number; staged: Staged }[] = [];
+    const entries: Offer[] = [];
     const offered = await this.#host.store.edit(
       "strict",
       batch,
@@ -84,13 +84,14 @@ export class HandOver {
       const staged = await this.#staged(record);
       if (staged.body === undefined) return;
       await this.#pause(record);
-      entries.push({ key: record.order, staged });
+      entries.push({ key: record.order, staged, ...failureOf(record) });
     }
     await this.#confirm(await this.#hook.relay(revision, entries));
   }
 
   async #staged(record: RequestRecord): Promise<Staged> {
-    const options = { key: record.key, ...(record.mayBeApplied && { headers: { HttpAttempted: "true" } }) };
+    const headers = record.mayBeApplied ? { ...record.failure, HttpAttempted: "true" } : record.failure;
+    const options = { key: record.key, ...(headers && { headers }) };
     const staged = { format: 1, messageId: record.id, stagedAt: Date.now(), queue: QUEUE, options };
     try {
       return { ...staged, body: await this.#host.store.requestOf(record) };
@@ -122,6 +123,11 @@ export class HandOver {
     }
     this.#revision = revision;
   }
+}
+
+function failureOf(record: RequestRecord): Pick<Offer, "failure"> {
+  const { lastError: message, reason } = record;
+  return isFailed(record) && message !== null && reason ? { failure: { message, reason } } : {};
 }
 
 /** The oldest requests that wait for no other. A large one goes alone, so that a lack of room for it holds up only its key. */

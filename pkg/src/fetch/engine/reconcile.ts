@@ -2,7 +2,7 @@
 import { resultOf } from "../../util/indexed-db.js";
 import { recordWith } from "../database.js";
 import type { Row } from "../host.js";
-import { isFailed, isRelayed, laneOf, type Listed, type RequestRecord } from "../record.js";
+import { isFailed, isRelayed, type Listed, type RequestRecord, retried } from "../record.js";
 import type { RequestStore } from "../store.js";
 
 /** `pending` must have been read after `records`: a relayed request that it lacks is then finished. */
@@ -28,13 +28,8 @@ export const failed = ({ headers, lastError, reason, mayBeApplied }: Row): Parti
   lastError,
   reason,
   mayBeApplied,
-});
-
-/** The changes to the record of a failed request that is sent again. */
-export const retried = ({ key }: RequestRecord): Partial<RequestRecord> => ({
-  lane: laneOf(key),
-  lastError: null,
-  reason: undefined,
+  serverFailures: 0,
+  lease: undefined,
 });
 
 /** Changes records by id. The broker has the truth, so a power failure may undo this. */

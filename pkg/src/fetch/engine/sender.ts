@@ -10,9 +10,9 @@ import { SIGNED_OUT } from "../../util/forms-hook.js";
 import { withReason } from "../../util/reasons.js";
 import { POLL } from "../cache.js";
 import type { Host, Row } from "../host.js";
-import { isFailed, isLeased } from "../record.js";
+import { isFailed, isLeased, retried } from "../record.js";
 import type { HandOver } from "./hand-over.js";
-import { change, retried } from "./reconcile.js";
+import { change } from "./reconcile.js";
 
 export function sender(
   host: Host,
@@ -51,17 +51,17 @@ export function sender(
   const beforeAttempt: BeforeAttempt = async ({ messageId: id, headers }) => {
     onAttempt(id);
     const obstacle = await obstacleTo(id).catch((error: unknown) => shown(error).message);
-    if (obstacle !== undefined) throw new RetryLater(POLL, obstacle);
-    const answer = store.cache.get(id)?.answer;
+    if (obstacle !== undefined) throw withReason("waiting", new RetryLater(POLL, obstacle));
+    const { answer, isDone, serverFailures: earlierFailures } = store.cache.get(id) ?? {};
     // The user's retry of a failed request has to reach the server.
-    if (answer === undefined || judged.has(id) || "HttpStatus" in headers) return undefined;
+    if (answer === undefined || judged.has(id) || ("HttpStatus" in headers && !isDone)) return { earlierFailures };
     // `onResponse` may act as the user.
     await checkUser();
     const discard = (): void => {
       judged.add(id);
       change(store, new Map([[id, { answer: undefined, lease: undefined }]])).catch(() => {});
     };
-    return { answer, discard };
+    return { earlier: { answer, discard }, earlierFailures };
   };
 
   return replayWith(() => ({ ...host.settings, checkUser }), beforeAttempt);

@@ -1,0 +1,63 @@
+// `offline.retry`. It waits for the engine only if it selects a request that no early attempt can send.
+import { addHeaders, initOf } from "../http/send.js";
+import type { PendingFilter } from "../types/pending.js";
+import type { Coordinator } from "./coordinator.js";
+import type { Host } from "./host.js";
+import { isFailed, isRelayed, isSelected, type Listed, type RequestRecord, retried } from "./record.js";
+import type { Settings } from "./settings.js";
+
+export async function retry(host: Coordinator, filter: PendingFilter): Promise<number> {
+  const { store, loader, early } = host;
+  const hasState = (record: Listed): boolean =>
+    filter.state === undefined || filter.state === (isFailed(record) ? "failed" : "retrying");
+  const matching = (await store.list()).filter((record) => isSelected(record, filter));
+  const selected = matching.filter(hasState);
+  await resetFailures(host, selected);
+  if (loader.engine) return loader.engine.retry(filter);
+
+  const revived = await revive(host, selected.filter(isFailed));
+  const waiting = selected.filter((record) => record.triedAt && early.canSend(record));
+  if (waiting.length > 0) early.endWaits(true);
+  await host.refresh();
+  const count = revived.size + waiting.length;
+  // Only the engine knows the state of a request that it has.
+  const needsEngine =
+    matching.some(isRelayed) || selected.some((record) => !revived.has(record.id) && early.needsEngine(record));
+  return needsEngine ? count + (await (await loader.load()).retry(filter)) : count;
+}
+
+async function resetFailures({ store }: Host, records: Listed[]): Promise<void> {
+  const counted = records.filter(({ serverFailures }) => serverFailures);
+  if (counted.length === 0) return;
+  await store
+    .edit("relaxed", counted, ({ record }, { requests }) => requests.put({ ...record, serverFailures: 0 }))
+    // The requests are retried all the same, and reach their limit sooner.
+    .catch(() => {});
+}
+
+/** Puts failed requests back into their lanes, unless the engine may have them. Returns their ids. */
+async function revive({ store, settings }: Host, records: Listed[]): Promise<Set<string>> {
+  if (records.length === 0) return new Set();
+  const edited = await store.edit(
+    "strict",
+    records,
+    ({ record, stage }, { requests }) => stage === "queued" && requests.put(asQueued(record, settings)),
+  );
+  return new Set(edited.map(({ id }) => id));
+}
+
+function asQueued(record: RequestRecord, settings: Settings): RequestRecord {
+  const { id, request, failure, tries = 0 } = record;
+  // Builds up to 0.3.0 do not look for the key in `failure`, and must not send the request with another.
+  const init = initOf(request);
+  addHeaders(init, new Headers(), settings, id, failure?.["HttpRetryKey"]);
+  return {
+    ...record,
+    ...retried(record),
+    request: { ...request, headers: Object.fromEntries(init.headers) },
+    answer: undefined,
+    // This refuses the edits of tabs that still see it as failed.
+    tries: tries + 1,
+    triedAt: 0,
+  };
+}
