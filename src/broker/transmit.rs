@@ -91,7 +91,8 @@ impl Broker {
         extract!(result, QueryResult::Transmittable(is_transmittable) => is_transmittable)
     }
 
-    /// Ends the waits of messages that handlers have postponed, except those that a server asked for.
+    /// Ends the waits of messages that handlers have postponed, except those that a server asked for. A message
+    /// whose attempt is running skips the wait that would follow it.
     ///
     /// # Errors
     /// Storage errors.
@@ -128,15 +129,23 @@ impl Broker {
     }
 
     pub(crate) async fn end_waits(&self, which: Resume) -> Result<()> {
+        if let Resume::All { failed_in } = &which {
+            self.core.resume_running(failed_in);
+            if let Some(announce) = self.core.announce_resume.get() {
+                announce();
+            }
+        }
         self.call(Call::Verb(Verb::Resume(which)), None).await.map(drop)
     }
 
     /// Resets the back-off of every failed transmission, so that it is retried at once in whichever context transmits.
+    /// So is one that is running in this context, if it fails.
     ///
     /// # Errors
     /// Storage errors; `Closed`.
     pub async fn reset_backoffs(&self) -> Result<()> {
         self.check_open()?;
+        self.core.transmission.resume_running();
         self.core.reset_backoffs().await
     }
 

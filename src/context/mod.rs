@@ -44,6 +44,8 @@ pub(crate) struct Context {
     pub(crate) stamp_ages: StampAges,
     /// The clock that dates staged records, if that is not the host's. It dates cancels too.
     pub(crate) staging_clock: OnceCell<Box<dyn Fn() -> Instant>>,
+    /// Tells the other contexts of a resume, for the sake of their running attempts.
+    pub(crate) announce_resume: OnceCell<Box<dyn Fn()>>,
     pub(crate) transmission: Transmission,
     /// An unreadable record that a verb skipped. The runtime repairs it after the call.
     pub(crate) passed_over: RefCell<Option<Error>>,
@@ -74,6 +76,7 @@ impl Context {
             dead: DeadEntries::default(),
             stamp_ages: StampAges::default(),
             staging_clock: OnceCell::new(),
+            announce_resume: OnceCell::new(),
             transmission: Transmission::default(),
             passed_over: RefCell::default(),
             catalog: RefCell::new(Rc::new(catalog)),

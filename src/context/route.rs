@@ -23,6 +23,15 @@ pub(crate) fn role_of(name: &str) -> Rc<Election> {
     Rc::new(Election::new(&format!("route:{name}")))
 }
 
+/// Counts the wake-ups of a route. One that comes during a transport call applies to the wait that follows the call.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WakeUps {
+    /// Each ends the back-offs.
+    pub(crate) resumes: Cell<u64>,
+    /// Each offers accepted messages again.
+    pub(crate) offers: Cell<u64>,
+}
+
 /// A route and the state of its transmitter.
 pub(crate) struct Route {
     /// Unique within the context.
@@ -40,6 +49,7 @@ pub(crate) struct Route {
     pub(crate) is_wanted: Cell<bool>,
     /// Wakes the transmitter.
     pub(crate) wake: Notifier,
+    pub(crate) wake_ups: Rc<WakeUps>,
     /// Abandons the transport calls in flight.
     pub(crate) closing: Notifier,
     /// Notified when the transmitter has nothing to do.
@@ -73,6 +83,7 @@ impl Route {
             is_running: Cell::new(false),
             is_wanted: Cell::new(false),
             wake: Notifier::default(),
+            wake_ups: Rc::default(),
             closing: Notifier::default(),
             idle: Notifier::default(),
             sent: Cell::new(0),
@@ -192,6 +203,13 @@ impl Transmission {
     pub(crate) fn notify(&self) {
         for route in &self.routes() {
             route.notify();
+        }
+    }
+
+    /// The calls in flight skip their back-off if they fail.
+    pub(crate) fn resume_running(&self) {
+        for route in &self.routes() {
+            route.wake_ups.resumes.update(|count| count + 1);
         }
     }
 

@@ -18,6 +18,7 @@ use crate::model::{
 use crate::rules::consume::Consume;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
+use crate::rules::resume::MissedResume;
 use crate::rules::run_reader::read_id;
 use crate::rules::{clock_skew, error_queue, outcomes, pauses, replaced};
 use crate::work::{VerbResult, Work, for_all, pass_over};
@@ -44,6 +45,7 @@ pub(crate) struct Recover {
     pub(crate) report: Report,
     pub(crate) reported_at: Instant,
     pub(crate) assessment: Assessment,
+    pub(crate) resume: Rc<MissedResume>,
 }
 
 /// A row, and the id of its message.
@@ -185,6 +187,9 @@ impl Recover {
                 recovered.handle = error_queue::step_aside(work, unread, retry, until)?;
             }
             (None, _) => keep(work, id, retry, until)?,
+        }
+        if next == Next::Delayed && self.resume.catch_up(work, &recovered.handle)? {
+            recovered.retry_at = Some(work.now);
         }
         work.changes.notification.failed.push(Failed {
             message_id: Rc::clone(message_id),

@@ -1,6 +1,7 @@
 //! Ends the waits of conversations whose handlers have postponed a message or failed: when they are due, or early, such
 //! as when the browser comes back online.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Instant};
@@ -41,11 +42,32 @@ impl Resume {
                 (handles.iter().filter_map(|handle| Some(Decoded::parse(handle)?.side)).collect(), &[])
             }
         };
-        let is_meant = |retry: &Retry, queue: &Rc<str>| {
-            !retry.is_firm && !retry.is_on_hold() && (retry.postponed > 0 || failed_in.contains(queue))
-        };
-        end_waits(work, &sides, &is_meant).map(drop)
+        resume(work, &sides, failed_in).map(drop)
     }
+}
+
+/// A [`Resume::All`] that came during an attempt, before there was a wait to end. It holds `failed_in`.
+#[derive(Debug, Default)]
+pub(crate) struct MissedResume(RefCell<Option<Vec<Rc<str>>>>);
+
+impl MissedResume {
+    pub(crate) fn note(&self, failed_in: &[Rc<str>]) {
+        self.0.borrow_mut().get_or_insert_default().extend_from_slice(failed_in);
+    }
+
+    /// Applies it, if there was one, to the wait that the attempt has begun. Returns whether that has ended.
+    pub(crate) fn catch_up(&self, work: &mut Work<'_>, handle: &str) -> VerbResult<bool> {
+        let Some(failed_in) = &*self.0.borrow() else { return Ok(false) };
+        let side = Decoded::parse(handle).map(|decoded| decoded.side);
+        Ok(!resume(work, side.as_slice(), failed_in)?.is_empty())
+    }
+}
+
+fn resume(work: &mut Work<'_>, sides: &[EndpointId], failed_in: &[Rc<str>]) -> VerbResult<Vec<EndpointId>> {
+    let is_meant = |retry: &Retry, queue: &Rc<str>| {
+        !retry.is_firm && !retry.is_on_hold() && (retry.postponed > 0 || failed_in.contains(queue))
+    };
+    end_waits(work, sides, &is_meant)
 }
 
 /// Whether to end a wait, given the name of the endpoint's queue.

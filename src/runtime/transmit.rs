@@ -48,6 +48,7 @@ impl Core {
     pub(crate) async fn offer_again(self: &Rc<Self>, number: u64) -> Result<()> {
         let routes = self.transmission.routes();
         let Some(route) = routes.iter().find(|route| route.number == number) else { return Ok(()) };
+        route.wake_ups.offers.update(|count| count + 1);
         self.reset_backoffs_of(Some(self.transmission.services(route))).await
     }
 

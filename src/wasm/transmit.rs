@@ -95,7 +95,7 @@ impl RawBroker {
     pub fn resume_transmission(&self) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            member.reset_backoffs().await?;
+            member.core.reset_backoffs().await?;
             member.core.transmit_by();
             Ok(JsValue::UNDEFINED)
         })

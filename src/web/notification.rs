@@ -22,6 +22,7 @@ pub(crate) struct Received {
     pub(crate) hop: bool,
     pub(crate) role: Option<(Rc<str>, RoleKind)>,
     pub(crate) released: bool,
+    pub(crate) resumed: bool,
 }
 
 /// `None`: the message is not a notification. Any script of the origin can post to the channel.
@@ -29,7 +30,16 @@ pub(crate) fn from_js(message: &JsValue) -> Option<Received> {
     read(message, "notification").ok()
 }
 
+/// Says that this context has resumed. To a build that does not know the field, it is an empty notification.
+pub(crate) fn resumed() -> JsValue {
+    message(&Notification::default(), true)
+}
+
 pub(crate) fn to_js(notification: &Notification) -> JsValue {
+    message(notification, false)
+}
+
+fn message(notification: &Notification, resumed: bool) -> JsValue {
     let raw = RawNotification {
         queues: &notification.queues,
         enqueued: &notification.enqueued,
@@ -49,6 +59,7 @@ pub(crate) fn to_js(notification: &Notification) -> JsValue {
         hop: notification.hop,
         role: notification.role.as_ref().map(|message| (&*message.role, message.kind)),
         released: notification.released,
+        resumed,
     };
     // It holds no `u64`, so writing cannot fail.
     write(&raw).unwrap_or_default()
@@ -74,6 +85,7 @@ struct RawNotification<'a> {
     hop: bool,
     role: Option<(&'a str, RoleKind)>,
     released: bool,
+    resumed: bool,
 }
 
 #[derive(Serialize)]

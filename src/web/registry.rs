@@ -4,6 +4,8 @@
 //! listeners. It closes with its last broker, so nothing is listened to while no broker is open. A broker with
 //! `storage: "memory"` gets a connection of its own, which is not registered.
 
+mod channel;
+
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
@@ -14,6 +16,7 @@ use litemap::LiteMap;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
+use self::channel::open_channel;
 use super::clock::WebClock;
 use super::ids::WebIds;
 use super::lifecycle::Lifecycle;
@@ -27,7 +30,6 @@ use crate::base::{Error, ErrorCode, RealTime, Result};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
-use crate::model::ElectionMessage;
 use crate::store::{CloseReason, Durability, IndexedDbOptions, IndexedDbStore, MemoryStore, Store};
 
 /// A connection and the brokers on it.
@@ -188,6 +190,13 @@ impl Connection {
         root.on_lost(Rc::new(move |was_deleted| {
             close_all(&database, if was_deleted { reason_name(CloseReason::Deleted) } else { "storage-lost" });
         }));
+        let channel = Rc::clone(&wake);
+        let announce_resume = move || {
+            if let Some(channel) = &*channel.borrow() {
+                channel.send(&notification::resumed());
+            }
+        };
+        root.core.announce_resume.get_or_init(|| Box::new(announce_resume));
         Ok(Self {
             name: name.to_owned(),
             durability: settings.durability,
@@ -352,37 +361,6 @@ fn reason_name(reason: CloseReason) -> &'static str {
     match reason {
         CloseReason::Deleted => "deleted",
         CloseReason::UpgradedElsewhere => "upgraded-elsewhere",
-    }
-}
-
-/// Opens the channel to the other contexts.
-fn open_channel(name: &str) -> Wake {
-    let database = name.to_owned();
-    Wake::new(name, notification::to_js, move |message| on_message(&database, &message))
-}
-
-/// Handles a notification from another context.
-fn on_message(name: &str, message: &JsValue) {
-    let (Some(connection), Some(received)) = (open_connection(name), notification::from_js(message)) else { return };
-    let root = &connection.root;
-    if received.released {
-        return root.on_release();
-    }
-    if let Some((role, kind)) = received.role {
-        return root.on_election_message(&ElectionMessage { role, kind });
-    }
-    root.on_commit(&received.queues);
-    if let Some(at) = received.due {
-        root.on_due(at);
-    }
-    if received.hop {
-        root.on_handoff();
-    }
-    if received.outgoing {
-        root.on_outgoing();
-    }
-    for member in connection.live_members().into_iter().filter(|member| !member.is_closed.get()) {
-        invoke(&member.callbacks.on_notification, message);
     }
 }
 

@@ -64,7 +64,7 @@ impl Wake {
     pub(crate) fn notify(&self, notification: &Notification) {
         if notification.released || notification.role.is_some() {
             // Another context is waiting for this, and it can't be merged with a commit's notification.
-            self.outbox.send(notification);
+            self.send(&(self.outbox.to_js)(notification));
             return;
         }
         self.outbox.waiting.borrow_mut().merge(notification);
@@ -80,6 +80,11 @@ impl Wake {
         }
     }
 
+    /// Posts a message at once, by itself.
+    pub(crate) fn send(&self, message: &JsValue) {
+        self.outbox.send(message);
+    }
+
     /// Posts the pending notification now.
     pub(crate) fn flush(&self) {
         self.outbox.post();
@@ -92,17 +97,17 @@ impl Outbox {
         let pause = if notification.is_empty() {
             None
         } else {
-            self.send(&notification);
+            self.send(&(self.to_js)(&notification));
             let (outbox, length) = (Rc::clone(self), merge_delay(&notification));
             Some((Timeout::new(length, move || outbox.post()), length))
         };
         self.pause.replace(pause);
     }
 
-    fn send(&self, notification: &Notification) {
+    fn send(&self, message: &JsValue) {
         if let Some(channel) = &self.channel {
             // Posting fails on a closed channel, and a lost notification is harmless.
-            let _ = channel.post_message(&(self.to_js)(notification));
+            let _ = channel.post_message(message);
         }
     }
 }

@@ -103,7 +103,8 @@ export type RawHistory = { sent: number; refusedSince: number | null; pauses: [s
 export type RawNotification = { queues: string[]; enqueued: string[]; conversations: boolean; delayed: boolean;
   transmission: boolean; outgoing: boolean; archive: boolean; states: [string, string][]; dropped: RawDropped[];
   disabled: RawDisabled[]; failed: RawFailed[]; critical: Critical[]; transmitted: [string, string][];
-  unsent: [string, string][]; due: number | null; hop: boolean; role: [string, RoleKind] | null; released: boolean };
+  unsent: [string, string][]; due: number | null; hop: boolean; role: [string, RoleKind] | null; released: boolean;
+  resumed: boolean };
 export type RawObstacles = { isOff: boolean; isActivationOff: boolean; isLeased: boolean; awaitsTurn: boolean;
   paused: string[]; outages: Outage[] };
 export type RawOutcome = { messageId: string; key: string | null; at: number; state: string; detail: Opaque;
@@ -140,7 +141,7 @@ export type Reason = { kind: string; status?: number | undefined; isPage?: boole
 export type ReceiveOptions = { top?: number | undefined; conversation?: string | undefined; group?: string | undefined;
   timeout?: number | undefined; activated?: boolean };
 export type Received = { queues?: string[]; outgoing?: boolean; due?: number | undefined; hop?: boolean;
-  role?: [string, RoleKind] | undefined; released?: boolean };
+  role?: [string, RoleKind] | undefined; released?: boolean; resumed?: boolean };
 export type Rejection = { message?: string; unrecoverable?: boolean; cause?: Opaque };
 export type RoleKind = "hidden" | "wanted" | "ping" | "pong";
 export type RowFilter = { status?: number[] | undefined; conversation?: string | undefined; group?: string | undefined;

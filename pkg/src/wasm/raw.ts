@@ -128,7 +128,7 @@ type Refused = Extract<Rust.RawDelivery, { status: "refused" }>;
 export type RawDelivery = Exclude<Rust.RawDelivery, Refused> | Narrow<Refused, { reply: RawEnvelope }>;
 
 /** What a commit, of this broker or another one of the origin, touched. src/model/notification.rs explains the fields. */
-export interface Notice extends Narrow<Omit<Rust.RawNotification, "hop" | "role">, {
+export interface Notice extends Narrow<Omit<Rust.RawNotification, "hop" | "role" | "resumed">, {
   states: [handle: string, state: Rust.State][];
   dropped: Narrow<Rust.RawDropped, { message: object; envelope: object | undefined }>[];
   disabled: Narrow<Rust.RawDisabled, Pick<BrokerEvents["queue-disabled"], "reason">>[];

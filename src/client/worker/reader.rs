@@ -96,7 +96,6 @@ pub(super) struct Readers {
     control: Rc<Control>,
     /// Errors of the storage since the last successful write.
     errors: Cell<u64>,
-    times_online: Cell<u64>,
 }
 
 impl Readers {
@@ -107,7 +106,7 @@ impl Readers {
         handler: Handler,
         control: Rc<Control>,
     ) -> Self {
-        Self { connection, queue, options, handler, control, errors: Cell::new(0), times_online: Cell::new(0) }
+        Self { connection, queue, options, handler, control, errors: Cell::new(0) }
     }
 
     pub(super) async fn run(self) {
@@ -120,10 +119,7 @@ impl Readers {
 
     /// Ends the waits of messages when a retry may succeed, and stops the worker when the client closes.
     async fn follow_events(&self) {
-        let resumes = platform::resumes().for_each(async |Resumed { is_online }| {
-            self.times_online.set(self.times_online.get() + u64::from(is_online));
-            self.resume(is_online).await;
-        });
+        let resumes = platform::resumes().for_each(|Resumed { is_online }| self.resume(is_online));
         unless(self.connection.signals.closed.wait(), resumes).await;
         self.control.abort();
     }
@@ -225,7 +221,7 @@ impl Readers {
 
     /// An error is the storage's, and is not counted as an attempt.
     async fn attempt(&self, taken: &Taken) -> Result<Ending, Error> {
-        let (tx, times_online) = (&taken.tx, self.times_online.get());
+        let tx = &taken.tx;
         let lost = Rc::<Latch>::default();
         let on_lost = Rc::clone(&lost);
         tx.engine.on_lost(move |_| on_lost.set());
@@ -246,16 +242,10 @@ impl Readers {
             },
             Some(Err(error)) => Err(error),
         };
-        let ending = match handled {
-            Ok(next) if tx.failures.borrow().is_empty() => return Ok(Ending::Committed(next)),
-            Ok(next) => Ending::Committed(next),
-            Err(error) => self.fail(taken, &error).await?,
-        };
-        // The browser came online during the attempt, before there was a wait to end.
-        if self.times_online.get() != times_online {
-            self.resume(true).await;
+        match handled {
+            Ok(next) => Ok(Ending::Committed(next)),
+            Err(error) => self.fail(taken, &error).await,
         }
-        Ok(ending)
     }
 
     async fn call(&self, taken: &Taken) -> Handled {

@@ -21,6 +21,7 @@ use crate::runtime::core::Core;
 use crate::runtime::election::lead;
 use crate::store::{Mode, StoreName};
 use crate::verbs::transmit::pick::{Handed, Pick, Picked};
+use crate::verbs::transmit::reset_backoff::MissedWakeUps;
 use crate::verbs::transmit::settle::Settle;
 use crate::verbs::transmit::{Step, StepResult};
 
@@ -261,7 +262,8 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
                 let reason = format!("What came of it could not be stored: {error}").into();
                 let results = vec![SendResult::Retry { after: None, reason }];
                 let (report, reported_at) = (Report::default(), core.host.clock.now());
-                settled.push(Settle { side, first, results, is_failure: true, report, reported_at });
+                let missed = MissedWakeUps::from_now(route);
+                settled.push(Settle { side, first, results, is_failure: true, report, reported_at, missed });
             }
         }
     }
@@ -289,6 +291,7 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
 fn call(core: &Core, route: &Route, handed: Handed) -> LocalBoxFuture<'static, Called> {
     let (side, first, count) = (handed.side, handed.first, handed.envelopes.len());
     let closed = route.closing.listen();
+    let missed = MissedWakeUps::from_now(route);
     let sending = route.transport.send_with_history(handed.envelopes, handed.history);
     let (transport, timer) = (Rc::clone(&route.transport), Rc::clone(&core.host.pulse.timer));
     let clock = Rc::clone(&core.host.clock);
@@ -312,7 +315,7 @@ fn call(core: &Core, route: &Route, handed: Handed) -> LocalBoxFuture<'static, C
         if results.len() < count {
             results.push(retry("The transport gave fewer results than there were messages.".into()));
         }
-        (side, Some(Settle { side, first, results, is_failure: false, report, reported_at: clock.now() }))
+        (side, Some(Settle { side, first, results, is_failure: false, report, reported_at: clock.now(), missed }))
     }
     .boxed_local()
 }

@@ -196,7 +196,21 @@ impl Transaction {
         marks.applied = marks.applied.or(report.sent);
         let assessment = self.attempts.assessment.borrow().clone();
         let reported_at = self.core.host.clock.now();
-        Recover { id, row, batch: Vec::new(), attempts, marks, failure, policy, holds, report, reported_at, assessment }
+        let resume = self.circumstances.get().map(|during| Rc::clone(&during.resume)).unwrap_or_default();
+        Recover {
+            id,
+            row,
+            batch: Vec::new(),
+            attempts,
+            marks,
+            failure,
+            policy,
+            holds,
+            report,
+            reported_at,
+            assessment,
+            resume,
+        }
     }
 
     /// Undoes everything: received messages are ready again, and sent ones are discarded.

@@ -11,17 +11,19 @@
 
 mod batches;
 mod cancellation;
+mod circumstances;
 mod ending;
 mod successor;
 mod verdicts;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 use uuid::Uuid;
 
+use self::circumstances::Circumstances;
 use self::verdicts::FirstReceive;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
@@ -71,6 +73,7 @@ pub struct Transaction {
     state: RefCell<Option<State>>,
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
     attempts: Attempts,
+    circumstances: OnceCell<Circumstances>,
     results: Results,
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
@@ -120,6 +123,7 @@ impl Transaction {
             phase: Cell::new(Phase::Open),
             state: RefCell::new(Some(State::default())),
             waiting: RefCell::default(),
+            circumstances: OnceCell::new(),
             results: Results::default(),
             first: RefCell::default(),
             first_receive: RefCell::default(),
@@ -255,6 +259,7 @@ impl Transaction {
         match &outcome {
             Ok(Answer::Received(_, consumes)) if consumes.is_empty() => {}
             Ok(Answer::Received(rows, consumes)) => {
+                self.begin_attempt();
                 self.first_receive.borrow_mut().note(rows, consumes);
                 let first = consumes.first().map(|consume| (consume.side, consume.first()));
                 let mut known = self.first.borrow_mut();

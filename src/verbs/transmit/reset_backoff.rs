@@ -1,6 +1,9 @@
 //! Resets the back-off of failed transmissions, when the network is back or the application asks for an attempt.
 
+use std::rc::Rc;
+
 use crate::base::EndpointId;
+use crate::context::route::{Route, WakeUps};
 use crate::model::ready_index::side_of;
 use crate::model::{OutgoingEntry, Services};
 use crate::store::{Bound, Key, StoreName};
@@ -38,6 +41,30 @@ impl ResetBackoff {
         }
         let is_full = u32::try_from(keys.len()).unwrap_or(u32::MAX) >= PAGE;
         Ok(keys.last().filter(|_| is_full).cloned())
+    }
+}
+
+/// The resets that come during a transport call, before there is a wait to end.
+#[derive(Debug)]
+pub(crate) struct MissedWakeUps {
+    before: WakeUps,
+    now: Rc<WakeUps>,
+}
+
+impl MissedWakeUps {
+    pub(crate) fn from_now(route: &Route) -> Self {
+        Self { before: WakeUps::clone(&route.wake_ups), now: Rc::clone(&route.wake_ups) }
+    }
+
+    /// Applies them to the waits that the call has begun. `is_firm`: a server has asked for the back-off.
+    pub(super) fn catch_up(&self, work: &mut Work<'_>, id: EndpointId, is_firm: bool) -> VerbResult<()> {
+        if self.now.resumes != self.before.resumes && !is_firm {
+            resume(work, id)?;
+        }
+        if self.now.offers != self.before.offers {
+            offer_again(work, id, &Services::AllBut(Vec::new()))?;
+        }
+        Ok(())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use super::backoff;
+use super::reset_backoff::MissedWakeUps;
 use crate::base::ids::{is_id, text};
 use crate::base::{EndpointId, Instant, Role, Value};
 use crate::model::message::system;
@@ -34,6 +35,7 @@ pub(crate) struct Settle {
     /// What the transport says about the first result that is a retry.
     pub(crate) report: Report,
     pub(crate) reported_at: Instant,
+    pub(crate) missed: MissedWakeUps,
 }
 
 impl Settle {
@@ -104,6 +106,7 @@ impl Settle {
                 break;
             }
         }
+        self.missed.catch_up(work, self.side, self.report.is_firm)?;
         Ok(sent)
     }
 

@@ -1,0 +1,43 @@
+//! What a connection does with the notifications of other contexts.
+
+use wasm_bindgen::JsValue;
+
+use super::{invoke, open_connection};
+use crate::model::ElectionMessage;
+use crate::web::notification;
+use crate::web::wake::Wake;
+
+/// Opens the channel to the other contexts.
+pub(super) fn open_channel(name: &str) -> Wake {
+    let database = name.to_owned();
+    Wake::new(name, notification::to_js, move |message| on_message(&database, &message))
+}
+
+/// Handles a notification from another context.
+fn on_message(name: &str, message: &JsValue) {
+    let (Some(connection), Some(received)) = (open_connection(name), notification::from_js(message)) else { return };
+    let root = &connection.root;
+    if received.released {
+        return root.on_release();
+    }
+    if received.resumed {
+        root.core.resume_running(&[]);
+        return root.core.transmission.resume_running();
+    }
+    if let Some((role, kind)) = received.role {
+        return root.on_election_message(&ElectionMessage { role, kind });
+    }
+    root.on_commit(&received.queues);
+    if let Some(at) = received.due {
+        root.on_due(at);
+    }
+    if received.hop {
+        root.on_handoff();
+    }
+    if received.outgoing {
+        root.on_outgoing();
+    }
+    for member in connection.live_members().into_iter().filter(|member| !member.is_closed.get()) {
+        invoke(&member.callbacks.on_notification, message);
+    }
+}
