@@ -1,4 +1,4 @@
-//! Browser helpers that `store` and `web` share: casting across realms, closing without exceptions, and sleeping.
+//! Browser helpers that `store` and `web` share: casting across realms, closing, telling browsers apart, and sleeping.
 
 use std::time::Duration;
 
@@ -27,6 +27,19 @@ pub(crate) fn cast<'a, T: JsCast>(value: &'a JsValue, tag: &str) -> Option<&'a T
 
 fn has_tag(value: &JsValue, tag: &str) -> bool {
     value.is_object() && js_sys::Reflect::get(value, &js_sys::Symbol::to_string_tag()).is_ok_and(|own| own == tag)
+}
+
+pub(crate) fn user_agent() -> String {
+    js_sys::Reflect::get(&js_sys::global(), &"navigator".into())
+        .and_then(|navigator| js_sys::Reflect::get(&navigator, &"userAgent".into()))
+        .ok()
+        .and_then(|agent| agent.as_string())
+        .unwrap_or_default()
+}
+
+pub(crate) fn is_webkit() -> bool {
+    let agent = user_agent();
+    agent.contains("AppleWebKit") && !agent.contains("Chrome")
 }
 
 /// `setTimeout` takes 31 bits of milliseconds; a longer wait would end at once.

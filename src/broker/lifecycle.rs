@@ -45,6 +45,12 @@ impl Broker {
         core.publish_locally(&core.anything_changed());
     }
 
+    /// Call when a navigation begins, which may fail the page's requests for `duration` milliseconds. The failures of
+    /// attempts that run during that time are not counted.
+    pub fn note_navigation(&self, duration: f64) {
+        self.core.note_navigation(duration);
+    }
+
     /// Call when timers may have been throttled, as in a background tab. Processes whatever is due by now.
     pub fn wake(&self) {
         // Poll even if nothing is known to be due: a tab may have died between its commit and its notification.

@@ -13,6 +13,8 @@ use crate::model::record::{Fields, Read};
 
 /// The header of a [`Report`] that gives a refused request a new idempotency key.
 pub(crate) const RETRY_KEY: &str = "HttpRetryKey";
+/// The header that a failure has if a server has answered.
+pub(crate) const HTTP_STATUS: &str = "HttpStatus";
 
 /// Whether a message's headers say that the application sent its request before storing it.
 pub(crate) fn was_attempted(headers: Option<&Part>) -> bool {

@@ -46,6 +46,8 @@ pub(crate) struct Recover {
     pub(crate) reported_at: Instant,
     pub(crate) assessment: Assessment,
     pub(crate) resume: Rc<MissedResume>,
+    /// A navigation may have caused the failure. It is neither counted nor reported, and the message stays ready.
+    pub(crate) is_excused: bool,
 }
 
 /// A row, and the id of its message.
@@ -94,8 +96,9 @@ impl Recover {
     }
 
     fn end_attempts(&self, work: &mut Work<'_>) -> VerbResult<()> {
-        let is_counted =
-            self.policy.finally == Finally::Rollback && !matches!(self.failure.kind, FailureKind::Later(_));
+        let is_counted = self.policy.finally == Finally::Rollback
+            && !matches!(self.failure.kind, FailureKind::Later(_))
+            && !self.is_excused;
         for side in &self.attempts {
             poison::count(work, *side, if is_counted { Attempt::Failed } else { Attempt::Withdrawn })?;
         }
@@ -147,8 +150,6 @@ impl Recover {
             end_outage(work, queue, &outage.destination)?;
             work.change_queue(queue, |queue| queue.outages.push(outage.clone()));
         }
-        retry.error = Some(Rc::clone(&self.failure.error.message));
-        retry.reason = Some(self.assessment.reason.clone().unwrap_or_else(|| Reason::new(Reason::ERROR)));
         let (mut next, mut wait) = self.decide(&mut retry);
         if self.waits_for_ended_pause(work, side.service)? {
             wait = wait.and(Some(0.0));
@@ -191,13 +192,15 @@ impl Recover {
         if next == Next::Delayed && self.resume.catch_up(work, &recovered.handle)? {
             recovered.retry_at = Some(work.now);
         }
-        work.changes.notification.failed.push(Failed {
-            message_id: Rc::clone(message_id),
-            queue: Rc::clone(&self.failure.queue),
-            handle,
-            error: self.failure.error.clone(),
-            recovered: recovered.clone(),
-        });
+        if !self.is_excused {
+            work.changes.notification.failed.push(Failed {
+                message_id: Rc::clone(message_id),
+                queue: Rc::clone(&self.failure.queue),
+                handle,
+                error: self.failure.error.clone(),
+                recovered: recovered.clone(),
+            });
+        }
         work.changes.notification.touch(&self.failure.queue);
         Ok(recovered)
     }
@@ -213,6 +216,11 @@ impl Recover {
 
     /// Returns the next step and the wait before it, in milliseconds.
     fn decide(&self, retry: &mut Retry) -> (Next, Option<f64>) {
+        if self.is_excused {
+            return (Next::Immediate, None);
+        }
+        retry.error = Some(Rc::clone(&self.failure.error.message));
+        retry.reason = Some(self.assessment.reason.clone().unwrap_or_else(|| Reason::new(Reason::ERROR)));
         let policy = &self.policy;
         if let FailureKind::Later(after) = self.failure.kind {
             retry.postponed += 1;

@@ -13,6 +13,7 @@ use crate::model::{CONVERSATIONS, Counts, Critical, Loss, Notification, Number, 
 use crate::rules::definitions::load;
 use crate::rules::upgrade;
 use crate::runtime::commit::GroupCommit;
+use crate::runtime::leaving::Leaving;
 use crate::runtime::poller::{Poller, first_due};
 use crate::runtime::reserve::Reserve;
 use crate::runtime::speculation::Speculation;
@@ -39,6 +40,7 @@ pub(crate) struct Core {
     pub(crate) next_heartbeat: Cell<Option<futures_channel::oneshot::Sender<()>>>,
     pub(crate) wake: QueueNotifier,
     pub(crate) commits: GroupCommit,
+    pub(super) leaving: Leaving,
     pub(super) reserve: Reserve,
     pub(crate) speculation: Speculation,
     pub(crate) poller: Poller,
@@ -88,6 +90,7 @@ impl Core {
             next_heartbeat: Cell::new(None),
             wake: QueueNotifier::default(),
             commits: GroupCommit::default(),
+            leaving: Leaving::default(),
             reserve: Reserve::default(),
             speculation: Speculation::default(),
             poller: Poller::default(),

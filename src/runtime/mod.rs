@@ -12,6 +12,7 @@ pub(crate) mod driver;
 pub(crate) mod election;
 mod forecast;
 pub(crate) mod heartbeat;
+mod leaving;
 pub(crate) mod poller;
 mod range_deletes;
 pub(crate) mod repair;

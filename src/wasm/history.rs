@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use wasm_bindgen::JsValue;
 
 use crate::base::Result;
+use crate::model::history::HTTP_STATUS;
 use crate::model::record::float;
 use crate::model::{History, RETRY_KEY, Report};
 use crate::web::convert::read;
@@ -66,7 +67,7 @@ pub(super) struct FailureHeaders {
 impl FailureHeaders {
     pub(super) fn into_pairs(self) -> Vec<(&'static str, Rc<str>)> {
         let all = [
-            ("HttpStatus", self.status),
+            (HTTP_STATUS, self.status),
             ("HttpBody", self.body),
             (RETRY_KEY, self.retry_key),
             ("HttpKeepKey", self.keep_key),

@@ -4,6 +4,13 @@ use js_sys::Reflect;
 use wasm_bindgen::prelude::*;
 use web_sys::{Event, EventTarget};
 
+use crate::base::browser::is_webkit;
+
+/// Within so many milliseconds of its event, a browser has aborted the requests of a page that is left.
+const ABORTING: f64 = 500.0;
+/// WebKit also refuses new requests until the next page arrives. That is assumed to take up to so many milliseconds.
+const LOADING: f64 = 10_000.0;
+
 /// Listens until dropped.
 #[derive(Debug)]
 pub(crate) struct Lifecycle {
@@ -12,18 +19,22 @@ pub(crate) struct Lifecycle {
     on_suspend: Closure<dyn Fn(Event)>,
     on_restore: Closure<dyn Fn(Event)>,
     on_wake: Closure<dyn Fn(Event)>,
+    on_leave: Closure<dyn Fn(Event)>,
 }
 
 impl Lifecycle {
     /// `None` in a worker, which gets no such events. `on_wake` is called on `visibilitychange` and `online`: the page
-    /// was running, but its timers may have been throttled.
+    /// was running, but its timers may have been throttled. `on_leave` is called when a navigation begins, and when the
+    /// page unloads. It gets the milliseconds for which requests may fail because of that.
     pub(crate) fn new(
         on_suspend: impl Fn() + 'static,
         on_restore: impl Fn() + 'static,
         on_wake: impl Fn() + 'static,
+        on_leave: impl Fn(f64) + Clone + 'static,
     ) -> Option<Self> {
         let window = js_sys::global();
         let document = Reflect::get(&window, &"document".into()).ok().filter(JsValue::is_object)?;
+        let on_unload = on_leave.clone();
         let lifecycle = Self {
             window: window.unchecked_into(),
             document: document.unchecked_into(),
@@ -31,10 +42,13 @@ impl Lifecycle {
                 // When a page unloads for good, the browser releases everything itself.
                 if event.type_() == "freeze" || is_persisted(&event) {
                     on_suspend();
+                } else {
+                    on_unload(ABORTING);
                 }
             }),
             on_restore: Closure::new(move |_| on_restore()),
             on_wake: Closure::new(move |_| on_wake()),
+            on_leave: Closure::new(move |_| on_leave(if is_webkit() { LOADING } else { ABORTING })),
         };
         lifecycle.each(|target, event, listener| target.add_event_listener_with_callback(event, listener));
         Some(lifecycle)
@@ -51,6 +65,7 @@ impl Lifecycle {
             (&self.window, "pageshow", restore),
             (&self.document, "visibilitychange", wake),
             (&self.window, "online", wake),
+            (&self.window, "beforeunload", self.on_leave.as_ref().unchecked_ref()),
         ] {
             // Adding or removing a listener does not throw.
             let _ = change(target, event, listener);

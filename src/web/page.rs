@@ -17,10 +17,12 @@ impl Page {
     /// Listens to the page's events until the result is dropped.
     pub(super) fn listen(self: &Rc<Self>) -> Option<Lifecycle> {
         let (suspended, restored, awake) = (Rc::clone(self), Rc::clone(self), Rc::clone(self));
+        let left = Rc::clone(self);
         Lifecycle::new(
             move || suspended.set(true),
             move || if restored.is_suspended() { restored.set(false) } else { restored.wake() },
             move || awake.wake(),
+            move |duration| left.leave(duration),
         )
     }
 
@@ -38,6 +40,13 @@ impl Page {
         let connection = self.connection.borrow().upgrade();
         if let Some(connection) = connection {
             connection.wake_up();
+        }
+    }
+
+    fn leave(&self, duration: f64) {
+        let connection = self.connection.borrow().upgrade();
+        if let Some(connection) = connection {
+            connection.root.note_navigation(duration);
         }
     }
 

@@ -39,7 +39,7 @@ pub(crate) struct Connection {
     durability: Durability,
     identities: Identities,
     host: Host,
-    root: Broker,
+    pub(super) root: Broker,
     members: RefCell<Vec<Weak<Member>>>,
     open: Cell<u32>,
     can_store_blobs: Cell<Option<bool>>,

@@ -4,8 +4,9 @@ use std::rc::Rc;
 
 use super::{Phase, Transaction};
 use crate::base::{Error, ErrorCode, Result};
+use crate::model::history::HTTP_STATUS;
 use crate::model::rows::RowAddress;
-use crate::model::{Counts, Failure, Loss, Recoverability, Recovered, Report};
+use crate::model::{Counts, Failure, FailureKind, Loss, Recoverability, Recovered, Report};
 use crate::rules::poison::Attempt;
 use crate::rules::recoverability::Recover;
 use crate::runtime::call::unexpected;
@@ -68,7 +69,8 @@ impl Transaction {
             self.rollback();
             return self.core.leases_given_back().await;
         }
-        self.end_attempts(Attempt::Failed).await;
+        let is_excused = self.first.borrow().is_some_and(|row| self.excuse(row));
+        self.end_attempts(if is_excused { Attempt::Withdrawn } else { Attempt::Failed }).await;
     }
 
     /// [`rollback`](Self::rollback), but it keeps its groups until the end of the attempt is stored. The next reader is
@@ -196,6 +198,8 @@ impl Transaction {
         marks.applied = marks.applied.or(report.sent);
         let assessment = self.attempts.assessment.borrow().clone();
         let reported_at = self.core.host.clock.now();
+        let is_answered = report.headers.iter().any(|(name, _)| *name == HTTP_STATUS);
+        let is_excused = !is_answered && !matches!(failure.kind, FailureKind::Later(_)) && self.excuse((id, row));
         let resume = self.circumstances.get().map(|during| Rc::clone(&during.resume)).unwrap_or_default();
         Recover {
             id,
@@ -210,6 +214,7 @@ impl Transaction {
             reported_at,
             assessment,
             resume,
+            is_excused,
         }
     }
 

@@ -230,6 +230,9 @@ impl Transaction {
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
+            if self.must_wait(&verb) {
+                return self.check_open().map(|()| Answer::Received(Vec::new(), Vec::new()));
+            }
             with_groups(&self.core, self.lock_timeout, call, verb.predict_groups(&self.core), async || {
                 if let Some(queue) = verb.unfiltered_queue(&self.core) {
                     lock_next_ready(&self.core, queue, Caller { call, transaction: Some(self.number) }).await;
@@ -259,7 +262,7 @@ impl Transaction {
         match &outcome {
             Ok(Answer::Received(_, consumes)) if consumes.is_empty() => {}
             Ok(Answer::Received(rows, consumes)) => {
-                self.begin_attempt();
+                self.begin_attempt(&verb);
                 self.first_receive.borrow_mut().note(rows, consumes);
                 let first = consumes.first().map(|consume| (consume.side, consume.first()));
                 let mut known = self.first.borrow_mut();

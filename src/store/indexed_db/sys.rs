@@ -5,6 +5,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::{IdbDatabase, IdbRequest, IdbTransaction};
 
 use super::super::{Durability, Mode};
+use crate::base::browser::{is_webkit, user_agent};
 
 #[wasm_bindgen]
 extern "C" {
@@ -130,13 +131,9 @@ pub(super) fn has(object: &JsValue, name: &str) -> bool {
 /// Whether `commit()` must wait until the writes have succeeded. If it is called earlier, Firefox commits the other
 /// writes when one fails, and WebKit locks the database for all contexts when the worker is terminated.
 pub(super) fn commits_late() -> bool {
-    let global = js_sys::global();
-    let agent = Reflect::get(&global, &"navigator".into())
-        .and_then(|navigator| Reflect::get(&navigator, &"userAgent".into()))
-        .ok()
-        .and_then(|agent| agent.as_string())
-        .unwrap_or_default();
-    is_firefox() || !agent.contains("AppleWebKit") || (has(&global, "WorkerGlobalScope") && !agent.contains("Chrome"))
+    is_firefox()
+        || !user_agent().contains("AppleWebKit")
+        || (has(&js_sys::global(), "WorkerGlobalScope") && is_webkit())
 }
 
 /// `InternalError` identifies Firefox even when its user agent is spoofed.
