@@ -221,7 +221,7 @@ export class Source {
       const stop = (): void => {
         end = 0;
       };
-      written = write();
+      written ??= write();
       written.then(stop, stop);
       while (performance.now() < end) await resultOf(store.count(0));
     }).catch((error: unknown): void => {
@@ -274,6 +274,14 @@ export class Source {
       TIMEOUT,
     );
     let transaction: IDBTransaction | undefined;
+    let isInterrupted = false;
+    // In WebKit, the transaction of a page in the back/forward cache would block the store for every other page.
+    const interrupt = ({ persisted }: PageTransitionEvent): void => {
+      if (!persisted || transaction === undefined) return;
+      isInterrupted = true;
+      safely(() => transaction?.abort());
+    };
+    globalThis.addEventListener?.("pagehide", interrupt);
     try {
       this.#database ??= await unlessAborted(this.#open(), late.signal, (database) => database?.close());
       if (!this.#database?.objectStoreNames.contains(this.#names.store)) return undefined;
@@ -289,9 +297,11 @@ export class Source {
     } catch (cause) {
       // Work that was cut short must not commit in part, or block the application.
       safely(() => transaction?.abort());
+      if (isInterrupted) return this.#transact(mode, work);
       throw isBrokerError(cause) ? cause : storageError(this.#names, cause, transaction !== undefined);
     } finally {
       clearTimeout(timer);
+      globalThis.removeEventListener?.("pagehide", interrupt);
     }
   }
 
