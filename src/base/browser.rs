@@ -1,10 +1,11 @@
-//! Browser helpers that `store` and `web` share: casting across realms, closing, telling browsers apart, and sleeping.
+//! Browser helpers that several layers share: casting across realms, closing, listening, telling browsers apart, and sleeping.
 
 use std::time::Duration;
 
 use gloo_timers::future::TimeoutFuture;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::*;
+use web_sys::EventTarget;
 
 #[wasm_bindgen]
 extern "C" {
@@ -27,6 +28,35 @@ pub(crate) fn cast<'a, T: JsCast>(value: &'a JsValue, tag: &str) -> Option<&'a T
 
 fn has_tag(value: &JsValue, tag: &str) -> bool {
     value.is_object() && js_sys::Reflect::get(value, &js_sys::Symbol::to_string_tag()).is_ok_and(|own| own == tag)
+}
+
+/// Listens until it is dropped.
+pub(crate) struct Listener {
+    target: EventTarget,
+    event: &'static str,
+    callback: Closure<dyn Fn(JsValue)>,
+}
+
+impl Listener {
+    /// `None` if `target` has no events, like the `document` that a worker lacks.
+    pub(crate) fn new(target: JsValue, event: &'static str, callback: impl Fn(JsValue) + 'static) -> Option<Self> {
+        let target = EventTarget::from(target);
+        let callback = Closure::new(callback);
+        target.add_event_listener_with_callback(event, callback.as_ref().unchecked_ref()).ok()?;
+        Some(Self { target, event, callback })
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        // Removing a listener does not throw.
+        let _ = self.target.remove_event_listener_with_callback(self.event, self.callback.as_ref().unchecked_ref());
+    }
+}
+
+/// Of `pagehide`: whether the page enters the back/forward cache.
+pub(crate) fn is_persisted(event: &JsValue) -> bool {
+    js_sys::Reflect::get(event, &"persisted".into()).is_ok_and(|persisted| persisted.is_truthy())
 }
 
 pub(crate) fn user_agent() -> String {

@@ -4,7 +4,7 @@ use js_sys::Reflect;
 use wasm_bindgen::prelude::*;
 use web_sys::{Event, EventTarget};
 
-use crate::base::browser::is_webkit;
+use crate::base::browser::{is_persisted, is_webkit};
 
 /// Within so many milliseconds of its event, a browser has aborted the requests of a page that is left.
 const ABORTING: f64 = 500.0;
@@ -43,12 +43,12 @@ impl Lifecycle {
                 if event.type_() == "freeze" || is_persisted(&event) {
                     on_suspend();
                 } else {
-                    on_unload(ABORTING);
+                    on_unload(disruption(&event));
                 }
             }),
             on_restore: Closure::new(move |_| on_restore()),
             on_wake: Closure::new(move |_| on_wake()),
-            on_leave: Closure::new(move |_| on_leave(if is_webkit() { LOADING } else { ABORTING })),
+            on_leave: Closure::new(move |event| on_leave(disruption(&event))),
         };
         lifecycle.each(|target, event, listener| target.add_event_listener_with_callback(event, listener));
         Some(lifecycle)
@@ -79,8 +79,13 @@ impl Drop for Lifecycle {
     }
 }
 
-fn is_persisted(event: &Event) -> bool {
-    Reflect::get(event, &"persisted".into()).is_ok_and(|persisted| persisted.is_truthy())
+/// For how many milliseconds after this event new requests may fail. One that a script dispatches starts no navigation.
+fn disruption(event: &Event) -> f64 {
+    match (event.is_trusted(), is_webkit()) {
+        (false, _) => 0.0,
+        (true, false) => ABORTING,
+        (true, true) => LOADING,
+    }
 }
 
 /// Whether this context is a hidden page.

@@ -76,7 +76,7 @@ fn with<T>(work: impl FnOnce(&mut LiteMap<String, Entry>) -> T) -> T {
 /// Opens a broker on the connection with this name, first opening the connection if there is none.
 pub(crate) async fn join(name: &str, settings: &Settings, given: Given, callbacks: Callbacks) -> Result<Rc<Member>> {
     if settings.storage == Storage::Memory {
-        let connection = Rc::new(Connection::open(name, settings, given).await?);
+        let connection = Rc::new(Connection::open(name, settings, given, &Page::default()).await?);
         return Ok(connection.join(settings, callbacks));
     }
     loop {
@@ -106,7 +106,7 @@ pub(crate) async fn join(name: &str, settings: &Settings, given: Given, callback
                 // Listen first, because the page may be suspended while the connection opens.
                 let page = Rc::new(Page::default());
                 let lifecycle = page.listen();
-                let connection = Connection::open(name, settings, given).await.map(Rc::new);
+                let connection = Connection::open(name, settings, given, &page).await.map(Rc::new);
                 let connection = connection.inspect(|connection| connection.follow(&page, lifecycle));
                 let opened = connection.as_ref().ok().map(|connection| Entry::Open(Rc::clone(connection)));
                 let before = with(|connections| match opened {
@@ -142,7 +142,7 @@ pub(crate) fn close_all(name: &str, reason: &str) {
 }
 
 impl Connection {
-    async fn open(name: &str, settings: &Settings, given: Given) -> Result<Self> {
+    async fn open(name: &str, settings: &Settings, given: Given, page: &Page) -> Result<Self> {
         let store: Rc<dyn Store> = if settings.storage == Storage::Memory {
             Rc::new(MemoryStore::new())
         } else {
@@ -179,7 +179,8 @@ impl Connection {
                 }
             }),
         };
-        let root = match Broker::open_with_codec(host.clone(), given.codec).await {
+        let open = async || Broker::open_with_codec(host.clone(), given.codec.clone()).await;
+        let root = match page.open_on(&host.store, open).await {
             Ok(root) => root,
             Err(error) => {
                 host.store.close();

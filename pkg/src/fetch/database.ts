@@ -2,8 +2,8 @@
 import type { BrokerErrorCode } from "../types/errors.js";
 import { BrokerError, safely, shown, withName } from "../util/errors.js";
 import { resultOf, completion } from "../util/indexed-db.js";
+import { openDatabase } from "../util/opening.js";
 import { within } from "../util/waiting.js";
-import { evictingStuckPages } from "./opening.js";
 import type { Entry, RequestRecord } from "./record.js";
 
 /** The database's version. A build refuses a higher one. */
@@ -49,6 +49,16 @@ export async function entryOf({ unrelayed }: Stores, record: RequestRecord): Pro
 
 export const recordWith = ({ requests }: Stores, id: string): Promise<RequestRecord | undefined> =>
   resultOf(requests.index("id").get(id));
+
+function upgrade({ result: database }: IDBOpenDBRequest, oldVersion: number): void {
+  database.createObjectStore("done", { keyPath: ["at", "order"] });
+  if (oldVersion < 2) database.createObjectStore("state");
+  if (oldVersion > 0) return;
+  const requests = database.createObjectStore("requests", { keyPath: "order", autoIncrement: true });
+  requests.createIndex("id", "id");
+  requests.createIndex("lane", "lane");
+  database.createObjectStore("unrelayed");
+}
 
 export class Database {
   /** `deleteBroker` has deleted it. A read would create it again, so only a new request resets this. */
@@ -128,17 +138,7 @@ export class Database {
   }
 
   async #open(): Promise<IDBDatabase> {
-    const opening = indexedDB.open(this.#name, FORMAT);
-    opening.onupgradeneeded = ({ oldVersion }): void => {
-      opening.result.createObjectStore("done", { keyPath: ["at", "order"] });
-      if (oldVersion < 2) opening.result.createObjectStore("state");
-      if (oldVersion > 0) return;
-      const requests = opening.result.createObjectStore("requests", { keyPath: "order", autoIncrement: true });
-      requests.createIndex("id", "id");
-      requests.createIndex("lane", "lane");
-      opening.result.createObjectStore("unrelayed");
-    };
-    const database = await evictingStuckPages(resultOf(opening));
+    const database = await openDatabase(this.#name, upgrade, FORMAT);
     database.onclose = database.onversionchange = (event: Partial<IDBVersionChangeEvent>): void => {
       this.isDeleted = event.newVersion === null;
       database.close();

@@ -1,5 +1,7 @@
 // Finds brokers among the origin's databases without creating, upgrading or reading any of them.
 import { BrokerError, openBroker, type Broker } from "../index.js";
+import { openExisting as openIfThere } from "../util/open-existing.js";
+import { within } from "../util/waiting.js";
 
 /** Object stores that every version of the schema has (src/store/schema.rs). */
 const STORES = ["meta", "definitions", "queues", "conversations", "members", "messages", "bodies", "turns", "due", "delayed", "archive", "seen"];
@@ -17,24 +19,13 @@ async function databaseNames(): Promise<string[]> {
 }
 
 function kindOf(name: string): Promise<Kind> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, OPEN_TIMEOUT, "unavailable");
-    const finish = (kind: Kind) => {
-      clearTimeout(timer);
-      resolve(kind);
-    };
-    const request = indexedDB.open(name);
-    // It was deleted after it was listed. Aborting keeps it from being created again.
-    request.onupgradeneeded = () => request.transaction?.abort();
-    request.onerror = (event) => {
-      event.preventDefault();
-      finish(request.error?.name === "AbortError" ? "missing" : "unavailable");
-    };
-    request.onsuccess = () => {
-      finish(STORES.every((store) => request.result.objectStoreNames.contains(store)) ? "broker" : "foreign");
-      request.result.close();
-    };
+  const kind = openIfThere(name).then((database): Kind => {
+    if (database === undefined) return "missing";
+    const isBroker = STORES.every((store) => database.objectStoreNames.contains(store));
+    database.close();
+    return isBroker ? "broker" : "foreign";
   });
+  return within(OPEN_TIMEOUT, kind).catch(() => "unavailable");
 }
 
 export async function brokerDatabases(): Promise<string[]> {

@@ -3,16 +3,24 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import type { Outbox, OutboxOptions } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
 import { BrokerError } from "../util/errors.js";
+import { openDatabase } from "../util/opening.js";
 import { check, checkOptions, NAME } from "../util/rules.js";
 import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { notify } from "./notify.js";
 import { recordOf } from "./record.js";
+
+/** The database's version. */
+const FORMAT = 1;
 
 const CODES: Record<string, BrokerErrorCode> = {
   QuotaExceededError: "QuotaExceeded",
   DataCloneError: "NotCloneable",
   VersionError: "VersionTooNew",
 };
+
+function createStore({ result }: IDBOpenDBRequest): void {
+  result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
+}
 
 function refuse(cause: unknown): never {
   const code = CODES[(cause as Error | null)?.name as string] ?? "StorageUnavailable";
@@ -40,18 +48,13 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
     isClosed = true;
     database.close();
   };
-  const open = (): Promise<void> =>
-    new Promise<void>((resolve, reject): void => {
-      const request = indexedDB.open(outboxDatabase(name), 1);
-      request.onupgradeneeded = (): unknown => request.result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
-      request.onsuccess = (): void => {
-        database = request.result;
-        database.onversionchange = close;
-        if (isClosed) close();
-        resolve();
-      };
-      request.onerror = (): void => reject(request.error);
-    }).finally((): undefined => (opening = undefined));
+  const open = async (): Promise<void> => {
+    database = await openDatabase(outboxDatabase(name), createStore, FORMAT).finally(
+      (): undefined => (opening = undefined),
+    );
+    database.onversionchange = close;
+    if (isClosed) close();
+  };
   await open().catch(refuse);
 
   /** Issues one request and its commit at once: `add` if there is a record, else `count`. */

@@ -7,35 +7,12 @@ use std::time::Duration;
 
 use futures_util::stream::{self, Stream, StreamExt};
 use wasm_bindgen::prelude::*;
-use web_sys::{EventTarget, MessageChannel};
+use web_sys::MessageChannel;
 
-use crate::base::browser::sleep;
+use crate::base::browser::{Listener, sleep};
 use crate::base::{Notifier, Value};
 use crate::client::signals::{Resumed, unless};
 use crate::web::lifecycle::is_hidden;
-
-/// Listens until it is dropped.
-struct Listener {
-    target: EventTarget,
-    event: &'static str,
-    callback: Closure<dyn Fn(JsValue)>,
-}
-
-impl Listener {
-    /// `None` if `target` has no events, like the `document` that a worker lacks.
-    fn new(target: Value, event: &'static str, callback: impl Fn() + 'static) -> Option<Self> {
-        let (target, callback) = (EventTarget::from(target.0), Closure::new(move |_| callback()));
-        target.add_event_listener_with_callback(event, callback.as_ref().unchecked_ref()).ok()?;
-        Some(Self { target, event, callback })
-    }
-}
-
-impl Drop for Listener {
-    fn drop(&mut self) {
-        // Removing a listener does not throw.
-        let _ = self.target.remove_event_listener_with_callback(self.event, self.callback.as_ref().unchecked_ref());
-    }
-}
 
 /// The events after which a back-off is outdated.
 pub(crate) fn resumes() -> impl Stream<Item = Resumed> {
@@ -49,7 +26,7 @@ pub(crate) fn resumes() -> impl Stream<Item = Resumed> {
 fn events(target: Value, event: &'static str) -> impl Stream<Item = ()> {
     let notifier = Rc::<Notifier>::default();
     let (first, notified) = (notifier.listen(), Rc::clone(&notifier));
-    let listener = Listener::new(target, event, move || notified.notify());
+    let listener = Listener::new(target.0, event, move |_| notified.notify());
     stream::unfold((first, notifier, listener), async |(next, notifier, listener)| {
         next.await.ok().map(|()| ((), (notifier.listen(), notifier, listener)))
     })

@@ -11,6 +11,7 @@
 //!
 //! This module must not interpret records, or expose IndexedDB types through the port.
 
+mod cached_pages;
 mod compact;
 mod connection;
 mod error;

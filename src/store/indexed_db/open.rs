@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use futures_channel::oneshot;
 use futures_util::future::{Either, select};
+use idb::request::OpenDatabaseRequest;
 use idb::{DatabaseEvent, Factory, KeyPath, ObjectStoreParams, Request, Transaction};
 use wasm_bindgen::JsValue;
 use wasm_bindgen_futures::spawn_local;
 use web_sys::IdbDatabase;
 
 use super::super::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
+use super::cached_pages::{evict_until, is_interrupted};
 use super::error::{exception_of, from_idb, from_opening, is_loss};
 use crate::base::body::Value;
 use crate::base::browser::close;
@@ -54,39 +56,52 @@ impl Drop for Database {
 
 /// Opens a database and creates missing object stores. With `is_known`, a missing database gives `Closed` instead.
 pub(super) async fn open(name: &str, is_known: bool) -> Result<Database> {
+    loop {
+        if let Some(database) = try_open(name, is_known).await? {
+            return Ok(database);
+        }
+    }
+}
+
+/// `None` if the back/forward cache has interrupted it.
+async fn try_open(name: &str, is_known: bool) -> Result<Option<Database>> {
     let mut request = factory()?.open(name, Some(VERSION)).map_err(|error| unopened(name, error))?;
     let upgrade = Rc::new(RefCell::new(Upgrade { is_known, ..Upgrade::default() }));
     request.on_upgrade_needed({
         let upgrade = Rc::clone(&upgrade);
         move |event| upgrade.borrow_mut().run(&event)
     });
-    let settled = settled(&mut request);
-    let (sender, answer) = oneshot::channel();
     let database = name.to_owned();
-    // A separate task: the request's handlers must live until it settles, even if the caller has given up.
-    spawn_local(async move {
-        let _ = settled.await;
-        let opened = match request.error() {
-            Ok(None) => request.database().map_err(from_idb).and_then(ours),
-            Ok(Some(exception)) if is_loss(&exception) => Err(upgrade.take().cause(&database, exception.into())),
-            Ok(Some(exception)) => Err(from_opening(&database, exception.into())),
-            Err(error) => Err(unopened(&database, error)),
-        };
-        // A database that comes too late is dropped here, and so closed.
-        let _ = sender.send(opened);
-    });
-    in_time(name, answer).await
+    let conclude = move |request: &OpenDatabaseRequest| match request.error() {
+        Ok(None) => request.database().map_err(from_idb).and_then(ours),
+        Ok(Some(exception)) if is_loss(&exception) => Err(upgrade.take().cause(&database, exception.into())),
+        Ok(Some(exception)) => Err(from_opening(&database, exception.into())),
+        Err(error) => Err(unopened(&database, error)),
+    };
+    opened(name, request, conclude).await
 }
 
 /// Creates a database without object stores, and closes it.
 pub(super) async fn create_empty(name: &str) -> Result<()> {
-    let mut request = factory()?.open(name, None).map_err(from_idb)?;
-    let settled = settled(&mut request);
+    let request = factory()?.open(name, None).map_err(from_idb)?;
+    opened(name, request, |request| Ok(Database(request.database().map_err(from_idb)?.into()))).await.map(drop)
+}
+
+/// What `conclude` makes of the request once it has settled. `None` if the back/forward cache has interrupted it.
+async fn opened(
+    name: &str,
+    mut request: OpenDatabaseRequest,
+    conclude: impl FnOnce(&OpenDatabaseRequest) -> Result<Database> + 'static,
+) -> Result<Option<Database>> {
+    let mut settled = settled(&mut request);
+    let request = Rc::new(request);
     let (sender, answer) = oneshot::channel();
+    // A separate task: the request's handlers must live until it settles, even if the caller has given up.
     spawn_local(async move {
+        let opened = if is_interrupted(&request, &mut settled).await { Ok(None) } else { conclude(&request).map(Some) };
+        // A database that comes too late is dropped here, and so closed.
+        let _ = sender.send(opened);
         let _ = settled.await;
-        // The receiver is gone after a timeout.
-        let _ = sender.send(request.database().map(|database| drop(Database(database.into()))).map_err(from_idb));
     });
     in_time(name, answer).await
 }
@@ -118,7 +133,7 @@ pub async fn delete_database(name: &str) -> Result<()> {
     let (sender, answer) = oneshot::channel();
     let database = name.to_owned();
     spawn_local(async move {
-        let _ = settled.await;
+        evict_until(settled).await;
         let deleted = match request.error() {
             Ok(None) => Ok(()),
             Ok(Some(exception)) => Err(from_opening(&database, exception.into())),

@@ -141,6 +141,10 @@ pub(super) fn is_firefox() -> bool {
     has(&js_sys::global(), "InternalError")
 }
 
+pub(super) fn is_dedicated_worker() -> bool {
+    has(&js_sys::global(), "DedicatedWorkerGlobalScope")
+}
+
 fn set(object: &Object, name: &str, value: &JsValue) {
     // Setting a field of a plain object cannot fail.
     let _ = Reflect::set(object, &name.into(), value);

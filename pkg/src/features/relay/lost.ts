@@ -1,5 +1,7 @@
 // Staged records that the browser has lost. `src/store/indexed_db/lost.rs` describes the fault, and treats the broker's own records alike.
-import { safely, shown } from "../../util/errors.js";
+import { shown } from "../../util/errors.js";
+import { resultOf } from "../../util/indexed-db.js";
+import { openDatabase } from "../../util/opening.js";
 
 /** The body of the record that is staged in place of a lost one. */
 export const LOST =
@@ -37,19 +39,20 @@ export class Doubt {
 }
 
 /** Writes and reads a value that gets a file of its own, in a temporary database. If that fails too, the record is not to blame. */
-function canReadLargeValues(): Promise<boolean> {
+async function canReadLargeValues(): Promise<boolean> {
   const name = "pocket-broker:probe";
-  return new Promise<boolean>((resolve) => {
-    const opening = indexedDB.open(name);
+  let database: IDBDatabase | undefined;
+  try {
     // Noise, because Chromium compresses a value first.
-    opening.onupgradeneeded = () =>
-      opening.result.createObjectStore(name).put(Float64Array.from({ length: 1 << 17 }, Math.random), 0);
-    opening.onerror = () => resolve(false);
-    opening.onsuccess = () => {
-      const read = safely(() => opening.result.transaction(name).objectStore(name).get(0));
-      opening.result.close();
-      if (read === undefined) resolve(false);
-      else read.onsuccess = read.onerror = ({ type }) => resolve(type === "success");
-    };
-  }).finally(() => indexedDB.deleteDatabase(name));
+    database = await openDatabase(name, ({ result }) =>
+      result.createObjectStore(name).put(Float64Array.from({ length: 1 << 17 }, Math.random), 0),
+    );
+    await resultOf(database.transaction(name).objectStore(name).get(0));
+    return true;
+  } catch {
+    return false;
+  } finally {
+    database?.close();
+    indexedDB.deleteDatabase(name);
+  }
 }
