@@ -11,6 +11,8 @@ mount! {
     a_blob_is_stored_and_outlasts_its_client,
     an_open_that_was_dropped_does_not_block_the_next,
     an_error_converts_into_a_javascript_error,
+    a_worker_skips_the_wait_after_an_attempt_during_which_the_page_resumed,
+    a_worker_keeps_an_attempt_that_fails_during_a_navigation,
 }
 
 /// A body as JavaScript sees it.
@@ -92,4 +94,39 @@ async fn an_error_converts_into_a_javascript_error(shop: Shop) -> Result<()> {
     let error = shop.orders.enqueue(&1).replace().await.unwrap_err();
     assert_eq!(js("body instanceof Error && body.message", &error.clone().into()), error.to_string());
     Ok(())
+}
+
+/// A handler whose first attempt evaluates `event`, waits for the storage, and fails. The second succeeds.
+fn failing_once(
+    orders: &Queue<u32>,
+    event: &'static str,
+    error: HandlerError,
+) -> impl AsyncFn(u32) -> Result<(), HandlerError> + use<> {
+    let orders = orders.clone();
+    let error = std::cell::Cell::new(Some(error));
+    async move |_| {
+        let Some(error) = error.take() else { return Ok(()) };
+        js(event, &JsValue::NULL);
+        orders.pending().await?;
+        Err(error)
+    }
+}
+
+async fn a_worker_skips_the_wait_after_an_attempt_during_which_the_page_resumed(shop: Shop) -> Result<()> {
+    for event in ["dispatchEvent(new Event('online'))", "document.dispatchEvent(new Event('visibilitychange'))"] {
+        let _worker = shop.orders.activate(failing_once(&shop.orders, event, HandlerError::retry_later("offline")));
+        shop.orders.enqueue(&1).await?;
+        assert_eq!(shop.states().await, [], "{event}");
+    }
+    Ok(())
+}
+
+async fn a_worker_keeps_an_attempt_that_fails_during_a_navigation(_: Shop) -> Result<()> {
+    let name = random_name();
+    let client = Client::builder(&name).on_critical_error(drop).open().await?;
+    let orders = client.queue::<u32>("orders").keep_outcomes(secs(60)).await?;
+    let event = "dispatchEvent(new Event('beforeunload'))";
+    let _worker = orders.activate(failing_once(&orders, event, HandlerError::give_up("aborted")));
+    assert_eq!(orders.outcome(orders.enqueue(&1).await?).await?.state, OutcomeState::Done(()));
+    Client::delete(name).await
 }

@@ -3,6 +3,8 @@
 mod error_queue;
 mod error_queue_named;
 mod history;
+mod navigation;
 mod poison;
 pub(crate) mod recoverability;
+mod resume_running;
 mod retries;
