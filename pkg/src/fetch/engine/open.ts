@@ -7,7 +7,6 @@ import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../uti
 import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
-import { evictingStuckPages } from "../opening.js";
 import { awaitsEngine, isFailed, isRelayed, isSelected, KEEP_OUTCOMES } from "../record.js";
 import { adopt, isRequest } from "./adopt.js";
 import { HandOver } from "./hand-over.js";
@@ -19,7 +18,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
   const { name, store, closed } = host;
   await init(wasm);
   const definitions = { queues: { [QUEUE]: { keepOutcomes: KEEP_OUTCOMES } } };
-  const broker = await evictingStuckPages(openBroker(name, { definitions, signal: closed }));
+  const broker = await openBroker(name, { definitions, signal: closed });
   const hook: FetchHook = Reflect.get(broker, FETCH);
   await moveOutcomes(store, hook);
   const pending = coalesced(hook.pendingReader<StoredRequest>(QUEUE));
