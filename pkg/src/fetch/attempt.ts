@@ -126,7 +126,6 @@ export async function attempt(
           changes: {
             mayBeApplied: true,
             lastError,
-
             answer: { error: lastError, isBlocked: true },
           },
         };
