@@ -14,9 +14,9 @@ export const PINNED = {
   // a "queued" that can't be stored, two senders without a lock, a call that can't read the store, a late 409 with `Retry-After`,
   // updates that only a broadcast carries or that the engine has overtaken, a cancel of an attempt that has lost its lease,
   // a `flush` whose hand-over ends after its `timeout`, an early attempt that loses or wins its race with a hand-over,
-  // a write or a done answer whose commit times out behind a tab that hangs.
+  // a write or a done answer whose commit times out behind a tab that hangs, a tab that hangs during a compaction.
   fetch: [
-    114, 163, 417, 431, 442, 455, 497, 612, 785, 926, 959, 960, 1163, 1361, 1368, 1408, 1472, 1534, 1564, 1630, 2453,
-    3061, 3586, 4213, 5892, 8460, 11153, 12559,
+    114, 163, 417, 431, 442, 455, 489, 497, 612, 785, 926, 959, 960, 1163, 1361, 1368, 1408, 1472, 1534, 1564, 1630,
+    2453, 3061, 3586, 4213, 5892, 8460, 11153, 12559,
   ],
 };

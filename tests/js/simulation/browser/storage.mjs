@@ -6,6 +6,8 @@ import * as fake from "fake-indexeddb";
 export const NATIVE = { setImmediate, structuredClone };
 export const IDB_CLASSES = Object.fromEntries(Object.entries(fake).filter(([name]) => name.startsWith("IDB")));
 
+const SCRATCH = "pocket-broker:scratch:";
+
 /** @type {WeakMap<IDBDatabase, Storage>} */
 const storageOf = new WeakMap();
 /** @type {WeakMap<IDBDatabase | IDBOpenDBRequest, Tab>} */
@@ -63,6 +65,9 @@ for (const { prototype } of [fake.IDBRequest, fake.IDBTransaction]) {
     if (event.type === "complete") reach(this, "has committed");
     const tab = tabOf.get(this.db ?? this.transaction?.db ?? this);
     if (!tab?.isFrozen) return dispatch.call(this, event);
+    // The compaction deletes this database, and fake-indexeddb would poll in a busy loop until the tab closes it.
+    if (this instanceof fake.IDBOpenDBRequest && event.type === "success" && this.result.name.startsWith(SCRATCH))
+      this.result.close();
     // fake-indexeddb starts the next transaction from this event.
     this.db?._rawDatabase.processTransactions();
     return tab.whenAwake(() => dispatch.call(this, event));
