@@ -11,7 +11,7 @@ import { Answers, remembering } from "./watch-answers.js";
 import { warnOfIgnoredViews, warnOfUnread } from "./watch-hint.js";
 import { Footprint, tracked, type Changed, type Reported } from "./watch-views.js";
 
-/** How often a message that is shown as running is checked, in milliseconds. A tab that dies sends no notification. */
+/** How often a running message or a failing custom store is checked, in milliseconds. No notification says that a tab has died or a store is back. */
 const RECHECK = 3_000;
 
 /**
@@ -97,7 +97,7 @@ class Watch<T> implements Live<T> {
     outsideAngular(() => {
       if (!this.#heard.isClosed) this.#listen("addEventListener");
       this.#catchUp();
-      this.#recheckRunning();
+      this.#recheckLater();
     });
     return () => {
       this.#subscribers.delete(subscriber);
@@ -145,13 +145,14 @@ class Watch<T> implements Live<T> {
     this.#listen("removeEventListener");
   };
 
-  #recheckRunning(): void {
+  #recheckLater(): void {
     clearTimeout(this.#recheck);
-    if (this.#footprint.running.length === 0 || this.#subscribers.size === 0 || this.#heard.isClosed) return;
+    const isStoreDown = isBrokerError(this.#failure?.error, "DelayedStoreFailed");
+    if ((this.#footprint.running.length === 0 && !isStoreDown) || this.#subscribers.size === 0 || this.#heard.isClosed) return;
     this.#recheck = setTimeout(async () => {
-      if (await this.#footprint.hasStopped(this.#broker)) this.#asOf = undefined;
+      if (isStoreDown || await this.#footprint.hasStopped(this.#broker)) this.#asOf = undefined;
       this.#catchUp();
-      this.#recheckRunning();
+      this.#recheckLater();
     }, RECHECK);
   }
 
@@ -173,7 +174,7 @@ class Watch<T> implements Live<T> {
     // In a microtask: `read` is the application's, and must not run inside of its render.
     this.#reading = Promise.resolve().then(() => this.#readOnce()).then((isNews) => {
       this.#reading = undefined;
-      this.#recheckRunning();
+      this.#recheckLater();
       if (isNews) this.#tell();
       if (this.#subscribers.size > 0) this.#catchUp();
     });

@@ -194,3 +194,18 @@ inPage("the store's count and the messages on their way to it may add up to more
   h.ok((await broker.stats()).delayed >= 1);
   finish();
 }, { argument: makeStore });
+
+inPage("a watch that has failed with its store reads again without a commit", async (h, pb, make) => {
+  const store = eval(make);
+  const { select } = store;
+  let isDown = true;
+  store.select = (filter) => (isDown ? Promise.reject(new Error("offline")) : select(filter));
+  const broker = await h.openShop({}, { delayedDelivery: { store } });
+  await broker.enqueue("kitchen", 1, { delay: 3_600_000 });
+  await broker.poll();
+  const live = pb.watch(broker, (views) => views.pending("kitchen").toArray());
+  h.afterwards(live.subscribe(() => {}));
+  await h.until(() => live.error?.code === "DelayedStoreFailed");
+  isDown = false;
+  await h.until(() => live.getSnapshot()?.length === 1);
+}, { argument: makeStore });
