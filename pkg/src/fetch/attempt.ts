@@ -143,7 +143,7 @@ export async function attempt(
     abort.abort(error);
     const lastError = isSent
       ? `The answer took longer than \`timeout\`, ${limit} ms.`
-      : `Its headers could not be made (${failureText(error)}).`;
+      : `Not sent yet, because its headers could not be made. ${failureText(error)}`;
     return {
       error,
       changes: { mayBeApplied: isSent, lastError, reason: isSent ? { kind: "unanswered" } : thrownReason(error) },

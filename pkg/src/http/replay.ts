@@ -83,7 +83,7 @@ function resultOf(result: AttemptResult): HandlerResult {
   const { reason, cause } = result;
   if (result.kind === "fail") return { kind: "unrecoverable", error: cause ?? new UnrecoverableError(reason) };
   // A postponed message is not logged, so a mistake in a callback would be retried in silence. Offline, callbacks are expected to fail.
-  const isMistake = result.isThrown && errorKind(cause) !== "later" && !(result.effect === "unsent" && isOffline());
+  const isMistake = result.isThrown && errorKind(cause) !== "later" && result.why?.kind !== "signIn" && !(result.effect === "unsent" && isOffline());
   if (isMistake && cause instanceof TimedOut) report("A callback of replay has not ended, and the request will be retried", new Error(reason), "Check what `headers` and `request` await.");
   else if (isMistake) report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
   return { kind: "later", after: result.after, error: new RetryLater(result.after, reason, cause === undefined ? undefined : { cause }) };

@@ -62,6 +62,15 @@ check(
   },
 );
 
+check("an error of `headers` that asks for a sign-in is not logged as a mistake", async (h, f) => {
+  const logged = f.logs();
+  const app = f.open({ headers: () => Promise.reject(new Error("Please sign in.")) });
+  await app.offline.broker();
+  await app.post("a");
+  await app.shows(([row]) => row?.state === "retrying");
+  h.equal(logged, []);
+});
+
 check("requests that an outage holds back show its cause, whatever the host is called", async (h, f) => {
   f.logs();
   f.stopTime();
