@@ -19,11 +19,17 @@ export function failDelivering(fails) {
   refuses.delivering = fails;
 }
 
+/**
+ * A poll, or the read with which the broker checks what has failed in it. The page's own lists keep working.
+ * @param {IDBTransaction} transaction
+ */
+const isOfPoller = ({ mode, objectStoreNames: stores }) => mode === "readwrite" || (stores.contains("due") && !stores.contains(MESSAGES));
+
 for (const name of /** @type {const} */ (["getAll", "getAllKeys"])) {
   const original = IDBObjectStore.prototype[name];
   /** @this {IDBObjectStore} @param {Parameters<typeof original>} given */
   IDBObjectStore.prototype[name] = function refusing(...given) {
-    if (refuses.fetching && this.name === DELAYED && this.transaction.mode === "readwrite") throw new DOMException("This tab pretends that its disk can’t be read.", "UnknownError");
+    if (refuses.fetching && this.name === DELAYED && isOfPoller(this.transaction)) throw new DOMException("This tab pretends that its disk can’t be read.", "UnknownError");
     return original.apply(this, given);
   };
 }
