@@ -67,9 +67,14 @@ function scenario(title, steps) {
     async function handle(request, response) {
       const { method, url, headers } = request;
       if (!url.startsWith("/api/")) {
-        const file = await fetch(new URL(url, files));
-        response.writeHead(file.status, { "Content-Type": file.headers.get("content-type") });
-        return response.end(Buffer.from(await file.arrayBuffer()));
+        try {
+          const file = await fetch(new URL(url, files));
+          response.writeHead(file.status, { "Content-Type": file.headers.get("content-type") });
+          return response.end(Buffer.from(await file.arrayBuffer()));
+        } catch {
+          // A test may end while the engine is downloading.
+          return response.destroy();
+        }
       }
       const body = await text(request);
       api.requests.push({ method, url, headers, body });

@@ -51,7 +51,8 @@ async function forward(target, { url, method, headers }, body) {
 export async function gatewayTo(t, backend, files) {
   const link = { isDown: false, steps: [], writes: [] };
   link.url = await listen(t, async (request, body) => {
-    if (request.url.startsWith("/app/")) return forward(files, request, body);
+    // A test may end while the engine is downloading.
+    if (request.url.startsWith("/app/")) return forward(files, request, body).catch(() => undefined);
     if (["GET", "OPTIONS"].includes(request.method)) return forward(backend, request, body);
     if (link.isDown) return undefined;
     if (request.url.endsWith("/auth-refresh")) return forward(backend, request, body);
