@@ -207,5 +207,6 @@ inPage("a watch that has failed with its store reads again without a commit", as
   h.afterwards(live.subscribe(() => {}));
   await h.until(() => live.error?.code === "DelayedStoreFailed");
   isDown = false;
-  await h.until(() => live.getSnapshot()?.length === 1);
+  await h.until(() => live.error === undefined);
+  h.equal(h.bodies(live.getSnapshot()), [1]);
 }, { argument: makeStore });
