@@ -4,11 +4,11 @@ import { safely } from "../util/errors.js";
 import { asText, checkOptions, isText, type Rule, urlText } from "../util/rules.js";
 import { isSamePath } from "./submission.js";
 
-export type Site = { readonly [Name in keyof FormsOptions]?: string };
+export type Site = Readonly<{ signIn?: string; user?: string; afterQueued?: string; retryServerErrors?: boolean }>;
 
 const USUAL_SIGN_IN = /^[^?#]*[^/]\/((log|sign)[-_]?in(\.\w+)?|sessions?\/new)\/?([;?#]|$)/i;
 
-const isPage = (value: unknown): boolean =>
+export const isPage = (value: unknown): boolean =>
   isText(value) &&
   value !== "" &&
   safely(() => new URL(value as string, "http://localhost").protocol.startsWith("http")) === true;
@@ -17,6 +17,7 @@ const OPTIONS: Record<keyof FormsOptions, Rule> = {
   signIn: [isPage, 'the URL of the sign-in page, such as "/login"', urlText],
   user: [isText, "the user's id, as a string or a number", asText],
   afterQueued: [isPage, 'the URL of a page, such as "/notes"', urlText],
+  retryServerErrors: [(value) => typeof value === "boolean", "true or false"],
 };
 
 export const readSite = (given: unknown): Site => checkOptions(given, OPTIONS);

@@ -8,6 +8,8 @@ export interface FormsOptions {
   user?: string | number | null | undefined;
   /** Where a navigation, a boosted form or Turbo goes when its form is queued. Default: the form's page. */
   afterQueued?: string | URL | null | undefined;
+  /** With false, a queued form that gets a 500 is not sent again, because the server may have saved it. Default: true. */
+  retryServerErrors?: boolean | null | undefined;
 }
 
 /** What `forms` returns. Spread it into the options of `createOfflineFetch` or `replay`. */

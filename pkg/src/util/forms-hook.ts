@@ -1,7 +1,51 @@
 // How the fetch entry and `<pocket-unsent>` reach `forms`: by a symbol, because they are bundled apart.
 import type { StoredRequest } from "../types/http.js";
 
+/** What is left of a form that was sent. The storage promise covers it. */
+export interface Receipt {
+  /** The id of its message. */
+  id: string;
+  /** When it was sent, in epoch milliseconds. */
+  at: number;
+  /** Without its body and tokens. `referrer` is the form's page. */
+  request: StoredRequest;
+  /** Without passwords and tokens. */
+  fields: [name: string, value: string | File][];
+  /** The files that are no longer among `fields`. */
+  droppedFiles: [name: string, fileName: string][];
+  /** The server's words, as text. */
+  said: string;
+}
+
+/** Those of one offline fetch and its user. */
+export interface Receipts {
+  /** Oldest first. */
+  list(): Promise<Receipt[]>;
+  dismiss(ids: string[]): Promise<void>;
+  /** Calls `listener` after each change in any tab, until the signal aborts. */
+  watch(listener: () => void, signal: AbortSignal): void;
+}
+
+/** What `offlineSite` knows about one form. It is under the key `SUBMITTED` in the `init` of the call. */
+export interface Submitted {
+  /** Tells two tabs with the same URL apart. */
+  client?: string;
+  /** Its page may have an old token or the last user, so the direct attempt checks both, as a queued one does. */
+  isStale?: boolean;
+  /** Ends the option `wait` early. */
+  endOfWait?: AbortSignal;
+}
+
+export const SUBMITTED: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.submitted");
+
+/** Gives the forms that were sent from the current page after the copy that it shows was made, oldest first. */
+export type MissedForms = () => Promise<Receipt[]>;
+
+/** The key under which `offlineSite` puts `MissedForms` on a page's offline fetch. */
+export const MISSED_FORMS: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.missed-forms");
+
 export interface FormsHook {
+  readonly receipts?: Receipts;
   /** Whether a write to this URL must never be stored. */
   excludes(url: string): boolean;
   /** Sends a request that an offline fetch does not store, because it is another sender's attempt. */
