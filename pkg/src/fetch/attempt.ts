@@ -1,5 +1,5 @@
 // One attempt without the engine, direct or early. `http/` builds it and judges its answer.
-import { Blocked, type Exchange, mayBeBlocked, unlessBlocked } from "../http/blocked.js";
+import { type Exchange, mayBeBlocked, unlessBlocked } from "../http/blocked.js";
 import { forBridge, goesNative } from "../http/capacitor.js";
 import { announced, fetchAsOwn } from "../http/own-attempts.js";
 import { addHeaders, type Init, initOf, mayForbidKey, neverLeft, send, Unanswered } from "../http/send.js";
@@ -9,7 +9,8 @@ import { judgeDirect } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { shown } from "../util/errors.js";
-import { thrownReason } from "../util/reasons.js";
+import { type CallInit, SUBMITTED } from "../util/forms-hook.js";
+import { isUnsure, thrownReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { within } from "../util/waiting.js";
@@ -21,7 +22,7 @@ export interface Outgoing {
   readonly id: string;
   readonly request: Request;
   /** A copy of the caller's. A replacement for `fetch` may have fields of its own. */
-  readonly init: RequestInit;
+  readonly init: CallInit;
   readonly settings: Settings;
   /** Aborts when the page is left. */
   readonly left: AbortSignal;
@@ -76,6 +77,7 @@ async function withCall<T>(
   }
   addHeaders(init, given, settings, id, write.retryKey);
   let call: Call = { input: stored ? url : request, init };
+  if (stored && settings.forms && write.init[SUBMITTED]?.isStale) call = await settings.forms.renew(stored, init);
   if (stored?.body && goesNative(call, settings)) call = await forBridge(call, new Blob([stored.body]), init.headers);
   return write.left.aborted ? work(call) : announced(call, () => work(call));
 }
@@ -121,7 +123,7 @@ export async function attempt(
       abort.signal.throwIfAborted();
       const lastError = shown(error).message;
       const cause = error instanceof Unanswered ? error.cause : error;
-      if (error instanceof Blocked)
+      if (isUnsure(error))
         return {
           changes: {
             mayBeApplied: true,

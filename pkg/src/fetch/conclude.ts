@@ -56,7 +56,9 @@ export async function conclude(
   const asked = await inTime(askedBy(call, response, settings.isFetchGiven, known));
   if (!asked) return changes;
   const read = (): Promise<Content | undefined> =>
-    inTime(peek(response, settings.onResponse ? Infinity : MAX_BODY_BYTES + 1));
+    inTime(
+      peek(response, settings.forms?.bytesToRead(response) ?? (settings.onResponse ? Infinity : MAX_BODY_BYTES + 1)),
+    );
   if (!mayJudge) return { ...changes, answer: toStoredResponse(response, (await read())?.bytes, asked) };
 
   const arrived = { response, cut(): void {} };

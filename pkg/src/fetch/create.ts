@@ -28,7 +28,7 @@ export function create(name: string, given: unknown, open: OpenEngine): OfflineF
   check(name, "name", NAME);
   const known = instances.get(name);
   const globalFetch = known?.host.settings.globalFetch ?? replaced.get(globalThis.fetch) ?? globalThis.fetch;
-  const settings = readSettings(given, globalFetch);
+  const settings = readSettings(name, given, globalFetch);
   if (!("indexedDB" in globalThis || "document" in globalThis)) return onServer(settings);
   if (known !== undefined) {
     known.host.settings = settings;

@@ -5,6 +5,7 @@ import { timeLimit } from "../http/settings.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { invalid, isBrokerError } from "../util/errors.js";
+import { SUBMITTED } from "../util/forms-hook.js";
 import { resultOf } from "../util/indexed-db.js";
 import { report } from "../util/unheard.js";
 import { uuid } from "../util/uuid.js";
@@ -63,7 +64,7 @@ export class Intake {
     };
     const respond: Respond = (response): void => {
       this.#unsettled.delete(id);
-      resolve(response);
+      resolve(write.press?.answer(response) ?? response);
     };
     const captured = capture(request, call[0], call[1]);
     const place = this.#takePlace(key);
@@ -77,12 +78,13 @@ export class Intake {
         return respond(await (settings.forms?.pass(request, globalFetch) ?? globalFetch(request)));
       }
       this.#admit(write);
+      write.press = settings.forms?.press(write, over.signal);
       const storing = this.#store(write, captured, place, over.signal).finally(place.release);
       const leave = (): void => this.#leave(write, captured, over.signal);
       if (left.aborted) leave();
       else left.addEventListener("abort", leave, { signal: over.signal });
       await storing.then(
-        (stored) => runCall(this.#host, write, stored, respond),
+        (stored) => (typeof stored === "function" ? respond(stored()) : runCall(this.#host, write, stored, respond)),
         async (error: unknown) =>
           respond(write.storedIn ? answerQueued(write) : await this.#sendUnstored(write, captured, error)),
       );
@@ -133,14 +135,23 @@ export class Intake {
     this.#unsettled.set(write.id, write);
   }
 
-  async #store(write: Write, { now, read }: Capture, place: Place, over: AbortSignal): Promise<Stored> {
+  /** The second press of a form is not stored, and gets the function that waits for the answer to the first. */
+  async #store(
+    write: Write,
+    { now, read }: Capture,
+    place: Place,
+    over: AbortSignal,
+  ): Promise<Stored | (() => Promise<Response>)> {
     const { id, key, request, settings, left } = write;
     const { store } = this.#host;
     const isBehind = store.cache.hasBacklog(laneOf(key));
     const locked = !isBehind && !left.aborted && store.leases.hold(id, left, over);
     const beginWait = (): [number, Promise<void>] => [
       Date.now() + settings.wait,
-      unlessAborted(sleep(settings.wait, over), settings.keepAborted ? request.signal : over).catch(() => {}),
+      unlessAborted(
+        sleep(settings.wait, over),
+        write.init[SUBMITTED]?.endOfWait ?? (settings.keepAborted ? request.signal : over),
+      ).catch(() => {}),
     ];
     let [queuedAt, waited] = beginWait();
     const readInTime = async (): Promise<StoredRequest> => {
@@ -155,6 +166,8 @@ export class Intake {
       return later;
     };
     const [stored, hasLock] = await unlessAborted(Promise.all([readInTime(), locked, place.earlier]), write.signal);
+    const shared = write.press && (await write.press.repeats(stored));
+    if (shared) return shared;
 
     // Another page may have sent it from the journal while this one was in the back/forward cache.
     const stopIfJournaled = (): void => {

@@ -1,5 +1,5 @@
 // The arguments of the entry, and what its options say about a call.
-import { type ReplaySettings, requestSettings, toHeaders } from "../http/settings.js";
+import { type ReplayAdapter, type ReplaySettings, requestSettings, toHeaders } from "../http/settings.js";
 import type { OfflineFetchOptions } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
 import { invalid, safely, withName } from "../util/errors.js";
@@ -71,13 +71,17 @@ export interface Settings
     Pick<OfflineFetchOptions, "key" | "wasm" | "queuedResponse" | "keepAborted"> {
   readonly matches: Matcher;
   readonly wait: number;
-  readonly forms: FormsHook | undefined;
+  readonly forms?: FormsHook;
   readonly hasHeaders: boolean;
   readonly failureText: typeof failureText;
   /** For calls that are passed through. */
   readonly plainFetch: typeof fetch;
   /** The global `fetch` at the first creation. */
   readonly globalFetch: typeof fetch;
+}
+
+export interface FormsAdapter extends ReplayAdapter {
+  forFetch(settings: Settings, name: string): Settings;
 }
 
 /** Each browser has its own words for a network error, and none of them means anything to a user. */
@@ -88,16 +92,14 @@ export function failureText(cause: unknown): string {
     : text;
 }
 
-export function readSettings(given: unknown, globalFetch: typeof fetch): Settings {
+export function readSettings(name: string, given: unknown, globalFetch: typeof fetch): Settings {
   const read: Partial<OfflineFetchOptions> = checkOptions(given, OPTIONS);
   const match = check(read.match, "match", MATCH) as OfflineFetchOptions["match"];
   const { wait = WAIT, fetch: send = globalFetch } = read;
   // `replay` recognises Capacitor's unpatched `fetch` by its identity.
   const isUnpatched = send === Reflect.get(globalThis, "CapacitorWebFetch");
-  const matches = matcherOf(match);
-  const forms = (given as { [FORMS]?: FormsHook })[FORMS];
   const ofRequest = requestSettings(read);
-  return {
+  const settings: Settings = {
     ...read,
     ...ofRequest,
     timeout: read.timeout ?? Math.max(ofRequest.timeout, wait),
@@ -105,11 +107,11 @@ export function readSettings(given: unknown, globalFetch: typeof fetch): Setting
     plainFetch: warningOfMisses(passThrough(read.fetch, globalFetch)),
     globalFetch,
     failureText,
-    matches: (url, request) => !forms?.excludes(url) && matches(url, request),
+    matches: matcherOf(match),
     wait,
-    forms,
     hasHeaders: "headers" in read,
   };
+  return (given as { [FORMS]?: FormsAdapter })[FORMS]?.forFetch(settings, name) ?? settings;
 }
 
 export function keyOf({ key }: Settings, request: Request): string | null {

@@ -1,20 +1,26 @@
 // What `forms` does outside the attempts of its own engine.
+import type { Settings } from "../fetch/settings.js";
 import { copyOf, withFields } from "../http/answer.js";
 import { isServiceWorker } from "../http/own-attempts.js";
+import { markedQueued, QUEUED_HEADER } from "../http/queued.js";
 import type { StoredRequest } from "../types/http.js";
-import { type FormsHook, SAVED_FORMS } from "../util/forms-hook.js";
+import { type FormsHook, type Press, type Receipts, SAVED_FORMS, SUBMITTED } from "../util/forms-hook.js";
+import { sleep } from "../util/waiting.js";
 import { decideForm } from "./answer.js";
+import { bytesToRead, isDownload } from "./content.js";
 import { fieldsOf, isForm, isSecret } from "./fields.js";
-import { sendWithReceipt } from "./receipts.js";
-import { isSignIn, type Site } from "./site.js";
+import { forgetAnswer, sendAndNote } from "./lost-answers.js";
+import { readReply } from "./reply.js";
+import { beginPress } from "./second-press.js";
+import type { Site } from "./site.js";
 import { isSamePath, submissionOf } from "./submission.js";
+import { renewTokens } from "./tokens.js";
+import { visit } from "./visit.js";
+import { notePostedPage } from "./worker-notes.js";
 
-export function hookFor(site: Site): FormsHook {
-  const isSaved = async (request: StoredRequest, response: Response): Promise<boolean> => {
-    if (!response.ok) return false;
-    const decision = await decideForm(response, { site, sent: await submissionOf(request) });
-    return decision ? decision.verdict === "done" : isForm(request);
-  };
+export function hookFor(site: Site, queue: string, settings: Settings, receipts: Receipts): FormsHook {
+  const isSaved = async (request: StoredRequest, response: Response): Promise<boolean> =>
+    (await decideForm(await readReply(response), { site, sent: await submissionOf(request) }))?.verdict === "done";
   const announce = async (request: StoredRequest, response: Response): Promise<void> => {
     if (!(await isSaved(request, response))) return;
     const fields = await fieldsOf(request);
@@ -23,11 +29,28 @@ export function hookFor(site: Site): FormsHook {
     channel.close();
   };
   return {
-    excludes: (url): boolean => isSignIn(site, url, url),
-    pass: (request, send) => (isServiceWorker() ? sendWithReceipt(request, send, isSaved) : send(request)),
-    onAnswer(request, response): void {
+    receipts,
+    bytesToRead,
+    pass: (request, send) => (isServiceWorker() ? sendAndNote(site, request, send) : send(request)),
+    press: ({ request, init }, over): Press =>
+      beginPress(`${queue} ${init[SUBMITTED]?.client}`, request, over, async (queued) => {
+        const id = queued.headers.get(QUEUED_HEADER) ?? "";
+        return markedQueued((await settings.queuedResponse?.(request, id)) ?? queued, id);
+      }),
+    async renew(request, init): Promise<{ input: string; init: RequestInit }> {
+      // Once its caller has got "queued", the browser would hide the redirect of a navigation. The engine can follow it.
+      const waiting = new AbortController();
+      void sleep(settings.wait, init[SUBMITTED]?.endOfWait ?? waiting.signal).then(() => waiting.abort());
+      const sent = await submissionOf(request);
+      const { html } = await visit(site, sent, waiting.signal).finally(() => waiting.abort());
+      const [input, body] = await renewTokens(init.headers, sent, html);
+      return { input, init: { ...init, body } };
+    },
+    onAnswer({ id, request }, stored, response): void {
+      forgetAnswer(id);
+      if (request.mode === "navigate" && response.type !== "opaqueredirect") notePostedPage(stored).catch(() => {});
       // If this fails, a refused form stays listed although it was corrected.
-      if (isForm(request)) announce(request, copyOf(response)).catch(() => {});
+      if (response.ok && isForm(stored) && !isDownload(response)) announce(stored, copyOf(response)).catch(() => {});
     },
     async showsSaved(request): Promise<boolean> {
       const [timing] = performance.getEntriesByType("navigation") as PerformanceNavigationTiming[];
@@ -35,7 +58,7 @@ export function hookFor(site: Site): FormsHook {
       if (timing?.type !== "navigate" || timing.responseStatus >= 400) return false;
       if (!redirected && !isSamePath(url, request.url)) return false;
       const page = new Response(new XMLSerializer().serializeToString(document), {
-        headers: { "content-type": "text/html" },
+        headers: { "content-type": "text/html;charset=utf-8" },
       });
       return isSaved(request, withFields(page, { url, redirected }));
     },

@@ -1,16 +1,6 @@
-// What a server's HTML says: its forms, tokens and messages. The browser's parser is missing in a worker.
-import { parseDocument } from "htmlparser2";
+// What a server's HTML has: its forms, tokens and messages, in one pass. The browser's parser is missing in a worker.
+import { Parser } from "htmlparser2";
 import { type Field, isToken, valuesOf } from "./fields.js";
-
-/** An element has a `name`, and text has `data`. */
-interface Node {
-  type: string;
-  parent: Node | null;
-  name?: string;
-  attribs?: Record<string, string>;
-  children?: Node[];
-  data?: string;
-}
 
 export interface Control {
   name: string;
@@ -24,112 +14,138 @@ export interface Form {
   controls: Control[];
 }
 
-/** Text that the user would see. Pages use "alert" for good and bad news alike. */
+/** A block of text that the user would see. Pages use "alert" for good and bad news alike. */
 export interface Message {
   text: string;
-  kind: "error" | "success" | "alert" | undefined;
-  /** Of the field that an error is about, or "". */
-  label: string;
+  kind: "error" | "alert" | "heading" | undefined;
+  /** Of the field that an error is about. */
+  label?: Pick<Message, "text"> | undefined;
 }
 
 export interface Html {
   isFragment: boolean;
-  user: string | undefined;
+  /** The rest of the source was not read. */
+  isTooDeep: boolean;
+  user?: string;
   /** Without those that only read, such as a search. */
   forms: Form[];
   /** The controls outside of any form. */
   loose: Control[];
   /** Those for the whole page come first. */
   tokens: Field[];
+  /** Without those that consist of links. */
   messages: Message[];
+}
+
+type Attributes = Record<string, string>;
+
+/** An open element, with what it inherits from those around it. */
+interface Scope {
+  message: Message;
+  form?: Form;
+  label?: Message["label"];
+  textarea?: Control;
+  isHidden?: boolean;
+  isInLink?: boolean;
+  /** How many labels, and how many errors without one, there were at its start. */
+  labelCount: number;
+  errorCount: number;
 }
 
 export const USER_TAG = "pocket-broker-user";
 
+/** The parser's work for each tag grows with its depth. */
+const DEEPEST = 1_024;
 const ACTION = /^((form)?action|(data-)?hx-(post|put|patch|delete|action))$/;
-const NO_MESSAGE = /^(head|title|script|style|noscript|textarea|select|button|label)$/;
+const NO_MESSAGE = /^(title|script|style|noscript|textarea|select|button|label)$/;
+const INLINE = /^(a|abbr|b|bdi|code|em|i|mark|q|small|span|strong|sub|sup|time|u|wbr)$/;
 
-const attribute = (node: Node, name: string): string => node.attribs?.[name] ?? "";
-const descendants = (node: Node): Node[] => [node, ...(node.children ?? []).flatMap(descendants)];
-const ancestors = ({ parent }: Node): Node[] => (parent ? [parent, ...ancestors(parent)] : []);
-const named = (nodes: Node[], name: string): Node[] => nodes.filter((node) => node.name === name);
-const isInForm = (node: Node): boolean => named(ancestors(node), "form").length > 0;
 export const collapsed = (text: string): string => text.replace(/\s+/g, " ").trim();
-const textOf = (nodes: Node[]): string =>
-  collapsed(nodes.map(({ type, data }) => (type === "text" ? data : "")).join(" "));
+
+const attributesLike = (attributes: Attributes, pattern: RegExp): string[] =>
+  Object.entries(attributes).flatMap(([name, value]) => (pattern.test(name) ? [value] : []));
+
+function kindOf(tag: string, attributes: Attributes, { form, message }: Scope): Message["kind"] {
+  const words = attributesLike(attributes, /^(class|id|role)$/).join(" ");
+  if (/error|invalid|alert-danger/i.test(words)) return "error";
+  if (/danger|text-red/.test(words)) return form ? "error" : "alert";
+  if (/success|alert|flash/i.test(words)) return "alert";
+  return !message.kind && /^h[1-3]$/.test(tag) ? "heading" : undefined;
+}
 
 export function readHtml(source: string): Html {
-  const nodes = descendants(parseDocument(source));
-  const metas = named(nodes, "meta").map((meta): [string, string] => [
-    attribute(meta, "name"),
-    attribute(meta, "content"),
-  ]);
-  const headers = nodes.flatMap((node) => attributesLike(node, /hx-headers/).flatMap((json) => valuesOf(json) ?? []));
-  const hidden = controlsOf(nodes)
-    .filter(({ type }) => type === "hidden")
-    .map(({ name, value }): Field => [name, value]);
-  return {
-    isFragment: !/<(!doctype|html|body)\b/i.test(source),
-    user: new Map(metas).get(USER_TAG),
-    forms: named(nodes, "form").flatMap((form) => formOf(form) ?? []),
-    loose: controlsOf(nodes.filter((node) => !isInForm(node))),
-    tokens: [...metas, ...headers, ...hidden].filter(([name, value]) => isToken(name) && value),
-    messages: messagesOf(nodes),
+  const isFragment = !/<(!doctype|html|body)\b/i.test(source);
+  const html: Html = { isFragment, isTooDeep: false, forms: [], loose: [], tokens: [], messages: [] };
+  const hidden: Field[] = [];
+  const readingForms = new Set<Form>();
+  const messages = new Set<Message>();
+  const labels: Message["label"][] = [];
+  const unlabelled: Message[] = [];
+  const around: Scope[] = [];
+  let scope: Scope = { message: { text: "", kind: undefined }, labelCount: 0, errorCount: 0 };
+
+  const noteFields = (tag: string, attributes: Attributes): void => {
+    const { name = "", value = "", content = "", type = "", method = "" } = attributes;
+    const actions = attributesLike(attributes, ACTION);
+    if (tag === "form") {
+      scope.form = { actions: actions.length > 0 ? [] : [""], controls: [] };
+      html.forms.push(scope.form);
+      if (/^(get|dialog)$/i.test(method)) readingForms.add(scope.form);
+    }
+    scope.form?.actions.push(...actions);
+    if (tag === "meta") html.tokens.push([name, content]);
+    if (tag === "meta" && name === USER_TAG) html.user = content;
+    for (const header of attributesLike(attributes, /hx-headers/).flatMap((json) => valuesOf(json) ?? []))
+      html.tokens.push(header);
+    if (!name || !/^(input|textarea|select|button)$/.test(tag)) return;
+    const control = { name, value, type: tag === "button" ? "submit" : type.toLowerCase() };
+    (scope.form?.controls ?? html.loose).push(control);
+    if (control.type === "hidden") hidden.push([name, value]);
+    if (tag === "textarea") scope.textarea = control;
   };
-}
 
-const attributesLike = ({ attribs = {} }: Node, pattern: RegExp): string[] =>
-  Object.entries(attribs).flatMap(([name, value]) => (pattern.test(name) ? [value] : []));
+  const beginText = (tag: string, attributes: Attributes): void => {
+    scope.isHidden ||=
+      NO_MESSAGE.test(tag) || "hidden" in attributes || /display:\s*none/.test(attributes["style"] ?? "");
+    scope.isInLink ||= tag === "a";
+    scope.label = tag === "label" ? { text: "" } : undefined;
+    if (scope.label) labels.push(scope.label);
+    const kind = scope.isInLink ? undefined : kindOf(tag, attributes, scope);
+    const isBlock = !INLINE.test(tag);
+    if (isBlock) scope.message.text += " ";
+    if (kind || (isBlock && !scope.message.kind)) scope.message = { text: "", kind };
+    if (kind === "error") unlabelled.push(scope.message);
+  };
 
-function formOf(form: Node): Form | undefined {
-  const nodes = descendants(form);
-  const actions = nodes.flatMap((node) => attributesLike(node, ACTION));
-  if (attributesLike(form, ACTION).length === 0) actions.push("");
-  const onlyReads = /^(get|dialog)$/i.test(attribute(form, "method")) && actions.length === 1;
-  return onlyReads ? undefined : { actions, controls: controlsOf(nodes) };
-}
-
-const controlsOf = (nodes: Node[]): Control[] =>
-  nodes
-    .filter((node) => /^(input|textarea|select|button)$/.test(node.name ?? "") && attribute(node, "name"))
-    .map((node) => ({
-      name: attribute(node, "name"),
-      value: node.name === "textarea" ? textOf(descendants(node)) : attribute(node, "value"),
-      type: node.name === "button" ? "submit" : attribute(node, "type").toLowerCase(),
-    }));
-
-function kindOf(element: Node): Message["kind"] {
-  const words = attributesLike(element, /^(class|id|role)$/).join(" ");
-  // Outside a form, red text is often a link that deletes.
-  if (/error|invalid|alert-danger/i.test(words) || (/danger|text-red/.test(words) && isInForm(element))) return "error";
-  if (/success/i.test(words)) return "success";
-  return /alert|flash/i.test(words) ? "alert" : undefined;
-}
-
-const hidesText = (element: Node): boolean =>
-  NO_MESSAGE.test(element.name ?? "") ||
-  "hidden" in (element.attribs ?? {}) ||
-  /display:\s*none/.test(attribute(element, "style"));
-
-function messagesOf(nodes: Node[]): Message[] {
-  const groups = new Map<Node, Node[]>();
-  for (const node of nodes.filter((each) => textOf([each]))) {
-    const around = ancestors(node);
-    const owner = around.find(kindOf) ?? node;
-    if (!around.some(hidesText)) groups.set(owner, [...(groups.get(owner) ?? []), node]);
-  }
-  return [...groups].map(([owner, texts]): Message => {
-    const kind = kindOf(owner);
-    return { text: textOf(texts), kind, label: kind === "error" ? labelOf(owner) : "" };
+  const parser = new Parser({
+    onopentag(tag, attributes): void {
+      html.isTooDeep = around.push(scope) > DEEPEST;
+      if (html.isTooDeep) parser.pause();
+      scope = { ...scope, labelCount: labels.length, errorCount: unlabelled.length };
+      noteFields(tag, attributes);
+      beginText(tag, attributes);
+    },
+    ontext(text): void {
+      if (scope.textarea) scope.textarea.value += text;
+      if (scope.label) scope.label.text += text;
+      if (scope.isHidden) return;
+      scope.message.text += text;
+      if (!scope.isInLink && /[\p{L}\p{N}]/u.test(text)) messages.add(scope.message);
+    },
+    onclosetag(tag): void {
+      // An error gets the only label of the nearest part of its form that has any.
+      const count = labels.length - scope.labelCount;
+      const label = count === 1 && scope.form && tag !== "form" ? labels.at(-1) : undefined;
+      if (count > 0) for (const error of unlabelled.splice(scope.errorCount)) error.label = label;
+      if (scope.label) scope.label.text = collapsed(scope.label.text).replace(/[ :*]{1,4}$/, "");
+      scope = around.pop() ?? scope;
+    },
   });
-}
-
-/** The only label of the nearest part of the form that has any. */
-function labelOf(error: Node): string {
-  const [label, another] =
-    ancestors(error)
-      .filter(isInForm)
-      .map((part) => named(descendants(part), "label"))
-      .find((labels) => labels.length > 0) ?? [];
-  return label && !another ? textOf(label.children ?? []).replace(/[\s:*]+$/, "") : "";
+  parser.end(source);
+  return {
+    ...html,
+    forms: html.forms.filter((form) => !readingForms.has(form) || form.actions.length > 1),
+    tokens: [...html.tokens, ...hidden].filter(([name, value]) => isToken(name) && value),
+    messages: [...messages].map((message) => ({ ...message, text: collapsed(message.text) })),
+  };
 }

@@ -1,47 +1,110 @@
-// A page that is left during an attempt never sees the answer, and most form servers would save the repeat as well.
-// The service worker outlives the page, so it records which of the attempts that pass through it were saved.
-import { KEY_HEADER } from "../http/key.js";
-import { TIMEOUT, timeToUpload } from "../http/settings.js";
-import { toStoredRequest } from "../http/to-stored-request.js";
+// No rule can know that a form was saved, so its input and the server's words are kept until its user dismisses them.
 import type { StoredRequest } from "../types/http.js";
-import { within } from "../util/waiting.js";
+import { BrokerError } from "../util/errors.js";
+import { type Receipt, type Receipts, receiptDatabase } from "../util/forms-hook.js";
+import { completion, resultOf } from "../util/indexed-db.js";
+import { openDatabase } from "../util/opening.js";
+import { fieldsOf, isSecret, isToken, pageOf, typeOf } from "./fields.js";
+import type { Html } from "./html.js";
 
-const CACHE = "pocket-broker:receipts";
-/** So many of the newest are kept. */
-const KEPT = 100;
+/** The database's version. A build refuses a higher one. */
+const FORMAT = 1;
+const STORE = "receipts";
+/** For each user. */
+const KEPT = 500;
+/** In milliseconds. */
+const KEEP_FILES = 86_400_000;
 
-/** Of the receipt, and of the Web Lock that the worker holds until it is written. */
-const nameOf = (key: string): string => `/pocket-broker-receipt?${encodeURIComponent(key)}`;
-
-export function sendWithReceipt(
-  request: Request,
-  send: typeof fetch,
-  isSaved: (request: StoredRequest, response: Response) => Promise<unknown>,
-): Promise<Response> {
-  const { headers, referrer, referrerPolicy } = request;
-  const key = headers.get(KEY_HEADER);
-  if (key === null) return send(request);
-  const reading = toStoredRequest(request);
-  const answer = send(request, { signal: null, referrer, referrerPolicy });
-  const judged = Promise.all([reading, answer.then((response) => response.clone())])
-    .then((exchange) => isSaved(...exchange))
-    .catch(() => false);
-  const record = async (): Promise<void> => {
-    const { size } = new Blob([(await reading).body ?? ""]);
-    if (!(await within(TIMEOUT + timeToUpload(size), judged))) return;
-    const cache = await caches.open(CACHE);
-    await cache.put(nameOf(key), new Response());
-    for (const old of (await cache.keys()).slice(0, -KEPT)) await cache.delete(old);
-  };
-  // Without a receipt, the form is repeated as after any lost answer.
-  navigator.locks.request(nameOf(key), { mode: "shared" }, record).catch(() => {});
-  return answer;
+interface Stored extends Receipt {
+  user: string;
+  /** Only while it has files. */
+  filesUntil: number | undefined;
 }
 
-/** Waits for an earlier attempt that the worker is still sending. */
-export async function hasReceipt({ headers, signal }: Request): Promise<boolean> {
-  const key = headers.get(KEY_HEADER);
-  if (key === null) return false;
-  const find = (): Promise<unknown> => caches.match(nameOf(key), { cacheName: CACHE });
-  return Boolean(await globalThis.navigator?.locks?.request(nameOf(key), { signal }, find).catch(() => {}));
+export interface ReceiptStore extends Receipts {
+  add(receipt: Receipt): Promise<void>;
+  has(id: string): Promise<boolean>;
+}
+
+/** `page` is the form's page, which knows the passwords whose names do not tell. */
+export async function receiptOf(id: string, request: StoredRequest, said: string, page?: Html): Promise<Receipt> {
+  const controls = page ? [...page.forms.flatMap((form) => form.controls), ...page.loose] : [];
+  const passwords = new Set(controls.filter(({ type }) => type === "password").map(({ name }) => name));
+  const fields = (await fieldsOf(request))
+    .filter(([name]) => !isSecret(name) && !isToken(name) && !passwords.has(name))
+    .map(([name, value]): Receipt["fields"][number] => [name, value]);
+  const url = new URL(request.url);
+  for (const [name] of [...url.searchParams]) if (isSecret(name)) url.searchParams.delete(name);
+  const headers = { "content-type": typeOf(request) };
+  const head = { url: url.href, method: request.method, headers, referrer: pageOf({ ...request, url: url.href }) };
+  return { id, at: Date.now(), request: head, fields, droppedFiles: [], said };
+}
+
+const withoutFiles = (stored: Stored): Stored => ({
+  ...stored,
+  fields: stored.fields.filter(([, value]) => typeof value === "string"),
+  droppedFiles: stored.fields.flatMap(([name, value]) =>
+    value instanceof File && value.name ? [[name, value.name]] : [],
+  ),
+  filesUntil: undefined,
+});
+
+function upgrade({ result }: IDBOpenDBRequest): void {
+  const store = result.createObjectStore(STORE, { keyPath: "order", autoIncrement: true });
+  for (const index of ["id", "user", "filesUntil"]) store.createIndex(index, index);
+}
+
+/** Resolves after the commit. Each transaction first drops the files that are too old. */
+async function transact<T>(name: string, work: (store: IDBObjectStore) => Promise<T>): Promise<T> {
+  const database = await openDatabase(name, upgrade, FORMAT).catch((cause: Error) => {
+    if (cause.name !== "VersionError") throw cause;
+    throw new BrokerError("VersionTooNew", "The receipts belong to a newer version of pocket-broker. Reload the page.");
+  });
+  const store = database.transaction(STORE, "readwrite", { durability: "strict" }).objectStore(STORE);
+  // The connection lasts until the transaction has ended.
+  database.close();
+  const run = async (): Promise<T> => {
+    for (const old of await resultOf(store.index("filesUntil").getAll(IDBKeyRange.upperBound(Date.now()))))
+      store.put(withoutFiles(old));
+    return work(store);
+  };
+  return (await Promise.all([run(), completion(store.transaction)]))[0];
+}
+
+const keysOf = (store: IDBObjectStore, index: "id" | "user", value: string): Promise<IDBValidKey[]> =>
+  resultOf(store.index(index).getAllKeys(value));
+
+export function receiptStore(queue: string, user = ""): ReceiptStore {
+  const name = receiptDatabase(queue);
+  const change = async (work: (store: IDBObjectStore) => Promise<void>): Promise<void> => {
+    await transact(name, work);
+    const channel = new BroadcastChannel(name);
+    channel.postMessage(0);
+    channel.close();
+  };
+  const add = (stored: Stored): Promise<void> =>
+    change(async (store): Promise<void> => {
+      if ((await keysOf(store, "id", stored.id)).length === 0) store.add(stored);
+      for (const key of (await keysOf(store, "user", user)).slice(0, -KEPT)) store.delete(key);
+    });
+  return {
+    add(receipt): Promise<void> {
+      const hasFiles = receipt.fields.some(([, value]) => value instanceof File);
+      const stored = { ...receipt, user, filesUntil: hasFiles ? receipt.at + KEEP_FILES : undefined };
+      // There may be no room for a second copy of a file, and Safari's private windows store none.
+      return add(stored).catch(() => add(withoutFiles(stored)));
+    },
+    has: (id): Promise<boolean> => transact(name, async (store) => (await keysOf(store, "id", id)).length > 0),
+    list: (): Promise<Receipt[]> => transact(name, (store) => resultOf(store.index("user").getAll(user))),
+    dismiss: (ids): Promise<void> =>
+      change(async (store): Promise<void> => {
+        for (const key of (await Promise.all(ids.map((id) => keysOf(store, "id", id)))).flat()) store.delete(key);
+      }),
+    watch(listener, signal): void {
+      if (signal.aborted) return;
+      const channel = new BroadcastChannel(name);
+      channel.onmessage = (): void => listener();
+      signal.addEventListener("abort", () => channel.close());
+    },
+  };
 }

@@ -4,7 +4,14 @@ import { safely } from "../util/errors.js";
 import { asText, checkOptions, isText, type Rule, urlText } from "../util/rules.js";
 import { isSamePath } from "./submission.js";
 
-export type Site = Readonly<{ signIn?: string; user?: string; afterQueued?: string; retryServerErrors?: boolean }>;
+export type Site = Readonly<{
+  signIn?: string;
+  user?: string;
+  afterQueued?: string;
+  retryServerErrors?: boolean;
+  /** The sender's option, if it is given. */
+  timeout?: number;
+}>;
 
 const USUAL_SIGN_IN = /^[^?#]*[^/]\/((log|sign)[-_]?in(\.\w+)?|sessions?\/new)\/?([;?#]|$)/i;
 

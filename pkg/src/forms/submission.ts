@@ -1,20 +1,28 @@
 // A submitted form, and how to recognise it in a page.
+import { isForbidden } from "../http/answer.js";
 import type { StoredRequest } from "../types/http.js";
+import type { Reason } from "../types/pending.js";
 import { safely } from "../util/errors.js";
 import { type Field, fieldsOf, isToken, pageOf } from "./fields.js";
-import { type Control, collapsed, type Form, type Html } from "./html.js";
+import { type Control, collapsed, type Html } from "./html.js";
 
 export interface Submission {
   readonly request: StoredRequest;
   readonly page: string;
   readonly fields: Field[];
+  /** By name, the values of `fields` with their white space collapsed. It has no tokens. */
+  readonly values: Map<string, Set<string>>;
+  /** Its last attempt got a 403 or 419. */
+  readonly wasForbidden: boolean;
 }
 
-export const submissionOf = async (request: StoredRequest): Promise<Submission> => ({
-  request,
-  page: pageOf(request),
-  fields: await fieldsOf(request),
-});
+export async function submissionOf(request: StoredRequest, last?: Reason): Promise<Submission> {
+  const fields = await fieldsOf(request);
+  const values = new Map<string, Set<string>>();
+  for (const [name, value] of fields)
+    if (!isToken(name)) values.set(name, (values.get(name) ?? new Set<string>()).add(collapsed(String(value))));
+  return { request, page: pageOf(request), fields, values, wasForbidden: isForbidden(last?.status ?? 0) };
+}
 
 /** Without the query, a slash at the end, and Java's ";jsessionid". */
 const pathOf = (url: string, base?: string): string | undefined =>
@@ -31,34 +39,36 @@ export const isForLaravel = ({ fields, request: { headers } }: Submission): bool
 
 const isEditable = ({ type }: Control): boolean => type !== "hidden" && type !== "submit";
 
+const wasSent = ({ values }: Submission, { name, value }: Control): boolean =>
+  values.get(name)?.has(collapsed(value)) === true;
+
 /** Whether these controls could have produced the submission. A script may add fields, and an empty checkbox sends none. */
-export function hasFields({ fields }: Submission, controls: Control[]): boolean {
-  const sent = new Set(fields.map(([name]) => name).filter((name) => !isToken(name)));
+export function hasFields(sent: Submission, controls: Control[]): boolean {
+  const hasName = ({ name }: Control): boolean => sent.values.has(name);
   const editable = controls.filter(isEditable);
-  if (editable.some(({ name }) => sent.has(name))) return true;
-  // The buttons of a list differ only in their hidden values.
-  const isSent = ({ name, value, type }: Control): boolean =>
-    isToken(name) || type !== "hidden" || fields.some((field) => field[0] === name && field[1] === value);
+  if (editable.some(hasName)) return true;
   return (
     editable.every(({ type }) => type === "checkbox" || type === "radio") &&
-    controls.every(isSent) &&
-    (sent.size === 0 || controls.some(({ name }) => sent.has(name)))
+    // The buttons of a list differ only in their hidden values.
+    controls.every((control) => isToken(control.name) || control.type !== "hidden" || wasSent(sent, control)) &&
+    (sent.values.size === 0 || controls.some(hasName))
   );
 }
 
-/** The same form in a page. htmx puts an answer into the form's page, whose URL is then the base. */
-export function formIn(html: Html, sent: Submission): Form | undefined {
+/** The controls of the same form in a page. htmx puts an answer into the form's page, whose URL is then the base. */
+export function formIn(html: Html | undefined, sent: Submission): Control[] | undefined {
   const { url, headers } = sent.request;
   const bases = headers["hx-request"] && !headers["hx-boosted"] ? [sent.page] : [url, sent.page];
   const isTarget = (action: string): boolean => bases.some((base) => isSamePath(url, action, base));
-  return html.forms.find(({ actions, controls }) => actions.some(isTarget) && hasFields(sent, controls));
+  const form = html?.forms.find(({ actions, controls }) => hasFields(sent, controls) && actions.some(isTarget));
+  // htmx may replace only the inside of a form.
+  const isInside = html?.isFragment && html.loose.some(({ name }) => sent.values.has(name));
+  return form?.controls ?? (isInside && hasFields(sent, html.loose) ? html.loose : undefined);
 }
 
 /** How many of the submitted texts the same form shows in a page. */
-export function echoesIn(html: Html, sent: Submission): number {
-  const isEcho = ({ name, value, type }: Control): boolean =>
-    !/hidden|submit|checkbox|radio/.test(type) &&
-    value !== "" &&
-    sent.fields.some((field) => field[0] === name && collapsed(String(field[1])) === collapsed(value));
-  return formIn(html, sent)?.controls.filter(isEcho).length ?? 0;
+export function echoesIn(html: Html | undefined, sent: Submission): number {
+  const isEcho = (control: Control): boolean =>
+    !/hidden|submit|checkbox|radio/.test(control.type) && control.value.trim() !== "" && wasSent(sent, control);
+  return formIn(html, sent)?.filter(isEcho).length ?? 0;
 }

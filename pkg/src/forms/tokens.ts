@@ -1,43 +1,50 @@
 // Puts a page's CSRF token wherever a form had the old one. Every other byte stays as it is.
-import { fetchSettingsOf } from "../http/to-stored-request.js";
+import { safely } from "../util/errors.js";
 import { isForm, isToken } from "./fields.js";
 import type { Html } from "./html.js";
-import { formIn, isForLaravel, type Submission } from "./submission.js";
+import { formIn, type Submission } from "./submission.js";
 
-/** axios and Angular copy this header from a cookie. */
+/** axios and Angular copy this header from a cookie, whose value may differ from the page's token. */
 const FROM_COOKIE = "x-xsrf-token";
 
 type TokenFor = (name: string) => string | undefined;
 
-export const hasToken = ({ fields, request: { url, headers } }: Submission): boolean =>
-  [...fields, ...new URL(url).searchParams, ...Object.entries(headers)].some(([name]) => isToken(name));
+/** The names of a form's tokens that only a page can renew. */
+export async function pageTokensOf({ fields, request: { url, headers } }: Submission): Promise<string[]> {
+  const names = [...fields, ...new URL(url).searchParams].map(([name]) => name).filter(isToken);
+  for (const name of Object.keys(headers).filter(isToken)) if (!(await cookieFor(name))) names.push(name);
+  return names;
+}
 
-export async function withTokens({ method, headers }: Request, sent: Submission, html: Html): Promise<Request> {
+/** Changes `headers`, and returns the URL and the body. */
+export async function renewTokens(headers: Headers, sent: Submission, html: Html): Promise<[string, BodyInit | null]> {
   const tokenFor = tokensOf(html, sent);
-  for (const name of Object.keys(sent.request.headers)) {
-    const token = (name === FROM_COOKIE && (await cookieToken())) || tokenFor(name);
+  for (const name of Object.keys(sent.request.headers).filter(isToken)) {
+    const cookie = await cookieFor(name);
+    const token = (name === FROM_COOKIE && cookie) || tokenFor(name) || cookie;
     if (token) headers.set(name, token);
   }
-  // Otherwise Laravel redirects after a refusal as it does after a success.
-  if (isForLaravel(sent)) headers.set("accept", "application/json, text/html");
   const url = sent.request.url.replace(/\?([^#]*)/, (_, query: string) => `?${inPairs(query, tokenFor)}`);
-  return new Request(url, { ...fetchSettingsOf(sent.request), method, headers, body: await bodyOf(sent, tokenFor) });
+  return [url, await bodyOf(sent, tokenFor)];
 }
 
 function tokensOf(html: Html, sent: Submission): TokenFor {
   // In Rails, the token of another form is valid only for that form.
-  const own = formIn(html, sent)?.controls ?? [];
+  const own = formIn(html, sent) ?? [];
   return (name): string | undefined =>
     isToken(name)
       ? own.find((control) => control.name === name)?.value || (html.tokens[0]?.[1] as string | undefined)
       : undefined;
 }
 
-async function cookieToken(): Promise<string | undefined> {
-  const value = globalThis.document
-    ? /(?:^|; )XSRF-TOKEN=([^;]*)/.exec(document.cookie)?.[1]
-    : (await globalThis.cookieStore?.get("XSRF-TOKEN"))?.value;
-  return value && decodeURIComponent(value);
+/** The cookie that is named after a header, as `csrftoken` or `shop_csrftoken` is after `X-CSRFToken`. */
+async function cookieFor(header: string): Promise<string | undefined> {
+  const letters = (name: string): string => name.toLowerCase().replace(/^x-|[-_]/g, "");
+  const cookies = globalThis.document
+    ? [...document.cookie.matchAll(/([^; =]+)=([^;]*)/g)].map(([, name, value]) => ({ name, value }))
+    : ((await globalThis.cookieStore?.getAll()) ?? []);
+  const { value } = cookies.find(({ name = "" }) => letters(name).endsWith(letters(header))) ?? {};
+  return value && safely(() => decodeURIComponent(value));
 }
 
 const inPairs = (pairs: string, tokenFor: TokenFor): string =>

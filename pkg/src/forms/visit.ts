@@ -1,21 +1,39 @@
 // Before each attempt, the form's page names the signed-in user, and has the current CSRF token.
 import { retryAfter } from "../http/answer.js";
 import { mayBeIntercepted } from "../http/own-attempts.js";
+import { TIMEOUT } from "../http/settings.js";
 import type { Reason } from "../types/pending.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
 import { withReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
 import { uuid } from "../util/uuid.js";
+import { sleep } from "../util/waiting.js";
+import { isHtml, readContent } from "./content.js";
+import { isToken } from "./fields.js";
 import { type Html, readHtml, USER_TAG } from "./html.js";
 import { isSignIn, type Site } from "./site.js";
-import { isSamePath, type Submission } from "./submission.js";
-import { hasToken } from "./tokens.js";
+import { formIn, isSamePath, type Submission } from "./submission.js";
+import { pageTokensOf } from "./tokens.js";
+import { visitedPage } from "./worker-notes.js";
 
 export interface Visit {
+  /** The page that has the token. */
   readonly html: Html;
-  /** The form's page no longer exists, and `html` is of another one. */
+  /** The form's own page, unless it has failed or led elsewhere. */
+  readonly page: Html | undefined;
+  /** The form's page no longer exists for its user. */
   readonly isGone: boolean;
 }
+
+interface Loaded {
+  readonly status: number;
+  readonly url: string;
+  readonly html: Html;
+  readonly isPage?: boolean;
+  readonly wantsSignIn: boolean;
+}
+
+export const NOT_ALLOWED = "The site asks for a sign-in, although you are signed in. You may lack a permission.";
 
 /** Milliseconds between tries while the browser says that it is online. No event will tell that the link is back. */
 const RECONNECT = 5_000;
@@ -23,52 +41,80 @@ const RECONNECT = 5_000;
 // The engine knows its errors by name. Their classes would bring the main entry into this one.
 const retryLater = (kind: Reason["kind"], why: string, after?: number): Error =>
   withReason(kind, Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after }));
-const unrecoverable = (why: string): Error => Object.assign(new Error(why), { name: "UnrecoverableError" });
+
+/** Fails a form without sending it. `said` is for its user. */
+export const unrecoverable = (kind: Reason["kind"], why: string, said?: string): Error =>
+  withReason(kind, Object.assign(new Error(why), { name: "UnrecoverableError", said }));
 
 /** Throws if the form must not be sent now. */
 export async function visit(site: Site, sent: Submission, signal: AbortSignal): Promise<Visit> {
-  const own = await load(site, sent, sent.page, signal);
+  const get = (address: string): Promise<Loaded> => load(site, sent, address, signal);
+  const start = site.afterQueued ?? "/";
+  const address = (await visitedPage(sent.request)) ?? start;
+  const own = await get(address);
+  if (own.wantsSignIn) {
+    // Some servers also answer so to a user who lacks a permission. The last load rules out a sign-in meanwhile.
+    const isSignedIn = ({ isPage, html }: Loaded): boolean => Boolean(isPage) && html.user === site.user;
+    const mayBeSignedIn = site.user && site.user === (own.html.user ?? site.user);
+    if (mayBeSignedIn && isSignedIn(await get(start)) && (await get(address)).wantsSignIn)
+      throw unrecoverable("refused", NOT_ALLOWED);
+    throw retryLater("signIn", SIGNED_OUT);
+  }
   const isGone = own.status === 404 || own.status === 410;
   // An error page seldom has the site's layout, and the referrer of a worker's own request is its script.
-  let { html } = own.isPage ? own : await load(site, sent, site.afterQueued ?? "/", signal);
+  const { html, wantsSignIn } = own.isPage ? own : await get(start);
   const user = own.html.user ?? html.user;
   const isUser = site.user === undefined || site.user === (user ?? "");
-  if (!isUser && user !== undefined) throw retryLater("signIn", SIGNED_OUT);
-  const lacksToken = hasToken(sent) && html.tokens.length === 0;
-  if (own.status === 500 && (!isUser || lacksToken)) throw retryLater("failing", "the form's page answered 500");
-  if (!isUser && isGone) throw unrecoverable("The form's page no longer exists.");
+  if (wantsSignIn || (!isUser && user !== undefined)) throw retryLater("signIn", SIGNED_OUT);
+  const lacking = html.tokens.length > 0 ? [] : await pageTokensOf(sent);
+  if (own.status === 500 && (!isUser || lacking.length > 0))
+    throw retryLater("failing", "the form's page answered 500");
+  if (!isUser && isGone) throw unrecoverable("thrown", "The form's page no longer exists.");
   if (!isUser) throw retryLater("signIn", `${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
-  // A form that a script has loaded into its page usually came from its own action.
-  if (lacksToken && !isSamePath(sent.page, sent.request.url))
-    ({ html } = await load(site, sent, sent.request.url, signal));
-  return { html, isGone };
+
+  const findToken = async (): Promise<Html> => {
+    const isInField = sent.fields.some(([name]) => isToken(name));
+    const other = own.isPage ? (await get(start)).html : html;
+    const hasToken = other.tokens.some(([name]) => !isInField || lacking.includes(name));
+    // A form that a script has loaded usually came from its own action. A GET may have an effect there, so it comes last.
+    const needsAction = sent.wasForbidden || (isInField && !hasToken);
+    return needsAction && !isSamePath(own.url, sent.request.url) ? (await get(sent.request.url)).html : other;
+  };
+  return {
+    html: lacking.length > 0 ? await findToken() : html,
+    page: own.isPage && (isSamePath(own.url, address, sent.page) || formIn(html, sent)) ? html : undefined,
+    isGone: isGone || (own.status === 403 && Boolean(site.user)),
+  };
 }
 
-async function load(
-  site: Site,
-  { page, request }: Submission,
-  address: string,
-  signal: AbortSignal,
-): Promise<{ status: number; isPage: boolean; html: Html }> {
-  const url = new URL(address, page);
+/** Loads a page past every cache. Throws if the site does not answer. */
+export async function load(site: Site, sent: Submission, address: string, signal: AbortSignal): Promise<Loaded> {
+  const url = new URL(address, sent.page);
   // A service worker's cache ignores "no-store", and its copy may be of the last user.
   if (mayBeIntercepted()) url.search += `${url.search && "&"}_=${uuid()}`;
-  const credentials = request.credentials ?? "same-origin";
+  const credentials = sent.request.credentials ?? "same-origin";
+  const over = new AbortController();
+  void sleep(site.timeout ?? TIMEOUT, signal).then(() => over.abort());
   const get = (redirect: RequestRedirect): Promise<Response> =>
-    fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, redirect, signal });
+    fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, redirect, signal: over.signal });
   const unreachable = (): never => {
     throw retryLater("unanswered", "the form's page can't be reached", isOffline() ? undefined : RECONNECT);
   };
 
-  const response = await get("follow").catch(async (): Promise<Response> => {
-    // A redirect to a sign-in on another site looks like a network error.
-    if (isOffline() || (await get("manual").catch(unreachable)).type !== "opaqueredirect") return unreachable();
-    throw retryLater("signIn", SIGNED_OUT);
-  });
-  const { status, redirected, headers } = response;
-  const text = await response.text().catch(unreachable);
-  if (status === 401 || (redirected && isSignIn(site, response.url, page))) throw retryLater("signIn", SIGNED_OUT);
-  if (status > 501 || status === 408 || status === 429)
+  // A redirect to a sign-in on another site looks like a network error.
+  const response = await get("follow").catch(() => (isOffline() ? unreachable() : get("manual").catch(unreachable)));
+  const { ok, status, redirected, headers, type } = response;
+  const { text, end } = await readContent(response, Infinity, Infinity);
+  if (end === "broken") unreachable();
+  const wantsSignIn =
+    type === "opaqueredirect" || status === 401 || (redirected && isSignIn(site, response.url, sent.page));
+  if (!wantsSignIn && (status > 501 || status === 408 || status === 429))
     throw retryLater("failing", `the form's page answered ${status}`, retryAfter(headers));
-  return { status, isPage: response.ok && !headers.get("content-type")?.includes("script"), html: readHtml(text) };
+  return {
+    status,
+    url: response.url,
+    wantsSignIn,
+    isPage: ok && !wantsSignIn && isHtml(response),
+    html: readHtml(text),
+  };
 }

@@ -4,9 +4,9 @@ import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../ut
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { DECISION } from "../util/forms-hook.js";
-import { thrownReason } from "../util/reasons.js";
+import { isUnsure, thrownReason } from "../util/reasons.js";
 import { copyOf, drain, named, pauseOf, retryAfter, type Arrived } from "./answer.js";
-import { Blocked, type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
+import { type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
 import { fetchWithin, limited, textOf, TimedOut, tookLonger, uploadOf } from "./call.js";
 import { blocked, conclude, hasServerFailed, lastUnanswered, type Policy, statusOf } from "./conclusion.js";
 import { neverLeft } from "./send.js";
@@ -35,7 +35,7 @@ export interface Job<T> extends Policy {
   /** The server failures that the broker's history lacks. */
   readonly earlierFailures?: number | undefined;
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
-  readonly read: (arrived: Arrived, orElse: (value: T) => void, asked: Asked) => Promise<T>;
+  readonly read: (arrived: Arrived, orElse: (value: T) => void, asked: Asked, isPrivate?: boolean) => Promise<T>;
   /** Asked when a connection is free: whether it is too late to begin. */
   readonly isLate?: () => boolean;
 }
@@ -110,10 +110,15 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     const orElse = (partial: T): void => {
       unread = done(partial);
     };
-    const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
-      const decision = own ?? (await decide(arrived, asked));
+    const conclusion = async (own: Ruling): Promise<AttemptResult<T>> => {
+      const decision = own?.verdict ? own : { ...own, ...(await decide(arrived, asked)) };
       if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
-      const value = await turn.read(arrived, orElse, decision.isFinal ? { ...asked, hasKey: false } : asked);
+      const value = await turn.read(
+        arrived,
+        orElse,
+        decision.isFinal ? { ...asked, hasKey: false } : asked,
+        decision.isPrivate,
+      );
       return done(value);
     };
     const result = await ask(turn, arrived, asked).then(conclusion, (error: unknown) =>
@@ -139,7 +144,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   } catch (cause) {
     signal.throwIfAborted();
     if (unread !== undefined) return unread;
-    if (cause instanceof Blocked) return blocked(turn, cause.message);
+    if (isUnsure(cause)) return blocked(turn, textOf(cause));
     const evidence = { effect: neverLeft(cause, wasOffline) ? "unsent" : effect, health: "down" } as const;
     const isServerFailure = !leaving?.signal.aborted && hasServerFailed(response, wasOffline);
     const failure = isServerFailure && lastUnanswered(turn, textOf(cause));
@@ -192,17 +197,20 @@ async function concludeThrown<T>(
   };
 }
 
+/** `forms` may give the server's words and leave the verdict to the table. */
+type Ruling = Decision | { verdict?: undefined; body?: string } | undefined;
+
 /** The application's verdict, if it gives one. It gets a copy, so that the body can still be read here. */
-async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Asked): Promise<Decision | undefined> {
+async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Asked): Promise<Ruling> {
   const foreign = decideForeign(arrived, asked);
   if (foreign !== undefined || onResponse === undefined) return foreign;
   const { response } = arrived;
   const place = headerRedirectOf(response, targetOf(call).url);
   const copy = copyOf(response, asked.isRedirected || place !== undefined, place);
   const verdict = await onResponse(copy);
-  if (verdict === undefined || verdict === null) return undefined;
-  const detailed: Decision | undefined = Reflect.get(copy, DECISION);
+  const detailed: Ruling = Reflect.get(copy, DECISION);
   if (detailed?.verdict === verdict) return detailed;
+  if (verdict === undefined || verdict === null) return undefined;
   if (verdict === "done") return { verdict };
   if (verdict === "fail") return { verdict, note: '`onResponse` returned "fail".' };
   if (verdict === "retry")

@@ -2,14 +2,12 @@
 // The request would then be applied again at every retry, so a repeat that fails finds out which of the two it is.
 import type { Reason } from "../types/pending.js";
 import { safely } from "../util/errors.js";
+import { withReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
 import { within } from "../util/waiting.js";
 import { Unanswered } from "./send.js";
 import { headersToSend, type RequestSettings } from "./settings.js";
 import { type Call, isCrossOrigin, targetOf } from "./target.js";
-
-/** The server answers, but the browser does not let this page have the answer. */
-export class Blocked extends Error {}
 
 const MAY_BE_APPLIED = "The request may have been applied. The browser's console has the details.";
 
@@ -22,7 +20,7 @@ export const mayBeBlocked = (mayBeApplied: boolean, last: Reason | undefined): b
 
 /**
  * After a network error, sends the request again at once, in case only a connection was cut. After a second error, sends it in a form
- * whose answer is not blocked, and throws `Blocked` if that has helped. No request follows one that was seen to be answered.
+ * whose answer is not blocked, and throws with the reason "unsure" if that has helped. No request follows one that was seen to be answered.
  */
 export async function unlessBlocked<T>(call: Call, settings: RequestSettings, exchange: Exchange<T>): Promise<T> {
   const lenient = lenientForm(call);
@@ -48,7 +46,7 @@ export async function unlessBlocked<T>(call: Call, settings: RequestSettings, ex
   }
   return exchange({ input: call.input, init: { ...call.init, ...lenient } }, (response): void => {
     const why = whyBlocked(response, call);
-    if (why !== undefined) throw new Blocked(`${why} ${MAY_BE_APPLIED}`);
+    if (why !== undefined) throw withReason("unsure", new Error(`${why} ${MAY_BE_APPLIED}`));
   });
 }
 

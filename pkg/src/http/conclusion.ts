@@ -58,7 +58,7 @@ export async function conclude(
   if (decision.verdict === "fail") return fail("up", decision);
   const isServerFailure = hasServerFailed(arrived.response, wasOffline);
   const note = isServerFailure ? givingUp(sent) : undefined;
-  if (note !== undefined) return fail("down", { note });
+  if (note !== undefined) return fail("down", { ...decision, verdict: "fail", note });
   const after = retryAfter(headers);
   const now = sent.context.now();
   return {
@@ -76,7 +76,7 @@ export async function conclude(
   };
 }
 
-/** The browser hides the answer, so each retry might apply the request again. */
+/** There is no answer to judge, and each retry might apply the request again. */
 export function blocked({ keyHeaders }: Policy, reason: string): Fail {
   const headers = { HttpStatus: "0", ...keyHeaders(true, true) };
   return { kind: "fail", reason, why: { kind: "unsure" }, headers, effect: "possible", health: "up" };

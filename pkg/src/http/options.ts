@@ -4,7 +4,7 @@ import { checked } from "../checked.js";
 import { invalid, shown } from "../util/errors.js";
 import { FORMS } from "../util/forms-hook.js";
 import { tagOf } from "../util/tag.js";
-import { replaySettings, requestSettings, toHeaders, type ReplaySettings, type RequestSettings } from "./settings.js";
+import { replaySettings, requestSettings, toHeaders, type ReplayAdapter, type ReplaySettings, type RequestSettings } from "./settings.js";
 import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
 
 const PROTOCOLS = ["plain", "envelope"] as const;
@@ -51,7 +51,8 @@ export function replayOptions(given: ReplayOptions | undefined): ReplaySettings 
       // `forms` returns these too. Here no caller waits for an answer.
       ...(FORMS in Object(given) && { queuedResponse: readFunction, keepAborted: flag }) as object,
     });
-    return replaySettings(read);
+    const adapter: ReplayAdapter | undefined = Object(given)[FORMS];
+    return adapter?.forReplay(replaySettings(read)) ?? replaySettings(read);
   });
 }
 

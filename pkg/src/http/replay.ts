@@ -1,11 +1,13 @@
 // An outbox without services: the handler that sends stored requests.
 import { contextOf, destinationOf, SENDER, wasAttempted, type AttemptContext, type AttemptResult, type HandlerResult, type Sender } from "../util/attempts.js";
 import { describe } from "../util/check.js";
+import { isUnsure, thrownReason } from "../util/reasons.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { copyOf } from "./answer.js";
 import { attempt, deferral, standaloneContext, type Job } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
+import { blocked } from "./conclusion.js";
 import { addHeaders, initOf } from "./send.js";
 import { forCapacitor } from "./capacitor-limits.js";
 import { hintAtForms } from "./form-hint.js";
@@ -112,10 +114,11 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     if (call !== "done") call = await forCapacitor(call, settings);
   } catch (cause) {
     tx.signal.throwIfAborted();
+    if (isUnsure(cause)) return context.run(messageId, destination, () => unsureOf(cause as Error, message));
     const isFinal = errorKind(cause) === "unrecoverable";
     // `request` decides for one message, while `headers` usually lacks a token for all.
     const isOwn = isInRequest && errorKind(cause) === "later" && !isOffline();
-    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), why: { kind: "thrown" }, cause, headers: {}, ...unsent } : { ...deferral(cause), isOwn }));
+    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), why: { kind: thrownReason(cause).kind === "refused" ? "refused" : "thrown" }, cause, headers: {}, ...unsent } : { ...deferral(cause), isOwn }));
   }
   if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
   if (settings.progress && !settings.isFetchGiven && fitsXhr(call.init)) call = { ...call, onProgress: (progress) => tx.progress(progress) };
@@ -126,10 +129,11 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     lastReason: message.reason,
     wantsNoAnswer: message.body.mode === "no-cors",
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
-    async read(arrived, orElse, { hasKey }) {
+    async read(arrived, orElse, { hasKey }, isPrivate) {
       const { response } = arrived;
       const copy = onResponse && copyOf(response);
       if (context.replayed === undefined) return { copy };
+      if (isPrivate) return { copy, result: withoutBody(response) };
       // Without a key, asking again for the body would apply the request twice.
       if (!response.ok || !hasKey) orElse({ copy, result: withoutBody(response) });
       const result = await readResult(arrived);
@@ -138,6 +142,11 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     },
     keyHeaders: (keepsKey) => keyForRetry(keepsKey, message.headers),
   }, settings, context, tx.signal) as AttemptResult<Kept>;
+}
+
+/** `forms` has learnt that an earlier attempt was answered, and what the server `said`. */
+function unsureOf({ message, said = "" }: Error & { said?: string }, { headers }: Message): AttemptResult<Kept> {
+  return blocked({ keyHeaders: () => ({ ...keyForRetry(true, headers), HttpBody: said }) }, message);
 }
 
 /** Reads the Request that the option `request` has returned. */

@@ -48,18 +48,21 @@ export async function send(
   signal: AbortSignal,
   transport: typeof fetchAsOwn = fetchAsOwn,
 ): Promise<Response> {
-  const init: RequestInit = { ...call.init, signal };
+  const init: RequestInit = { ...call.init };
   // With these two, the browser reports an answer as a network error, and the request would be repeated. `rejectionOf` checks them.
   if (targetOf(call).redirect === "error") init.redirect = "manual";
   if (init.integrity && canCheckIntegrity()) init.integrity = "";
   const isNative = goesNative(call, settings);
-  try {
-    const sending = transport({ ...call, init }, settings);
-    return await (isNative ? sending.catch(recover205) : sending);
-  } catch (cause) {
-    const what = settings.failureText(cause).replace(/\.$/, "");
-    throw new Unanswered(`${what}: ${whyUnanswered(call, isNative)}`, { cause });
-  }
+  const start = async (signal: AbortSignal): Promise<Response> => {
+    try {
+      const sending = transport({ ...call, init: { ...init, signal } }, settings);
+      return await (isNative ? sending.catch(recover205) : sending);
+    } catch (cause) {
+      const what = settings.failureText(cause).replace(/\.$/, "");
+      throw new Unanswered(`${what}: ${whyUnanswered(call, isNative)}`, { cause });
+    }
+  };
+  return settings.supervise?.(call, signal, start) ?? start(signal);
 }
 
 /** Whether a request that has failed with `error` can't have reached the server. */

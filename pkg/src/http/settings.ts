@@ -3,6 +3,7 @@ import type { HttpOptions, ReplayOptions } from "../types/http.js";
 import { shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
 import { outsideAngular } from "../util/zones.js";
+import type { Call } from "./target.js";
 
 export const TIMEOUT = 30_000;
 /** The slowest upload that the default time limit allows for, in bytes per second. */
@@ -36,6 +37,12 @@ export interface RequestSettings {
   readonly idempotencyKey: HttpOptions["idempotencyKey"];
   /** Rejects if the request must not be sent now. */
   readonly checkUser?: () => Promise<void>;
+  /** Calls `send`, and may give its request up before the time limit. */
+  readonly supervise?: (
+    call: Call,
+    signal: AbortSignal,
+    send: (signal: AbortSignal) => Promise<Response>,
+  ) => Promise<Response>;
   /** Words for what `fetch` has thrown. Default: its own. */
   readonly failureText?: (cause: unknown) => string;
 }
@@ -53,6 +60,11 @@ export interface ReplaySettings extends RequestSettings {
   readonly request?: ReplayOptions["request"];
   readonly onResponse?: ReplayOptions["onResponse"];
   readonly maxServerFailures?: number | undefined;
+}
+
+/** What `forms` has for `replay`, under the key `FORMS`. */
+export interface ReplayAdapter {
+  forReplay(settings: ReplaySettings): ReplaySettings;
 }
 
 export function replaySettings(read: ReplayOptions): ReplaySettings {

@@ -1,6 +1,6 @@
 // The end of an attempt of `pocket-broker/fetch`, as data that any tab's `replay` can judge. The storage promise covers it.
+import { withReason } from "../util/reasons.js";
 import { type Arrived, withFields } from "./answer.js";
-import { Blocked } from "./blocked.js";
 import { goesNative, withRedirect } from "./capacitor.js";
 import type { RequestSettings } from "./settings.js";
 import type { Call } from "./target.js";
@@ -39,7 +39,7 @@ export function fromStoredResponse({ fields, headers, body }: StoredResponse): A
 
 /** Gives what the attempt got, or throws as it did. */
 export async function restore(answer: StoredAnswer, call: Call, settings: RequestSettings): Promise<[Arrived, Asked]> {
-  if ("error" in answer) throw answer.isBlocked ? new Blocked(answer.error) : new Error(answer.error);
+  if ("error" in answer) throw withReason(answer.isBlocked ? "unsure" : "unanswered", new Error(answer.error));
   const [arrived, { asked }] = [fromStoredResponse(answer), answer];
   if (!goesNative(call, settings)) return [arrived, asked];
   const response = await withRedirect(arrived.response, call, settings);

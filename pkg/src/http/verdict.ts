@@ -28,16 +28,17 @@ export type Decision = {
   readonly isUnapplied?: boolean;
   /** The kind of its reason, where the status does not tell it. */
   readonly kind?: Reason["kind"];
-} /** `isFinal`: the request is not repeated for a body that breaks off. */ & (
-  | { readonly verdict: "done"; readonly isFinal?: boolean }
+  /** The server's words, which a failure stores in place of the answer's body. */
+  readonly body?: string;
+} /** `isFinal`: the request is not repeated for a body that breaks off. `isPrivate`: its outcome gets no body. */ & (
+  | { readonly verdict: "done"; readonly isFinal?: boolean; readonly isPrivate?: boolean }
   /** `isRefusal`: the retries end after an hour. */
   | { readonly verdict: "retry"; readonly reason: string; readonly isRefusal?: boolean }
-  /** `description` replaces the status and the start of the body; `note` follows them. `body` is stored in place of the answer's. `isRefusal`: that hour is over. */
+  /** `description` replaces the status and the start of the body; `note` follows them. `isRefusal`: that hour is over. */
   | {
       readonly verdict: "fail";
       readonly description?: string;
       readonly note?: string;
-      readonly body?: string;
       readonly isRefusal?: boolean;
     }
 );

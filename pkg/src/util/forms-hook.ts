@@ -44,19 +44,42 @@ export type MissedForms = () => Promise<Receipt[]>;
 /** The key under which `offlineSite` puts `MissedForms` on a page's offline fetch. */
 export const MISSED_FORMS: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.missed-forms");
 
+export const receiptDatabase = (broker: string): string => `pocket-broker:receipts:${broker}`;
+
+export type CallInit = RequestInit & { [SUBMITTED]?: Submitted };
+
+/** A call of an offline fetch that matches. */
+interface Write {
+  readonly id: string;
+  readonly request: Request;
+  readonly init: CallInit;
+}
+
+/** A call that may be the first or the second press of one form. */
+export interface Press {
+  /** If it is the second, gives the function that waits for the answer to the first. */
+  repeats(request: StoredRequest): Promise<(() => Promise<Response>) | undefined>;
+  /** Takes and returns what its caller gets. */
+  answer(response: Response | Promise<Response>): Promise<Response>;
+}
+
 export interface FormsHook {
-  readonly receipts?: Receipts;
-  /** Whether a write to this URL must never be stored. */
-  excludes(url: string): boolean;
+  readonly receipts: Receipts;
+  /** How much of a late answer has to be stored for its judgement. */
+  bytesToRead(response: Response): number;
+  /** `over` aborts when the call has ended. */
+  press(write: Write, over: AbortSignal): Press;
+  /** The direct attempt of a stale form, with a current token. Rejects if it must not be sent now. */
+  renew(request: StoredRequest, init: CallInit & { headers: Headers }): Promise<{ input: string; init: RequestInit }>;
   /** Sends a request that an offline fetch does not store, because it is another sender's attempt. */
   pass(request: Request, send: typeof fetch): Promise<Response>;
   /** A caller is about to get this answer. Leaves its body unread. */
-  onAnswer(request: StoredRequest, response: Response): void;
+  onAnswer(write: Write, request: StoredRequest, response: Response): void;
   /** Whether this document, which is the answer to a navigation with that form, shows that it was saved. */
   showsSaved(request: StoredRequest): Promise<boolean>;
 }
 
-/** The key of the `FormsHook` in what `forms` returns, and on an offline fetch with those options. */
+/** The key of the `FormsAdapter` in what `forms` returns, and of the `FormsHook` on an offline fetch with those options. */
 export const FORMS: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.forms");
 
 /** The BroadcastChannel that gets each form that a direct attempt has saved. */

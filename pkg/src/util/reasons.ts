@@ -34,6 +34,9 @@ export function thrownReason(error: unknown): Reason {
   return { kind: kind ?? (SIGN_IN.test(shown(error).message) ? "signIn" : "thrown") };
 }
 
+/** Whether an error says that its request may have been applied, and must not be repeated. */
+export const isUnsure = (error: unknown): boolean => thrownReason(error).kind === "unsure";
+
 /** The fields of a row that waits without having failed. */
 export const waiting = (lastError: string): { lastError: string; reason: Reason } => ({
   lastError,

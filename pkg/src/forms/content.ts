@@ -1,0 +1,63 @@
+// Reads an answer as text, within limits of size and time.
+import { safely } from "../util/errors.js";
+import { within } from "../util/waiting.js";
+
+/** So many bytes of HTML or JSON are read. */
+export const MOST_READ: number = 2 * 1024 * 1024;
+/** Of plain text, only so many bytes are read, for quoting. */
+const MOST_QUOTED = 2_048;
+/** A page names its encoding within so many bytes. */
+const HEAD = 1_024;
+/** Milliseconds for a whole body. */
+export const READ_TIMEOUT = 25_000;
+
+export interface Content {
+  readonly text: string;
+  readonly end: "whole" | "tooLarge" | "broken";
+}
+
+const typeOf = ({ headers }: Response): string => headers.get("content-type") ?? "text/html";
+
+/** Whether a browser would save the answer, or open it as a file. */
+export const isDownload = (response: Response): boolean =>
+  /^\s*attachment/i.test(response.headers.get("content-disposition") ?? "") ||
+  !/^text\/(?!csv|tab-)|[/+](json|xml|javascript)\b/i.test(typeOf(response));
+
+export const isHtml = (response: Response): boolean => /html/i.test(typeOf(response));
+
+export function bytesToRead(response: Response): number {
+  if (isDownload(response)) return 0;
+  if (/html|json/i.test(typeOf(response))) return MOST_READ;
+  return /^text\/plain/i.test(typeOf(response)) ? MOST_QUOTED : 0;
+}
+
+/** Never rejects. The body counts as broken after `pause` milliseconds without a byte, or after `timeout` in all. */
+export async function readContent(response: Response, pause: number, timeout: number): Promise<Content> {
+  const reader = response.body?.getReader();
+  const deadline = performance.now() + timeout;
+  const chunks: BlobPart[] = [];
+  let end: Content["end"] = reader ? "tooLarge" : "whole";
+  for (let left = bytesToRead(response); reader && left > 0; ) {
+    const next = await within(Math.min(pause, deadline - performance.now()), reader.read()).catch(() => undefined);
+    if (!next?.value) {
+      end = next ? "whole" : "broken";
+      break;
+    }
+    chunks.push(next.value.subarray(0, left));
+    left -= next.value.length;
+  }
+  // Otherwise a clone would buffer all that the caller reads, and keep the download going if the caller cancels.
+  reader?.cancel().catch(() => {});
+  return { text: decode(new Uint8Array(await new Blob(chunks).arrayBuffer()), typeOf(response)), end };
+}
+
+/** In the order of the HTML standard: the byte order mark, the header, then the page's own tag. */
+function decode(bytes: Uint8Array, type: string): string {
+  const latin = new TextDecoder("latin1");
+  const head = latin.decode(bytes.subarray(0, HEAD));
+  const marked = { "\xef\xbb": "utf-8", "\xff\xfe": "utf-16le", "\xfe\xff": "utf-16be" }[head.slice(0, 2)];
+  const charset = marked ?? /(?:^|<meta)[^<>]*?charset\s*=\s*["']?([\w-]+)/i.exec(`${type}>${head}`)?.[1];
+  return (
+    safely(() => new TextDecoder(charset, { fatal: !charset }).decode(bytes, { stream: true })) ?? latin.decode(bytes)
+  );
+}

@@ -1,0 +1,58 @@
+// A page that is left during an attempt never sees the answer, and most form servers would save the repeat as well.
+// The service worker outlives the page, so it notes the results of the attempts that pass through it.
+import { KEY_HEADER } from "../http/key.js";
+import { toStoredRequest } from "../http/to-stored-request.js";
+import type { Decision } from "../http/verdict.js";
+import { isUnsure } from "../util/reasons.js";
+import { within } from "../util/waiting.js";
+import { decideForm } from "./answer.js";
+import { readReply } from "./reply.js";
+import type { Site } from "./site.js";
+import { awaitAnswer } from "./slow.js";
+import { submissionOf } from "./submission.js";
+import { deleteNote, readNote, writeNote } from "./worker-notes.js";
+
+/** `at` is when its attempt began, in epoch milliseconds. */
+type Noted = Decision & { at?: number };
+
+/** Of the note, and of the Web Lock that the worker holds until it is written. */
+const nameOf = (key: string): string => `/pocket-broker-receipt?${encodeURIComponent(key)}`;
+
+export function sendAndNote(site: Site, request: Request, send: typeof fetch): Promise<Response> {
+  const { headers, referrer, referrerPolicy, url } = request;
+  const key = headers.get(KEY_HEADER);
+  if (key === null) return send(request);
+  const at = Date.now();
+  const reading = toStoredRequest(request);
+  const answer = send(request, { signal: null, referrer, referrerPolicy });
+  const reply = answer.then((response) => readReply(response.clone())).catch(() => undefined);
+  const judge = async (): Promise<Decision | undefined> => {
+    const stored = await reading;
+    await (site.timeout ? within(site.timeout, answer) : awaitAnswer(site, url, stored.body, answer));
+    const read = await reply;
+    const decision = read && (await decideForm(read, { site, sent: await submissionOf(stored) }));
+    return decision && { body: read.said, ...decision };
+  };
+  const note = async (): Promise<void> => {
+    const decision = await judge().catch((error: Error): Decision | undefined =>
+      isUnsure(error) ? { verdict: "fail", description: error.message } : undefined,
+    );
+    // It is safe to repeat a form that was not applied.
+    if (decision && !decision.isUnapplied) await writeNote(nameOf(key), JSON.stringify({ ...decision, at }));
+  };
+  navigator.locks.request(nameOf(key), { mode: "shared" }, note).catch(() => {});
+  return answer;
+}
+
+/** Waits for an earlier attempt that the worker is still sending. */
+export async function lostAnswer(key: string, signal: AbortSignal): Promise<Noted | undefined> {
+  const name = nameOf(key);
+  const text = await globalThis.navigator?.locks?.request(name, { signal }, () => readNote(name)).catch(() => {});
+  // The notes of 0.3.0 are empty, and mean success.
+  return typeof text === "string" ? JSON.parse(text || '{"verdict":"done"}') : undefined;
+}
+
+/** The note quotes a page, so it goes as soon as it is needless. */
+export function forgetAnswer(key: string): void {
+  globalThis.navigator?.locks?.request(nameOf(key), () => deleteNote(nameOf(key))).catch(() => {});
+}
