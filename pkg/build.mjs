@@ -106,7 +106,7 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
 
 // Every page downloads these files, and terser takes another 3 % off their gzip. `reduce_funcs` would create functions in hot loops.
 for (const file of ["dist/shared.js", "dist/outbox.js", "dist/fetch-core.js", "dist/forms.js", "dist/unsent.js"]) {
-  const compress = { passes: 2, hoist_funs: true, unsafe_arrows: true, lhs_constants: false, reduce_funcs: file !== "dist/shared.js" };
+  const compress = { passes: 3, inline: 1, hoist_funs: true, unsafe_arrows: true, lhs_constants: false, reduce_funcs: file !== "dist/shared.js" };
   const { code } = await minify(readFileSync(file, "utf8"), { module: true, ecma: 2022, compress });
   writeFileSync(file, code);
 }

@@ -9,7 +9,7 @@ import { judgeDirect } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { shown } from "../util/errors.js";
-import { type CallInit, SUBMITTED } from "../util/forms-hook.js";
+import type { FormCall } from "../util/forms-hook.js";
 import { isUnsure, thrownReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
@@ -22,7 +22,7 @@ export interface Outgoing {
   readonly id: string;
   readonly request: Request;
   /** A copy of the caller's. A replacement for `fetch` may have fields of its own. */
-  readonly init: CallInit;
+  readonly init: RequestInit;
   readonly settings: Settings;
   /** Aborts when the page is left. */
   readonly left: AbortSignal;
@@ -30,6 +30,7 @@ export interface Outgoing {
   readonly retryKey?: string | undefined;
   /** Ends the attempt. */
   readonly abort: AbortController;
+  form?: FormCall | undefined;
 }
 
 export interface Attempted {
@@ -77,7 +78,7 @@ async function withCall<T>(
   }
   addHeaders(init, given, settings, id, write.retryKey);
   let call: Call = { input: stored ? url : request, init };
-  if (stored && settings.forms && write.init[SUBMITTED]?.isStale) call = await settings.forms.renew(stored, init);
+  if (stored && write.form?.renew) call = await write.form.renew(stored, init);
   if (stored?.body && goesNative(call, settings)) call = await forBridge(call, new Blob([stored.body]), init.headers);
   return write.left.aborted ? work(call) : announced(call, () => work(call));
 }

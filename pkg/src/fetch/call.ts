@@ -3,7 +3,6 @@ import { KEY_HEADER } from "../http/key.js";
 import { markedQueued, queuedResponse } from "../http/queued.js";
 import type { StoredRequest } from "../types/http.js";
 import { BrokerError } from "../util/errors.js";
-import type { Press } from "../util/forms-hook.js";
 import { report } from "../util/unheard.js";
 import { type Attempted, attempt, type Outgoing, responseOf, UNSENT } from "./attempt.js";
 import { conclude } from "./conclude.js";
@@ -17,7 +16,6 @@ export interface Write extends Outgoing {
   readonly key: string | null;
   /** Its abort removes the request. It is the caller's, except with `keepAborted`. */
   readonly signal: AbortSignal;
-  press?: Press | undefined;
   storedIn?: "database" | "journal";
   /** The direct attempt, once it has begun. */
   running?: Promise<Attempted>;
@@ -89,7 +87,7 @@ export async function runCall(host: Host, write: Write, added: Stored, respond: 
     signal.throwIfAborted();
     // The caller may abort the body.
     request.signal.addEventListener("abort", onAbort);
-    settings.forms?.onAnswer(write, stored, response);
+    write.form?.onAnswer(stored, response);
     return respond(responseOf(attempted));
   }
   // A request that could not be removed is queued despite its answer. If the caller saw a refusal, it might submit it a second time.

@@ -5,7 +5,6 @@ import { timeLimit } from "../http/settings.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { invalid, isBrokerError } from "../util/errors.js";
-import { SUBMITTED } from "../util/forms-hook.js";
 import { resultOf } from "../util/indexed-db.js";
 import { report } from "../util/unheard.js";
 import { uuid } from "../util/uuid.js";
@@ -64,7 +63,7 @@ export class Intake {
     };
     const respond: Respond = (response): void => {
       this.#unsettled.delete(id);
-      resolve(write.press?.answer(response) ?? response);
+      resolve(write.form?.answer(response) ?? response);
     };
     const captured = capture(request, call[0], call[1]);
     const place = this.#takePlace(key);
@@ -78,7 +77,7 @@ export class Intake {
         return respond(await (settings.forms?.pass(request, globalFetch) ?? globalFetch(request)));
       }
       this.#admit(write);
-      write.press = settings.forms?.press(write, over.signal);
+      write.form = settings.forms?.begin(write, over.signal);
       const storing = this.#store(write, captured, place, over.signal).finally(place.release);
       const leave = (): void => this.#leave(write, captured, over.signal);
       if (left.aborted) leave();
@@ -150,7 +149,7 @@ export class Intake {
       Date.now() + settings.wait,
       unlessAborted(
         sleep(settings.wait, over),
-        write.init[SUBMITTED]?.endOfWait ?? (settings.keepAborted ? request.signal : over),
+        write.form?.endOfWait ?? (settings.keepAborted ? request.signal : over),
       ).catch(() => {}),
     ];
     let [queuedAt, waited] = beginWait();
@@ -166,7 +165,7 @@ export class Intake {
       return later;
     };
     const [stored, hasLock] = await unlessAborted(Promise.all([readInTime(), locked, place.earlier]), write.signal);
-    const shared = write.press && (await write.press.repeats(stored));
+    const shared = await write.form?.repeats(stored);
     if (shared) return shared;
 
     // Another page may have sent it from the journal while this one was in the back/forward cache.

@@ -8,7 +8,7 @@ import { isForm } from "./fields.js";
 import type { Html } from "./html.js";
 import type { Reply } from "./reply.js";
 import { isSignIn, type Site } from "./site.js";
-import { echoesIn, formIn, hasFields, isForLaravel, isSamePath, type Submission } from "./submission.js";
+import { asksAgain, echoesIn, formIn, hasFields, isForLaravel, isSamePath, type Submission } from "./submission.js";
 import { NOT_ALLOWED, type Visit } from "./visit.js";
 import { quote } from "./words.js";
 
@@ -114,8 +114,7 @@ function afterPage({ response, end, hasError, said }: Reply, html: Html, context
     return unsure("The server answered with an error, but without the form");
   if (end !== "whole") return unsure("The answer is too large to read");
   if (response.headers.get("content-type")?.includes("turbo-stream")) return SENT;
-  // A fragment often has the form again for the next input.
-  if (html.isFragment ? echoesIn(html, sent) : form) return unsure("The server answered with the same form");
+  if (form && (!html.isFragment || asksAgain(html, sent))) return unsure("The server answered with the same form");
   return showsSignIn(html, context) ? unsure("The server answered with a sign-in form") : SENT;
 }
 

@@ -8,7 +8,7 @@ import type { Message } from "../types/messages.js";
 import { DECISION } from "../util/forms-hook.js";
 import { within } from "../util/waiting.js";
 import { decideForm, unsure } from "./answer.js";
-import { forgetAnswer, lostAnswer } from "./lost-answers.js";
+import { forgetAnswer, lostAnswer, noteFailure } from "./lost-answers.js";
 import { receiptOf, type ReceiptStore } from "./receipts.js";
 import { PAGE_TIMEOUT, readReply } from "./reply.js";
 import type { Site } from "./site.js";
@@ -44,13 +44,12 @@ export async function prepare(attempt: Attempt, request: Request, message: Queue
   const { site, receipts } = attempt;
   const { method, headers, signal } = request;
   attempt.key = headers.get(KEY_HEADER) ?? "";
-  const lost = await lostAnswer(attempt.key, signal);
+  const lost = await lostAnswer(attempt.key, "HttpStatus" in message.headers, signal);
   // A tab may have ended between the receipt and the removal of its form.
   if (await receipts?.has(message.messageId).catch(() => false)) return "done";
   const sent = await submissionOf(message.body, message.reason);
-  // After a failure, the user has asked for this attempt.
-  if (lost && (lost.at ?? 1) > (Date.parse(message.headers["TimeOfFailure"] ?? "") || 0)) {
-    const result = await withReceipt(attempt, message, lost, () => briefly(visit(site, sent, signal)));
+  if (lost) {
+    const result = await record(attempt, message, lost, () => briefly(visit(site, sent, signal)));
     if (result.verdict === "fail") throw unrecoverable("unsure", String(result.description), lost.body);
     return "done";
   }
@@ -76,20 +75,21 @@ export async function judge(
   const place = decision?.verdict === "done" && attempt.receipts && headerRedirectOf(response);
   const next = place && !isCrossOrigin(place) && (await briefly(load(site, sent, place, signal)));
   const body = next ? wordsIn(newMessages(next.html, before?.page)) : reply.said;
-  const result = decision && (await withReceipt(attempt, message, { body, ...decision }, revisit));
+  const result = decision && (await record(attempt, message, { body, ...decision }, revisit));
   // The page would stay on disk after its user has signed out.
   const isPrivate = reply.html && (site.user ?? site.signIn) !== undefined;
   Reflect.set(response, DECISION, { ...((result || reply.html) && { body }), ...result, isPrivate });
   return result?.verdict;
 }
 
-/** A form is done only once its receipt is stored. */
-async function withReceipt(
+/** Stores what must outlast the attempt. A form is done only once its receipt is stored. */
+async function record(
   { receipts, before, key }: Attempt,
   { messageId, body }: Queued,
   decision: Decision,
   revisit: () => Promise<Visit | undefined>,
 ): Promise<Decision> {
+  if (decision.verdict === "fail") await noteFailure(key ?? messageId);
   if (decision.verdict !== "done" || !receipts) return decision;
   try {
     const { page, html } = before ?? (await revisit()) ?? {};

@@ -4,7 +4,14 @@ import { copyOf, withFields } from "../http/answer.js";
 import { isServiceWorker } from "../http/own-attempts.js";
 import { markedQueued, QUEUED_HEADER } from "../http/queued.js";
 import type { StoredRequest } from "../types/http.js";
-import { type FormsHook, type Press, type Receipts, SAVED_FORMS, SUBMITTED } from "../util/forms-hook.js";
+import {
+  type FormsHook,
+  type FormCall,
+  type Write,
+  type Receipts,
+  SAVED_FORMS,
+  SUBMITTED,
+} from "../util/forms-hook.js";
 import { sleep } from "../util/waiting.js";
 import { decideForm } from "./answer.js";
 import { bytesToRead, isDownload } from "./content.js";
@@ -28,30 +35,38 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
     channel.postMessage([request.url, fields.filter(([name]) => !isSecret(name))]);
     channel.close();
   };
+  const begin = ({ id, request, init: given }: Write, over: AbortSignal): FormCall => {
+    const { client, isStale, endOfWait } = given[SUBMITTED] ?? {};
+    const requeue = async (queued: Response): Promise<Response> => {
+      const first = queued.headers.get(QUEUED_HEADER) ?? "";
+      return markedQueued((await settings.queuedResponse?.(request, first)) ?? queued, first);
+    };
+    const renew: FormCall["renew"] = async (stored, init) => {
+      // Once its caller has got "queued", the browser would hide the redirect of a navigation. The engine can follow it.
+      const waiting = new AbortController();
+      void sleep(settings.wait, endOfWait ?? over).then(() => waiting.abort());
+      const sent = await submissionOf(stored);
+      const { html } = await visit(site, sent, waiting.signal);
+      const [input, body] = await renewTokens(init.headers, sent, html);
+      return { input, init: { ...init, body } };
+    };
+    return {
+      ...beginPress(`${queue} ${client}`, request, over, requeue),
+      ...(isStale && { renew }),
+      endOfWait,
+      onAnswer(stored, response): void {
+        forgetAnswer(id);
+        if (request.mode === "navigate" && response.type !== "opaqueredirect") notePostedPage(stored).catch(() => {});
+        // If this fails, a refused form stays listed although it was corrected.
+        if (response.ok && isForm(stored) && !isDownload(response)) announce(stored, copyOf(response)).catch(() => {});
+      },
+    };
+  };
   return {
     receipts,
     bytesToRead,
     pass: (request, send) => (isServiceWorker() ? sendAndNote(site, request, send) : send(request)),
-    press: ({ request, init }, over): Press =>
-      beginPress(`${queue} ${init[SUBMITTED]?.client}`, request, over, async (queued) => {
-        const id = queued.headers.get(QUEUED_HEADER) ?? "";
-        return markedQueued((await settings.queuedResponse?.(request, id)) ?? queued, id);
-      }),
-    async renew(request, init): Promise<{ input: string; init: RequestInit }> {
-      // Once its caller has got "queued", the browser would hide the redirect of a navigation. The engine can follow it.
-      const waiting = new AbortController();
-      void sleep(settings.wait, init[SUBMITTED]?.endOfWait ?? waiting.signal).then(() => waiting.abort());
-      const sent = await submissionOf(request);
-      const { html } = await visit(site, sent, waiting.signal).finally(() => waiting.abort());
-      const [input, body] = await renewTokens(init.headers, sent, html);
-      return { input, init: { ...init, body } };
-    },
-    onAnswer({ id, request }, stored, response): void {
-      forgetAnswer(id);
-      if (request.mode === "navigate" && response.type !== "opaqueredirect") notePostedPage(stored).catch(() => {});
-      // If this fails, a refused form stays listed although it was corrected.
-      if (response.ok && isForm(stored) && !isDownload(response)) announce(stored, copyOf(response)).catch(() => {});
-    },
+    begin,
     async showsSaved(request): Promise<boolean> {
       const [timing] = performance.getEntriesByType("navigation") as PerformanceNavigationTiming[];
       const [url, redirected] = [location.href, Boolean(timing?.redirectCount)];

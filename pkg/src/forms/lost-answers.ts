@@ -1,6 +1,7 @@
 // A page that is left during an attempt never sees the answer, and most form servers would save the repeat as well.
 // The service worker outlives the page, so it notes the results of the attempts that pass through it.
 import { KEY_HEADER } from "../http/key.js";
+import { isServiceWorker, mayBeIntercepted } from "../http/own-attempts.js";
 import { toStoredRequest } from "../http/to-stored-request.js";
 import type { Decision } from "../http/verdict.js";
 import { isUnsure } from "../util/reasons.js";
@@ -24,7 +25,8 @@ export function sendAndNote(site: Site, request: Request, send: typeof fetch): P
   if (key === null) return send(request);
   const at = Date.now();
   const reading = toStoredRequest(request);
-  const answer = send(request, { signal: null, referrer, referrerPolicy });
+  const givenUp = new AbortController();
+  const answer = send(request, { signal: givenUp.signal, referrer, referrerPolicy });
   const reply = answer.then((response) => readReply(response.clone())).catch(() => undefined);
   const judge = async (): Promise<Decision | undefined> => {
     const stored = await reading;
@@ -34,9 +36,12 @@ export function sendAndNote(site: Site, request: Request, send: typeof fetch): P
     return decision && { body: read.said, ...decision };
   };
   const note = async (): Promise<void> => {
-    const decision = await judge().catch((error: Error): Decision | undefined =>
-      isUnsure(error) ? { verdict: "fail", description: error.message } : undefined,
-    );
+    const decision = await judge().catch((error: Error): Decision | undefined => {
+      if (isUnsure(error)) return { verdict: "fail", description: error.message };
+      // The page repeats the form, so this request must not arrive later.
+      if (!site.timeout) givenUp.abort();
+      return undefined;
+    });
     // It is safe to repeat a form that was not applied.
     if (decision && !decision.isUnapplied) await writeNote(nameOf(key), JSON.stringify({ ...decision, at }));
   };
@@ -44,12 +49,21 @@ export function sendAndNote(site: Site, request: Request, send: typeof fetch): P
   return answer;
 }
 
-/** Waits for an earlier attempt that the worker is still sending. */
-export async function lostAnswer(key: string, signal: AbortSignal): Promise<Noted | undefined> {
+/** Waits for an earlier attempt that the worker is still sending. `hasFailed`: the form has failed before, and its user has retried it. */
+export async function lostAnswer(key: string, hasFailed: boolean, signal: AbortSignal): Promise<Decision | undefined> {
   const name = nameOf(key);
   const text = await globalThis.navigator?.locks?.request(name, { signal }, () => readNote(name)).catch(() => {});
+  if (typeof text !== "string") return undefined;
   // The notes of 0.3.0 are empty, and mean success.
-  return typeof text === "string" ? JSON.parse(text || '{"verdict":"done"}') : undefined;
+  const noted: Noted = JSON.parse(text || '{"verdict":"done"}');
+  const isOfRetry = Number(noted.at) > Number((await readNote(`${name}&failed`)) ?? 0);
+  return !hasFailed || isOfRetry ? noted : undefined;
+}
+
+/** The user is about to see the result of the attempts so far, so that result must not end a retry. */
+export async function noteFailure(key: string): Promise<void> {
+  if (isServiceWorker() || mayBeIntercepted())
+    await writeNote(`${nameOf(key)}&failed`, String(Date.now())).catch(() => {});
 }
 
 /** The note quotes a page, so it goes as soon as it is needless. */

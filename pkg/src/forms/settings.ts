@@ -1,9 +1,12 @@
 // How `forms` changes the settings of the sender that it is given to.
 import type { FormsAdapter } from "../fetch/settings.js";
+import { KEY_HEADER } from "../http/key.js";
 import type { ReplaySettings } from "../http/settings.js";
 import { targetOf } from "../http/target.js";
+import { isUnsure } from "../util/reasons.js";
 import { attemptOf } from "./attempt.js";
 import { hookFor } from "./hook.js";
+import { noteFailure } from "./lost-answers.js";
 import { type ReceiptStore, receiptStore } from "./receipts.js";
 import { isSignIn, type Site } from "./site.js";
 import { awaitAnswer, LONGEST_WAIT } from "./slow.js";
@@ -44,8 +47,11 @@ function forSender<S extends ReplaySettings>(site: Site, settings: S, receipts?:
       const own = new AbortController();
       signal.addEventListener("abort", () => own.abort(signal.reason));
       const answer = awaitAnswer(site, targetOf(call).url, call.init.body, send(own.signal));
-      answer.catch(() => own.abort());
-      return answer;
+      return answer.catch(async (error: unknown): Promise<never> => {
+        own.abort();
+        if (isUnsure(error)) await noteFailure(new Headers(call.init.headers).get(KEY_HEADER) ?? "");
+        throw error;
+      });
     },
   };
   return { ...settings, ...callbacks, ...(site.timeout === undefined && patience) };

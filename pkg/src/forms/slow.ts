@@ -10,8 +10,8 @@ export const LONGEST_WAIT = 300_000;
 const FIRST_PROBE = 2_000;
 const BETWEEN_PROBES = 5_000;
 const PROBE_TIMEOUT = 20_000;
-/** A gateway that fails after so long has waited for the server, which may still be saving. */
-const SLOW_GATEWAY = 20_000;
+/** A gateway that ends a request after so long has waited for the server, which may still be saving. */
+const CUT_OFF = 20_000;
 
 const unsure = (why: string): Error =>
   withReason("unsure", new Error(`${why}, so the form may or may not have been saved.`));
@@ -44,12 +44,20 @@ export async function awaitAnswer(
     await sleep(Math.max(BETWEEN_PROBES, began + TIMEOUT + upload - performance.now()), signal);
   };
 
+  const throwIfCutOff = (): void => {
+    if (hadLink && site.retryServerErrors === false && performance.now() - began > CUT_OFF + upload)
+      throw unsure("The request was cut off while the server was working on it");
+  };
+
   const ending = Promise.race([answer, untilLinkIsBack(), sleep(LONGEST_WAIT + upload, signal)]);
-  const response = await ending.finally(() => over.abort());
+  const response = await ending
+    .finally(() => over.abort())
+    .catch(async (error: unknown): Promise<never> => {
+      if (hadLink && (await isAnswering(url, BETWEEN_PROBES))) throwIfCutOff();
+      throw error;
+    });
   if (!response && hasLink) throw unsure("The server has not answered within five minutes");
   if (!response) throw new Error("The request got no answer: the server can't be reached.");
-  const hasTimedOut = [502, 504, 524].includes(response.status) && performance.now() - began > SLOW_GATEWAY;
-  if (hasTimedOut && hadLink && site.retryServerErrors === false)
-    throw unsure(`A gateway has stopped waiting for the server, and answered ${response.status}`);
+  if ([502, 504, 524].includes(response.status)) throwIfCutOff();
   return response;
 }

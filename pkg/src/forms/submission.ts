@@ -39,6 +39,8 @@ export const isForLaravel = ({ fields, request: { headers } }: Submission): bool
 
 const isEditable = ({ type }: Control): boolean => type !== "hidden" && type !== "submit";
 
+const isTypedIn = ({ type }: Control): boolean => !/hidden|submit|checkbox|radio/.test(type);
+
 const wasSent = ({ values }: Submission, { name, value }: Control): boolean =>
   values.get(name)?.has(collapsed(value)) === true;
 
@@ -69,6 +71,13 @@ export function formIn(html: Html | undefined, sent: Submission): Control[] | un
 /** How many of the submitted texts the same form shows in a page. */
 export function echoesIn(html: Html | undefined, sent: Submission): number {
   const isEcho = (control: Control): boolean =>
-    !/hidden|submit|checkbox|radio/.test(control.type) && control.value.trim() !== "" && wasSent(sent, control);
+    isTypedIn(control) && control.value.trim() !== "" && wasSent(sent, control);
   return formIn(html, sent)?.filter(isEcho).length ?? 0;
+}
+
+/** Whether the same form may want its input again. It does not if it has only buttons, or is empty beside that input. */
+export function asksAgain(html: Html, sent: Submission): boolean {
+  const texts = new Set(html.messages.map(({ text }) => text));
+  const isListed = sent.fields.some(([, value]) => texts.has(collapsed(String(value))));
+  return isListed ? echoesIn(html, sent) > 0 : (formIn(html, sent) ?? []).some(isTypedIn);
 }

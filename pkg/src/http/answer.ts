@@ -1,4 +1,5 @@
 // What the answer of a server means, whoever has asked.
+import { safely } from "../util/errors.js";
 
 /** The longest that a server may ask to be left alone. */
 const LONGEST_WAIT = 3_600_000;
@@ -36,8 +37,11 @@ export async function judge(arrived: Arrived): Promise<Answer> {
 /** The start of the body, and a sentence with the status that quotes it. */
 export async function readRefusal(arrived: Arrived): Promise<{ description: string; body: string; isPage: boolean }> {
   const { response } = arrived;
-  const body = text(await readUpTo(arrived, KEPT, true));
-  const isPage = /html/i.test(response.headers.get("content-type") ?? "") && body.includes("<");
+  const content = await readUpTo(arrived, KEPT, true);
+  const type = response.headers.get("content-type") ?? "";
+  const charset = /charset=\W?([\w-]+)/i.exec(`${type} ${text(content)}`)?.[1];
+  const body = safely(() => new TextDecoder(charset).decode(content.bytes, { stream: true })) ?? text(content);
+  const isPage = /html/i.test(type) && body.includes("<");
   const quoted = isPage ? "" : clip(body.trim(), QUOTED);
   return { description: `The server answered ${named(response)}${quoted === "" ? "." : `: ${quoted}`}`, body, isPage };
 }

@@ -49,7 +49,7 @@ export const receiptDatabase = (broker: string): string => `pocket-broker:receip
 export type CallInit = RequestInit & { [SUBMITTED]?: Submitted };
 
 /** A call of an offline fetch that matches. */
-interface Write {
+export interface Write {
   readonly id: string;
   readonly request: Request;
   readonly init: CallInit;
@@ -63,18 +63,26 @@ export interface Press {
   answer(response: Response | Promise<Response>): Promise<Response>;
 }
 
+/** What `forms` does for one call. */
+export interface FormCall extends Press {
+  readonly endOfWait: AbortSignal | undefined;
+  /** Only for a stale form: its direct attempt with a current token. Rejects if it must not be sent now. */
+  renew?(
+    request: StoredRequest,
+    init: RequestInit & { headers: Headers },
+  ): Promise<{ input: string; init: RequestInit }>;
+  /** The caller is about to get the server's answer. Leaves its body unread. */
+  onAnswer(request: StoredRequest, response: Response): void;
+}
+
 export interface FormsHook {
   readonly receipts: Receipts;
   /** How much of a late answer has to be stored for its judgement. */
   bytesToRead(response: Response): number;
   /** `over` aborts when the call has ended. */
-  press(write: Write, over: AbortSignal): Press;
-  /** The direct attempt of a stale form, with a current token. Rejects if it must not be sent now. */
-  renew(request: StoredRequest, init: CallInit & { headers: Headers }): Promise<{ input: string; init: RequestInit }>;
+  begin(write: Write, over: AbortSignal): FormCall;
   /** Sends a request that an offline fetch does not store, because it is another sender's attempt. */
   pass(request: Request, send: typeof fetch): Promise<Response>;
-  /** A caller is about to get this answer. Leaves its body unread. */
-  onAnswer(write: Write, request: StoredRequest, response: Response): void;
   /** Whether this document, which is the answer to a navigation with that form, shows that it was saved. */
   showsSaved(request: StoredRequest): Promise<boolean>;
 }

@@ -27,13 +27,19 @@ test("the answer to a queued form", async (t) => {
   const stream = { "Content-Type": "text/vnd.turbo-stream.html" };
   /** The form's page, which is `html` for so many loads after the write. */
   const afterWrite = (html, loads) => ({ "GET /new": () => layout(site.writes[0] && loads-- > 0 ? html : form()) });
+  const expiring = { "GET /new": () => layout(form(), site.writes[0] ? "" : "ann") };
   for (const [name, answer, expected, routes] of [
     ["a redirect", redirect("/notes/5"), "done"],
     ["a redirect whose page breaks off", redirect("/"), "done", { "GET /": { isCut: true } }],
-    ["a redirect to the sign-in", redirect("/enter?next=/new"), "waits for its user"],
+    ["a redirect to the sign-in", redirect("/enter?next=/new"), "waits for its user", expiring],
     ["a redirect to a similar path", redirect("/enterprise"), "done"],
     ["HX-Redirect", { headers: { "HX-Redirect": "/" } }, "done"],
-    ["HX-Location to the sign-in", { headers: { "HX-Location": '{"path":"/enter/"}' } }, "waits for its user"],
+    [
+      "HX-Location to the sign-in",
+      { headers: { "HX-Location": '{"path":"/enter/"}' } },
+      "waits for its user",
+      expiring,
+    ],
     ["a redirect to an error", redirect("/"), "in doubt", { "GET /": { status: 500 } }],
     ["a 307 to a refusal", redirect("/v2", 307), `refused: ${REASON}`, { "POST /v2": layout(form(ERROR, "Milk")) }],
     ["a redirect that adds a slash", redirect("/save/", 301), "in doubt", { "GET /save/": layout(form()) }],
@@ -42,14 +48,13 @@ test("the answer to a queued form", async (t) => {
     ["a redirect back to input that shows once", redirect("/new"), "in doubt", afterWrite(form("", "Milk"), 1)],
     ["a redirect back to errors", redirect("/new"), "in doubt", afterWrite(form(ERROR), 1)],
     ["the same form", layout(form(ERROR, "Milk")), `refused: ${REASON}`],
-    [
-      "the same form after a long head",
-      layout(`<!--${" ".repeat(99_000)}-->${form("<i>Taken</i>")}`),
-      "refused: Taken",
-    ],
-    ["the inside of the form", "<input name=title><i>Taken</i>", "refused: Taken"],
+    ["the same form after a long head", layout(`<!--${" ".repeat(99_000)}-->${form(ERROR)}`), `refused: ${REASON}`],
+    ["the inside of the form", "<input name=title><i class=error>Taken</i>", "refused: Taken"],
+    ["the inside of the form, without an error", "<input name=title><i>Taken</i>", "in doubt"],
+    ["the same form without an error", layout(form("<i>Taken</i>")), "in doubt"],
+    ["the same form with its page's error", layout(form(ERROR)), "in doubt", { "GET /new": layout(form(ERROR)) }],
     ["the same form with 422", { status: 422, body: layout(form(ERROR)) }, `refused: ${REASON}`],
-    ["an empty form beside the input", `<li>Milk</li>${form()}`, "in doubt"],
+    ["an empty form beside the input", `<li>Milk</li>${form()}`, "done"],
     ["the same in a Turbo Stream", { headers: stream, body: `<template><li>Milk</li>${form()}</template>` }, "done"],
     ["a page with other forms", layout('<form action="/save"><input name=q></form><!-- <form> -->'), "done"],
     ["the new record's form", form("", "Milk").replace("/save", "/notes/5"), "done"],
@@ -91,7 +96,7 @@ test("the form's page before an attempt", async (t) => {
   const site = await formSite(t);
   const gone = { status: 404 };
   for (const [name, page, expected, routes] of [
-    ["leads to the sign-in", redirect("/enter/"), "waits for its user"],
+    ["leads to the sign-in", redirect("/enter/"), "waits for its user", { "GET /": redirect("/enter/") }],
     ["is another user's", layout(form(), "bob"), "waits for its user"],
     ["names no user", form(), "waits for its user"],
     ["is unavailable", { status: 503 }, "retried"],
@@ -132,7 +137,13 @@ test("the form's page before an attempt", async (t) => {
   await t.test("a sign-in is never queued, and a bad option is named", async () => {
     site.isBusy = true;
     assert.equal(await site.page.evaluate('offline.fetch("/enter/", { method: "POST" }).then((r) => r.status)'), 429);
-    for (const [name, value] of Object.entries({ signIn: 5, user: {}, afterQueued: "javascript:0", login: "/" })) {
+    for (const [name, value] of Object.entries({
+      signIn: 5,
+      user: {},
+      afterQueued: "javascript:0",
+      retryServerErrors: "no",
+      login: "/",
+    })) {
       const call = `try { PocketBroker.forms(${JSON.stringify({ [name]: value })}) } catch (e) { [e.code, e.details.argument] }`;
       assert.deepEqual(await site.page.evaluate(call), ["InvalidArgument", name]);
     }

@@ -16,6 +16,8 @@ const NOT_IN_WEBKIT = [
   "fetch-parity",
   "fetch-worker",
   "forms",
+  "forms-receipts",
+  "forms-repeats",
   "unsent-element",
   // Its MiniBrowser can't be given a small quota.
   "quota-entries",
@@ -43,7 +45,16 @@ const IN_CHROMIUM_ALONE = [
 ];
 
 /** These need no browser, so they run once. */
-const WITHOUT_BROWSER = ["docs-bulk", "maintainer-links", "programs", "repository", "shipped", "test-all", "version"];
+const WITHOUT_BROWSER = [
+  "docs-bulk",
+  "forms-slow",
+  "maintainer-links",
+  "programs",
+  "repository",
+  "shipped",
+  "test-all",
+  "version",
+];
 
 /**
  * Files about groups and who holds them: `make soak` runs them again in pages without Web Locks, as on plain http. (The others hold no
@@ -213,6 +224,7 @@ const BROWSERS_DIFFER = [
   "fetch-direct",
   "fetch-parity",
   "forms",
+  "forms-repeats",
   "http-server",
   "replay",
   "replay-once",
