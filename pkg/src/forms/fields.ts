@@ -13,10 +13,14 @@ const TOKEN = /([cx]srf[-_]?(middleware)?(token)?|(authenticity_|verification|^_
 /** Whether a field, header or meta tag of this name holds a CSRF token. */
 export const isToken = (name: string): boolean => TOKEN.test(name);
 
-export const isSecret = (name: string): boolean =>
-  /pass|pwd|secret|token|[cx]srf|nonce|jwt|session|credential|authoriz|cv[cv]|card|key\b|(\b|_)(pw|pin|otp|auth)(\b|_|\d)/i.test(
-    name,
-  );
+/** How the name of a secret ends, in words that spaces divide. Its start is often a model, as in `card[title]`. */
+const SECRET =
+  /(pass ?(word|phrase|code)|pwd|secret|token|nonce|credential|authorization|captcha response|sess(ion)? ?id|(api|access|private|secret|session|auth|form) ?key|(card|\bcc) ?(number|num|no)|credit ?card|(security|otp|pin|auth|card) code|\b((new|old|user)?pass|pw|pin|t?otp|auth|jwt|cv[cv])|^(key|card|session))s?( ?(confirm|confirmation|repeat|again|first|second|answer|value))?$/i;
+
+export function isSecret(name: string): boolean {
+  const words = name.replace(/([a-z])([A-Z])/g, "$1 $2").replace(/[^a-z]+/gi, " ");
+  return /(passw|[cx]srf)[\w-]{0,30}\]?$/i.test(name) || SECRET.test(words.trim());
+}
 
 export const typeOf = ({ headers }: StoredRequest): string => new Headers(headers).get("content-type") ?? "";
 
@@ -36,26 +40,55 @@ function leavesOf(path: string, value: unknown): Field[] {
   );
 }
 
-/** Of a form or of JSON. A file is a slice of the body, so it is not read into memory. */
-export async function fieldsOf(request: StoredRequest): Promise<Field[]> {
+/** An encoding with one character for each byte. */
+const LATIN = "latin1";
+
+/** A request does not name its encoding. A script sends UTF-8 from any page, and other text is hardly ever valid UTF-8. */
+function decode(bytes: BufferSource, encoding: string): string {
+  const text = safely(() => new TextDecoder("utf-8", { fatal: true }).decode(bytes));
+  const isUnicode = /utf/i.test(encoding);
+  if (text !== undefined && isUnicode) return text;
+  // A browser sends a letter that the encoding lacks as its number.
+  return (text ?? new TextDecoder(isUnicode ? LATIN : encoding).decode(bytes)).replace(/&#(\d{3,6});/g, (_, code) =>
+    String.fromCodePoint(code),
+  );
+}
+
+/** Of a form or of JSON. A file is a slice of the body, so it is not read into memory. `encoding` is that of the form's page. */
+export async function fieldsOf(
+  request: StoredRequest,
+  encoding: string = globalThis.document?.characterSet ?? "utf-8",
+): Promise<Field[]> {
   const [type, body] = [typeOf(request), new Blob([request.body ?? ""])];
   const boundary = /boundary="?([^";]+)/i.exec(type)?.[1];
-  if (boundary) return partsOf(body, boundary);
-  if (isForm(request)) return [...new URLSearchParams(await body.text())];
+  if (boundary) return partsOf(body, boundary, encoding);
+  if (isForm(request)) return pairsOf(await body.text(), encoding);
   return (/json|text\/plain/.test(type) && valuesOf(await body.text())) || [];
 }
 
-async function partsOf(body: Blob, boundary: string): Promise<Field[]> {
+/** URLSearchParams reads only UTF-8, so each run of ASCII within a name or a value is first rewritten as that. */
+function pairsOf(body: string, encoding: string): Field[] {
+  const inUtf8 = body.replace(/[\w%*.+-]+/g, (run) => {
+    const bytes = Uint8Array.from(unescape(run.replaceAll("+", " ")), (byte) => byte.charCodeAt(0));
+    return safely(() => encodeURIComponent(decode(bytes, encoding))) ?? run;
+  });
+  return [...new URLSearchParams(inUtf8)];
+}
+
+async function partsOf(body: Blob, boundary: string, encoding: string): Promise<Field[]> {
   const fields: Field[] = [];
   let [from = 0, ...ends] = await endsOf(boundary, body);
   for (const next of ends) {
-    const [head = ""] = (await body.slice(from, from + HEAD).text()).split("\r\n\r\n");
-    const range: Field[2] = [from + new Blob([head, "\r\n\r\n"]).size, next - `\r\n--${boundary}`.length];
+    const start = await body.slice(from, from + HEAD).arrayBuffer();
+    const length = new TextDecoder(LATIN).decode(start).indexOf("\r\n\r\n") + "\r\n\r\n".length;
+    const head = decode(start.slice(0, length), encoding);
+    const range: Field[2] = [from + length, next - `\r\n--${boundary}`.length];
     const [name = "", file, type = ""] = [/ name="(.*?)"/, /filename="(.*?)"/, /^content-type: (.*)/im].map(
       (pattern) => pattern.exec(head)?.[1],
     );
-    const value = body.slice(...range);
-    fields.push([name, file === undefined ? await value.text() : new File([value], file, { type }), range]);
+    const bytes = body.slice(...range);
+    const value = file === undefined ? decode(await bytes.arrayBuffer(), encoding) : new File([bytes], file, { type });
+    fields.push([name, value, range]);
     from = next;
   }
   return fields;
