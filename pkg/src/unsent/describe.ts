@@ -1,12 +1,14 @@
 // A row of `unsent` as its user needs it. `lastError` is for developers, so `reason` selects the words.
 import type { Row } from "../fetch/host.js";
-import { type Field, isSecret, valuesOf } from "../forms/fields.js";
+import { valuesOf } from "../forms/fields.js";
 import { isForbidden } from "../http/answer.js";
 import type { Reason } from "../types/pending.js";
 import type { UnsentState } from "../types/unsent.js";
 import { destinationOf } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
+import type { Entry } from "../util/panel-hook.js";
 import { reasonField } from "../util/reasons.js";
+import { textsOf } from "./values.js";
 
 const WAITS: Partial<Record<Reason["kind"], UnsentState>> = {
   signIn: "signIn",
@@ -59,19 +61,17 @@ function waitOf({ reason }: Row): UnsentState {
   return status >= 500 || status === 408 || status === 429 ? "failing" : "behind";
 }
 
-/** The name and the text of each field that is neither empty nor secret. */
-export const textsOf = (fields: Iterable<Field>): [string, string][] =>
-  [...fields]
-    .map(([name, value]): [string, string] => [name, ((value as File).name ?? value).replace(/\s+/g, " ").trim()])
-    .filter(([name, text]) => text && !isSecret(name));
-
-export function labelOf({ body: { url, method } }: Row, fields: Field[], deletion: string): string {
+export function labelOf({ row, fields, note }: Entry, deletion: string): string {
   // Frameworks add these fields, and a long word with a digit is a token or an id.
+  const isTyped = ([name, text]: [string, string]): boolean =>
+    (note ? name === note.typed : !/^(_|(utf8|commit|next|id)$)/.test(name)) && !/^(?=.*\d)[\w+/=.-]{32,}$/.test(text);
   const values = textsOf(fields)
-    .filter(([name, text]) => !/^(_|(utf8|commit|next|id)$)/.test(name) && !/^(?=.*\d)[\w+/=.-]{32,}$/.test(text))
+    .filter(isTyped)
     .map(([, text]) => clipped(text, 60));
-  const isDelete = /delete/i.test(method + fields.find(([name]) => name === "_method"));
-  return (isDelete ? `${deletion} ` : "") + (values.slice(0, 2).join(", ") || new URL(url).pathname);
+  const subject = values.slice(0, 2).join(", ") || new URL(row.body.url).pathname;
+  if (note?.action) return `${note.action}: ${subject}`;
+  const isDelete = /delete/i.test(row.body.method + fields.find(([name]) => name === "_method"));
+  return isDelete ? `${deletion} ${subject}` : subject;
 }
 
 /** Why a request was refused, from an answer in JSON, HTML or plain text. */
@@ -81,16 +81,15 @@ export function reasonOf({ headers: { HttpBody: body, HttpStatus: status }, last
   const lines = valuesOf(body)?.map(([name, value]) =>
     `${name}: ${value}`.replace(/^((errors?|message|detail)\b[.:] ?|: )+/, ""),
   );
-  const text = lines?.join("\n") ?? (reason?.isPage ? safely(() => textIn(body)) : body);
+  const text = lines?.join("\n") ?? (reason?.isPage ? textIn(body) : body);
   return clipped(text?.trim() || (status === "200" ? "" : `HTTP ${status}`), 500);
 }
 
-const CHARACTERS: Record<string, string> = { lt: "<", gt: ">", amp: "&", quot: '"', nbsp: " " };
-
 /** Only the start of a page is stored, so it may end within a tag. */
-const textIn = (html: string): string =>
-  html
-    .replace(/(<(head|script|style)\b.*?(<\/\2>|$)|<[^>]*>?|\s)+/gis, " ")
-    .replace(/&(#?)(\w+);/g, (entity, isNumber, name) =>
-      isNumber ? String.fromCodePoint(Number(`0${name}`)) : (CHARACTERS[name] ?? entity),
-    );
+function textIn(html: string): string {
+  const text = html.replace(/(<(head|script|style)\b.*?(<\/\2>|$)|<[^>]*>?|\s)+/gis, " ");
+  // No tag is left, so the parser only reads entities. Trusted Types forbid DOMParser, but not the newer `parseHTML`.
+  const parse = (): Document =>
+    Reflect.get(Document, "parseHTML")?.(text) ?? new DOMParser().parseFromString(text, "text/html");
+  return safely(parse)?.body.textContent ?? text;
+}

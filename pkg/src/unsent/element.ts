@@ -6,6 +6,7 @@ import type { UnsentTexts } from "../types/unsent.js";
 import { type Properties, viewIn } from "./view.js";
 import { invalid } from "../util/errors.js";
 import { TEXTS } from "./texts.js";
+import { notePasswords } from "./values.js";
 
 const TAG = "pocket-unsent";
 
@@ -30,7 +31,7 @@ const Base: typeof HTMLElement = globalThis.HTMLElement ?? Object;
 export class PocketUnsent extends Base {
   /** Whose unsent requests it shows. */
   declare offline: OfflineFetch | null | undefined;
-  /** Names a row. Default, also if it returns nothing: the first values of the form or the JSON. */
+  /** Names a row. Default, also if it returns nothing: the form's action and a typed value, or else its first values. */
   declare label: ((row: PendingMessage<StoredRequest>) => string | undefined) | null | undefined;
   /** Replaces any of its words. */
   declare texts: Partial<UnsentTexts> | null | undefined;
@@ -76,5 +77,8 @@ declare global {
 }
 
 export function defineElement(): void {
-  if (globalThis.customElements && !customElements.get(TAG)) customElements.define(TAG, PocketUnsent);
+  if (!globalThis.customElements || customElements.get(TAG)) return;
+  customElements.define(TAG, PocketUnsent);
+  // A click may submit the form, or reveal the password by changing its type.
+  for (const type of ["input", "click", "submit"]) addEventListener(type, notePasswords, true);
 }

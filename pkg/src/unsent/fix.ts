@@ -1,16 +1,21 @@
-// Fix: opens a refused form's page, fills it in, and discards the refused form once the corrected one is stored or saved.
-import type { Row } from "../fetch/host.js";
+// Fix: opens a form's page and fills it in. A failed form is discarded once a correction with all of its input is stored or saved.
 import { type Field, pageOf } from "../forms/fields.js";
-import type { OfflineFetch } from "../types/fetch.js";
 import { safely } from "../util/errors.js";
-import { FORMS, type FormsHook, SAVED_FORMS } from "../util/forms-hook.js";
-import { textsOf } from "./describe.js";
+import { FORMS, SAVED_FORMS } from "../util/forms-hook.js";
+import type { Entry, HookedFetch } from "../util/panel-hook.js";
+import { fill, formFor, isUnseen, missingIn } from "./fill.js";
+import { setLeft, textsOf } from "./values.js";
 
 /** It passes from one page of the tab to the next. */
 interface Correction {
+  /** The key of its entry. */
   id: string;
-  /** The fields at the last submit. */
-  sent?: string[];
+  /** Where the form is to be filled in. */
+  page?: string;
+  /** The fields at the last submit, if that had all of the input. */
+  sent?: number[];
+  /** The ids of the requests that had those fields before that submit. */
+  twins?: string[];
   /** When that submit began a navigation. */
   at?: number;
   isDone?: boolean;
@@ -20,105 +25,97 @@ const KEY = "pocket-broker:fix";
 /** A page that began to load within so many milliseconds of a submit is its answer. */
 const AT_ONCE = 1_000;
 
-let correction: Correction | undefined = safely(() => JSON.parse(sessionStorage[KEY]));
+export let correction: Correction | undefined = safely(() => JSON.parse(sessionStorage[KEY]));
 let hasBegun = false;
+let listed: Entry[] = [];
+/** The form that this page has filled in. */
+let filled: HTMLFormElement | undefined;
+/** What could not be put back into it. */
+let left: Field[] | undefined;
 
 function update(next?: Correction): void {
   correction = next;
   sessionStorage[KEY] = JSON.stringify(next);
 }
 
-export function openForm({ messageId: id, body }: Row): void {
-  update({ id });
-  location.assign(pageOf(body));
+/** The correction may be saved online, and then its text must not stay on disk. */
+const checksumsOf = (fields: Iterable<Field>): number[] =>
+  textsOf(fields).map((field) => [...String(field)].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) | 0, 0));
+
+export async function openForm(offline: HookedFetch, entry: Entry): Promise<void> {
+  const page = (await offline[FORMS]?.visitedPage(entry.row.body)) ?? pageOf(entry.row.body);
+  // The page may be gone, or lack the form.
+  setLeft(entry, entry.fields);
+  update({ id: entry.key, page });
+  location.assign(page);
 }
 
-/** Call it at each change of `rows`, which has the fields of each. */
-export async function followFix(offline: OfflineFetch, rows: [Row, Field[]][]): Promise<void> {
-  const [row, fields = []] = rows.find(([{ messageId }]) => messageId === correction?.id) ?? [];
-  if (!row || !correction) return;
-  const { id, sent, at = 0 } = correction;
+/** Call it at each change of the entries or of the page's forms. */
+export async function followFix(offline: HookedFetch, entries: Entry[]): Promise<void> {
+  const entry = entries.find(({ key }) => key === correction?.id);
+  if (!entry || !correction) return;
+  listed = entries;
+  const { id, sent, twins, at = 0 } = correction;
   const finish = (): void => {
     update({ id, isDone: true });
     // If this fails, the next change or page repeats it.
     offline.cancel({ messageId: id }).catch(() => {});
   };
-  const isCorrection = (url: string, others: Field[]): boolean | undefined =>
-    url.split("?")[0] === row.body.url.split("?")[0] &&
-    correction?.sent?.every((field) => textsOf(others).map(String).includes(field));
-  if (correction.isDone || rows.some(([other, its]) => other !== row && isCorrection(other.body.url, its)))
-    return finish();
+  if (correction.isDone || idsWith(entry, sent).some((other) => !twins?.includes(other))) return finish();
+
+  const form = formFor(entry);
+  if (!sent && !left) {
+    // A script may add the form later, as when the user opens a dialog.
+    if (!form || location.href !== correction.page) return;
+    filled = form;
+    left = fill(form, entry);
+  }
   if (hasBegun) return;
   hasBegun = true;
 
-  const formNow = (): HTMLFormElement | undefined => formFor(row, fields);
   const isAnswer = Math.abs(performance.timeOrigin - at) < AT_ONCE;
-  if (!sent && location.href !== pageOf(row.body)) return;
   // The user has gone elsewhere, and a later form is no correction.
-  if (sent && !(isAnswer && formNow())) update();
-  if (!sent) whenFound(formNow, (form) => correction && fill(form, fields));
-  watchSubmits(formNow);
-  new BroadcastChannel(SAVED_FORMS).onmessage = ({ data }): unknown => isCorrection(data[0], data[1]) && finish();
-  if (isAnswer && (await (offline as { [FORMS]?: FormsHook })[FORMS]?.showsSaved(row.body))) finish();
+  if (sent && !(isAnswer && form)) update();
+  watchSubmits(entry);
+  new BroadcastChannel(SAVED_FORMS).onmessage = ({ data }): void => {
+    if (isCorrection(entry, correction?.sent, data[0], data[1])) finish();
+  };
+  if (isAnswer && (await offline[FORMS]?.showsSaved(entry.row.body))) finish();
 }
 
-/** A script may add the form later, as when the user opens a dialog. */
-function whenFound(find: () => HTMLFormElement | undefined, use: (form: HTMLFormElement) => void): void {
-  const look = (): void => {
-    const form = find();
-    if (!form) return;
-    observer.disconnect();
-    use(form);
-  };
-  const observer = new MutationObserver(look);
-  observer.observe(document, { childList: true, subtree: true });
-  look();
+function isCorrection({ row }: Entry, sent: number[] | undefined, url: string, fields: Field[]): boolean {
+  if (!sent || url.split("?")[0] !== row.body.url.split("?")[0]) return false;
+  const checksums = checksumsOf(fields);
+  return sent.every((checksum) => checksums.includes(checksum));
 }
 
-function watchSubmits(formNow: () => HTMLFormElement | undefined): void {
-  const note = ({ target, eventPhase, defaultPrevented }: Event): void => {
-    const [form, used] = [formNow(), (target as Element).closest("a[href]:not([href^='#']),form")];
-    if (!correction || correction.isDone) return;
-    const at = eventPhase === Event.BUBBLING_PHASE && !defaultPrevented ? Date.now() : 0;
-    if (used === form) update({ id: correction.id, sent: textsOf(new FormData(form)).map(String), at });
-    else if ((form || correction.sent) && used?.matches("a")) update();
+const idsWith = (entry: Entry, sent: number[] | undefined): string[] =>
+  listed.filter(({ row, fields }) => isCorrection(entry, sent, row.body.url, fields)).map(({ row }) => row.messageId);
+
+function watchSubmits(entry: Entry): void {
+  /** Whether the filled form was submitted whole. The server's answer may then replace it. */
+  let wasSubmitted = !filled;
+  const note = (event: Event): void => {
+    const form = formFor(entry);
+    const used = (event.target as Element).closest("a[href]:not([href^='#']),form");
+    if (correction?.id !== entry.key || correction.isDone) return;
+    if (used?.matches("a")) update();
+    if (used !== form || !(form === filled || wasSubmitted)) return;
+    const isLost = (field: Field): boolean => left?.includes(field) || isUnseen(form, field);
+    const isSubmit = event.type !== "click";
+    if (entry.receipt || (form === filled && missingIn(form, entry).some(isLost))) {
+      // The row stays, whatever the answer is.
+      if (isSubmit) update();
+      return;
+    }
+    wasSubmitted ||= isSubmit;
+    const sent = checksumsOf(new FormData(form));
+    // Only at its end does a submit show whether the browser will navigate.
+    const navigates = event.eventPhase === Event.BUBBLING_PHASE && !event.defaultPrevented;
+    update({ id: entry.key, sent, twins: idsWith(entry, sent), at: navigates ? Date.now() : 0 });
   };
-  // htmx can send a form without a `submit` event. Only at its end does that event show whether the browser will navigate.
-  for (const type of ["click", "submit"]) addEventListener(type, note, true);
+  // A script can send a form without a `submit` event.
+  for (const type of ["click", "submit", "htmx:configRequest"]) addEventListener(type, note, true);
   addEventListener("submit", note);
   addEventListener("popstate", () => update());
-}
-
-/** Of the forms with its fields, the one that has the most, the same action and the same hidden values. */
-function formFor({ body }: Row, fields: Field[]): HTMLFormElement | undefined {
-  const scoreOf = (form: HTMLFormElement): number => {
-    const found = textsOf(fields).map(([name, text]): number => {
-      const control = form.elements.namedItem(name) as HTMLInputElement | null;
-      return Number(control && (control.type !== "hidden" || control.value === text));
-    });
-    const action = new URL(form.getAttribute("hx-post") ?? form.action, form.baseURI).href === body.url;
-    return found.reduce((sum, one) => sum + one, Number(action));
-  };
-  return [...document.forms].filter(scoreOf).sort((one, other) => scoreOf(other) - scoreOf(one))[0];
-}
-
-function fill(form: HTMLFormElement, fields: Field[]): void {
-  const left = [...fields];
-  const controls = ([...form.elements] as HTMLInputElement[]).filter(
-    ({ name, type, disabled }) => name && !disabled && !/hidden|submit|button|output/.test(type),
-  );
-  for (const control of controls) {
-    const own = left.filter(([name]) => name === control.name);
-    const has = ({ value }: { value: string }): boolean => own.some((field) => field[1] === value);
-    if (/checkbox|radio/.test(control.type)) control.checked = has(control);
-    else if (control.type === "select-multiple")
-      for (const option of control.querySelectorAll("option")) option.selected = has(option);
-    else if (control.type === "file") {
-      const transfer = new DataTransfer();
-      for (const [, file] of own) if ((file as File).name) transfer.items.add(file as File);
-      control.files = transfer.files;
-    } else if (own[0]) control.value = left.splice(left.indexOf(own[0]), 1)[0]?.[1] as string;
-    control.dispatchEvent(new Event("input", { bubbles: true }));
-  }
-  controls[0]?.focus();
 }

@@ -29,13 +29,14 @@ test("a row follows its request through each state, and shows no secret and no m
   for (const [answer, state, reason = ""] of [
     [redirect("/enter/"), "signIn"],
     [{ status: 403 }, "forbidden"],
-    [layout(form("<i>&lt;img src=x&gt;</i>")), "refused", "<img src=x>"],
+    [layout(form("<i class=error>&lt;img src=x&gt;</i>")), "refused", "Title: <img src=x>"],
     [{ status: 422, headers: json, body: '{"errors":{"title":["<i>taken"]}}' }, "refused", "title: <i>taken"],
     [{ status: 404, body: "<h1>It&#x27;s &lt;gone</h1><script>1" }, "refused", "It's <gone"],
     [{ status: 500 }, "failing"],
     [{ isCut: true }, "unsure"],
   ]) {
     site.routes = { "POST /save": () => shows(page, "sending").then(() => answer) };
+    if (state === "signIn") site.routes["GET /new"] = answer;
     await page.evaluate(`${part("retry")}.focus(); ${part("retry")}.click()`);
     await page.waitForFunction(
       `${STATES} === "${state}" && ${part("reason")}.textContent === ${JSON.stringify(reason)}`,
@@ -118,6 +119,6 @@ test("Fix", async (t) => {
     site.isBusy = true;
     await site.submit("Later");
     await shows(page, "failing");
-    assert.match(await textOf(page, "label"), /^Later/);
+    assert.match(await textOf(page, "label"), /Later/);
   });
 });

@@ -1,0 +1,59 @@
+// Draws one unsent request or receipt.
+import { isForm } from "../forms/fields.js";
+import type { UnsentState, UnsentTexts } from "../types/unsent.js";
+import { FORMS } from "../util/forms-hook.js";
+import type { Entry, HookedFetch } from "../util/panel-hook.js";
+import { reasonOf } from "./describe.js";
+import { openForm } from "./fix.js";
+import { drawValues, part } from "./parts.js";
+import { leftOf } from "./values.js";
+
+export interface Context {
+  offline: HookedFetch;
+  texts: Required<UnsentTexts>;
+  label(entry: Entry): string;
+  redraw(): void;
+}
+
+export function drawRow(item: HTMLElement, entry: Entry, state: UnsentState | "sent", context: Context): void {
+  const { offline, texts } = context;
+  const { row, receipt } = entry;
+  const { messageId } = row;
+  const label = context.label(entry);
+  const isRefused = state === "refused";
+  const isFailed = row.state === "failed";
+  const doubt =
+    isFailed && row.mayBeApplied && state !== "unsure" ? ` ${isRefused ? texts.earlier : texts.unsure}` : "";
+  const hasReason = isRefused || (state === "unsure" && row.headers["HttpBody"]);
+  const notify = (text: string): unknown => part(item, "p", "notice", text);
+  item.setAttribute("part", `row ${state}`);
+  part(item, "p", "label", label);
+  // Each retry changes the words of a row that waits.
+  part(item, "p", "status", texts[state] + doubt).setAttribute("aria-live", isFailed ? "polite" : "off");
+  part(item, "p", "reason", hasReason ? reasonOf(row) : (receipt?.said ?? ""));
+  drawValues(item, texts.left, leftOf(entry));
+  if (item.dataset["state"] !== state) notify("");
+  item.dataset["state"] = state;
+
+  const button = (name: string, text: string, act: () => Promise<unknown>): void => {
+    const element = part(item, "button", name, text);
+    element.setAttribute("aria-label", `${text}: ${label}`);
+    // `disabled` would drop the focus at each attempt.
+    element.setAttribute("aria-disabled", String(row.running === true));
+    element.onclick = (): unknown => act().catch(() => notify(texts.error));
+  };
+  if (receipt) {
+    button("fix", texts.reopen, async () => openForm(offline, entry));
+    button("dismiss", texts.dismiss, async () => offline[FORMS]?.receipts.dismiss([messageId]));
+    return;
+  }
+  button("retry", texts.retry, async () => offline.retry({ messageId: row.blockedBy ?? messageId }));
+  button("discard", texts.discard, async () => {
+    if (!confirm(`${texts.confirm}\n${label}${row.mayBeApplied ? `\n${texts.earlier}` : ""}`)) return;
+    // On a link that stalls, the call may wait for the engine's download.
+    notify(texts.discarding);
+    if ((await offline.cancel({ messageId })) === 0) notify(texts.held);
+  });
+  if (isFailed && isForm(row.body)) button("fix", texts.fix, async () => openForm(offline, entry));
+  else item.querySelector("[part=fix]")?.remove();
+}

@@ -1,0 +1,54 @@
+// Whether the page shows a record as it was before a form that was submitted from it. Saving that would revert the change.
+import { controlsOf } from "../forms/controls.js";
+import type { Entry } from "../util/panel-hook.js";
+import { formFor, missingIn } from "./fill.js";
+import { textOf } from "./values.js";
+
+export interface Stale {
+  entry: Entry;
+  form: HTMLFormElement;
+  isLacking: boolean;
+  isFilled?: boolean;
+}
+
+/** A form is compared with an entry once, before the user goes on typing. */
+const verdicts = new WeakMap<HTMLFormElement, Stale>();
+/** The forms that the user has worked in. What is queued from them afterwards is their own content. */
+const used = new WeakSet<EventTarget>();
+
+function noteUse(this: HTMLFormElement): void {
+  used.add(this);
+}
+
+/** `fromHere` is oldest first. */
+export function staleOf(fromHere: Entry[]): Stale | undefined {
+  for (const form of document.forms) for (const type of ["input", "submit"]) form.addEventListener(type, noteUse);
+  for (const [form, entry] of new Map(fromHere.map((each) => [formFor(each), each]))) {
+    if (!form) continue;
+    let verdict = verdicts.get(form);
+    if (verdict?.entry.row.messageId !== entry.row.messageId) {
+      verdict = { entry, form, isLacking: !used.has(form) && isEditor(form) && differs(form, entry) };
+      verdicts.set(form, verdict);
+    }
+    if (verdict.isLacking) return verdict;
+  }
+  return undefined;
+}
+
+/** A form that adds a record, or acts on a list, reverts nothing. */
+function isEditor(form: HTMLFormElement): boolean {
+  const controls = controlsOf(form).filter(({ type }) => !/hidden|submit|button|checkbox|radio/.test(type));
+  const path = location.pathname;
+  return (
+    /edit|update|change|setting|profile/.test(path) ||
+    (controls.some((control) => control.defaultValue) && !/\b(add|new|create)\/?$/.test(path))
+  );
+}
+
+function differs(form: HTMLFormElement, entry: Entry): boolean {
+  const wasCleared = ({ name, value, checked, type }: HTMLInputElement): boolean =>
+    checked
+      ? !entry.fields.some((field) => field[0] === name && field[1] === value)
+      : type !== "hidden" && value !== "" && entry.fields.some((field) => field[0] === name && !textOf(field[1]));
+  return missingIn(form, entry).length > 0 || controlsOf(form).some(wasCleared);
+}
