@@ -36,7 +36,7 @@ test("a row follows its request through each state, and shows no secret and no m
     [{ isCut: true }, "unsure"],
   ]) {
     site.routes = { "POST /save": () => shows(page, "sending").then(() => answer) };
-    if (state === "signIn") site.routes["GET /new"] = answer;
+    if (state === "signIn") site.routes = { "GET /new": answer, "GET /": answer };
     await page.evaluate(`${part("retry")}.focus(); ${part("retry")}.click()`);
     await page.waitForFunction(
       `${STATES} === "${state}" && ${part("reason")}.textContent === ${JSON.stringify(reason)}`,
