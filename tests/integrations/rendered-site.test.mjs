@@ -69,8 +69,11 @@ async function visit(t, client = {}, routes = {}) {
       reads(() => {
         const { offline, shadowRoot } = document.querySelector("pocket-unsent");
         const describe = (row) =>
-          `${row.querySelector("[part~=label]").textContent} ${row.dataset.state.replace(/offline|sending|failing|behind/, "waits")}`;
-        return offline.unsent.getSnapshot() && [...shadowRoot.querySelectorAll("[part~=row]")].map(describe);
+          `${row.querySelector("[part~=label]").textContent.split(": ")[1]} ${row.dataset.state.replace(/offline|sending|failing|behind/, "waits")}`;
+        return (
+          offline.unsent.getSnapshot() &&
+          [...shadowRoot.querySelectorAll("[part~=row]:not([part~=sent])")].map(describe)
+        );
       }, rows),
     async kept(...paths) {
       for (const path of paths)

@@ -8,6 +8,7 @@
 import type { FormHandling, FormsOptions } from "../types/forms.js";
 import { FORMS } from "../util/forms-hook.js";
 import { attemptOf, judge, prepare } from "./attempt.js";
+import { announceQueued } from "./notes.js";
 import { answerQueued, followCachedRedirect } from "./queued.js";
 import { adapterFor } from "./settings.js";
 import { readSite } from "./site.js";
@@ -26,7 +27,10 @@ export function forms(options?: FormsOptions): FormHandling {
   globalThis.document?.addEventListener("turbo:before-fetch-response", followCachedRedirect);
   const handling: FormHandling = {
     keepAborted: true,
-    queuedResponse: (request, messageId) => answerQueued(site, request, messageId),
+    async queuedResponse(request, messageId) {
+      await announceQueued(request, messageId);
+      return answerQueued(site, request, messageId);
+    },
     request: (request, message) => prepare(attemptOf(message, { site }), request, message),
     onResponse: (response, message, { signal }) => judge(attemptOf(message, { site }), response, message, signal),
   };

@@ -17,13 +17,14 @@ import { decideForm } from "./answer.js";
 import { bytesToRead, isDownload } from "./content.js";
 import { fieldsOf, isForm, isSecret } from "./fields.js";
 import { forgetAnswer, sendAndNote } from "./lost-answers.js";
+import { panelFor } from "./panel.js";
 import { readReply } from "./reply.js";
 import { beginPress } from "./second-press.js";
 import type { Site } from "./site.js";
 import { isSamePath, submissionOf } from "./submission.js";
 import { renewTokens } from "./tokens.js";
 import { visit } from "./visit.js";
-import { notePostedPage } from "./worker-notes.js";
+import { notePostedPage, visitedPage } from "./worker-notes.js";
 
 export function hookFor(site: Site, queue: string, settings: Settings, receipts: Receipts): FormsHook {
   const isSaved = async (request: StoredRequest, response: Response): Promise<boolean> =>
@@ -64,6 +65,8 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
   };
   return {
     receipts,
+    panel: panelFor(queue, site.user),
+    visitedPage,
     bytesToRead,
     pass: (request, send) => (isServiceWorker() ? sendAndNote(site, request, send) : send(request)),
     begin,

@@ -63,7 +63,7 @@ export function beginPress(
 
 /** The bytes of two multipart bodies differ in their boundaries. */
 async function hasSameValues(...requests: StoredRequest[]): Promise<boolean> {
-  const [one = [], other = []] = await Promise.all(requests.map(fieldsOf));
+  const [one = [], other = []] = await Promise.all(requests.map((request) => fieldsOf(request)));
   for (const [index, [name, value]] of one.entries()) {
     const [otherName, otherValue] = other[index] ?? [];
     const isSame = value === otherValue || isToken(name) || (await isSameFile(value, otherValue));

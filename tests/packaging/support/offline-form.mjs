@@ -9,7 +9,9 @@ export const shows = (page, count) =>
     .waitForFunction(
       (count) => {
         const output = document.querySelector("output");
-        const rows = document.querySelector("pocket-unsent")?.shadowRoot?.querySelectorAll("[part~=row]");
+        const rows = document
+          .querySelector("pocket-unsent")
+          ?.shadowRoot?.querySelectorAll("[part~=row]:not([part~=sent])");
         return (output ? Number.parseInt(output.value, 10) : rows?.length) === count;
       },
       { timeout: 60_000 },
