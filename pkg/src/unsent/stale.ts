@@ -27,7 +27,7 @@ export function staleOf(fromHere: Entry[]): Stale | undefined {
     if (!form) continue;
     let verdict = verdicts.get(form);
     if (verdict?.entry.row.messageId !== entry.row.messageId) {
-      verdict = { entry, form, isLacking: !used.has(form) && isEditor(form) && differs(form, entry) };
+      verdict = { entry, form, isLacking: !used.has(form) && !addsRecord() && differs(form, entry) };
       verdicts.set(form, verdict);
     }
     if (verdict.isLacking) return verdict;
@@ -35,15 +35,8 @@ export function staleOf(fromHere: Entry[]): Stale | undefined {
   return undefined;
 }
 
-/** A form that adds a record, or acts on a list, reverts nothing. */
-function isEditor(form: HTMLFormElement): boolean {
-  const controls = controlsOf(form).filter(({ type }) => !/hidden|submit|button|checkbox|radio/.test(type));
-  const path = location.pathname;
-  return (
-    /edit|update|change|setting|profile/.test(path) ||
-    (controls.some((control) => control.defaultValue) && !/\b(add|new|create)\/?$/.test(path))
-  );
-}
+/** Any other page may show the record, even if its fields are empty. */
+const addsRecord = (): boolean => /\/(add|new|create)\/?$/.test(location.pathname);
 
 function differs(form: HTMLFormElement, entry: Entry): boolean {
   const wasCleared = ({ name, value, checked, type }: HTMLInputElement): boolean =>

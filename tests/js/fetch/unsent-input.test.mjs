@@ -97,7 +97,7 @@ test("the warning that a page lacks a change", async (t) => {
   const site = await panelSite(t);
   const { page } = site;
   const editor = form("<textarea name=text>old</textarea>", "Title");
-  site.routes = { "GET /notes/1": layout(editor), "GET /notes": layout(form()) };
+  site.routes = { "GET /notes/1": layout(editor), "GET /notes/2": layout(form()) };
   await site.addWorker();
   const warns = (count) => site.until(`${visible("stale")}.length === ${count}`);
   const text = () => page.evaluate("document.forms[0].text.value");
@@ -112,8 +112,8 @@ test("the warning that a page lacks a change", async (t) => {
     await site.until(`${visible("values")}.length`);
     assert.deepEqual([await text(), await site.left()], ["online", ["row"]]);
   });
-  await t.test("is absent on a list, and after a submit in place", async () => {
-    await site.go("/notes");
+  await t.test("is absent where a record is added, and after a submit in place", async () => {
+    await site.go("/new");
     await site.saveQueued('f.title.value = "Milk"');
     assert.deepEqual(await site.texts("stale"), []);
     await site.go("/notes/1");
@@ -134,6 +134,11 @@ test("the warning that a page lacks a change", async (t) => {
     await warns(1);
     await site.send();
     await site.shows("sent,sent,sent");
+    await warns(1);
+  });
+  await t.test("is shown for a record whose fields were empty", async () => {
+    await site.go("/notes/2");
+    await site.saveQueued('f.title.value = "Milk"');
     await warns(1);
   });
 });

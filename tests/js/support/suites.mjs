@@ -19,6 +19,8 @@ const NOT_IN_WEBKIT = [
   "forms-receipts",
   "forms-repeats",
   "unsent-element",
+  "unsent-input",
+  "unsent-list",
   // Its MiniBrowser can't be given a small quota.
   "quota-entries",
   "quota-recovery",
