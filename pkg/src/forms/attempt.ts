@@ -44,7 +44,9 @@ export async function prepare(attempt: Attempt, request: Request, message: Queue
   const { site, receipts } = attempt;
   const { method, headers, signal } = request;
   attempt.key = headers.get(KEY_HEADER) ?? "";
-  const lost = await lostAnswer(attempt.key, "HttpStatus" in message.headers, signal);
+  const kind = message.reason?.kind;
+  const wasJudged = "HttpStatus" in message.headers || kind === "answered" || kind === "portal";
+  const lost = await lostAnswer(attempt.key, wasJudged, signal);
   // A tab may have ended between the receipt and the removal of its form.
   if (await receipts?.has(message.messageId).catch(() => false)) return "done";
   const sent = await submissionOf(message.body, message.reason);
@@ -89,7 +91,7 @@ async function record(
   decision: Decision,
   revisit: () => Promise<Visit | undefined>,
 ): Promise<Decision> {
-  if (decision.verdict === "fail") await noteFailure(key ?? messageId);
+  if (decision.verdict !== "done") await noteFailure(key ?? messageId);
   if (decision.verdict !== "done" || !receipts) return decision;
   try {
     const { page, html } = before ?? (await revisit()) ?? {};

@@ -13,6 +13,7 @@ export const READ_TIMEOUT = 25_000;
 
 export interface Content {
   readonly text: string;
+  readonly charset?: string | undefined;
   readonly end: "whole" | "tooLarge" | "broken";
 }
 
@@ -48,16 +49,15 @@ export async function readContent(response: Response, pause: number, timeout: nu
   }
   // Otherwise a clone would buffer all that the caller reads, and keep the download going if the caller cancels.
   reader?.cancel().catch(() => {});
-  return { text: decode(new Uint8Array(await new Blob(chunks).arrayBuffer()), typeOf(response)), end };
+  return { ...decode(new Uint8Array(await new Blob(chunks).arrayBuffer()), typeOf(response)), end };
 }
 
 /** In the order of the HTML standard: the byte order mark, the header, then the page's own tag. */
-function decode(bytes: Uint8Array, type: string): string {
+function decode(bytes: Uint8Array, type: string): Omit<Content, "end"> {
   const latin = new TextDecoder("latin1");
   const head = latin.decode(bytes.subarray(0, HEAD));
   const marked = { "\xef\xbb": "utf-8", "\xff\xfe": "utf-16le", "\xfe\xff": "utf-16be" }[head.slice(0, 2)];
   const charset = marked ?? /(?:^|<meta)[^<>]*?charset\s*=\s*["']?([\w-]+)/i.exec(`${type}>${head}`)?.[1];
-  return (
-    safely(() => new TextDecoder(charset, { fatal: !charset }).decode(bytes, { stream: true })) ?? latin.decode(bytes)
-  );
+  const text = safely(() => new TextDecoder(charset, { fatal: !charset }).decode(bytes, { stream: true }));
+  return text === undefined ? { text: latin.decode(bytes) } : { text, charset };
 }

@@ -27,6 +27,8 @@ export interface Html {
   /** The rest of the source was not read. */
   isTooDeep: boolean;
   user?: string;
+  /** The encoding in which its forms are submitted. */
+  charset?: string | undefined;
   /** Without those that only read, such as a search. */
   forms: Form[];
   /** The controls outside of any form. */

@@ -49,18 +49,18 @@ export function sendAndNote(site: Site, request: Request, send: typeof fetch): P
   return answer;
 }
 
-/** Waits for an earlier attempt that the worker is still sending. `hasFailed`: the form has failed before, and its user has retried it. */
-export async function lostAnswer(key: string, hasFailed: boolean, signal: AbortSignal): Promise<Decision | undefined> {
+/** Waits for an earlier attempt that the worker is still sending. `wasJudged`: a sender has seen the answer to one, and has judged it better than the worker could. */
+export async function lostAnswer(key: string, wasJudged: boolean, signal: AbortSignal): Promise<Decision | undefined> {
   const name = nameOf(key);
   const text = await globalThis.navigator?.locks?.request(name, { signal }, () => readNote(name)).catch(() => {});
   if (typeof text !== "string") return undefined;
   // The notes of 0.3.0 are empty, and mean success.
   const noted: Noted = JSON.parse(text || '{"verdict":"done"}');
   const isOfRetry = Number(noted.at) > Number((await readNote(`${name}&failed`)) ?? 0);
-  return !hasFailed || isOfRetry ? noted : undefined;
+  return !wasJudged || isOfRetry ? noted : undefined;
 }
 
-/** The user is about to see the result of the attempts so far, so that result must not end a retry. */
+/** A sender has judged the attempts so far, so their note must not end a retry. */
 export async function noteFailure(key: string): Promise<void> {
   if (isServiceWorker() || mayBeIntercepted())
     await writeNote(`${nameOf(key)}&failed`, String(Date.now())).catch(() => {});

@@ -30,7 +30,7 @@ export interface ReceiptStore extends Receipts {
 export async function receiptOf(id: string, request: StoredRequest, said: string, page?: Html): Promise<Receipt> {
   const controls = page ? [...page.forms.flatMap((form) => form.controls), ...page.loose] : [];
   const passwords = new Set(controls.filter(({ type }) => type === "password").map(({ name }) => name));
-  const fields = (await fieldsOf(request))
+  const fields = (await fieldsOf(request, page?.charset))
     .filter(([name]) => !isSecret(name) && !isToken(name) && !passwords.has(name))
     .map(([name, value]): Receipt["fields"][number] => [name, value]);
   const url = new URL(request.url);

@@ -50,7 +50,8 @@ export const unrecoverable = (kind: Reason["kind"], why: string, said?: string):
 export async function visit(site: Site, sent: Submission, signal: AbortSignal): Promise<Visit> {
   const get = (address: string): Promise<Loaded> => load(site, sent, address, signal);
   const start = site.afterQueued ?? "/";
-  const address = (await visitedPage(sent.request)) ?? start;
+  const tokens = await pageTokensOf(sent);
+  const address = (await visitedPage(sent.request)) ?? (tokens.length > 0 ? sent.request.url : start);
   const own = await get(address);
   if (own.wantsSignIn) {
     // Some servers also answer so to a user who lacks a permission. The last load rules out a sign-in meanwhile.
@@ -66,22 +67,21 @@ export async function visit(site: Site, sent: Submission, signal: AbortSignal): 
   const user = own.html.user ?? html.user;
   const isUser = site.user === undefined || site.user === (user ?? "");
   if (wantsSignIn || (!isUser && user !== undefined)) throw retryLater("signIn", SIGNED_OUT);
-  const lacking = html.tokens.length > 0 ? [] : await pageTokensOf(sent);
-  if (own.status === 500 && (!isUser || lacking.length > 0))
-    throw retryLater("failing", "the form's page answered 500");
+  const lacksToken = tokens.length > 0 && html.tokens.length === 0;
+  if (own.status === 500 && (!isUser || lacksToken)) throw retryLater("failing", "the form's page answered 500");
   if (!isUser && isGone) throw unrecoverable("thrown", "The form's page no longer exists.");
   if (!isUser) throw retryLater("signIn", `${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
 
   const findToken = async (): Promise<Html> => {
     const isInField = sent.fields.some(([name]) => isToken(name));
     const other = own.isPage ? (await get(start)).html : html;
-    const hasToken = other.tokens.some(([name]) => !isInField || lacking.includes(name));
+    const hasToken = other.tokens.some(([name]) => !isInField || tokens.includes(name));
     // A form that a script has loaded usually came from its own action. A GET may have an effect there, so it comes last.
     const needsAction = sent.wasForbidden || (isInField && !hasToken);
     return needsAction && !isSamePath(own.url, sent.request.url) ? (await get(sent.request.url)).html : other;
   };
   return {
-    html: lacking.length > 0 ? await findToken() : html,
+    html: lacksToken ? await findToken() : html,
     page: own.isPage && (isSamePath(own.url, address, sent.page) || formIn(html, sent)) ? html : undefined,
     isGone: isGone || (own.status === 403 && Boolean(site.user)),
   };
@@ -104,7 +104,7 @@ export async function load(site: Site, sent: Submission, address: string, signal
   // A redirect to a sign-in on another site looks like a network error.
   const response = await get("follow").catch(() => (isOffline() ? unreachable() : get("manual").catch(unreachable)));
   const { ok, status, redirected, headers, type } = response;
-  const { text, end } = await readContent(response, Infinity, Infinity);
+  const { text, end, charset } = await readContent(response, Infinity, Infinity);
   if (end === "broken") unreachable();
   const wantsSignIn =
     type === "opaqueredirect" || status === 401 || (redirected && isSignIn(site, response.url, sent.page));
@@ -115,6 +115,6 @@ export async function load(site: Site, sent: Submission, address: string, signal
     url: response.url,
     wantsSignIn,
     isPage: ok && !wantsSignIn && isHtml(response),
-    html: readHtml(text),
+    html: { ...readHtml(text), charset },
   };
 }

@@ -125,6 +125,13 @@ test("a receipt", async (t) => {
     assert.deepEqual([await values(), (await site.receipts())[0].droppedFiles], [["Milk"], [["photo", "p.png"]]]);
   });
 
+  await t.test("has its values in the encoding of the form's page", async () => {
+    site.routes = { "GET /new": typed("text/html; charset=windows-1251", layout(form())) };
+    await site.queue('{ body: "title=%C4%E0", headers: { "Content-Type": "application/x-www-form-urlencoded" } }');
+    await site.flush();
+    assert.deepEqual((await site.receipts())[1].fields, [["title", "Да"]]);
+  });
+
   await t.test("is hidden from another user", async () => {
     await page.evaluate(
       'void PocketBroker.createOfflineFetch("site", { match: "/", ...PocketBroker.forms({ user: "bob" }) })',
@@ -149,7 +156,7 @@ test("a receipt", async (t) => {
     assert.equal(await page.evaluate(`${RECEIPTS}.list().catch(({ code }) => code)`), "VersionTooNew");
     await site.queue();
     const [{ state, mayBeApplied }] = await site.flush();
-    assert.deepEqual([state, mayBeApplied, site.writes.length], ["failed", true, 2]);
+    assert.deepEqual([state, mayBeApplied, site.writes.length], ["failed", true, 3]);
   });
 
   await t.test("is deleted with its broker", async () => {
