@@ -28,7 +28,8 @@ const SERVERS = {
     ...SVELTEKIT,
     headers: { Accept: "application/json", "X-SvelteKit-Action": "true" },
   },
-  Express: { command: "node express-app.mjs" },
+  // Nothing marks its message as an error.
+  Express: { command: "node express-app.mjs", isUnsure: true },
 };
 const NAVIGATION = { Accept: "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8" };
 /** Every byte, and then line breaks and the start of a multipart boundary. */
@@ -71,7 +72,10 @@ const unsent = (page) =>
     for await (const rows of globalThis.offline.unsent) return rows;
   });
 
-for (const [name, { entry = "fetch", headers = NAVIGATION, invalid = ["spam"], ...site }] of Object.entries(SERVERS)) {
+for (const [
+  name,
+  { entry = "fetch", headers = NAVIGATION, invalid = ["spam"], isUnsure = false, ...site },
+] of Object.entries(SERVERS)) {
   test(name, async (t) => {
     const server = await startServer(t, site);
 
@@ -103,7 +107,7 @@ for (const [name, { entry = "fetch", headers = NAVIGATION, invalid = ["spam"], .
         assert.equal((await client.settled()).length, 1);
         const [row] = await unsent(client.page);
         assert.match(row.headers.HttpBody, /^[^<]*That looks like spam\.[^<]*$/);
-        assert.deepEqual([row.mayBeApplied, await server.saved()], [false, []]);
+        assert.deepEqual([row.mayBeApplied, await server.saved()], [isUnsure, []]);
       });
     }
 
