@@ -17,6 +17,8 @@ export function answerQueued({ afterQueued = "" }: Site, request: Request, messa
   const isTurbo = headers.has("x-turbo-request-id") || headers.get("accept")?.includes("turbo-stream");
   // A request with a key may be another sender's attempt, which would take a followed redirect for the server's.
   if ((mode !== "navigate" && !isTurbo) || headers.has(KEY_HEADER)) return queuedResponse(messageId);
+  // The next page may lack the frame. With no content, Turbo leaves it as it is.
+  if (headers.has("turbo-frame")) return new Response(null, { status: 204 });
   // The browser follows only a service worker's redirect.
   if (globalThis.document) visitWithTurbo(next);
   return Response.redirect(next, 303);
