@@ -1,4 +1,5 @@
 // Bundles the package's entries into dist/, one file each. The declarations come from tsc.
+import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -61,6 +62,7 @@ const fetchEntry = (source, api) => ({
 });
 
 const wasm = gzipSync(readFileSync("wasm/pocket_broker_bg.wasm"), { level: 9 }).toString("base64");
+const wasmHash = { WASM_SHA256: `"${createHash("sha256").update(readFileSync("wasm/pocket_broker_bg.wasm")).digest("base64")}"` };
 
 const ENTRIES = {
   shared: { entryPoints: ["src/entries/shared.ts"] },
@@ -68,7 +70,7 @@ const ENTRIES = {
   index: { entryPoints: ["src/entries/file.ts"], external: ["./shared.js"], minify: false },
   vite: { entryPoints: ["src/entries/vite.ts"], external: ["./shared.js", "*?url"], minify: false },
   inline: { entryPoints: ["src/entries/inline.ts"], external: ["./shared.js"], minify: false, define: { WASM_GZIP_BASE64: `"${wasm}"` } },
-  classic: { format: "iife", globalName: "PocketBroker", logOverride: { "empty-import-meta": "silent" } },
+  classic: { format: "iife", globalName: "PocketBroker", define: wasmHash, logOverride: { "empty-import-meta": "silent" } },
   fetch: fetchEntry("fetch-lazy"),
   "fetch-vite": fetchEntry("fetch-vite"),
   "fetch-static": fetchEntry("fetch-static", "./index.js"),
@@ -85,6 +87,7 @@ const ENTRIES = {
   outbox: { inject: [] },
   react: beside("react"),
   "service-worker": beside(),
+  site: { entryPoints: ["src/site/site.ts"], define: wasmHash, ...beside() },
   testing: beside(),
   unsent: { entryPoints: ["src/unsent/unsent.ts"], inject: [] },
 };

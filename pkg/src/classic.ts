@@ -1,13 +1,15 @@
 /**
  * The package as a classic script, for `<script src>` and `importScripts`. It defines the global `PocketBroker`, with the exports of
- * `pocket-broker`, `pocket-broker/fetch`, `pocket-broker/forms`, `pocket-broker/http`, `pocket-broker/outbox` and `pocket-broker/service-worker`.
- * In a page, it also defines `<pocket-unsent>`.
+ * `pocket-broker`, `pocket-broker/fetch`, `pocket-broker/forms`, `pocket-broker/http`, `pocket-broker/outbox`, `pocket-broker/service-worker` and
+ * `pocket-broker/site`. In a page, it also defines `<pocket-unsent>`.
  *
  * A page that loads it as `…/dist/classic.js` finds the .wasm file in the package. Otherwise the file is expected beside the page or the
  * worker's own script, unless `init` or `openBroker` is given its URL.
  *
  * @packageDocumentation
  */
+import { start } from "./site/start.js";
+import type { OfflineSiteOptions } from "./types/site.js";
 import { defineElement } from "./unsent/element.js";
 import { wasmIsAt } from "./wasm/load.js";
 
@@ -24,6 +26,13 @@ defineElement();
 // Only a page tells a script its own URL, and only during the script's first run.
 const script = typeof HTMLScriptElement === "undefined" ? undefined : (document.currentScript as HTMLScriptElement | null)?.src;
 
-wasmIsAt(() => script?.includes("/dist/classic.js")
+const wasmBeside = (file: string): URL => script?.includes("/dist/classic.js")
   ? new URL("../wasm/pocket_broker_bg.wasm", script)
-  : new URL("pocket_broker_bg.wasm", globalThis.location.href));
+  : new URL("pocket_broker_bg.wasm", file);
+
+wasmIsAt(() => wasmBeside(globalThis.location.href));
+
+/** `offlineSite` of `pocket-broker/site`. Outside the package's layout, it expects the .wasm file beside this script. */
+export function offlineSite(options: OfflineSiteOptions): void {
+  start(options, "classic", () => wasmBeside(script || location.origin));
+}

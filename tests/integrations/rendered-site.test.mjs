@@ -1,7 +1,7 @@
 // docs/recipes/server-rendered-site.md (fixtures/rendered-site), with plain forms, htmx, Turbo and jQuery.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { stopWorker } from "../js/fixtures/fetch-site.mjs";
 import { proxyTo } from "../js/fixtures/tcp-proxy.mjs";
@@ -27,6 +27,14 @@ const CLIENTS = {
   Turbo: { script: "@hotwired/turbo/dist/turbo.es2017-umd.js", refusal: 422 },
   jQuery: { script: "jquery/dist/jquery.js", head: AJAX, isInPlace: true },
 };
+
+const copied = (name) => readFileSync(new URL(`fixtures/rendered-site/copied/${name}`, import.meta.url), "utf8");
+const script = (text) => (_, response) => response.type("js").send(text);
+/** The two files that sites copied from the recipe of 0.3.0. */
+const copiedWorker = (more = "") => ({
+  "/sw.js": script(copied("sw.js") + more),
+  "/static/offline.js": script(copied("offline.js")),
+});
 
 async function listen(t, app) {
   const server = app.listen(0, "127.0.0.1");
@@ -64,7 +72,7 @@ async function visit(t, client = {}, routes = {}) {
         const isReady = document.readyState === "complete" && !document.querySelector(".htmx-request, .htmx-settling");
         return [location.pathname, heading.textContent, getComputedStyle(heading).color, isReady];
       }, [path, title, "rgb(0, 128, 0)", true]),
-    /** Waits for the rows of `<pocket-unsent>`, each as its label and "waits", "signIn", "refused" or "unsure". */
+    /** Waits for the unsent rows of `<pocket-unsent>`, each as its label and "waits", "signIn", "refused" or "unsure". */
     lists: (...rows) =>
       reads(() => {
         const { offline, shadowRoot } = document.querySelector("pocket-unsent");
@@ -94,20 +102,21 @@ async function visit(t, client = {}, routes = {}) {
       await site.at("/welcome", `Welcome ${user}`);
       await site.prepared(user, "/notes", "/notes/new");
     },
-    /** Waits until that user's cache is the only one, and has this page, its assets and `paths`. */
+    /** Waits until that user's cache has this page, its assets and `paths`. */
     prepared: (user, ...paths) =>
       until(
         page,
-        async (cacheName, more) => {
+        async (cacheName, user, more) => {
           const assets = [...document.querySelectorAll("script[src], [rel=stylesheet]")].map(
             (tag) => tag.src ?? tag.href,
           );
           const copies = await Promise.all(
             [location.href, ...assets, ...more].map((url) => caches.match(url, { cacheName })),
           );
-          return copies.every(Boolean) && (await caches.keys()).filter((name) => name.includes("pages")).length === 1;
+          return copies.every(Boolean) && (await copies[0].text()).includes(`user" content="${user}"`);
         },
-        `offline pages ${user}`,
+        routes["/sw.js"] ? `offline pages ${user}` : "pocket-broker:site-copies",
+        user,
         paths,
       ),
     async signOut() {
@@ -147,7 +156,7 @@ async function visit(t, client = {}, routes = {}) {
 async function signedIn(...given) {
   const site = await visit(...given);
   await site.signIn("ann");
-  await site.kept(WASM);
+  await site.kept(given[2]?.["/sw.js"] ? WASM : "/pocket-broker-engine");
   return site;
 }
 
@@ -166,6 +175,7 @@ for (const [name, client] of Object.entries(CLIENTS)) {
     assert.equal(await site.page.evaluate("'isSameDocument' in globalThis"), "script" in client);
     assert.deepEqual([site.notes, site.count("POST /notes/new")], [["ann: milk"], 2]);
 
+    if (!client.isInPlace) await site.kept("/notes/1");
     await site.click("a[href='/about']");
     await site.at("/about", "About");
     await site.kept("/about");
@@ -257,10 +267,10 @@ test("Turbo: a form that the next one aborts still arrives, once and first", asy
 });
 
 test("Turbo follows a queued form to a page that a worker takes straight from caches.match", async (t) => {
-  const worker = `importScripts("/static/sw.js");
+  const worker = `
     networkFirst = ({ request }) => fetch(request).catch(() => caches.match(request, { ignoreVary: true }));
     keep = (cache, request, response) => request.method === "GET" && cache.put(request.url, response);`;
-  const site = await signedIn(t, CLIENTS.Turbo, { "/sw.js": (_, response) => response.type("js").send(worker) });
+  const site = await signedIn(t, CLIENTS.Turbo, copiedWorker(worker));
   site.network.cut();
   await site.openForm();
   await site.queue("milk");
@@ -301,7 +311,7 @@ test("redirects and fragments are kept apart from their pages, and no-store gets
   await get("/old");
   await get("/about", { headers: { "HX-Request": "true", "HX-Boosted": "true", "X-Fragment": "true" } });
   await get("/about", htmx);
-  await site.kept("/", "/old", "/offline-fragment");
+  await site.kept("/", "/old", "/pocket-broker-fragment");
   site.network.cut();
   for (const path of ["/", "/old", "/about"]) {
     await site.go(path);
@@ -349,11 +359,8 @@ test("a stalled download of the engine delays neither the worker nor an online f
   assert.equal(site.count(`GET ${WASM}`), 1);
 });
 
-test("a form that keeps getting 500 does not hold up the next", async (t) => {
-  // Five failures take 15 s.
-  const script = await readFile(new URL("fixtures/rendered-site/static/offline.js", import.meta.url), "utf8");
-  const impatient = (_, response) => response.type("js").send(script.replace("Failures: 5", "Failures: 2"));
-  const site = await signedIn(t, {}, { "/static/offline.js": impatient });
+test("a form that gets 500 does not hold up the next", async (t) => {
+  const site = await signedIn(t);
   site.network.cut();
   for (const text of ["crash", "milk"]) {
     await site.openForm();
@@ -361,6 +368,7 @@ test("a form that keeps getting 500 does not hold up the next", async (t) => {
   }
   await site.reconnect();
   await shows(() => site.notes, ["ann: milk"]);
+  assert.equal(site.count("POST /notes/new"), 2);
 });
 
 test("a restarted worker sends with the cached engine after the last tab has closed", async (t) => {
@@ -376,3 +384,64 @@ test("a restarted worker sends with the cached engine after the last tab has clo
   await shows(() => site.notes, ["ann: milk"]);
   assert.equal(site.count(`GET ${WASM}`), 1);
 });
+
+test("a copied worker still queues and sends a form", async (t) => {
+  const site = await signedIn(t, {}, copiedWorker());
+  site.network.cut();
+  await site.openForm();
+  await site.queue("milk");
+  await site.reconnect();
+  await site.lists();
+  assert.deepEqual(site.notes, ["ann: milk"]);
+});
+
+test("a site that leaves the copied worker keeps its waiting forms, and loses the old caches", async (t) => {
+  const routes = copiedWorker();
+  const site = await signedIn(t, {}, routes);
+  site.network.cut();
+  await site.openForm();
+  await site.queue("milk");
+  for (const path of Object.keys(routes)) delete routes[path];
+  routes["/notes/new"] = (_, response) => response.sendStatus(503);
+  await site.network.restore();
+  await site.go("/about");
+  await site.page.evaluate(async () => void (await (await navigator.serviceWorker.ready).update()));
+  await until(site.page, async () => !(await caches.keys()).some((name) => name.startsWith("offline ")));
+  await site.lists("milk waits");
+  delete routes["/notes/new"];
+  await site.reconnect();
+  await site.lists();
+  await site.prepared("ann", "/notes", "/notes/new");
+  assert.deepEqual(site.notes, ["ann: milk"]);
+});
+
+test("Turbo: a queued form leaves its frame as it is, and arrives", async (t) => {
+  const site = await signedIn(t, CLIENTS.Turbo);
+  await site.openForm();
+  await site.page.$eval("#note", (form) => {
+    form.outerHTML = `<turbo-frame id="editor">${form.outerHTML}</turbo-frame>`;
+    addEventListener("turbo:submit-end", ({ detail }) => Object.assign(globalThis, { isSuccess: detail.success }));
+  });
+  site.network.cut();
+  await site.submit("milk");
+  await site.reads(() => [globalThis.isSuccess, document.querySelector("#editor [name=text]").value], [true, "milk"]);
+  await site.lists("milk waits");
+  await site.reconnect();
+  await shows(() => site.notes, ["ann: milk"]);
+});
+
+for (const name of ["Turbo", "htmx 2, boosted", "htmx 4, boosted"]) {
+  test(`${name}: a sign-in and a sign-out need no new document`, async (t) => {
+    const site = await visit(t, { ...CLIENTS[name], sessionForm: "" });
+    await site.page.evaluate("globalThis.isSameDocument = true");
+    await site.signIn("ann");
+    await site.signOut();
+    await site.signIn("bob");
+    site.network.cut();
+    await site.openForm();
+    assert.ok(await site.page.evaluate("globalThis.isSameDocument"));
+    await site.queue("milk");
+    await site.reconnect();
+    await shows(() => site.notes, ["bob: milk"]);
+  });
+}

@@ -94,6 +94,7 @@ const LAYERS = [
     "outbox",
     "react",
     "service-worker",
+    "site",
     "testing",
     "unsent",
   ],

@@ -342,7 +342,7 @@ test("both entries are loaded without touching a global, so that a server may do
   const url = (name) => JSON.stringify(pathToFileURL(join(packageDirectory, "dist", name)).href);
   assert.deepEqual(await run(`await import(${url("service-worker.js")})`), { touched: [], names: ["handleSync", "registerBackgroundSync"], end: "function" });
   const classic = await run("(runInThisContext(text), PocketBroker)");
-  const { names } = await run(`({ ...await import(${url("index.js")}), ...await import(${url("fetch.js")}), ...await import(${url("forms.js")}), ...await import(${url("http.js")}), ...await import(${url("outbox.js")}), ...await import(${url("service-worker.js")}) })`);
+  const { names } = await run(`({ ...await import(${url("index.js")}), ...await import(${url("fetch.js")}), ...await import(${url("forms.js")}), ...await import(${url("http.js")}), ...await import(${url("outbox.js")}), ...await import(${url("site.js")}), ...await import(${url("service-worker.js")}) })`);
   assert.deepEqual(classic, { touched: [], names, end: "function" });
 });
 

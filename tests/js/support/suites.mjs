@@ -18,6 +18,8 @@ const NOT_IN_WEBKIT = [
   "forms",
   "forms-receipts",
   "forms-repeats",
+  "site-forms",
+  "site-pages",
   "unsent-element",
   "unsent-input",
   "unsent-list",
@@ -230,6 +232,7 @@ const BROWSERS_DIFFER = [
   "http-server",
   "replay",
   "replay-once",
+  "site-forms",
   "wasm-download",
   "wasm-resume",
 ];

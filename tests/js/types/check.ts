@@ -11,6 +11,7 @@ import type * as Forms from "pocket-broker/forms";
 import type * as H from "pocket-broker/http";
 import type * as O from "pocket-broker/outbox";
 import type * as W from "pocket-broker/service-worker";
+import type * as Site from "pocket-broker/site";
 import type * as X from "pocket-broker/classic";
 import type * as T from "pocket-broker/testing";
 
@@ -180,7 +181,7 @@ is<Same<W.HandleSyncOptions, NonNullable<Parameters<typeof C.handleSync>[1]>>>()
 is<Mutual<ReturnType<typeof W.handleSync>, ReturnType<typeof C.handleSync>>>();
 is<Mutual<Parameters<typeof W.registerBackgroundSync>[2], Parameters<typeof C.registerBackgroundSync>[2]>>();
 is<Mutual<ReturnType<typeof W.registerBackgroundSync>, ReturnType<typeof C.registerBackgroundSync>>>();
-is<Equal<keyof typeof X, keyof typeof P | keyof typeof F | keyof typeof Forms | keyof typeof H | keyof typeof O | keyof typeof W>>();
+is<Equal<keyof typeof X, keyof typeof P | keyof typeof F | keyof typeof Forms | keyof typeof H | keyof typeof O | keyof typeof Site | keyof typeof W>>();
 
 // ── functions and constants ──
 

@@ -1,0 +1,81 @@
+// Scripts, styles, fonts and images: from the network while the site answers, otherwise from their copies.
+import { within } from "../util/waiting.js";
+import { findCopy, keepCopy, readBody } from "./copies.js";
+import { GRACE, isSilent } from "./link.js";
+import { importsIn, isHtml } from "./markup.js";
+import { memory, now } from "./memory.js";
+import { fetchUnlessSilent, inBackground, isUsable } from "./network.js";
+import type { FetchEvent } from "./scope.js";
+import { isOwn, withoutHash } from "./settings.js";
+
+/** For one page, with all that they import. */
+const MOST_FILES = 300;
+/** This leaves connections for the user's own requests. */
+const AT_ONCE = 3;
+
+/** The files that the server has answered for, each with its `userSince`. One that can't be kept is not requested for every page. */
+const answered = new Map<string, number>();
+
+export async function answerFile(event: FetchEvent): Promise<Response> {
+  const { request } = event;
+  const url = withoutHash(request.url);
+  const at = now();
+  const finding = findCopy(url).then((copy) =>
+    copy?.kind === "opaque" && request.mode !== "no-cors" ? undefined : copy,
+  );
+  // The page has waited already. A script without a copy would keep it blank.
+  if (isSilent()) {
+    const copy = await finding;
+    if (copy) return copy.response;
+    if (memory.tabs[event.clientId]?.loads[0]?.from === "copy")
+      return within(GRACE, fetch(request)).catch(() => Response.error());
+  }
+  const response = await fetchUnlessSilent(request, finding);
+  if (!isUsable(response)) return (await finding)?.response ?? response;
+  if (response.type !== "opaque") inBackground(event, keepFile(url, response.clone(), at));
+  else if (request.destination !== "image") inBackground(event, download(url));
+  return response;
+}
+
+async function keepFile(key: string, response: Response, at: number): Promise<void> {
+  if (response.type === "opaque") return keepCopy({ key, kind: "opaque", at }, response);
+  const body = await readBody(response);
+  const kind = response.headers.get("content-type")?.startsWith("image/") ? "image" : "file";
+  // A script that needs a session may be answered by the sign-in page.
+  if (body && response.status === 200 && !isHtml(response)) await keepCopy({ key, kind, at }, response, body);
+}
+
+async function download(url: string, init?: RequestInit): Promise<void> {
+  if (answered.get(url) === memory.userSince) return;
+  const { userSince } = memory;
+  const at = now();
+  let response = await fetchUnlessSilent(new Request(url, init));
+  // Most CDNs allow CORS, and their files then cost only their size.
+  if (response.type === "error" && !isOwn(url))
+    response = await fetchUnlessSilent(new Request(url, { mode: "no-cors" }));
+  if (!isUsable(response)) return;
+  await keepFile(url, response, at);
+  answered.set(url, userSince);
+}
+
+/** Copies those of the files that have no copy, and what they import. */
+export async function copyFiles(urls: string[]): Promise<void> {
+  const found = new Set(urls.filter((url) => url.startsWith("http")));
+  const copyOne = async (url: string): Promise<void> => {
+    if (!(await findCopy(url))) await download(url);
+    const response = (await findCopy(url))?.response;
+    const type = response?.headers.get("content-type") ?? "";
+    if (!response || !/css|script/.test(type)) return;
+    for (const other of importsIn(await response.text(), type, url)) found.add(other);
+  };
+  for (let done = 0; done < Math.min(found.size, MOST_FILES) && !isSilent(); ) {
+    const next = [...found].slice(done, done + AT_ONCE);
+    await Promise.all(next.map(copyOne));
+    done += next.length;
+  }
+}
+
+/** Only from the browser's own cache, so the server sees no second request. */
+export async function copyImages(urls: string[]): Promise<void> {
+  for (const url of urls.filter(isOwn)) await download(url, { cache: "only-if-cached", mode: "same-origin" });
+}

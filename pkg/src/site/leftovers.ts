@@ -1,0 +1,41 @@
+// Deletes the pages that version 0.3.0 and its copied worker have stored.
+import { Database } from "../fetch/database.js";
+import { QUEUE } from "../fetch/host.js";
+import { KEEP_OUTCOMES } from "../fetch/record.js";
+import { openBroker } from "../index.js";
+import { fetchDatabase } from "../util/fetch-hooks.js";
+import { loadEngine } from "./engine.js";
+import { memory } from "./memory.js";
+import { queueName } from "./queue.js";
+
+export async function deleteOldCaches(): Promise<void> {
+  for (const name of await caches.keys()) {
+    if (/^offline (pages|engine) /.test(name)) await caches.delete(name);
+  }
+}
+
+/** An outcome had the page that followed its form, and it expires only while its user's broker is open. */
+export async function deleteOthersOutcomes(): Promise<void> {
+  const { user, userSince, cleanedFor } = memory;
+  if (cleanedFor === userSince) return;
+  const databases = ((await indexedDB.databases?.()) ?? []).map(({ name = "" }) => name);
+  const prefix = fetchDatabase(queueName(""));
+  for (const database of databases.filter((name) => name.startsWith(prefix) && name !== prefix + user)) {
+    const requests = new Database(database, () => {});
+    await requests.transact("relaxed", async ({ done }) => done.clear()).finally(() => requests.disconnect());
+    const name = queueName(database.slice(prefix.length));
+    if (databases.some((other) => other !== database && other.endsWith(name))) await deleteOutcomes(name);
+  }
+  memory.cleanedFor = userSince;
+}
+
+async function deleteOutcomes(name: string): Promise<void> {
+  await loadEngine(memory.wasm);
+  const broker = await openBroker(name, { definitions: { queues: { [QUEUE]: { keepOutcomes: 0 } } } });
+  try {
+    await broker.poll();
+    await broker.define({ queues: { [QUEUE]: { keepOutcomes: KEEP_OUTCOMES } } });
+  } finally {
+    await broker.close();
+  }
+}

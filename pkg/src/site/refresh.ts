@@ -1,0 +1,82 @@
+// The pages that the worker loads by itself. Such a load may renew a token or take a flash message, so none overlaps a form.
+import { unlessAborted } from "../util/abort.js";
+import { within } from "../util/waiting.js";
+import { changesKey, changesSince } from "./changes.js";
+import { deleteCopy, keepCopy, keyFor, listCopies, readBody } from "./copies.js";
+import { copyFiles } from "./files.js";
+import { isSilent } from "./link.js";
+import { filesIn, isHtml, userIn } from "./markup.js";
+import { memory, noteVisit, now } from "./memory.js";
+import { fetchUnlessSilent, isUsable } from "./network.js";
+import { isGone, keepPage } from "./pages.js";
+import { isOwn, type SiteSettings } from "./settings.js";
+import { noteUser } from "./tabs.js";
+
+/** Milliseconds after which a page of `ahead` is loaded again. */
+const AHEAD_AGE = 86_400_000;
+/** Milliseconds after which a page that the server has refused is tried again. */
+const REFUSAL_AGE = 600_000;
+/** Milliseconds for which a form waits for a load that has begun. */
+const LONGEST_DELAY = 5_000;
+
+let formsUnderWay = 0;
+let loading: Promise<unknown> = /* @__PURE__ */ Promise.resolve();
+
+export async function withoutRefreshes<T>(silence: AbortSignal, send: () => Promise<T>): Promise<T> {
+  formsUnderWay += 1;
+  try {
+    // The form matters more than a load that hangs.
+    await within(LONGEST_DELAY, unlessAborted(loading, silence)).catch(() => {});
+    return await send();
+  } finally {
+    formsUnderWay -= 1;
+  }
+}
+
+/** Gives `Response.error()` if the site can't be reached. */
+export async function visitPage(url: string): Promise<Response> {
+  noteVisit();
+  return fetchUnlessSilent(new Request(url, { cache: "no-store", headers: { Accept: "text/html" } })).finally(
+    noteVisit,
+  );
+}
+
+/** What is left when it has to stop is found again after the next page. */
+export async function refreshPages(settings: SiteSettings): Promise<void> {
+  const { userSince } = memory;
+  for (const url of await duePages(settings)) {
+    if (formsUnderWay > 0 || memory.mayHaveFlash || memory.userSince !== userSince || isSilent()) return;
+    const at = now();
+    const visit = visitPage(url);
+    loading = visit;
+    const response = await visit;
+    if (!isUsable(response)) continue;
+    await copyPage(url, response, at);
+    memory.wanted = memory.wanted.filter((other) => other !== url);
+  }
+}
+
+async function duePages({ ahead, ofForms }: SiteSettings): Promise<string[]> {
+  const copies = await listCopies();
+  const times = new Map(copies.map(({ key, at }) => [key, at]));
+  const timeOf = (key: string): number => times.get(key) ?? 0;
+  const due = [...memory.wanted];
+  for (const { key, kind, at } of copies) {
+    if (kind === "page" && timeOf(changesKey(key)) > at && (await changesSince(key, at)).length > 0) due.push(key);
+  }
+  // A server may remember a page that it has refused, and go there after the sign-in.
+  if (!ofForms.signIn || memory.user) due.push(...ahead.filter((url) => now() - timeOf(url) > AHEAD_AGE));
+  return [...new Set(due)].filter((url) => now() - timeOf(keyFor("refused", url)) > REFUSAL_AGE);
+}
+
+async function copyPage(url: string, response: Response, at: number): Promise<void> {
+  const body = isHtml(response) && isOwn(response.url) ? await readBody(response) : undefined;
+  if (!response.bodyUsed) await response.body?.cancel();
+  const html = (await body?.text()) ?? "";
+  await noteUser(userIn(html) ?? memory.user, at);
+  if (isGone(response)) await deleteCopy(url);
+  if (!body || response.status !== 200)
+    return keepCopy({ key: keyFor("refused", url), kind: "note", at }, new Response());
+  await copyFiles(filesIn(html, response.url));
+  await keepPage(url, response, body, at);
+}

@@ -1,0 +1,44 @@
+// The service worker's globals, which TypeScript can't declare beside the DOM's.
+import { type FromWorker, PING, SITE } from "./messages.js";
+
+export interface Client {
+  readonly id: string;
+  readonly url: string;
+  postMessage(message: unknown): void;
+}
+
+export interface WorkerEvent {
+  waitUntil(work: Promise<unknown>): void;
+}
+
+export interface FetchEvent extends WorkerEvent {
+  readonly request: Request;
+  readonly clientId: string;
+  readonly resultingClientId?: string;
+  respondWith(response: Promise<Response>): void;
+}
+
+interface Events {
+  install: WorkerEvent;
+  activate: WorkerEvent;
+  fetch: FetchEvent;
+  message: WorkerEvent & Pick<MessageEvent, "data" | "ports"> & { source: Client };
+}
+
+interface Scope {
+  clients: { claim(): Promise<void>; matchAll(): Promise<Client[]>; get(id: string): Promise<Client | undefined> };
+  skipWaiting(): Promise<void>;
+  addEventListener<T extends keyof Events>(type: T, listener: (event: Events[T]) => void): void;
+}
+
+export const scope = globalThis as unknown as Scope;
+
+export const tell = (client: Client | undefined, message: FromWorker): void => client?.postMessage({ [SITE]: message });
+
+/** Firefox stops a worker a minute after its last event, even if that is still unanswered. The pages' replies are new events. */
+export function keptAlive<T>(work: Promise<T>): Promise<T> {
+  const timer = setInterval(async (): Promise<void> => {
+    for (const client of await scope.clients.matchAll()) tell(client, {});
+  }, PING);
+  return work.finally(() => clearInterval(timer));
+}

@@ -1,0 +1,99 @@
+// The worker's half: which requests it answers, and what it does with the pages' messages.
+import { handleSync } from "../service-worker.js";
+import { coalesced } from "../util/coalesce.js";
+import { changesSince, noteChanges } from "./changes.js";
+import { listCopies } from "./copies.js";
+import { engineKeeper } from "./engine.js";
+import { answerFile, copyFiles, copyImages } from "./files.js";
+import { deleteOldCaches, deleteOthersOutcomes } from "./leftovers.js";
+import { type Load, memory, noteVisit, recall, remember } from "./memory.js";
+import { type FromPage, type Shown, SITE } from "./messages.js";
+import { untilCopied } from "./network.js";
+import { answerPage } from "./pages.js";
+import { refreshPages } from "./refresh.js";
+import { type FetchEvent, keptAlive, scope } from "./scope.js";
+import { isOwn, type SiteSettings } from "./settings.js";
+import { loadOf, noteMessage, tabOf } from "./tabs.js";
+import { answerWrite, isMatched, queueOf } from "./writes.js";
+
+export function startWorker(settings: SiteSettings): void {
+  const inbox = new Inbox(settings);
+  scope.addEventListener("install", () => void scope.skipWaiting());
+  scope.addEventListener("activate", (event) => event.waitUntil(scope.clients.claim().then(deleteOldCaches)));
+  scope.addEventListener("fetch", (event): void => {
+    const answer = handlerFor(settings, event.request);
+    if (answer) event.respondWith(keptAlive(recall().then(() => answer(event))));
+  });
+  scope.addEventListener("message", (event): void => {
+    const message: FromPage | undefined = event.data?.[SITE];
+    if (message) event.waitUntil(inbox.hear(event.source.id, message, event.ports[0]).finally(remember));
+  });
+  handleSync(() => recall().then(() => queueOf(settings, memory.user).broker()));
+}
+
+/** Undefined leaves the request to the browser. */
+function handlerFor(settings: SiteSettings, request: Request): ((event: FetchEvent) => Promise<Response>) | undefined {
+  const { url, method, mode, destination, headers, cache, referrer } = request;
+  if (method === "HEAD" || method === "OPTIONS" || !url.startsWith("http")) return undefined;
+  if (method !== "GET") {
+    // Firefox would resend another site's form with this site's Origin, which defeats CSRF checks.
+    if (mode === "navigate" && !isOwn(referrer)) return undefined;
+    const mayNeedToken = isOwn(url) && mode !== "no-cors";
+    return mayNeedToken || isMatched(settings, request) ? (event) => answerWrite(settings, event) : undefined;
+  }
+  if (cache === "no-store" || cache === "only-if-cached" || headers.has("range")) return undefined;
+  if (/^(script|style|image|font)$/.test(destination)) return answerFile;
+  const mayBeHtml = destination === "" && /html|^\*\/\*$/.test(headers.get("accept") ?? "*/*");
+  return isOwn(url) && (mode === "navigate" || mayBeHtml) ? answerPage : undefined;
+}
+
+class Inbox {
+  readonly #keepEngine = engineKeeper(() => memory.wasm);
+  readonly #deleteOutcomes = coalesced(deleteOthersOutcomes);
+  readonly #refresh: () => Promise<void>;
+
+  constructor(settings: SiteSettings) {
+    this.#refresh = coalesced(() => refreshPages(settings));
+  }
+
+  async hear(client: string, message: FromPage, port: MessagePort | undefined): Promise<void> {
+    await recall();
+    await noteMessage(client, message);
+    const { user, url } = message;
+    const load = loadOf(tabOf(client), url);
+    if (message.kind === "visited") noteVisit();
+    if (message.kind === "shown") await this.#prepare(message, load);
+    if (message.kind === "missed")
+      port?.postMessage(user === memory.user && load?.from === "copy" ? await changesSince(url, load.at) : []);
+    if (message.kind === "sent" && user === memory.user) {
+      const receipts = message.receipts.filter(({ at }) => at > memory.receiptsUntil);
+      memory.receiptsUntil = Math.max(memory.receiptsUntil, ...receipts.map(({ at }) => at));
+      await noteChanges(user, receipts);
+    }
+  }
+
+  async #prepare(page: FromPage & Shown, load: Load | undefined): Promise<void> {
+    memory.wasm = page.wasm;
+    // A hard reload leaves a page without its worker. This fails while the worker is not active yet.
+    if (load?.from === "unseen") await scope.clients.claim().catch(() => {});
+    // What fails is tried again after the next page.
+    await Promise.allSettled([remember(), this.#keepEngine().finally(this.#deleteOutcomes), this.#copy(page, load)]);
+  }
+
+  async #copy(
+    { user, url, files, images, isFromGet, hasWaiting }: FromPage & Shown,
+    load: Load | undefined,
+  ): Promise<void> {
+    await untilCopied();
+    if (user !== memory.user) return;
+    if (load?.from === "unseen" && isFromGet) {
+      load.from = "network";
+      memory.wanted.push(url);
+    }
+    const copied = new Set((await listCopies()).map(({ key }) => key));
+    await copyFiles(files.filter((file) => !copied.has(file)));
+    // A load between a queued form's visit and its attempt could spoil the token.
+    if (!hasWaiting) await this.#refresh();
+    await copyImages(images.filter((image) => !copied.has(image)));
+  }
+}

@@ -1,0 +1,140 @@
+// Sends a page's write: through the queue of that page's user, or straight to the server if it must not be queued.
+import { matcherOf } from "../fetch/match.js";
+import { isForm, isToken, pageOf } from "../forms/fields.js";
+import { readHtml } from "../forms/html.js";
+import { pageUser } from "../forms/page-user.js";
+import { receiptOf } from "../forms/receipts.js";
+import { isSignIn } from "../forms/site.js";
+import { type Submission, submissionOf } from "../forms/submission.js";
+import { renewTokens } from "../forms/tokens.js";
+import { visitedPage } from "../forms/worker-notes.js";
+import { isAnnounced } from "../http/own-attempts.js";
+import { isQueued } from "../http/queued.js";
+import { toStoredRequest, withoutBody } from "../http/to-stored-request.js";
+import type { OfflineFetch } from "../types/fetch.js";
+import type { StoredRequest } from "../types/http.js";
+import { SUBMITTED, type Submitted } from "../util/forms-hook.js";
+import { uuid } from "../util/uuid.js";
+import { noteChanges } from "./changes.js";
+import { findCopy, readBody } from "./copies.js";
+import { isSilent, watchingLink } from "./link.js";
+import { memory, noteVisit, now, remember, type Tab } from "./memory.js";
+import { isUsable } from "./network.js";
+import { notePage } from "./pages.js";
+import { openQueue } from "./queue.js";
+import { visitPage, withoutRefreshes } from "./refresh.js";
+import type { FetchEvent } from "./scope.js";
+import { isOwn, type SiteSettings } from "./settings.js";
+import { loadOf, submitterOf, tabOf } from "./tabs.js";
+
+const SIGN_OUT = /[/=]((log|sign)[-_]?out|log[-_]?off|session)(\.\w+)?\/?([;?&#]|$)/i;
+const PASSWORD = /pass(word|wd|phrase)(\d|_?confirm\w*)?\]?$/i;
+
+interface Write {
+  readonly request: Request;
+  readonly client: string;
+  readonly user: string;
+  /** What may be out of date in its page. */
+  readonly doubt: "session" | "token" | undefined;
+}
+
+const queues = new Map<string, OfflineFetch>();
+
+export function queueOf(settings: SiteSettings, user: string): OfflineFetch {
+  const queue =
+    queues.get(user) ?? openQueue(settings, user, { wasm: () => settings.wasm ?? memory.wasm, onVisit: noteVisit });
+  queues.set(user, queue);
+  return queue;
+}
+
+export const isMatched = ({ ofFetch }: SiteSettings, request: Request): boolean =>
+  matcherOf(ofFetch.match)(request.url, () => request.clone());
+
+const changesSession = ({ ofForms }: SiteSettings, { url }: Request): boolean =>
+  isSignIn(ofForms, url, url) || SIGN_OUT.test(url);
+
+const hasPassword = ({ fields }: Submission, { passwords }: Tab): boolean =>
+  fields.some(([name, value]) => value !== "" && (PASSWORD.test(name) || passwords?.includes(name)));
+
+const hasToken = ({ fields, request: { url, headers } }: Submission): boolean =>
+  [...fields, ...new URL(url).searchParams, ...Object.entries(headers)].some(([name]) => isToken(name));
+
+export async function answerWrite(settings: SiteSettings, event: FetchEvent): Promise<Response> {
+  const { request } = event;
+  const head = withoutBody(request);
+  const client = await submitterOf(event);
+  const tab = tabOf(client);
+  // Only a page without our tags has no user, such as one that was opened under a copied worker.
+  const user = tab.user ?? (await pageUser());
+  const isAttempt = await isAnnounced(request, false).catch(() => false);
+  const send = async (silence: AbortSignal): Promise<Response> => {
+    if (isAttempt) return queueOf(settings, user).fetch(request);
+    const write: Write = { request, client, user, doubt: await doubtAbout(tab, head) };
+    const mayQueue = isMatched(settings, request) && !changesSession(settings, request);
+    const sent = mayQueue || write.doubt ? await submissionOf(await toStoredRequest(request)) : undefined;
+    const response = await (mayQueue && sent && !hasPassword(sent, tab)
+      ? sendOrQueue(settings, write, sent, silence)
+      : sendOnly(settings, write, sent));
+    if (isUsable(response) && !isQueued(response)) {
+      if (mayQueue || isForm(head)) memory.mayHaveFlash = true;
+      notePage(event, response, now());
+    }
+    return response;
+  };
+  return watchingLink((silence) => withoutRefreshes(silence, () => send(silence))).finally(() =>
+    event.waitUntil(remember()),
+  );
+}
+
+async function doubtAbout(tab: Tab, request: StoredRequest): Promise<Write["doubt"]> {
+  const page = pageOf(request);
+  const load = loadOf(tab, page);
+  if (!load || (tab.user ?? memory.user) !== memory.user) return "session";
+  // The check would send a GET to a URL that was only posted to.
+  const mayBePosted = load.from === "form" || load.from === "unseen";
+  if (mayBePosted && (await visitedPage(request)) === page && (await findCopy(page))?.kind !== "page") return undefined;
+  if (load.from === "copy" || load.from === "history" || load.at < memory.signedAt) return "session";
+  return load.at < memory.visitedAt ? "token" : undefined;
+}
+
+async function sendOrQueue(
+  settings: SiteSettings,
+  { request, client, user, doubt }: Write,
+  sent: Submission,
+  silence: AbortSignal,
+): Promise<Response> {
+  // Nobody could tell whether a form that went into a stalled link has arrived.
+  const isStale = isSilent() || doubt === "session" || (doubt === "token" && hasToken(sent));
+  const submitted: Submitted = { client, isStale, ...(!settings.isWaitGiven && { endOfWait: silence }) };
+  const response = await queueOf(settings, user).fetch(request, { [SUBMITTED]: submitted } as RequestInit);
+  if (isStale) noteVisit();
+  const isRefused = response.status >= 400 && response.status < 500;
+  if (!isQueued(response) && !isRefused)
+    await noteChanges(user, [{ ...(await receiptOf(uuid(), sent.request, "")), at: now() }]);
+  return response;
+}
+
+async function sendOnly(settings: SiteSettings, write: Write, sent: Submission | undefined): Promise<Response> {
+  const { request, doubt } = write;
+  const renewed = doubt && sent && hasToken(sent) ? await withCurrentToken(write, sent) : request;
+  const noteSession = (): void => {
+    if (request.mode === "navigate" || changesSession(settings, request)) memory.signedAt = now();
+  };
+  // The cookie changes before any page names the new user.
+  noteSession();
+  return fetch(renewed)
+    .catch(() => Response.error())
+    .finally(noteSession);
+}
+
+/** Gives the request unchanged if its page can't be loaded, or is now another user's. */
+async function withCurrentToken({ request, user }: Write, sent: Submission): Promise<Request> {
+  const page = await visitedPage(sent.request);
+  if (!page || !isOwn(page)) return request;
+  const html = readHtml((await (await readBody(await visitPage(page)))?.text()) ?? "");
+  if (html.tokens.length === 0 || (html.user ?? "") !== user) return request;
+  const { method, credentials, redirect, referrer, referrerPolicy } = request;
+  const headers = new Headers(request.headers);
+  const [url, body] = await renewTokens(headers, sent, html);
+  return new Request(url, { method, headers, body, credentials, redirect, referrer, referrerPolicy });
+}
