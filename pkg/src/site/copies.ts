@@ -49,7 +49,8 @@ export async function findCopy(key: string): Promise<(Entry & { response: Respon
 }
 
 export const deleteCopy = async (key: string): Promise<unknown> => (await caches.open(CACHE)).delete(key);
-export const deleteCopies = (): Promise<unknown> => caches.delete(CACHE);
+/** Never rejects, because a sign-out must not fail with the storage. */
+export const deleteCopies = (): Promise<unknown> => caches.delete(CACHE).catch(() => {});
 
 /** Consumes the body. Gives undefined if it is too large, does not end or breaks off. */
 export async function readBody({ body }: Response): Promise<Blob | undefined> {

@@ -12,6 +12,8 @@ import { isOwn, withoutHash } from "./settings.js";
 const MOST_FILES = 300;
 /** This leaves connections for the user's own requests. */
 const AT_ONCE = 3;
+/** Milliseconds for which the copy of an opaque file is good. A new one costs a second request. */
+const FOREIGN_AGE = 86_400_000;
 
 /** The files that the server has answered for, each with its `userSince`. One that can't be kept is not requested for every page. */
 const answered = new Map<string, number>();
@@ -33,7 +35,8 @@ export async function answerFile(event: FetchEvent): Promise<Response> {
   const response = await fetchUnlessSilent(request, finding);
   if (!isUsable(response)) return (await finding)?.response ?? response;
   if (response.type !== "opaque") inBackground(event, keepFile(url, response.clone(), at));
-  else if (request.destination !== "image") inBackground(event, download(url));
+  else if (request.destination !== "image" && at - ((await finding)?.at ?? 0) > FOREIGN_AGE)
+    inBackground(event, download(url));
   return response;
 }
 

@@ -24,7 +24,7 @@ export async function deleteOthersOutcomes(): Promise<void> {
     const requests = new Database(database, () => {});
     await requests.transact("relaxed", async ({ done }) => done.clear()).finally(() => requests.disconnect());
     const name = queueName(database.slice(prefix.length));
-    if (databases.some((other) => other !== database && other.endsWith(name))) await deleteOutcomes(name);
+    if (databases.includes(name)) await deleteOutcomes(name);
   }
   memory.cleanedFor = userSince;
 }

@@ -10,10 +10,14 @@ export interface Load {
   /** When the server was asked for it. */
   at: number;
   from: "network" | "form" | "copy" | "history" | "unseen";
+  /** It followed a form, so it is loaded again once the tab shows it. */
+  lacksCopy?: boolean;
 }
 
 export interface Tab {
   user?: string;
+  /** The worker has asked for its user. */
+  wasAsked?: boolean;
   passwords?: string[];
   /** Newest first. With Turbo or htmx, one document shows many pages. */
   loads: Load[];

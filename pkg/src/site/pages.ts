@@ -24,6 +24,9 @@ function wantsFragment({ headers, mode }: Request): boolean {
   );
 }
 
+const isVisit = ({ headers }: Request): boolean =>
+  headers.has("x-turbo-request-id") || headers.has("hx-request") || /^text\/html/.test(headers.get("accept") ?? "");
+
 export async function answerPage(event: FetchEvent): Promise<Response> {
   const { request } = event;
   const at = now();
@@ -72,10 +75,10 @@ export function notePage(event: FetchEvent, response: Response, at: number): voi
     if (isGet && response.status === 200) inBackground(event, copyFragment(request, response.clone(), at));
     return;
   }
-  const load: Load = { url, at, from };
-  // A script that gets HTML for its form stays on its page.
-  if (from !== "form" || request.mode === "navigate") noteLoad(tabFor(event), load);
-  const { mayHaveFlash } = memory;
+  const mayHaveFlash = from === "network" && memory.mayHaveFlash;
+  const load: Load = { url, at, from, lacksCopy: mayHaveFlash && response.ok };
+  // The HTML that another script loads does not make the page that the user sees any newer.
+  if (request.mode === "navigate" || (from !== "form" && isVisit(request))) noteLoad(tabFor(event), load);
   if (from === "network") memory.mayHaveFlash = false;
   inBackground(event, readPage(event, response.clone(), load, mayHaveFlash).finally(remember));
 }
@@ -100,9 +103,9 @@ async function readPage(
   if (isGone(response)) await deleteCopy(url);
   if (!body || response.status !== 200) return;
   // "Saved" would be false on a copy, and no rule finds it in every site's markup.
-  if (mayHaveFlash) memory.wanted = [...new Set([...memory.wanted, url])];
+  if (mayHaveFlash) return;
   // Some servers answer a boosted link with a fragment.
-  else if (event.request.mode === "navigate" || isWholePage(html))
+  if (event.request.mode === "navigate" || isWholePage(html))
     await keepPage(event.request.method === "GET" ? withoutHash(asked) : url, response, body, at);
 }
 
@@ -118,5 +121,7 @@ export const isGone = ({ status }: Response): boolean => status === 404 || statu
 export async function keepPage(asked: string, response: Response, body: Blob, at: number): Promise<void> {
   const key = withoutHash(response.url);
   await keepCopy({ key, kind: "page", at }, response, body);
-  if (asked !== key) await keepCopy({ key: asked, kind: "redirect", at }, Response.redirect(key));
+  // A redirect to a sign-in without our tags must not replace the page.
+  if (asked !== key && (userIn(await body.text()) ?? "") === memory.user)
+    await keepCopy({ key: asked, kind: "redirect", at }, Response.redirect(key));
 }

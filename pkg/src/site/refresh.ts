@@ -19,18 +19,16 @@ const REFUSAL_AGE = 600_000;
 /** Milliseconds for which a form waits for a load that has begun. */
 const LONGEST_DELAY = 5_000;
 
-let formsUnderWay = 0;
+const formsUnderWay = new Set<Promise<unknown>>();
 let loading: Promise<unknown> = /* @__PURE__ */ Promise.resolve();
 
-export async function withoutRefreshes<T>(silence: AbortSignal, send: () => Promise<T>): Promise<T> {
-  formsUnderWay += 1;
-  try {
-    // The form matters more than a load that hangs.
-    await within(LONGEST_DELAY, unlessAborted(loading, silence)).catch(() => {});
-    return await send();
-  } finally {
-    formsUnderWay -= 1;
-  }
+export function withoutRefreshes<T>(silence: AbortSignal, send: () => Promise<T>): Promise<T> {
+  // The form matters more than a load that hangs.
+  const sending: Promise<T> = within(LONGEST_DELAY, unlessAborted(loading, silence))
+    .then(send, send)
+    .finally(() => formsUnderWay.delete(sending));
+  formsUnderWay.add(sending);
+  return sending;
 }
 
 /** Gives `Response.error()` if the site can't be reached. */
@@ -45,13 +43,14 @@ export async function visitPage(url: string): Promise<Response> {
 export async function refreshPages(settings: SiteSettings): Promise<void> {
   const { userSince } = memory;
   for (const url of await duePages(settings)) {
-    if (formsUnderWay > 0 || memory.mayHaveFlash || memory.userSince !== userSince || isSilent()) return;
+    while (formsUnderWay.size > 0) await Promise.allSettled(formsUnderWay);
+    if (memory.mayHaveFlash || memory.userSince !== userSince || isSilent()) return;
     const at = now();
     const visit = visitPage(url);
     loading = visit;
     const response = await visit;
     if (!isUsable(response)) continue;
-    await copyPage(url, response, at);
+    await copyPage(url, response, at, settings.ahead.includes(url));
     memory.wanted = memory.wanted.filter((other) => other !== url);
   }
 }
@@ -69,13 +68,15 @@ async function duePages({ ahead, ofForms }: SiteSettings): Promise<string[]> {
   return [...new Set(due)].filter((url) => now() - timeOf(keyFor("refused", url)) > REFUSAL_AGE);
 }
 
-async function copyPage(url: string, response: Response, at: number): Promise<void> {
+async function copyPage(url: string, response: Response, at: number, mayRedirect: boolean): Promise<void> {
   const body = isHtml(response) && isOwn(response.url) ? await readBody(response) : undefined;
   if (!response.bodyUsed) await response.body?.cancel();
   const html = (await body?.text()) ?? "";
   await noteUser(userIn(html) ?? memory.user, at);
-  if (isGone(response)) await deleteCopy(url);
-  if (!body || response.status !== 200)
+  // The editor of a deleted record may redirect, with a warning that no copy should repeat.
+  const hasMoved = response.redirected && !mayRedirect;
+  if (isGone(response) || hasMoved) await deleteCopy(url);
+  if (!body || hasMoved || response.status !== 200)
     return keepCopy({ key: keyFor("refused", url), kind: "note", at }, new Response());
   await copyFiles(filesIn(html, response.url));
   await keepPage(url, response, body, at);

@@ -58,13 +58,17 @@ const recentSubmitters = (): typeof submitters => submitters.filter(({ at }) => 
 
 /** The client id of the page that has made this write, or "". */
 export async function submitterOf({ request, clientId }: FetchEvent): Promise<string> {
+  const tab = tabOf(clientId);
   if (request.mode !== "navigate") {
-    if (tabOf(clientId).user !== undefined) return clientId;
+    submitters = submitters.filter(({ id }) => id !== clientId);
+    if (tab.user !== undefined || tab.wasAsked) return clientId;
     tell(await scope.clients.get(clientId), {});
-    await fromMessages(() => tabOf(clientId).user);
+    await fromMessages(() => tab.user);
+    tab.wasAsked = true;
     return clientId;
   }
   // The client of a navigation is missing in some browsers, and in others it is the form's target.
+  if (tab.loads.some(({ url }) => url === request.referrer)) return clientId;
   const isShortened = request.referrer === `${location.origin}/`;
   const announced = await fromMessages(() =>
     recentSubmitters().find(({ url }) => isShortened || url === request.referrer),

@@ -14,7 +14,7 @@ import { refreshPages } from "./refresh.js";
 import { type FetchEvent, keptAlive, scope } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
 import { loadOf, noteMessage, tabOf } from "./tabs.js";
-import { answerWrite, isMatched, queueOf } from "./writes.js";
+import { answerWrite, needsWorker, queueOf } from "./writes.js";
 
 export function startWorker(settings: SiteSettings): void {
   const inbox = new Inbox(settings);
@@ -38,8 +38,7 @@ function handlerFor(settings: SiteSettings, request: Request): ((event: FetchEve
   if (method !== "GET") {
     // Firefox would resend another site's form with this site's Origin, which defeats CSRF checks.
     if (mode === "navigate" && !isOwn(referrer)) return undefined;
-    const mayNeedToken = isOwn(url) && mode !== "no-cors";
-    return mayNeedToken || isMatched(settings, request) ? (event) => answerWrite(settings, event) : undefined;
+    return needsWorker(settings, request) ? (event) => answerWrite(settings, event) : undefined;
   }
   if (cache === "no-store" || cache === "only-if-cached" || headers.has("range")) return undefined;
   if (/^(script|style|image|font)$/.test(destination)) return answerFile;
@@ -86,8 +85,8 @@ class Inbox {
   ): Promise<void> {
     await untilCopied();
     if (user !== memory.user) return;
-    if (load?.from === "unseen" && isFromGet) {
-      load.from = "network";
+    if (load?.url === url && (load.lacksCopy || (load.from === "unseen" && isFromGet))) {
+      Object.assign(load, { from: "network", lacksCopy: false });
       memory.wanted.push(url);
     }
     const copied = new Set((await listCopies()).map(({ key }) => key));

@@ -25,15 +25,19 @@ import { openQueue } from "./queue.js";
 import { visitPage, withoutRefreshes } from "./refresh.js";
 import type { FetchEvent } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
-import { loadOf, submitterOf, tabOf } from "./tabs.js";
+import { loadOf, noteUser, submitterOf, tabOf } from "./tabs.js";
 
 const SIGN_OUT = /[/=]((log|sign)[-_]?out|log[-_]?off|session)(\.\w+)?\/?([;?&#]|$)/i;
 const PASSWORD = /pass(word|wd|phrase)(\d|_?confirm\w*)?\]?$/i;
 
-interface Write {
-  readonly request: Request;
+interface Source {
   readonly client: string;
   readonly user: string;
+  readonly silence: AbortSignal;
+}
+
+interface Write extends Source {
+  readonly request: Request;
   /** What may be out of date in its page. */
   readonly doubt: "session" | "token" | undefined;
 }
@@ -47,7 +51,7 @@ export function queueOf(settings: SiteSettings, user: string): OfflineFetch {
   return queue;
 }
 
-export const isMatched = ({ ofFetch }: SiteSettings, request: Request): boolean =>
+const isMatched = ({ ofFetch }: SiteSettings, request: Request): boolean =>
   matcherOf(ofFetch.match)(request.url, () => request.clone());
 
 const changesSession = ({ ofForms }: SiteSettings, { url }: Request): boolean =>
@@ -59,31 +63,51 @@ const hasPassword = ({ fields }: Submission, { passwords }: Tab): boolean =>
 const hasToken = ({ fields, request: { url, headers } }: Submission): boolean =>
   [...fields, ...new URL(url).searchParams, ...Object.entries(headers)].some(([name]) => isToken(name));
 
+/** Outside `match`, only a write that may have a token or change the session needs the worker. */
+export function needsWorker(settings: SiteSettings, request: Request): boolean {
+  if (isMatched(settings, request)) return true;
+  if (!isOwn(request.url) || request.mode === "no-cors") return false;
+  return isForm(withoutBody(request)) || [...request.headers.keys()].some(isToken) || changesSession(settings, request);
+}
+
 export async function answerWrite(settings: SiteSettings, event: FetchEvent): Promise<Response> {
   const { request } = event;
-  const head = withoutBody(request);
   const client = await submitterOf(event);
-  const tab = tabOf(client);
-  // Only a page without our tags has no user, such as one that was opened under a copied worker.
-  const user = tab.user ?? (await pageUser());
+  // Only a page without our scripts has no user, such as one that was opened under a copied worker.
+  const user = tabOf(client).user ?? (await pageUser());
   const isAttempt = await isAnnounced(request, false).catch(() => false);
-  const send = async (silence: AbortSignal): Promise<Response> => {
-    if (isAttempt) return queueOf(settings, user).fetch(request);
-    const write: Write = { request, client, user, doubt: await doubtAbout(tab, head) };
-    const mayQueue = isMatched(settings, request) && !changesSession(settings, request);
-    const sent = mayQueue || write.doubt ? await submissionOf(await toStoredRequest(request)) : undefined;
-    const response = await (mayQueue && sent && !hasPassword(sent, tab)
-      ? sendOrQueue(settings, write, sent, silence)
-      : sendOnly(settings, write, sent));
-    if (isUsable(response) && !isQueued(response)) {
-      if (mayQueue || isForm(head)) memory.mayHaveFlash = true;
-      notePage(event, response, now());
-    }
-    return response;
-  };
-  return watchingLink((silence) => withoutRefreshes(silence, () => send(silence))).finally(() =>
-    event.waitUntil(remember()),
-  );
+  const send = (silence: AbortSignal): Promise<Response> =>
+    isAttempt ? queueOf(settings, user).fetch(request) : submit(settings, event, { client, user, silence });
+  try {
+    return await watchingLink((silence) => withoutRefreshes(silence, () => send(silence)));
+  } finally {
+    event.waitUntil(remember());
+  }
+}
+
+async function submit(settings: SiteSettings, event: FetchEvent, source: Source): Promise<Response> {
+  const { request } = event;
+  const { userSince } = memory;
+  const head = withoutBody(request);
+  const tab = tabOf(source.client);
+  const write: Write = { ...source, request, doubt: await doubtAbout(tab, head) };
+  const mayQueue = isMatched(settings, request) && !changesSession(settings, request);
+  // A body that can't be copied, as on a full disk, may still be sent.
+  const sent =
+    mayQueue || write.doubt
+      ? await toStoredRequest(request)
+          .then(submissionOf)
+          .catch(() => undefined)
+      : undefined;
+  const isQueueable = mayQueue && sent && !hasPassword(sent, tab);
+  const response = await (isQueueable ? sendOrQueue(settings, write, sent) : sendOnly(settings, write, sent));
+  // A slow answer must not bring back a user who has signed out meanwhile.
+  if (!isUsable(response) || isQueued(response) || memory.userSince !== userSince) return response;
+  if (mayQueue || isForm(head)) memory.mayHaveFlash = true;
+  // The next page may be on another site, or never arrive.
+  if (SIGN_OUT.test(request.url) && response.status < 400) await noteUser("", now());
+  notePage(event, response, now());
+  return response;
 }
 
 async function doubtAbout(tab: Tab, request: StoredRequest): Promise<Write["doubt"]> {
@@ -99,9 +123,8 @@ async function doubtAbout(tab: Tab, request: StoredRequest): Promise<Write["doub
 
 async function sendOrQueue(
   settings: SiteSettings,
-  { request, client, user, doubt }: Write,
+  { request, client, user, doubt, silence }: Write,
   sent: Submission,
-  silence: AbortSignal,
 ): Promise<Response> {
   // Nobody could tell whether a form that went into a stalled link has arrived.
   const isStale = isSilent() || doubt === "session" || (doubt === "token" && hasToken(sent));

@@ -188,3 +188,23 @@ test("the module entry works as the page's script and as the worker", IN_CHROMIU
   await site.flush();
   assert.deepEqual(site.saved, ["ann: milk"]);
 });
+
+test("a sign-out deletes the copies although the next page lacks the tags", SLOW, async (t) => {
+  const site = await offlineSite(t, { routes: { "GET /login": file("text/html", '<p id="said">Bye</p>') } });
+  await site.submit("logout");
+  await site.at("/login", "Bye");
+  assert.equal(await site.page.evaluate(isOnDisk, "<h1>"), false);
+});
+
+test("the editor of a deleted record loses its copy, and its warning gets into no other", SLOW, async (t) => {
+  const site = await offlineSite(t);
+  await site.go("/record");
+  await site.kept("/record");
+  site.routes["GET /record"] = (response) => {
+    site.flash = "No such record";
+    return response.writeHead(302, { Location: "/list" }).end();
+  };
+  await site.submit("save");
+  await site.kept("/pocket-broker-refused");
+  for (const text of ["<h1>/record", "No such record"]) assert.equal(await site.page.evaluate(isOnDisk, text), false);
+});
