@@ -4,9 +4,6 @@ import type { Receipt } from "../util/forms-hook.js";
 /** The key of our part of a message, since the site may send messages of its own. */
 export const SITE = "pocket-broker:site";
 
-/** Milliseconds between messages to a worker that has work. Browsers stop one that gets no event for 30 s. */
-export const PING = 10_000;
-
 export interface Shown {
   kind: "shown";
   /** The scripts and styles that the page has loaded. */

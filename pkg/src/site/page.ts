@@ -7,7 +7,7 @@ import { safely } from "../util/errors.js";
 import { FORMS, type FormsHook, MISSED_FORMS, type MissedForms } from "../util/forms-hook.js";
 import { report } from "../util/unheard.js";
 import { within } from "../util/waiting.js";
-import { type FromPage, type FromWorker, type News, PING, SITE } from "./messages.js";
+import { type FromPage, type FromWorker, type News, SITE } from "./messages.js";
 import { openQueue } from "./queue.js";
 import { type SiteSettings, withoutHash } from "./settings.js";
 
@@ -15,6 +15,8 @@ import { type SiteSettings, withoutHash } from "./settings.js";
 const STARTED = /* @__PURE__ */ Symbol.for(SITE);
 /** Milliseconds. A worker that a site has copied never replies. */
 const REPLY_TIMEOUT = 5_000;
+/** Milliseconds between messages to a worker that has work. Browsers stop one that gets no event for 30 s. */
+const PING = 10_000;
 
 const userTag = (): HTMLMetaElement | null => document.querySelector(`meta[name="${USER_TAG}"]`);
 const currentUser = (): string => userTag()?.content ?? "";
@@ -56,7 +58,8 @@ class Page {
     workers.addEventListener("controllerchange", this.#announce);
     workers.addEventListener("message", ({ data }) => this.#hear(data?.[SITE]));
     setInterval((): void => {
-      if (this.#hasWaiting) this.#tell({ kind: "here" });
+      // Firefox stops it even during a slow form or a download, and no page knows when a download ends.
+      if (this.#hasWaiting || !navigator.userAgent.includes("Chrome/")) workers.controller?.postMessage([]);
     }, PING);
     this.#register(type).catch((error: unknown): void => {
       if (!workers.controller) report("The site will not work offline", error, "Check the option `worker`.");

@@ -1,5 +1,5 @@
 // The service worker's globals, which TypeScript can't declare beside the DOM's.
-import { type FromWorker, PING, SITE } from "./messages.js";
+import { type FromWorker, SITE } from "./messages.js";
 
 export interface Client {
   readonly id: string;
@@ -34,11 +34,3 @@ interface Scope {
 export const scope = globalThis as unknown as Scope;
 
 export const tell = (client: Client | undefined, message: FromWorker): void => client?.postMessage({ [SITE]: message });
-
-/** Firefox stops a worker a minute after its last event, even if that is still unanswered. The pages' replies are new events. */
-export function keptAlive<T>(work: Promise<T>): Promise<T> {
-  const timer = setInterval(async (): Promise<void> => {
-    for (const client of await scope.clients.matchAll()) tell(client, {});
-  }, PING);
-  return work.finally(() => clearInterval(timer));
-}

@@ -11,7 +11,7 @@ import { type FromPage, type Shown, SITE } from "./messages.js";
 import { untilCopied } from "./network.js";
 import { answerPage } from "./pages.js";
 import { refreshPages } from "./refresh.js";
-import { type FetchEvent, keptAlive, scope } from "./scope.js";
+import { type FetchEvent, scope } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
 import { loadOf, noteMessage, tabOf } from "./tabs.js";
 import { answerWrite, needsWorker, queueOf } from "./writes.js";
@@ -22,7 +22,7 @@ export function startWorker(settings: SiteSettings): void {
   scope.addEventListener("activate", (event) => event.waitUntil(scope.clients.claim().then(deleteOldCaches)));
   scope.addEventListener("fetch", (event): void => {
     const answer = handlerFor(settings, event.request);
-    if (answer) event.respondWith(keptAlive(recall().then(() => answer(event))));
+    if (answer) event.respondWith(recall().then(() => answer(event)));
   });
   scope.addEventListener("message", (event): void => {
     const message: FromPage | undefined = event.data?.[SITE];
