@@ -39,6 +39,7 @@ class Page {
   /** Undefined until the queue has been read. */
   #hasWaiting: boolean | undefined;
   #url = "";
+  #firstReceipts: Promise<void> | undefined;
 
   constructor(settings: SiteSettings) {
     this.#settings = settings;
@@ -109,7 +110,7 @@ class Page {
     over.signal.addEventListener("abort", offline.unsent.subscribe(onRows));
     onRows();
     this.#hook?.receipts?.watch(this.#passReceipts, over.signal);
-    void this.#passReceipts();
+    this.#firstReceipts = this.#passReceipts();
     return offline;
   }
 
@@ -127,7 +128,7 @@ class Page {
 
   readonly #missed: MissedForms = async () => {
     if (!navigator.serviceWorker.controller) return [];
-    await this.#passReceipts();
+    await this.#firstReceipts;
     const { port1, port2 } = new MessageChannel();
     const reply: ReturnType<MissedForms> = new Promise((resolve): void => {
       port1.onmessage = ({ data }): void => resolve(data);

@@ -41,6 +41,7 @@ test("an editor's copy reports a form that was saved online, until it is refresh
   site.network.cut();
   await site.go("/edit");
   await site.misses("milk");
+  await until(site.page, () => document.querySelector("pocket-unsent").shadowRoot.textContent.includes("milk"));
 
   delete site.routes["GET /edit"];
   await site.network.restore();
