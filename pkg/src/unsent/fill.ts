@@ -39,11 +39,12 @@ export const isUnseen = (form: HTMLFormElement, [name]: Field): boolean =>
   );
 
 /** Returns the input that it could not put back. */
-export function fill(form: HTMLFormElement, entry: Entry): Field[] {
+export function fill(form: HTMLFormElement, entry: Entry, skips?: (control: HTMLInputElement) => unknown): Field[] {
   const lacked = missingIn(form, entry);
   const unused = new Set(entry.fields);
   const controls = controlsOf(form).filter(({ type }) => !/submit|button|output/.test(type));
   for (const control of controls) {
+    if (skips?.(control)) continue;
     const own = [...unused].filter(([name]) => name === control.name);
     const has = ({ value }: { value: string }): boolean => own.some((field) => field[1] === value);
     if (/checkbox|radio/.test(control.type)) control.checked = has(control);

@@ -26,7 +26,7 @@ export const TEXTS: Required<UnsentTexts> = {
   more: "Show all",
   fewer: "Show fewer",
   left: "The form may lack these values:",
-  stale: "This page lacks a change that you made.",
+  stale: "This page lacks your change. Saving may undo it.",
   fill: "Fill it in",
   discarding: "Discarding…",
   held: "It is being sent. Try again later.",

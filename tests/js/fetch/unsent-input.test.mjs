@@ -97,7 +97,12 @@ test("the warning that a page lacks a change", async (t) => {
   const site = await panelSite(t);
   const { page } = site;
   const editor = form("<textarea name=text>old</textarea>", "Title");
-  site.routes = { "GET /notes/1": layout(editor), "GET /notes/2": layout(form()) };
+  site.routes = {
+    "GET /notes/1": layout(editor),
+    "GET /notes/2": layout(
+      form("<input type=hidden name=row-0-id value=7><input name=row-0-text><input name=row-1-text>"),
+    ),
+  };
   await site.addWorker();
   const warns = (count) => site.until(`${visible("stale")}.length === ${count}`);
   const text = () => page.evaluate("document.forms[0].text.value");
@@ -138,7 +143,18 @@ test("the warning that a page lacks a change", async (t) => {
   });
   await t.test("is shown for a record whose fields were empty", async () => {
     await site.go("/notes/2");
-    await site.saveQueued('f.title.value = "Milk"');
+    await site.saveQueued('f.title.value = f["row-0-text"].value = f["row-1-text"].value = "Milk"');
     await warns(1);
+  });
+  await t.test("fills in neither over new input nor a row that would be added twice", async () => {
+    await page.type("[name=title]", "Tea");
+    await site.press("fill");
+    assert.deepEqual(await page.evaluate("[...new FormData(document.forms[0]).values()]"), [
+      "n+w",
+      "Tea",
+      "7",
+      "Milk",
+      "",
+    ]);
   });
 });
