@@ -13,6 +13,9 @@ interface Unanswered {
   readonly copy: Promise<Response | undefined>;
 }
 
+/** htmx holds back a press during a slow request, and sends it within so many milliseconds of the answer. */
+const HELD = 1_000;
+
 /** By queue, page and action. Only the last one counts, because a user may go back to an earlier value. */
 const unanswered = new Map<string, Unanswered>();
 
@@ -32,9 +35,13 @@ export function beginPress(
       settle = resolve;
     }),
   };
+  const began = performance.now();
+  const forget = (): unknown => unanswered.get(name) === own && unanswered.delete(name);
   const end = (response?: Response): void => {
-    if (unanswered.get(name) === own) unanswered.delete(name);
-    settle(own.isFollowed ? response?.clone() : undefined);
+    const mayBeHeld = headers.has("hx-request") && isQueued(response) && performance.now() - began > HELD;
+    if (mayBeHeld) setTimeout(forget, HELD);
+    else forget();
+    settle(own.isFollowed || mayBeHeld ? response?.clone() : undefined);
   };
   if (first) first.isFollowed = true;
   unanswered.set(name, own);

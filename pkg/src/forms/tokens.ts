@@ -7,6 +7,9 @@ import { formIn, type Submission } from "./submission.js";
 /** axios and Angular copy this header from a cookie, whose value may differ from the page's token. */
 const FROM_COOKIE = "x-xsrf-token";
 
+/** A name that `isToken` does not know is renewed only from the same hidden field of the same form. */
+export const mayBeToken = (name: string): boolean => isToken(name) || /^(form_?)?token$|nonce$/i.test(name);
+
 type TokenFor = (name: string) => string | undefined;
 
 /** The names of a form's tokens that only a page can renew. */
@@ -32,9 +35,8 @@ function tokensOf(html: Html, sent: Submission): TokenFor {
   // In Rails, the token of another form is valid only for that form.
   const own = formIn(html, sent) ?? [];
   return (name): string | undefined =>
-    isToken(name)
-      ? own.find((control) => control.name === name)?.value || (html.tokens[0]?.[1] as string | undefined)
-      : undefined;
+    (mayBeToken(name) && own.find((control) => control.name === name && control.type === "hidden")?.value) ||
+    (isToken(name) ? (html.tokens[0]?.[1] as string | undefined) : undefined);
 }
 
 /** The cookie that is named after a header, as `csrftoken` or `shop_csrftoken` is after `X-CSRFToken`. */
@@ -60,7 +62,7 @@ const inJson = (json: string, tokenFor: TokenFor): string =>
   });
 
 async function bodyOf({ request, fields }: Submission, tokenFor: TokenFor): Promise<BodyInit | null> {
-  if (!fields.some(([name]) => isToken(name))) return request.body ?? null;
+  if (!fields.some(([name]) => mayBeToken(name))) return request.body ?? null;
   const body = new Blob([request.body ?? ""]);
   const parts: BlobPart[] = [];
   let from = 0;

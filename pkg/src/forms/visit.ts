@@ -77,7 +77,8 @@ export async function visit(site: Site, sent: Submission, signal: AbortSignal): 
     const other = own.isPage ? (await get(start)).html : html;
     const hasToken = other.tokens.some(([name]) => !isInField || tokens.includes(name));
     // A form that a script has loaded usually came from its own action. A GET may have an effect there, so it comes last.
-    const needsAction = sent.wasForbidden || (isInField && !hasToken);
+    // A form without values is a mere button, which has no page of its own.
+    const needsAction = sent.wasForbidden || (isInField && !hasToken && sent.values.size > 0);
     return needsAction && !isSamePath(own.url, sent.request.url) ? (await get(sent.request.url)).html : other;
   };
   return {

@@ -6,7 +6,7 @@ import { pageUser } from "../forms/page-user.js";
 import { receiptOf } from "../forms/receipts.js";
 import { isSignIn } from "../forms/site.js";
 import { type Submission, submissionOf } from "../forms/submission.js";
-import { renewTokens } from "../forms/tokens.js";
+import { mayBeToken, renewTokens } from "../forms/tokens.js";
 import { visitedPage } from "../forms/worker-notes.js";
 import { isAnnounced } from "../http/own-attempts.js";
 import { isQueued } from "../http/queued.js";
@@ -61,7 +61,7 @@ const hasPassword = ({ fields }: Submission, { passwords }: Tab): boolean =>
   fields.some(([name, value]) => value !== "" && (PASSWORD.test(name) || passwords?.includes(name)));
 
 const hasToken = ({ fields, request: { url, headers } }: Submission): boolean =>
-  [...fields, ...new URL(url).searchParams, ...Object.entries(headers)].some(([name]) => isToken(name));
+  [...fields, ...new URL(url).searchParams, ...Object.entries(headers)].some(([name]) => mayBeToken(name));
 
 /** Outside `match`, only a write that may have a token or change the session needs the worker. */
 export function needsWorker(settings: SiteSettings, request: Request): boolean {
@@ -155,7 +155,7 @@ async function withCurrentToken({ request, user }: Write, sent: Submission): Pro
   const page = await visitedPage(sent.request);
   if (!page || !isOwn(page)) return request;
   const html = readHtml((await (await readBody(await visitPage(page)))?.text()) ?? "");
-  if (html.tokens.length === 0 || (html.user ?? "") !== user) return request;
+  if (html.tokens.length + html.forms.length === 0 || (html.user ?? "") !== user) return request;
   const { method, credentials, redirect, referrer, referrerPolicy } = request;
   const headers = new Headers(request.headers);
   const [url, body] = await renewTokens(headers, sent, html);

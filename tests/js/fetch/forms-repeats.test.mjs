@@ -51,12 +51,32 @@ test("without retries of server errors", async (t) => {
     assert.deepEqual([await site.flush(), site.writes.length], [[], 5]);
   });
 
+  await t.test(
+    "a press that htmx holds back during a slow request is the same form",
+    { skip: onlyInTestAll },
+    async () => {
+      site.routes = { "POST /save": () => (site.writes[1] ? redirect("/") : delay(1_100, { status: 429 })) };
+      const press = `offline.fetch("/save", { method: "POST", headers: { "HX-Request": "true" }, body: new URLSearchParams("a=1") })
+      .then(({ headers }) => headers.get("Pocket-Broker-Queued"))`;
+      const [first, second] = await page.evaluate(`(async () => [await ${press}, await ${press}])()`);
+      assert.deepEqual([second, await site.flush(), site.writes.length], [first, [], 2]);
+    },
+  );
+
+  await t.test("a nonce is renewed from the same form", async () => {
+    site.routes = { "GET /new": layout(form("<input type=hidden name=nonce value=new>")) };
+    await site.queue('{ body: new URLSearchParams("title=Milk&nonce=old&token=own") }');
+    await site.flush();
+    assert.equal(site.writes[0].body, "title=Milk&nonce=new&token=own");
+  });
+
   const header = '{ headers: { "X-CSRFToken": "old" } }';
   const field = '{ body: new URLSearchParams("_csrf=old") }';
   for (const [name, init, start, cookie, token, getsAction] of [
     ["another page", field, layout(""), "", "_csrf=other", false],
     ["nowhere", header, NO_TOKEN, "", "old", false],
-    ["the form's action", field, NO_TOKEN, "", "_csrf=n%2Bw", true],
+    ["nowhere, for a mere button", field, NO_TOKEN, "", "_csrf=old", false],
+    ["the form's action", undefined, NO_TOKEN, "", "_csrf=n%2Bw&title=Milk", true],
     ["a cookie", header, NO_TOKEN, "csrftoken=new", "new", false],
   ]) {
     await t.test(`a token that its page lacks comes from ${name}`, async () => {
