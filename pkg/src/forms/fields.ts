@@ -15,7 +15,7 @@ export const isToken = (name: string): boolean => TOKEN.test(name);
 
 /** How the name of a secret ends, in words that spaces divide. Its start is often a model, as in `card[title]`. */
 const SECRET =
-  /(pass ?(word|phrase|code)|pwd|secret|token|nonce|credential|authorization|captcha response|sess(ion)? ?id|(api|access|private|secret|session|auth|form) ?key|(card|\bcc) ?(number|num|no)|credit ?card|(security|otp|pin|auth|card) code|\b((new|old|user)?pass|pw|pin|t?otp|auth|jwt|cv[cv])|^(key|card|session))s?( ?(confirm|confirmation|repeat|again|first|second|answer|value))?$/i;
+  /(pass ?(word|phrase|code)|pwd|secret|token|nonce|credential|authorization|captcha response|sess(ion)? ?id|(api|access|private|secret|session|auth|form) ?key|(card|\bcc) ?(number|num|no)|credit ?card|(security|otp|pin|auth|card) code|\b((new|old|user)?pass|pw|pin|t?otp|auth|jwt|cv[cv])|^card)s?( ?(confirm|confirmation|repeat|again|first|second|answer|value))?$/i;
 
 export function isSecret(name: string): boolean {
   const words = name.replace(/([a-z])([A-Z])/g, "$1 $2").replace(/[^a-z]+/gi, " ");
