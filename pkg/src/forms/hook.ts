@@ -17,7 +17,7 @@ import { decideForm } from "./answer.js";
 import { bytesToRead, isDownload } from "./content.js";
 import { fieldsOf, isForm, isSecret } from "./fields.js";
 import { forgetAnswer, sendAndNote } from "./lost-answers.js";
-import { panelFor } from "./panel.js";
+import { mustKeep, panelFor } from "./panel.js";
 import { readReply } from "./reply.js";
 import { beginPress } from "./second-press.js";
 import type { Site } from "./site.js";
@@ -66,6 +66,7 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
   return {
     receipts,
     panel: panelFor(queue, site.user),
+    mustKeep,
     visitedPage,
     bytesToRead,
     pass: (request, send) => (isServiceWorker() ? sendAndNote(site, request, send) : send(request)),

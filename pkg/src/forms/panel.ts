@@ -1,6 +1,6 @@
 // Gives `<pocket-unsent>` the receipts and the notes of its user.
 import { FORMS, MISSED_FORMS, type Receipt } from "../util/forms-hook.js";
-import type { Entry, Note, OpenPanel } from "../util/panel-hook.js";
+import type { Entry, MustKeep, Note, OpenPanel } from "../util/panel-hook.js";
 import { readMap, writeMap } from "../util/stored-map.js";
 import { pageOf, typeOf } from "./fields.js";
 import { keepNote, MOST_NOTES, takeNotes } from "./notes.js";
@@ -51,10 +51,19 @@ export function panelFor(queue: string, user = ""): OpenPanel {
       // A later call may know of a request that this one does not.
       if (kept.length < notes.size && lastUnsent === ids) writeMap(key, kept, MOST_NOTES);
       for (const id of current) listed.add(id);
-      return { entries, fromHere };
+      // Any other page may show the record, even if its fields are empty.
+      const addsRecord = /\/(add|new|create)\/?$/.test(location.pathname);
+      return { entries, fromHere: addsRecord ? [] : fromHere };
     };
   };
 }
+
+/** What the user has just typed stays. A numbered row without an id is new, and sending it again would add it twice. */
+export const mustKeep: MustKeep = ({ name, value, defaultValue = value, type }, { fields }) => {
+  const row = /.*\W\d+\W(?=.)/.exec(name)?.[0];
+  const isNewRow = row && !fields.some(([other, id]) => id && /^\W?id\W?$/i.test(other.replace(row, "")));
+  return isNewRow || (!/checkbox|radio/.test(type) && value !== defaultValue);
+};
 
 const idOf = ({ row }: Entry): string => row.messageId;
 

@@ -85,11 +85,29 @@ export function reasonOf({ headers: { HttpBody: body, HttpStatus: status }, last
   return clipped(text?.trim() || (status === "200" ? "" : `HTTP ${status}`), 500);
 }
 
-/** Only the start of a page is stored, so it may end within a tag. */
-function textIn(html: string): string {
-  const text = html.replace(/(<(head|script|style)\b.*?(<\/\2>|$)|<[^>]*>?|\s)+/gis, " ");
-  // No tag is left, so the parser only reads entities. Trusted Types forbid DOMParser, but not the newer `parseHTML`.
-  const parse = (): Document =>
-    Reflect.get(Document, "parseHTML")?.(text) ?? new DOMParser().parseFromString(text, "text/html");
-  return safely(parse)?.body.textContent ?? text;
+/** `forms` knows every entity. Its table alone is larger than this entry. */
+const CHARACTERS: Record<string, string> = { lt: "<", gt: ">", amp: "&", quot: '"', nbsp: " ", szlig: "ß" };
+/** The code points of the combining marks that follow a letter in an entity's name, as in `&ouml;`. */
+const ACCENTS: Record<string, number> = {
+  grave: 768,
+  acute: 769,
+  circ: 770,
+  tilde: 771,
+  uml: 776,
+  ring: 778,
+  caron: 780,
+  cedil: 807,
+};
+
+function characterOf(entity: string, first: string, rest: string): string {
+  const decode = (): string =>
+    first === "#" ? String.fromCodePoint(Number(`0${rest}`)) : first + String.fromCodePoint(ACCENTS[rest] as number);
+  return CHARACTERS[first + rest] ?? safely(decode) ?? entity;
 }
+
+/** Only the start of a page is stored, so it may end within a tag. */
+const textIn = (html: string): string =>
+  html
+    .replace(/(<(head|script|style)\b.*?(<\/\2>|$)|<[^>]*>?|\s)+/gis, " ")
+    .replace(/&(.)(\w+);/g, characterOf)
+    .normalize();

@@ -1,7 +1,7 @@
 // Finds a stored form in the page, and puts its values back.
 import { controlsOf, isProse } from "../forms/controls.js";
 import type { Field } from "../forms/fields.js";
-import type { Entry } from "../util/panel-hook.js";
+import type { Entry, MustKeep } from "../util/panel-hook.js";
 import { isInput, setLeft, textOf, textsOf } from "./values.js";
 
 /** Of the forms with its fields, the one that has the most, the same action and the same hidden values. */
@@ -39,12 +39,12 @@ export const isUnseen = (form: HTMLFormElement, [name]: Field): boolean =>
   );
 
 /** Returns the input that it could not put back. */
-export function fill(form: HTMLFormElement, entry: Entry, skips?: (control: HTMLInputElement) => unknown): Field[] {
+export function fill(form: HTMLFormElement, entry: Entry, mustKeep?: MustKeep): Field[] {
   const lacked = missingIn(form, entry);
   const unused = new Set(entry.fields);
   const controls = controlsOf(form).filter(({ type }) => !/submit|button|output/.test(type));
   for (const control of controls) {
-    if (skips?.(control)) continue;
+    if (mustKeep?.(control, entry)) continue;
     const own = [...unused].filter(([name]) => name === control.name);
     const has = ({ value }: { value: string }): boolean => own.some((field) => field[1] === value);
     if (/checkbox|radio/.test(control.type)) control.checked = has(control);

@@ -2,10 +2,11 @@
 import { FORMS } from "../util/forms-hook.js";
 import type { Entry } from "../util/panel-hook.js";
 import { outageStates, stateOf } from "./describe.js";
+import { fill } from "./fill.js";
 import { correction } from "./fix.js";
 import { drawValues, part } from "./parts.js";
 import { type Context, drawRow } from "./row.js";
-import { fillStale, type Stale } from "./stale.js";
+import type { Stale } from "./stale.js";
 import { leftOf } from "./values.js";
 
 /** So many rows show until the user opens the list. */
@@ -15,11 +16,11 @@ export function drawWarning(panel: HTMLElement, stale: Stale | undefined, contex
   const warning = part(panel, "div", "stale", stale ? undefined : "");
   if (!stale) return;
   const { texts } = context;
-  const { entry, isFilled } = stale;
+  const { entry, form, isFilled } = stale;
   part(warning, "p", "warning", `${texts.stale}\n${context.label(entry)}`);
   drawValues(warning, texts.left, isFilled ? leftOf(entry) : []);
   part(warning, "button", "fill", isFilled ? "" : texts.fill).onclick = (): void => {
-    fillStale(stale);
+    fill(form, entry, context.offline[FORMS]?.mustKeep);
     stale.isFilled = true;
     stale.isLacking = leftOf(entry).length > 0;
     context.redraw();

@@ -1,7 +1,7 @@
 // Whether the page shows a record as it was before a form that was submitted from it. Saving that would revert the change.
 import { controlsOf } from "../forms/controls.js";
 import type { Entry } from "../util/panel-hook.js";
-import { fill, formFor, missingIn } from "./fill.js";
+import { formFor, missingIn } from "./fill.js";
 import { textOf } from "./values.js";
 
 export interface Stale {
@@ -27,25 +27,13 @@ export function staleOf(fromHere: Entry[]): Stale | undefined {
     if (!form) continue;
     let verdict = verdicts.get(form);
     if (verdict?.entry.row.messageId !== entry.row.messageId) {
-      verdict = { entry, form, isLacking: !used.has(form) && !addsRecord() && differs(form, entry) };
+      verdict = { entry, form, isLacking: !used.has(form) && differs(form, entry) };
       verdicts.set(form, verdict);
     }
     if (verdict.isLacking) return verdict;
   }
   return undefined;
 }
-
-/** Keeps what the user has just typed. A numbered row without an id is new, and sending it again would add it twice. */
-export function fillStale({ form, entry }: Stale): void {
-  fill(form, entry, ({ name, value, defaultValue = value, type }) => {
-    const row = /.*\W\d+\W(?=.)/.exec(name)?.[0];
-    const isNewRow = row && !entry.fields.some(([other, id]) => id && /^\W?id\W?$/i.test(other.replace(row, "")));
-    return isNewRow || (!/checkbox|radio/.test(type) && value !== defaultValue);
-  });
-}
-
-/** Any other page may show the record, even if its fields are empty. */
-const addsRecord = (): boolean => /\/(add|new|create)\/?$/.test(location.pathname);
 
 function differs(form: HTMLFormElement, entry: Entry): boolean {
   const wasCleared = ({ name, value, checked, type }: HTMLInputElement): boolean =>

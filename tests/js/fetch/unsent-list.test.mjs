@@ -87,7 +87,8 @@ test("an unsure row quotes the server, and opens its form", async (t) => {
 
 test("only passwords, tokens and card numbers are secret", async (t) => {
   const site = await panelSite(t);
-  const plain = "card[title] passenger session[topic] keyword monkey author token[name] compass shipping".split(" ");
+  const plain =
+    "card[title] passenger session[topic] keyword monkey author token[name] key session compass shipping".split(" ");
   const secret =
     `user[password_confirmation] password1 newPassword pass pwd csrfmiddlewaretoken _csrf authenticity_token
     apiKey client_secret card[number] cc-number card[cvc] _wpnonce pin plainPassword[first]`.split(/\s+/);
@@ -104,7 +105,7 @@ test("without forms(), a reason keeps the letters of every entity", async (t) =>
   const site = await panelSite(t);
   await site.page.evaluate(`void (${ELEMENT}.offline = offline = PocketBroker.createOfflineFetch("plain",
     { match: "/", wasm: "/pkg/wasm/pocket_broker_bg.wasm" }))`);
-  site.routes["POST /save"] = { status: 422, body: "<p>Gr&ouml;&szlig;e &Zcaron; &#128; &amp;lt; &lt;img&gt;" };
+  site.routes["POST /save"] = { status: 422, body: "<p>Gr&ouml;&szlig;e &Zcaron; &#x20AC; &amp;lt; &lt;img&gt;" };
   await site.queue(pairs("title=Gr%F6%DFe+%26%231078%3B&more=%C3%A9+é%26%23233%3B"));
   await site.send();
   await site.shows("refused");
