@@ -11,7 +11,7 @@ import { project, run, start } from "./support/project.mjs";
 const NG = "env NG_CLI_ANALYTICS=false NG_FORCE_AUTOCOMPLETE=false ng";
 const LIMIT = { timeout: 120_000 };
 
-const folder = await project("fixtures/angular");
+const folder = await project("fixtures/angular", "../../examples/angular");
 // Below a path, where a wrong URL of the wasm would show.
 await run(folder, `${NG} build --base-href /notes/`);
 const built = join(folder, "dist/notes/browser");
