@@ -1,7 +1,11 @@
 // `replay` against three idempotency packages, with the settings of docs/servers.md.
 import assert from "node:assert/strict";
+import { mkdir, symlink } from "node:fs/promises";
+import { join } from "node:path";
 import { test } from "node:test";
 import { read } from "../js/support/code-blocks.mjs";
+import { ROOT } from "../js/support/paths.mjs";
+import { copy, run } from "./support/project.mjs";
 import { MINUTE, openClient, PACKAGES, startServer, upload } from "./support/servers.mjs";
 
 /** Sends a note, with one more attempt after the steps. All attempts must have the same key. */
@@ -195,6 +199,13 @@ test("Django REST Framework with django-idempotency-key", async (t) => {
   });
 });
 
+test("the JavaScript of examples/idempotency passes the type checker", async () => {
+  const folder = await copy("../../examples/idempotency");
+  await mkdir(join(folder, "node_modules"));
+  await symlink(join(ROOT, "tests/js/node_modules/@types"), join(folder, "node_modules/@types"));
+  await run(folder, "tsc");
+});
+
 test("each setting in the tables of docs/servers.md is in the file that its section links to", () => {
   const sections = read("docs/servers.md").split("\n### ").slice(1);
   assert.deepEqual(
@@ -204,7 +215,7 @@ test("each setting in the tables of docs/servers.md is in the file that its sect
   for (const section of sections) {
     const [module, version] = section.split(/\s/);
     const settings = [...section.matchAll(/^\|.+\|(.+)\|$/gm)].map(([, cell]) => cell).join();
-    const file = read(/\]\(\.\.\/(tests\/integrations\/fixtures\/servers\/.+?)\)/.exec(section)[1]);
+    const file = read(/\]\(\.\.\/(examples\/idempotency\/.+?)\)/.exec(section)[1]);
     const spans = [...settings.matchAll(/`(.+?)`/g)].map(([, code]) => code);
     assert.ok(spans.length > 0);
     assert.deepEqual(

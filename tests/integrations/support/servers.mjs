@@ -10,7 +10,7 @@ import { project, start } from "./project.mjs";
 
 export const MINUTE = 60_000;
 
-const folder = await project("fixtures/servers");
+const folder = await project("fixtures/servers", "../../examples/idempotency");
 const { openBroker, replay, testClock, toStoredRequest } = await import(pathToFileURL(join(folder, "client.mjs")));
 
 const COMMANDS = {
