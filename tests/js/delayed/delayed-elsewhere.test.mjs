@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { crash, discard, openTab } from "../fixtures/crashing.mjs";
-import { serveDelayedMessages } from "../fixtures/delayed-store-server.mjs";
+import { serveDelayedMessages } from "../../../examples/http-store/server.mjs";
 import { newPage } from "../fixtures/harness.mjs";
 
 const MESSAGES = 300;
@@ -63,7 +63,7 @@ test("two tabs share a store: one is killed while it delivers, and the other del
 
 /** Opens a broker whose delayed messages lie on the server, at an instant that stands still. */
 const openServed = async (h, pb, { name, url, now }) => {
-  const { httpStore } = await import("/fixtures/http-store.mjs");
+  const { httpStore } = await import("/examples/http-store/http-store.mjs");
   h.state.now = now;
   h.state.store = httpStore(url);
   h.state.broker = await h.open({ definitions: h.shop(), clock: { now: () => h.state.now }, delayedDelivery: { store: h.state.store } }, name);

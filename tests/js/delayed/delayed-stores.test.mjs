@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { BROKEN, makeWorld, MemoryStore } from "../fixtures/broken-stores.mjs";
-import { serveDelayedMessages } from "../fixtures/delayed-store-server.mjs";
+import { serveDelayedMessages } from "../../../examples/http-store/server.mjs";
 import { inPage, packageDirectory } from "../fixtures/harness.mjs";
 import { ROOT } from "../support/paths.mjs";
 
@@ -71,7 +71,7 @@ inPage("a store that keeps JSON is told of encodeBody, one whose trouble is anot
 inPage("the store in a database of its own keeps the contract, and so does the one that speaks to a server", async (h, pb, url) => {
   const { checkDelayedMessageStore } = await import("pocket-broker/testing");
   const { indexedDbStore } = await import("/indexed-db-store.js");
-  const { httpStore } = await import("/fixtures/http-store.mjs");
+  const { httpStore } = await import("/examples/http-store/http-store.mjs");
   const database = h.name("delayed-store");
   h.forget(database);
   h.equal(await checkDelayedMessageStore(() => indexedDbStore(database)), undefined);
@@ -172,7 +172,7 @@ test("on a server: what it has, and who holds it, outlives a restart, and a line
 });
 
 inPage("from a server: errors say what it answered, the signal reaches the request, and each call has a key of its own", async (h) => {
-  const { httpStore } = await import("/fixtures/http-store.mjs");
+  const { httpStore } = await import("/examples/http-store/http-store.mjs");
   const requests = [];
   let respond = () => new Response('{"answer":0}');
   h.watchFetch((_, url, init) => { requests.push([url, init]); return respond(init); });
@@ -197,7 +197,7 @@ inPage("from a server: errors say what it answered, the signal reaches the reque
 
 test("the page of custom stores links to what is tested here", async () => {
   const page = await readFile(join(ROOT, "docs/custom-delayed-message-store.md"), "utf8");
-  for (const path of ["www/indexed-db-store.js", "tests/js/fixtures/http-store.mjs", "tests/js/fixtures/delayed-store-server.mjs"]) {
+  for (const path of ["www/indexed-db-store.js", "examples/http-store/http-store.mjs", "examples/http-store/server.mjs"]) {
     assert.ok(page.includes(`](../${path})`), `docs/custom-delayed-message-store.md does not link to ${path}`);
   }
 });

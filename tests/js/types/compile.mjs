@@ -20,6 +20,7 @@ const read = (file) => readFileSync(join(project, file), "utf8");
 after(() => rmSync(project, { recursive: true, force: true }));
 
 cpSync(join(ROOT, "tests/js/types"), project, { recursive: true });
+cpSync(join(ROOT, "examples/http-store"), join(project, "http-store"), { recursive: true });
 cpSync(packed, join(project, "node_modules/pocket-broker"), { recursive: true });
 for (const name of ["zod", "valibot", "arktype", "dexie", "idb", "@types"]) symlinkSync(join(modules, name), join(project, "node_modules", name));
 symlinkSync(join(ROOT, "pkg/node_modules/@nats-io"), join(project, "node_modules/@nats-io"));
@@ -74,3 +75,5 @@ for (const [subject, folder] of [["the package's types", "."], ["types with othe
     });
   }
 }
+
+test("examples/http-store passes the type checker", () => assert.deepEqual(compile("typescript-latest", "http-store"), []));
