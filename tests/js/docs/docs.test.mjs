@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
+import MarkdownIt from "markdown-it";
 import { errorsPage } from "../../../site/errors.mjs";
 import { launch } from "../support/browsers.mjs";
 import { blocks, pages, plan, read, statedOutput } from "../support/code-blocks.mjs";
@@ -68,6 +69,21 @@ test("every guarantee and defence names a test that exists", () => {
   assert.deepEqual(unproven(read("docs/guarantees.md") + read("docs/security.md")), []);
   for (const cell of ["none", "[“in the file, but no title”](../tests/js/docs/docs.test.mjs)", "[“renamed”](../tests/simulation/main.rs)"]) {
     assert.equal(unproven(`| Fault | Test |\n|---|---|\n| Any | ${cell} |\n`).length, 1, cell);
+  }
+});
+
+/** The targets of a page's links into tests/ that are not test files. */
+function linksToTestScaffolding(text) {
+  const links = new MarkdownIt({ html: true }).render(text).matchAll(/href="(?:\.{0,2}\/)*(tests\b[^"#]*)/g);
+  const isTest = (path) => /\.(test\.mjs|rs)$|\/torture\/run\.mjs$/.test(path) && !/\/(fixtures|support)\b/.test(path);
+  return [...links].map(([, path]) => path).filter((path) => !isTest(path));
+}
+
+test("the manual links into tests/ only to test files", () => {
+  const found = pages().flatMap((page) => linksToTestScaffolding(read(page)).map((path) => `${page}: ${path}`));
+  assert.ok(found.length === 0, `Put this code on the page or in examples/:\n${found.join("\n")}`);
+  for (const link of ["[a](../../tests/js/fixtures/a.test.mjs)", "[a]\n\n[a]: tests/js/support/a.mjs", "[a](../tests)"]) {
+    assert.equal(linksToTestScaffolding(link).length, 1, link);
   }
 });
 
