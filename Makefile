@@ -47,11 +47,18 @@ demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free on
 	@.ci/tools npm-js $(if $(ONCE),browser)
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 
+INSTALL_EXAMPLE := { [ node_modules/.package-lock.json -nt package.json ] || npm install --include=dev --no-fund --no-audit --loglevel=error; }
+
 .PHONY: inspections
 inspections: build ## build and serve examples/inspections with its Django server (PORT=8082; PORT=0 picks a free one)
 	@.ci/tools node python
-	@cd examples/inspections && { [ node_modules/.package-lock.json -nt package.json ] || npm install --include=dev --no-fund --no-audit --loglevel=error; }
+	@cd examples/inspections && $(INSTALL_EXAMPLE)
 	@PORT="$(PORT)" PYTHON="$(CURDIR)/target/python/bin/python" npm --prefix examples/inspections --silent start
+
+.PHONY: rest-app
+rest-app: build ## build and serve examples/rest-app on json-server (PORT=8083; PORT=0 picks a free one)
+	@cd examples/rest-app && $(INSTALL_EXAMPLE)
+	@PORT="$(PORT)" npm --prefix examples/rest-app --silent start
 
 test: ## the quick suite, which CI runs, with the time of each step and a count at the end
 	@.ci/test
@@ -259,7 +266,7 @@ lint-js: build ## Biome's linter and formatter, the type tests, and TypeScript's
 	node .ci/docs.mjs
 
 .PHONY: lint-python
-lint-python: ## Ruff on all Python files, and mypy on the example's server
+lint-python: ## Ruff on all Python files, and mypy on the examples
 	@.ci/tools python
 	target/python/bin/ruff check --no-cache
 	cd examples/inspections/server && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy" .

@@ -1,315 +1,276 @@
-// The module of docs/recipes/rest-app.md, in a Vite build. Only the API is cut off, as if the app's files were cached.
+// examples/rest-app on its json-server. docs/recipes/rest-app.md quotes its api.ts, client.ts and tasks.ts.
 import assert from "node:assert/strict";
-import { join } from "node:path";
-import { text } from "node:stream/consumers";
-import { test } from "node:test";
-import { untilUnsent } from "../js/fixtures/fetch-site.mjs";
-import { openPage } from "../js/support/browsers.mjs";
-import { serve } from "../js/support/server.mjs";
-import { host, open } from "../packaging/support/browser.mjs";
-import { project, run } from "./support/project.mjs";
+import { EventEmitter, once } from "node:events";
+import { press } from "../js/support/on-page.mjs";
+import { DOWN, LOSES_ANSWERS, scenario, UP } from "./support/rest-app.mjs";
 
-const folder = await project("fixtures/rest-app");
-await run(folder, "vite build");
+const WRITES_ONLY = ({ method }, forward) => method !== "GET" && forward();
 
-/** Tasks are bare. Posts and comments are wrapped, and a post's slug is its title. An empty title is refused. */
-function answer(api, { method, url, headers }, body) {
-  const [, list, kind, id] = /^\/api(.*\/(task|post|comment)s)(?:\/([^/?]+))?/.exec(url);
-  const wrap = (value, key = kind) => (kind === "task" ? value : { [key]: value });
-  if (kind === "comment" && !api.records.has(list.replace("/comments", ""))) return [404];
-  if (method === "GET" && !id) return [200, wrap(url.includes("page=2") ? [] : api.list(list), `${kind}s`)];
-  const old = api.records.get(`${list}/${id}`);
-  if (id && !old) return [404];
-  if (method === "GET") return [200, wrap(old.record), old.version];
-  if (headers["if-match"] && headers["if-match"] !== `"${old?.version}"`) return [412];
-  const fields = body && (kind === "task" ? JSON.parse(body) : JSON.parse(body)[kind]);
-  if (fields.title === "") return [422, { message: "The title is empty." }];
-  api.records.delete(`${list}/${id}`);
-  if (method === "DELETE") return [204];
-  const record = { ...old?.record, ...fields };
-  if (kind === "post") record.slug = record.title;
-  else record.id ??= ++api.lastId;
-  const version = (old?.version ?? 0) + 1;
-  api.records.set(`${list}/${record.slug ?? record.id}`, { record, version });
-  return [old ? 200 : 201, wrap(record), version];
-}
-
-const signIn = (name) => `localStorage.session = '${JSON.stringify({ userId: name, token: name })}'`;
-
-function tabOf(page, api) {
-  const call = (...given) => page.evaluate((given) => globalThis.call(...given), given);
-  const until = (failed) =>
-    untilUnsent(page, `(rows) => rows.length === ${failed} && rows.every(({ state }) => state === "failed")`);
-  return {
-    page,
-    call,
-    until,
-    get: async (path) => (await call("GET", path)).json,
-    /** Waits until only so many refused writes are left. */
-    async reconnect(failed = 0) {
-      api.link = "up";
-      await page.evaluate("offline.flush()");
-      await until(failed);
-    },
-  };
-}
-
-/** A test that starts offline, after the app has read two tasks and no posts. The server remembers idempotency keys. */
-function scenario(title, steps) {
-  test(title, { timeout: 60_000 }, async (t) => {
-    const api = { link: "up", lastId: 0, records: new Map(), requests: [] };
-    api.list = (list) =>
-      [...api.records].filter(([path]) => path.replace(/\/[^/]+$/, "") === list).map(([, { record }]) => record);
-    api.write = (method, path, json) => answer(api, { method, url: `/api${path}`, headers: {} }, JSON.stringify(json));
-    for (const title of ["one", "two"]) api.write("POST", "/tasks", { title });
-    const files = await host(t, join(folder, "dist"));
-    const answers = new Map();
-    async function handle(request, response) {
-      const { method, url, headers } = request;
-      if (!url.startsWith("/api/")) {
-        try {
-          const file = await fetch(new URL(url, files));
-          response.writeHead(file.status, { "Content-Type": file.headers.get("content-type") });
-          return response.end(Buffer.from(await file.arrayBuffer()));
-        } catch {
-          // A test may end while the engine is downloading.
-          return response.destroy();
-        }
-      }
-      const body = await text(request);
-      api.requests.push({ method, url, headers, body });
-      if (api.link === "down" || (api.link === "reads" && method !== "GET")) return response.destroy();
-      if (api.link === "misrouted") return response.writeHead(404).end();
-      const key = headers["idempotency-key"] ?? {};
-      if (!answers.has(key)) answers.set(key, answer(api, request, body));
-      if (api.link === "losesAnswers" && method !== "GET") return response.destroy();
-      const [status, json = {}, version] = answers.get(key);
-      response.writeHead(status, { "Content-Type": "application/json", ...(version && { ETag: `"${version}"` }) });
-      if (api.link === "cutsBodies") return response.write("[", () => response.socket.end());
-      return response.end(JSON.stringify(json));
-    }
-    const server = await serve({ handle });
-    t.after(server.close);
-    const options = { allow: ["/api/"] };
-    const page = await open(t, server.url, options);
-    await page.evaluate(signIn("ann"));
-    const tab = tabOf(page, api);
-    for (const path of ["/tasks", "/tasks?page=2", "/tasks/1", "/posts"]) await tab.get(path);
-    api.link = "down";
-    await steps(tab, api, async () => tabOf(await openPage(page.browserContext(), server.url, options), api));
-    assert.doesNotMatch(JSON.stringify(api.requests), /8999173\d{9}|local-stamp/);
-    page.check();
-  });
-}
-
-const titles = (records) => records.map(({ title }) => title);
-
-scenario("unsent writes show after a reload, and the app refetches when they are sent", async (tab, api) => {
-  const { status, json: task } = await tab.call("POST", "/tasks", { title: "new" });
-  assert.deepEqual([status, typeof task.id], [201, "number"]);
-  assert.deepEqual((await tab.call("PATCH", "/tasks/2", { done: true })).json, { id: 2, title: "two", done: true });
-  await tab.call("PUT", `/tasks/${task.id}`, { ...task, title: "newer" });
-  await tab.call("DELETE", "/tasks/1");
-  await tab.page.reload();
-  const expected = (id) => [
-    { id: 2, title: "two", done: true },
-    { id, title: "newer" },
-  ];
-  assert.deepEqual(await tab.get("/tasks"), expected(task.id));
-  assert.deepEqual(await tab.get("/tasks?page=2"), []);
-  assert.deepEqual(await tab.get(`/tasks/${task.id}`), expected(task.id)[1]);
-  assert.equal((await tab.call("GET", "/tasks/1")).status, 404);
-  await assert.rejects(tab.get("/tasks/99"));
-
-  await tab.page.evaluate('addEventListener("refetch", () => { window.refetched = call("GET", "/tasks"); })');
-  await tab.reconnect();
-  assert.deepEqual(api.list("/tasks"), expected(3));
-  assert.deepEqual((await tab.page.evaluate("refetched")).json, expected(3));
-});
-
-scenario("a temporary id works in URLs and JSON, also later and in another tab", async (tab, api, newTab) => {
-  const { post } = (await tab.call("POST", "/posts", { post: { title: "hello" } })).json;
-  assert.deepEqual([post.likes, typeof post.slug], [0, "string"]);
-  const comments = `/posts/${post.slug}/comments`;
-  await tab.call("POST", comments, { comment: { title: "queued" } });
-  await tab.call("PATCH", "/tasks/1", { links: [post.slug] });
-  const other = await newTab();
-  assert.deepEqual(await other.get("/posts"), { posts: [post] });
-  assert.deepEqual(titles((await other.get(comments)).comments), ["queued"]);
-  await other.reconnect();
-  await other.page.reload();
-  assert.equal((await other.get(`/posts/${post.slug}`)).post.slug, "hello");
-  const direct = await other.call("POST", comments, { comment: { title: "direct", on: post.slug } });
-  assert.deepEqual(direct.json.comment, { id: 4, title: "direct", on: "hello" });
-  assert.deepEqual(titles(api.list("/posts/hello/comments")), ["queued", "direct"]);
-  assert.deepEqual(api.records.get("/tasks/1").record.links, ["hello"]);
-});
-
-scenario("a create whose answer is lost shows once, also offline after it is sent", async (tab, api) => {
-  api.link = "losesAnswers";
-  await tab.call("POST", "/tasks", { title: "new" });
-  assert.equal(api.list("/tasks").length, 3);
-  assert.deepEqual(titles(await tab.get("/tasks")), ["one", "two", "new"]);
-  await tab.reconnect();
-  api.link = "down";
-  assert.deepEqual(await tab.get("/tasks"), api.list("/tasks"));
-  assert.equal((await tab.get("/tasks/3")).title, "new");
-});
-
-for (const when of ["online", "offline", "before the refusal"])
-  scenario(`an edit made ${when} corrects a refused create, and its dependents follow`, async (tab, api) => {
-    const { json: task, etag } = await tab.call("POST", "/tasks", { title: "", note: "kept" });
-    const { json: child } = await tab.call("POST", "/tasks", { title: "child", parent: task.id });
-    await tab.call("POST", "/tasks", { title: "grandchild", parent: child.id });
-    if (when !== "before the refusal") {
-      await tab.reconnect(3);
-      await tab.page.reload();
-      assert.equal((await tab.call("PUT", `/tasks/${task.id}`, task)).status, 422);
-      assert.deepEqual(await tab.get(`/tasks/${task.id}`), task);
-      if (when === "offline") api.link = "down";
-    }
-    await tab.call("PATCH", `/tasks/${task.id}`, { title: "right" }, etag);
-    assert.deepEqual(titles(await tab.get("/tasks")), ["one", "two", "right", "child", "grandchild"]);
-    await tab.reconnect();
-    assert.deepEqual(api.list("/tasks").slice(2), [
-      { id: 3, title: "right", note: "kept" },
-      { id: 4, title: "child", parent: 3 },
-      { id: 5, title: "grandchild", parent: 4 },
+scenario(
+  "changes in airplane mode survive a reload, and arrive with the server's ids and versions",
+  async (tab, server) => {
+    await tab.page.setOfflineMode(true);
+    await tab.add("new");
+    await tab.edit(3, "newer");
+    for (const title of ["a", "b"]) await tab.edit(2, title);
+    await tab.click("Delete");
+    await tab.lists("b", "newer");
+    await tab.page.reload();
+    await tab.lists("b", "newer");
+    server.requests.length = 0;
+    server.carry = UP;
+    await tab.page.setOfflineMode(false);
+    await tab.unsent();
+    assert.deepEqual(await server.tasks(), [
+      { id: 2, title: "b" },
+      { id: 3, title: "newer" },
     ]);
-  });
+    await tab.lists("b", "newer");
+    assert.equal(server.requests.filter(({ headers }) => headers["if-match"]).length, 4);
+    assert.doesNotMatch(JSON.stringify(server.requests), /pending-|placeholder/);
+  },
+);
 
-for (const [method, json, left] of [
-  ["DELETE", undefined, []],
-  ["PATCH", { title: "newer" }, ["newer"]],
-])
-  scenario(`a ${method} does not take the place of a failed create that the server has applied`, async (tab, api) => {
-    api.link = "losesAnswers";
-    const path = `/tasks/${(await tab.call("POST", "/tasks", { title: "new" })).json.id}`;
-    api.link = "misrouted";
-    await tab.page.evaluate("offline.flush()");
-    await tab.until(1);
-    api.link = "up";
-    assert.equal((await tab.call(method, path, json)).status, 424);
-    await tab.page.evaluate("offline.retry()");
-    await tab.reconnect();
-    await tab.call(method, path, json);
-    await tab.reconnect();
-    assert.deepEqual(titles(api.list("/tasks")), ["one", "two", ...left]);
-  });
+scenario(
+  "an editor that is open on a temporary id saves after another tab has got the real one",
+  async (tab, server) => {
+    await tab.add("new");
+    await tab.click("Edit", "li:nth-child(3)");
+    await tab.page.setOfflineMode(true);
+    const other = await tab.another();
+    await other.lists("one", "two", "new");
+    await other.reconnect();
+    await tab.page.bringToFront();
+    await tab.unsent();
+    await tab.lists("one", "two", "new");
+    await tab.page.setOfflineMode(false);
+    await tab.save("newer");
+    await other.lists("one", "two", "newer");
+    assert.deepEqual(await server.titles(), ["one", "two", "newer"]);
+  },
+);
 
-scenario("a queued correction outlives the row of its refused create", async (tab, api) => {
-  const { json: task } = await tab.call("POST", "/tasks", { title: "", note: "kept" });
-  await tab.reconnect(1);
-  api.link = "down";
-  await tab.call("PATCH", `/tasks/${task.id}`, { title: "right" });
-  await tab.page.evaluate('offline.cancel({ state: "failed" })');
-  assert.deepEqual(titles(await tab.get("/tasks")), ["one", "two", "right"]);
-  await tab.reconnect();
-  assert.deepEqual(api.list("/tasks").slice(2), [{ id: 3, title: "right", note: "kept" }]);
-});
-
-scenario("if bodies break off, a read gets its copy, and an answered write is not queued", async (tab, api) => {
-  api.link = "cutsBodies";
-  assert.deepEqual(titles(await tab.get("/tasks")), ["one", "two"]);
-  await tab.call("POST", "/tasks", { title: "new" }).catch(() => {});
-  assert.deepEqual([await tab.page.evaluate("offline.flush()"), api.list("/tasks").length], [0, 3]);
-});
-
-scenario("a discarded or deleted create sends nothing that names it", async (tab, api) => {
-  const create = async () => `/posts/${(await tab.call("POST", "/posts", { post: { title: "" } })).json.post.slug}`;
-  const [discarded, deleted] = [await create(), await create()];
-  await tab.call("POST", `${discarded}/comments`, { comment: { title: "orphan" } });
-  await tab.reconnect(3);
-  tab.page.once("dialog", (dialog) => dialog.accept());
-  await tab.page.locator("pocket-unsent >>> [part~=discard]").click();
-  await tab.call("DELETE", deleted);
-  await tab.until(1);
-  await tab.page.evaluate("offline.retry()");
-  await tab.reconnect(1);
-  assert.equal((await tab.call("GET", discarded)).status, 404);
-  assert.equal((await tab.call("POST", `${discarded}/like`)).status, 424);
-  await tab.call("PUT", discarded, { post: { title: "late" } });
-  await tab.page.evaluate("offline.flush()");
-  assert.deepEqual([await tab.get("/posts"), api.records.size], [{ posts: [] }, 2]);
-});
-
-scenario("a refused edit stays in the editor until its fields are saved", async (tab, api) => {
-  await tab.call("PATCH", "/tasks/1", { title: "", note: "typed" });
-  await tab.call("PATCH", "/tasks/1", { done: true });
-  await tab.reconnect(1);
-  await tab.call("PUT", "/tasks/1", { ...(await tab.get("/tasks/1")), title: "right" });
-  assert.equal((await tab.get("/tasks/1")).title, "right");
-  await tab.until(0);
-  assert.deepEqual(api.records.get("/tasks/1").record, { id: 1, title: "right", note: "typed", done: true });
-});
-
-scenario("If-Match is carried through queued writes to the next direct one", async (tab, api) => {
-  for (const title of ["a", "b"]) await tab.call("PUT", "/tasks/1", { title }, '"1"');
-  const { json, etag } = await tab.call("POST", "/tasks", { title: "new" });
-  await tab.call("PUT", `/tasks/${json.id}`, { title: "newer" }, etag);
-  await tab.reconnect();
-  assert.deepEqual(titles(api.list("/tasks")), ["two", "b", "newer"]);
-  assert.equal(api.requests.at(-1).headers["if-match"], '"1"');
+scenario("a create whose answer is lost shows once, also offline after it is sent", async (tab, server) => {
+  server.carry = LOSES_ANSWERS;
+  await tab.add("new");
+  await tab.page.evaluate("client.invalidateQueries()");
+  await tab.lists("one", "two", "new");
+  server.carry = WRITES_ONLY;
+  await tab.page.evaluate("rest.offline.flush()");
+  await tab.hasCopy('"status":"error"');
   await tab.page.reload();
-  assert.equal((await tab.call("PUT", "/tasks/1", { title: "c" }, '"1"')).etag, '"4"');
-  api.write("PUT", "/tasks/1", { title: "theirs" });
-  assert.equal((await tab.call("PUT", "/tasks/1", { title: "d" }, '"1"')).status, 412);
-  // Writes that were never queued conflict as they do without the module.
-  for (const status of [200, 412]) assert.equal((await tab.call("PUT", "/tasks/2", {}, '"1"')).status, status);
+  await tab.lists("one", "two", "new");
+  assert.deepEqual(await server.titles(), ["one", "two", "new"]);
 });
 
-scenario("an unsent edit does not hide someone else's", async (tab, api) => {
-  await tab.call("PUT", "/tasks/1", { title: "mine" }, '"1"');
-  api.write("PUT", "/tasks/1", { title: "theirs" });
-  api.link = "reads";
-  const { json, etag } = await tab.call("GET", "/tasks/1");
-  await tab.call("PUT", "/tasks/1", json, etag);
-  await tab.reconnect(2);
-  assert.deepEqual(await tab.call("GET", "/tasks/1"), { status: 200, etag: '"2"', json: { id: 1, title: "theirs" } });
+for (const hasCopy of [true, false])
+  scenario(
+    `a list that was read before an edit and arrives after it is dropped, ${hasCopy ? "with" : "without"} a copy`,
+    async (tab, server) => {
+      const events = new EventEmitter();
+      await tab.edit(1, "edited");
+      server.carry = async ({ method }, forward) => {
+        if (method !== "GET") return undefined;
+        const answer = await forward();
+        events.emit("read");
+        return once(events, "arrive").then(() => answer);
+      };
+      const query = "client.getQueryCache().getAll()[0]";
+      if (!hasCopy) await tab.page.evaluate(`${query}.setState({ data: undefined })`);
+      await Promise.all([once(events, "read"), tab.page.evaluate(`window.late = ${query}.fetch().catch(() => {}); 0`)]);
+      server.carry = hasCopy ? WRITES_ONLY : UP;
+      await tab.page.evaluate("rest.offline.flush()");
+      await tab.unsent();
+      events.emit("arrive");
+      await tab.page.evaluate("late");
+      assert.notEqual(await tab.page.evaluate(`${query}.state.data?.[0].title`), "one");
+      await tab.lists("edited", "two");
+    },
+  );
+
+scenario(
+  "a refused create stays until its correction is stored, and what needed it can be retried",
+  async (tab, server) => {
+    await tab.add("one");
+    await press(tab.page, "li:nth-child(3) input");
+    await tab.page.waitForSelector("input:checked");
+    await tab.reconnect(422, 424);
+    await tab.lists("one", "two");
+    await tab.click("Fix");
+    await tab.submit("two");
+    await tab.page.waitForSelector("dialog [role=alert]");
+    await tab.unsent(422, 424);
+    server.carry = DOWN;
+    await tab.save("three");
+    await tab.reconnect(424);
+    await tab.panel("retry");
+    await tab.unsent();
+    assert.deepEqual((await server.tasks()).slice(2), [{ id: 3, title: "three", done: true }]);
+  },
+);
+
+scenario("a failed create that the server may have applied can be retried, but not corrected", async (tab, server) => {
+  server.carry = LOSES_ANSWERS;
+  await tab.add("new");
+  server.carry = () => new Response(null, { status: 404 });
+  await tab.unsent(404);
+  assert.equal(await tab.page.$("main ::-p-text(Fix)"), null);
+  server.carry = UP;
+  await tab.panel("retry");
+  await tab.unsent();
+  assert.deepEqual(await server.titles(), ["one", "two", "new"]);
 });
 
-scenario("requests follow a slug that an edit has changed", async (tab, api) => {
-  api.write("POST", "/posts", { post: { title: "a" } });
-  for (const title of ["b", "c"]) await tab.call("PUT", "/posts/a", { post: { title } }, '"1"');
-  await tab.call("POST", "/posts/a/comments", { comment: { title: "hi" } });
+scenario("someone else's edit is replaced only after the user has seen it", async (tab, server) => {
+  for (const title of ["a", "b"]) await tab.edit(1, title);
+  await server.call("PATCH", "/tasks/1", { title: "theirs" });
+  await tab.reconnect(412, 412);
+  await tab.lists("theirs", "two");
+  await tab.click("Fix “b”");
+  await server.call("PATCH", "/tasks/1", { title: "again" });
+  await tab.submit("mine");
+  await tab.page.waitForSelector("dialog ::-p-text(again)");
+  assert.deepEqual(await server.titles(), ["again", "two"]);
+  await tab.save("mine");
+  await tab.unsent(412);
+  assert.deepEqual(await server.titles(), ["mine", "two"]);
+});
+
+scenario("a saved edit leaves the refused edit of another nested field", async (tab, server) => {
+  const { etag } = await server.call("GET", "/tasks/1");
+  const first = await tab.call("PATCH", "/tasks/1", { title: "two", place: { city: "Ulm" } }, etag);
+  await tab.call("PATCH", "/tasks/1", { title: "one", place: { room: 4 } }, first.etag);
+  await tab.reconnect(422);
+  assert.equal(server.requests.findLast(({ method }) => method === "PATCH").headers["if-match"], etag);
+  assert.deepEqual((await server.tasks())[0].place, { room: 4 });
+  await tab.page.reload();
+  await tab.unsent(422);
+});
+
+scenario("a discarded create leaves the list, and its edit is never sent", async (tab, server) => {
+  await tab.add("new");
+  await tab.edit(3, "newer");
+  await tab.panel("discard");
+  await tab.lists("one", "two");
+  await tab.reconnect(424);
+  assert.deepEqual(
+    server.requests.filter(({ method }) => method === "PATCH"),
+    [],
+  );
+});
+
+scenario(
+  "a temporary id replaces `id: null`, and works in queries and JSON, but not within text",
+  async (tab, server) => {
+    const { id } = (await tab.call("POST", "/tasks", { id: null, title: "new" })).json;
+    await tab.call("PUT", `/tasks/${id}`, { id, title: "newer" });
+    await tab.call("PATCH", "/tasks/2", { links: [id], hours: { [id]: 1 }, note: `see "${id}` });
+    const found = async () => (await tab.call("GET", `/tasks?id=1&id=${id}`)).json.map(({ title }) => title);
+    server.carry = ({ method }, forward) => method === "GET" && forward();
+    assert.deepEqual(await found(), ["one"]);
+    await tab.reconnect();
+    await tab.page.reload();
+    assert.deepEqual(await found(), ["one", "newer"]);
+    assert.deepEqual((await server.tasks())[1], {
+      id: 2,
+      title: "two",
+      links: [3],
+      hours: { 3: 1 },
+      note: `see "${id}`,
+    });
+  },
+);
+
+scenario("collections and requests may end in a slash, and other writes are never queued", async (tab, server) => {
+  await tab.page.evaluate(`window.rest = createRest({
+    collections: ["/api/tasks/", "api/tasks/:task/notes"], user: () => 0, headers: { Authorization: "Bearer home" },
+  }); 0`);
+  const { id } = (await tab.call("POST", "/tasks/", { title: "a" })).json;
+  await tab.call("POST", "/tasks", { title: "b" });
+  await tab.call("PATCH", `/tasks/${id}/?notify=1`, { title: "c" });
+  await tab.call("POST", `/tasks/${id}/notes`, {});
+  await assert.rejects(tab.call("POST", "/tasks/search", {}));
+  await tab.reconnect(404);
+  assert.deepEqual(await server.titles(), ["one", "two", "c", "b"]);
+  assert.equal(server.requests.findLast(({ method }) => method === "POST").url, "/api/tasks/3/notes");
+});
+
+scenario("a body without a temporary id keeps its bytes, queued or not", async (tab, server) => {
+  const upload = (path, type) =>
+    tab.page.evaluate(
+      `rest.fetch("${path}", { method: "POST", headers: { "Content-Type": "${type}" }, body: new Uint8Array([0x4d, 0xfc, 0x6c]) })`,
+    );
+  await upload("/api/tasks", "text/csv");
+  server.carry = ({ method }) => method === "POST" && Response.json({});
+  await tab.unsent();
+  for (const path of ["/api/tasks", "/api/import"])
+    for (const type of ["text/csv", "application/json"]) await upload(path, type);
+  const bodies = server.requests.filter(({ method }) => method === "POST").map(({ body }) => body.toString("hex"));
+  assert.deepEqual([...new Set(bodies)], ["4dfc6c"]);
+  await tab.lists("one", "two");
+});
+
+scenario("an answer gives a record only its id and version, and a portal's page gives nothing", async (tab, server) => {
+  await tab.add("new");
+  server.carry = () => new Response("<p>Accept the terms", { headers: { "Content-Type": "text/html" } });
+  assert.equal(await tab.page.evaluate("rest.offline.flush()"), 1);
+  const headers = { Location: "/api/tasks/a%20b/", ETag: '"7"' };
+  server.carry = ({ method }) => method === "POST" && Response.json({ status: "success" }, { headers });
+  await tab.page.evaluate("rest.offline.flush()");
+  assert.deepEqual(await tab.page.evaluate('client.getQueryData(["tasks"]).slice(2)'), [
+    { id: "a b", title: "new", etag: '"7"' },
+  ]);
+});
+
+scenario("the next user neither sees nor sends what the last one has left", async (tab, server) => {
+  await tab.add("private");
+  await tab.page.evaluate('localStorage.user = "work"');
+  server.carry = UP;
+  assert.equal(await tab.page.evaluate("rest.offline.flush()"), 1);
+  await assert.rejects(tab.call("GET", "/tasks"));
+  server.carry = DOWN;
+  await tab.page.reload();
+  await tab.hasCopy('"buster":"work"');
+  assert.doesNotMatch(await tab.page.evaluate("JSON.stringify(localStorage) + document.body.innerText"), /two|private/);
+  const other = await tab.another();
   await tab.reconnect();
-  assert.deepEqual([titles(api.list("/posts")), titles(api.list("/posts/c/comments"))], [["c"], ["hi"]]);
-  assert.equal((await tab.get("/posts/a")).post.slug, "c");
+  await tab.click("Sign out");
+  await tab.click("Sign in as home");
+  await other.lists("one", "two", "private");
+  await tab.unsent();
+  assert.deepEqual(await server.titles(), ["one", "two", "private"]);
+  assert.deepEqual(await server.call("GET", "/tasks", undefined, { Authorization: "Bearer work" }), []);
 });
 
-scenario("the next user neither sees nor sends what was left at sign-out", async (tab, api, newTab) => {
-  await tab.call("POST", "/tasks", { title: "Ann's" });
-  await tab.page.evaluate("window.anns = offline; 0");
-  const other = await newTab();
-  await other.page.waitForSelector("pocket-unsent >>> [part~=row]", { visible: true });
-  other.page.once("dialog", (dialog) => dialog.accept());
-  await other.page.evaluate("signOut()");
-  await other.page.waitForSelector("pocket-unsent >>> [part~=row]", { hidden: true });
-  await other.page.evaluate(signIn("bob"));
-  await assert.rejects(other.get("/tasks"));
-  api.link = "up";
-  assert.equal(await tab.page.evaluate("anns.flush()"), 1);
-  assert.deepEqual(titles(await other.get("/tasks")), ["one", "two"]);
-  api.link = "down";
-  await other.page.evaluate(signIn("ann"));
-  await assert.rejects(other.get("/tasks"), "the copies are deleted");
-  await other.reconnect();
-  assert.deepEqual([api.list("/tasks").length, api.requests.at(-1).headers.authorization], [3, "Bearer ann"]);
+scenario("a record costs no more storage transactions in a backlog of 80 than in one of 8", async (tab, server, t) => {
+  await tab.page.evaluate(`{
+    const { transaction } = IDBDatabase.prototype;
+    IDBDatabase.prototype.transaction = function (...given) {
+      window.names?.push(this.name);
+      return transaction.apply(this, given);
+    };
+  }`);
+  const costs = [];
+  for (const size of [8, 80]) {
+    await tab.page.setOfflineMode(true);
+    await tab.page.evaluate("window.names = []");
+    for (let index = 0; index < size; index++) {
+      const { json, etag } = await tab.call("POST", "/tasks", { title: "new" });
+      await tab.call("PATCH", `/tasks/${json.id}`, { title: `${index} of ${size}` }, etag);
+    }
+    server.carry = UP;
+    await tab.page.setOfflineMode(false);
+    await tab.reconnect();
+    const names = await tab.page.evaluate("names");
+    t.diagnostic(`${names.length / size} transactions for a create and an edit, in a backlog of ${size}`);
+    assert.equal(names.filter((name) => name.endsWith("-answers")).length, 3 * size);
+    costs.push(names.length / size);
+  }
+  assert.ok(costs[1] <= costs[0]);
 });
 
-scenario("settings for other wrappers, filters, order, and records that only a list has shown", async (tab, api) => {
-  api.link = "up";
-  api.write("POST", "/posts", { post: { title: "old" } });
-  await tab.page.evaluate(`window.other = offlineRest({ api: "/api", collections: { "/posts": {
-    id: "slug", type: String, one: "post", many: "posts", input: null, newestFirst: true, wholeInLists: true,
-    belongs: (query, post) => query.get("tag") === post.tag,
-  } } }); 0`);
-  const call = (path, init = {}) =>
-    tab.page.evaluate(async (...given) => (await globalThis.other.fetch(...given)).json(), `/api/posts${path}`, init);
-  for (const tag of "ab") await call(`?tag=${tag}`);
-  api.link = "down";
-  await call("", { method: "POST", body: JSON.stringify({ title: "new", tag: "a" }) });
-  assert.deepEqual(titles((await call("?tag=a")).posts), ["new", "old"]);
-  assert.deepEqual(titles((await call("?tag=b")).posts), ["old"]);
-  assert.deepEqual(await call("/old"), { post: { title: "old", slug: "old" } });
+scenario("the server applies simultaneous repeats once", async (_tab, server) => {
+  const post = () => server.call("POST", "/tasks?_delay=20", { title: "new" }, { "Idempotency-Key": "same" });
+  const [first, second] = await Promise.all([post(), post()]);
+  assert.deepEqual([second, await server.titles()], [first, ["one", "two", "new"]]);
 });

@@ -1,0 +1,15 @@
+import "pocket-broker/unsent";
+import { createRest } from "./rest";
+
+const user = (): string | null => localStorage.getItem("user");
+export const headers = (): Record<string, string> => ({
+  Accept: "application/json",
+  Authorization: `Bearer ${user()}`,
+});
+export const rest = createRest({ collections: ["/api/tasks"], user, headers });
+
+document.body.append(Object.assign(document.createElement("pocket-unsent"), { offline: rest.offline }));
+// A page belongs to one user, and another tab may sign in the next.
+addEventListener("storage", () => {
+  if (user() !== rest.owner) location.reload();
+});

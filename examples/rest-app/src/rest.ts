@@ -1,0 +1,172 @@
+// A `fetch` that queues the writes of a JSON API whose server assigns ids and ETags.
+// Each write gets a placeholder, which stands for the id and the ETag in its answer. Later writes can use it at once.
+import { openDB } from "idb";
+import type { OfflineFetchOptions, PendingMessage, StoredRequest } from "pocket-broker/fetch";
+import { createOfflineFetch } from "pocket-broker/fetch";
+
+export type Id = number | string;
+/** `list` is the collection's path, `fields` is any JSON body, and `etag` is the record's version after the write. */
+export type Write = { method: string; list: string; id: Id; fields?: object; etag: string };
+export type UnsentWrite = Write & { row: PendingMessage<StoredRequest> };
+type Head = { method: string; url: string; headers: HeadersInit };
+type Answer = { placeholder: string; id: Id; etag: string };
+interface Options extends Pick<OfflineFetchOptions, "headers"> {
+  /** The lists whose writes may be queued, such as "/api/tasks" or "/api/tasks/:id/comments". */
+  collections: string[];
+  /** The signed-in user, from a place that all tabs share. Nothing is queued while there is none. */
+  user(): Id | null | undefined;
+}
+
+/** A request header that is stored, but never sent. */
+export const PLACEHOLDER = "local-placeholder";
+const IN_URL = /pending-[\da-f-]{36}/g;
+const IN_JSON = /(?<!\\)"(pending-[\da-f-]{36})"(\s*:)?/g;
+const network = globalThis.fetch;
+
+export function createRest({ collections, user, headers }: Options) {
+  const owner = user();
+  const name = `rest-${owner}`;
+  const routes = collections.map((url) => new RegExp(`^${bare(url).replace(/\/:\w+/g, "/[^/]+")}$`));
+  const match = (request: Request): boolean => request.headers.has(PLACEHOLDER);
+  const offline = createOfflineFetch(name, { match, headers, fetch: send, queuedResponse });
+  const database = openDB(`${name}-answers`, 1, { upgrade: (db) => db.createObjectStore("answers") });
+  const answers = new Map<string, Answer>();
+  const listeners = new Set<(saved?: Write) => void>();
+  const tabs = new BroadcastChannel(name);
+  let writes: UnsentWrite[] = [];
+  let published = load();
+  offline.unsent.subscribe(() => publish());
+  tabs.onmessage = ({ data }: MessageEvent<Write & Answer>) => publish(data);
+
+  /** Reads the stored answers to these writes, or all. If the storage fails, the app still works online. */
+  async function load(placeholders: (string | null)[] = [null]): Promise<void> {
+    const read = database.then((db) => {
+      const { store } = db.transaction("answers");
+      return Promise.all(placeholders.map((key): Promise<Answer[]> => store.getAll(key)));
+    });
+    for (const answer of (await read.catch(console.error))?.flat() ?? []) answers.set(answer.placeholder, answer);
+  }
+
+  /** Updates `writes` and calls the listeners, in the order of the calls. */
+  function publish(saved?: Write & Answer): Promise<void> {
+    if (saved) answers.set(saved.placeholder, saved);
+    const rows = offline.unsent.getSnapshot() ?? [];
+    async function update(): Promise<void> {
+      const texts = await Promise.all(rows.map(({ body }) => jsonText(body, body.body)));
+      writes = rows.map((row, index) => ({ ...writeOf(row.body, texts[index]), row }));
+      for (const listener of listeners) listener(saved);
+    }
+    published = published.then(update).catch(console.error);
+    return published;
+  }
+
+  const serverId = (id: Id): Id => answers.get(String(id))?.id ?? id;
+  const urlWithIds = (url: string): string => url.replace(IN_URL, (id) => encodeURIComponent(serverId(id)));
+  const jsonWithIds = (text: string): string =>
+    text.replace(IN_JSON, (_, id, colon = "") => JSON.stringify(colon ? String(serverId(id)) : serverId(id)) + colon);
+
+  function writeOf({ method, url, headers }: Head, text: string): Write {
+    const [placeholder, base] = [PLACEHOLDER, "if-match"].map((key) => new Headers(headers).get(key) ?? "");
+    const path = new URL(bare(urlWithIds(url))).pathname;
+    const write = { method, list: listOf(method, path), fields: parse(jsonWithIds(text)) };
+    if (method === "POST") return { ...write, id: serverId(placeholder), etag: placeholder };
+    // The earlier versions follow, because this write may yet be refused or discarded.
+    return { ...write, id: lastSegment(path), etag: base && `${placeholder}, ${base}` };
+  }
+
+  async function queuedResponse(request: Request): Promise<Response> {
+    const { id, fields, etag } = writeOf(request, await jsonText(request, await request.blob()));
+    // An id from a URL is text, so an edit's own is better.
+    const record = request.method === "POST" ? { ...fields, id } : { id, ...fields };
+    return Response.json(record, { status: 202, headers: { etag } });
+  }
+
+  /** Every request leaves through here, queued or not. */
+  async function send(input: RequestInfo | URL, init?: RequestInit): Promise<Response> {
+    const request = new Request(input, init);
+    const { method, credentials, mode, cache, redirect, keepalive, referrerPolicy } = request;
+    const bytes = await request.blob();
+    const text = await jsonText(request, bytes);
+    const headers = new Headers(request.headers);
+    const placeholder = headers.get(PLACEHOLDER);
+    const versions = headers.get("if-match") ?? "";
+    const used = `${request.url} ${text} ${versions}`.match(IN_URL);
+    if (used) await load(used);
+
+    const [url, json] = [urlWithIds(request.url), jsonWithIds(text)];
+    if (method !== "GET" && (url.match(IN_URL) || json.match(IN_JSON)))
+      return Response.json({ message: "It needs a record that has no id from the server yet." }, { status: 424 });
+    if (versions.match(IN_URL)) {
+      const known = versions.split(", ").map((each) => (each.match(IN_URL) ? answers.get(each)?.etag : each));
+      const newest = known.find(Boolean);
+      if (newest) headers.set("if-match", newest);
+      else headers.delete("if-match");
+    }
+    headers.delete(PLACEHOLDER);
+    if (user() !== owner) throw new Error("The user has changed. Reload the page.");
+    const body = json === text ? bytes : new Blob([json]);
+    const signal = init?.signal ?? (input instanceof Request ? input.signal : null);
+    const options = { method, headers, signal, credentials, mode, cache, redirect, keepalive, referrerPolicy };
+    const response = await network(url, { ...init, ...options, body: body.size > 0 ? body : null });
+    if (placeholder && isSaved(response)) await remember(placeholder, writeOf(request, text), response);
+    return response;
+  }
+
+  /** Runs before the write leaves the queue. After a crash, its repeat brings the same answer. */
+  async function remember(placeholder: string, write: Write, response: Response): Promise<void> {
+    const id = write.method === "POST" ? await createdId(response) : "";
+    const answer = { placeholder, id: id === "" ? write.id : id, etag: response.headers.get("etag") ?? "" };
+    const stored = database.then((db) => {
+      const { store, done } = db.transaction("answers", "readwrite", { durability: "strict" });
+      return Promise.all([store.put(answer, placeholder), done]);
+    });
+    await stored.catch(console.error);
+    tabs.postMessage({ ...write, ...answer });
+    await publish({ ...write, ...answer });
+  }
+
+  function fetch(input: RequestInfo | URL, init?: RequestInit): Promise<Response> {
+    const given: Head = input instanceof Request ? input : { method: "GET", url: String(input), headers: {} };
+    const method = (init?.method ?? given.method).toUpperCase();
+    const headers = new Headers(init?.headers ?? given.headers);
+    const isListed = routes.some((route) => route.test(listOf(method, bare(given.url))));
+    if (owner == null || !isListed || !["POST", "PUT", "PATCH", "DELETE"].includes(method)) return send(input, init);
+    if (!headers.has(PLACEHOLDER)) headers.set(PLACEHOLDER, `pending-${crypto.randomUUID()}`);
+    return offline.fetch(input, { ...init, headers });
+  }
+
+  /** `listener` runs in every tab when `writes()` has changed. It gets each write that the server has saved. */
+  function subscribe(listener: (saved?: Write) => void): () => void {
+    listeners.add(listener);
+    return () => listeners.delete(listener);
+  }
+
+  const isWaiting = (): boolean =>
+    offline.unsent.getSnapshot()?.some(({ state }) => state !== "failed") ?? !offline.unsent.error;
+  return { owner, offline, fetch, subscribe, serverId, isWaiting, writes: (): UnsentWrite[] => writes };
+}
+
+/** Change this if your server wraps its records, or has another name for `id`. */
+async function createdId(response: Response): Promise<Id> {
+  return parse(await response.clone().text())?.id ?? lastSegment(response.headers.get("location") ?? "");
+}
+
+/** A sign-in page or a captive portal answers 200 too. */
+const isSaved = ({ ok, status, redirected, headers }: Response): boolean =>
+  ok && !(status === 200 && (redirected || headers.get("content-type")?.includes("html")));
+const bare = (url: string): string => new URL(url, document.baseURI).href.replace(/\/?([?#].*)?$/, "");
+const listOf = (method: string, path: string): string => (method === "POST" ? path : path.replace(/\/[^/]*$/, ""));
+const lastSegment = (path: string): string => decodeURIComponent(/([^/?]*)\/?(\?|$)/.exec(path)?.[1] ?? "");
+
+async function jsonText({ headers }: Head, body?: BodyInit | null): Promise<string> {
+  if (!/^[^;]*[/+]json\s*(;|$)/i.test(new Headers(headers).get("content-type") ?? "")) return "";
+  return typeof body === "string" ? body : new Response(body).text();
+}
+
+function parse(text: string): { id?: Id | null } | undefined {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,62 @@
+import { useQuery } from "@tanstack/react-query";
+import { useSyncExternalStore } from "react";
+import { headers, rest } from "./api";
+import { client } from "./client";
+import { type Id, PLACEHOLDER, type UnsentWrite, type Write } from "./rest";
+
+export type Fields = { title?: string; done?: boolean };
+export type Task = Fields & { id: Id; etag: string };
+/** Without `task` it is a create, and without `fields` a delete. `corrects` is a refused write that the user is fixing. */
+export type Change = { task?: Task; fields?: Fields; corrects?: UnsentWrite };
+
+const queryKey = ["tasks"];
+
+async function request(path: string, init: RequestInit): Promise<unknown> {
+  const response = await rest.fetch(path, { ...init, headers: { ...headers(), ...init.headers } });
+  const json = await response.json().catch(() => undefined);
+  if (response.ok && json) return json;
+  throw new Error(json?.message ?? `The server gave an unexpected answer (${response.status}).`, {
+    cause: response.status,
+  });
+}
+
+const queryFn = async ({ signal }: { signal: AbortSignal }): Promise<Task[]> =>
+  (await request("/api/tasks", { signal })) as Task[];
+
+function withWrite(tasks: Task[], { list, method, id, fields, etag }: Write): Task[] {
+  if (list !== "/api/tasks") return tasks;
+  const old = tasks.find((task) => String(task.id) === String(id));
+  if (method === "DELETE") return tasks.filter((task) => task !== old);
+  if (!fields) return tasks;
+  if (old) return tasks.map((task) => (task === old ? { ...old, ...fields, id: old.id, etag } : task));
+  return method === "POST" ? [...tasks, { ...fields, id, etag }] : tasks;
+}
+
+rest.subscribe((saved) => {
+  if (saved) client.setQueryData<Task[]>(queryKey, (tasks) => tasks && withWrite(tasks, saved));
+});
+
+export function useTasks(): { tasks: Task[]; isLoaded: boolean; error: Error | null } {
+  const waiting = useSyncExternalStore(rest.subscribe, rest.writes).filter(({ row }) => row.state !== "failed");
+  const { data, error } = useQuery({ queryKey, queryFn });
+  return { tasks: waiting.reduce(withWrite, data ?? []), isLoaded: data !== undefined, error };
+}
+
+export async function save({ task, fields, corrects }: Change): Promise<void> {
+  const headers: Record<string, string> = { "Content-Type": "application/json" };
+  if (task) headers["If-Match"] = task.etag;
+  // With the id of the refused create, the writes that needed it can be retried.
+  else if (corrects) headers[PLACEHOLDER] = String(corrects.id);
+  const init = { headers, body: JSON.stringify(fields) };
+  if (task) await request(`/api/tasks/${task.id}`, { ...init, method: fields ? "PATCH" : "DELETE" });
+  else await request("/api/tasks", { ...init, method: "POST" });
+  // The correction is safe by now, so an error here must not make the user save it again.
+  if (corrects) void rest.offline.cancel({ messageId: corrects.row.messageId, state: "failed" }).catch(console.error);
+}
+
+/** After any other answer, the server may have applied an earlier attempt, and a correction could repeat it. */
+export const isRefused = ({ row }: UnsentWrite): boolean =>
+  row.state === "failed" && [400, 412, 422].includes(Number(row.headers.HttpStatus));
+
+export const findTask = (tasks: Task[], id: Id): Task | undefined =>
+  tasks.find((task) => String(task.id) === String(rest.serverId(id)));
