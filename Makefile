@@ -270,6 +270,7 @@ lint-python: ## Ruff on all Python files, and mypy on the examples
 	@.ci/tools python
 	target/python/bin/ruff check --no-cache
 	cd examples/inspections/server && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy" .
+	cd examples/idempotency && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy-idempotency" .
 
 .PHONY: lint-workflows format
 lint-workflows: ## actionlint on the workflows for GitHub Actions
