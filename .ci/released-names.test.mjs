@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
+import { join, relative } from "node:path";
 import { test } from "node:test";
 import { packedPackage } from "../tests/js/support/packed.mjs";
 import { ROOT } from "../tests/js/support/paths.mjs";
@@ -75,7 +75,9 @@ for (const release of process.env.RELEASES.split(" ")) {
     // Since pkg/package.json is generated, the one at the root has the entry points.
     const file = ["pkg/package.json", "package.json"].map((path) => join(folder, path)).find(existsSync);
     const manifest = JSON.parse(readFileSync(file, "utf8"));
-    const released = namesIn(manifest.exports, (types) => join(folder, "pkg/src", `${basename(types, ".d.ts")}.ts`));
+    const released = namesIn(manifest.exports, (types) =>
+      join(folder, "pkg/src", relative("dist", types).replace(".d.ts", ".ts")),
+    );
     assert.ok(released.includes(". Broker.enqueue"), "the released sources were understood");
     assertKept(released, names);
   });
