@@ -7,7 +7,7 @@ import jsonServer from "json-server";
 
 type Task = { id: number; title: string; etag: string };
 type Answer = { status: number; body: { etag?: string; message?: string } };
-type Account = { tasks: Task[]; answers: Record<string, Answer> };
+type Account = { lastId: number; tasks: Task[]; answers: Record<string, Answer> };
 
 function reply(response: Response, { status, body }: Answer): void {
   if (body.etag) response.set("ETag", body.etag);
@@ -18,9 +18,10 @@ const refuse = (response: Response, status: number, message: string): void =>
   reply(response, { status, body: { message } });
 
 function accountApi(file: string): Application {
-  const { tasks, answers }: Account = existsSync(file)
+  const account: Account = existsSync(file)
     ? JSON.parse(readFileSync(file, "utf8"))
-    : { tasks: [], answers: {} };
+    : { lastId: 0, tasks: [], answers: {} };
+  const { tasks, answers } = account;
   let turn: Promise<unknown> = Promise.resolve();
 
   /** json-server pauses before it writes, so two requests could both pass `check`. */
@@ -40,7 +41,7 @@ function accountApi(file: string): Application {
     if (request.method !== "GET" && answer.status < 300) {
       if (key) answers[key] = answer;
       // One rename stores the change and its key together.
-      writeFileSync(`${file}.new`, JSON.stringify({ tasks, answers }, null, 2));
+      writeFileSync(`${file}.new`, JSON.stringify(account, null, 2));
       renameSync(`${file}.new`, file);
     }
     reply(response, answer);
@@ -57,7 +58,11 @@ function accountApi(file: string): Application {
     else if (id && !task) refuse(response, 404, "This task has been deleted.");
     else if (version && version !== task?.etag) refuse(response, 412, "This task has changed meanwhile.");
     else if (isTaken) refuse(response, 422, "Another task has this title.");
-    else next();
+    else {
+      // json-server would give a new task the id of a deleted one.
+      request.body.id = task?.id ?? ++account.lastId;
+      next();
+    }
   }
 
   const router = Object.assign(jsonServer.router({ tasks }), { render });

@@ -27,7 +27,7 @@ scenario(
     ]);
     await tab.lists("b", "newer");
     assert.equal(server.requests.filter(({ headers }) => headers["if-match"]).length, 4);
-    assert.doesNotMatch(JSON.stringify(server.requests), /pending-|placeholder/);
+    assert.doesNotMatch(JSON.stringify(server.requests), /pending-|local-/);
   },
 );
 
@@ -51,7 +51,11 @@ scenario(
 );
 
 scenario("a create whose answer is lost shows once, also offline after it is sent", async (tab, server) => {
-  server.carry = LOSES_ANSWERS;
+  server.carry = async ({ method }, forward) => {
+    const answer = await forward();
+    if (method === "GET") return answer;
+    await tab.page.evaluate("client.invalidateQueries()");
+  };
   await tab.add("new");
   await tab.page.evaluate("client.invalidateQueries()");
   await tab.lists("one", "two", "new");
@@ -68,7 +72,6 @@ for (const hasCopy of [true, false])
     `a list that was read before an edit and arrives after it is dropped, ${hasCopy ? "with" : "without"} a copy`,
     async (tab, server) => {
       const events = new EventEmitter();
-      await tab.edit(1, "edited");
       server.carry = async ({ method }, forward) => {
         if (method !== "GET") return undefined;
         const answer = await forward();
@@ -78,6 +81,7 @@ for (const hasCopy of [true, false])
       const query = "client.getQueryCache().getAll()[0]";
       if (!hasCopy) await tab.page.evaluate(`${query}.setState({ data: undefined })`);
       await Promise.all([once(events, "read"), tab.page.evaluate(`window.late = ${query}.fetch().catch(() => {}); 0`)]);
+      await tab.call("PATCH", "/tasks/1", { title: "edited" });
       server.carry = hasCopy ? WRITES_ONLY : UP;
       await tab.page.evaluate("rest.offline.flush()");
       await tab.unsent();
@@ -131,6 +135,9 @@ scenario("someone else's edit is replaced only after the user has seen it", asyn
   await tab.submit("mine");
   await tab.page.waitForSelector("dialog ::-p-text(again)");
   assert.deepEqual(await server.titles(), ["again", "two"]);
+  await tab.submit("two");
+  await tab.page.waitForFunction("client.getMutationCache().getAll().at(-1).state.error?.cause === 422");
+  await tab.page.waitForSelector("dialog button:enabled");
   await tab.save("mine");
   await tab.unsent(412);
   assert.deepEqual(await server.titles(), ["mine", "two"]);
@@ -150,6 +157,7 @@ scenario("a saved edit leaves the refused edit of another nested field", async (
 scenario("a discarded create leaves the list, and its edit is never sent", async (tab, server) => {
   await tab.add("new");
   await tab.edit(3, "newer");
+  await tab.page.waitForSelector("pocket-unsent >>> ::-p-text(“newer”)", { visible: true });
   await tab.panel("discard");
   await tab.lists("one", "two");
   await tab.reconnect(424);
@@ -214,7 +222,7 @@ scenario("an answer gives a record only its id and version, and a portal's page 
   await tab.add("new");
   server.carry = () => new Response("<p>Accept the terms", { headers: { "Content-Type": "text/html" } });
   assert.equal(await tab.page.evaluate("rest.offline.flush()"), 1);
-  const headers = { Location: "/api/tasks/a%20b/", ETag: '"7"' };
+  const headers = { Location: "/api/tasks/a%20b/", ETag: '"7"', "Content-Type": "text/html" };
   server.carry = ({ method }) => method === "POST" && Response.json({ status: "success" }, { headers });
   await tab.page.evaluate("rest.offline.flush()");
   assert.deepEqual(await tab.page.evaluate('client.getQueryData(["tasks"]).slice(2)'), [
@@ -228,6 +236,7 @@ scenario("the next user neither sees nor sends what the last one has left", asyn
   server.carry = UP;
   assert.equal(await tab.page.evaluate("rest.offline.flush()"), 1);
   await assert.rejects(tab.call("GET", "/tasks"));
+  await assert.rejects(tab.call("POST", "/tasks", { title: "the next user's" }));
   server.carry = DOWN;
   await tab.page.reload();
   await tab.hasCopy('"buster":"work"');
@@ -273,4 +282,59 @@ scenario("the server applies simultaneous repeats once", async (_tab, server) =>
   const post = () => server.call("POST", "/tasks?_delay=20", { title: "new" }, { "Idempotency-Key": "same" });
   const [first, second] = await Promise.all([post(), post()]);
   assert.deepEqual([second, await server.titles()], [first, ["one", "two", "new"]]);
+});
+
+scenario("the server never reuses an id", async (_tab, server) => {
+  await server.call("DELETE", "/tasks/2");
+  assert.equal((await server.call("POST", "/tasks", { title: "new" })).id, 3);
+});
+
+scenario("Escape during a save does not hide its refusal", async (tab, server) => {
+  server.carry = async ({ method }, forward) => {
+    if (method !== "POST") return undefined;
+    await tab.page.waitForSelector("dialog input[readonly]");
+    await tab.page.keyboard.press("Escape");
+    return forward();
+  };
+  await tab.click("Add");
+  await tab.submit("one");
+  await tab.page.waitForSelector("dialog[open] [role=alert]");
+  assert.equal(await tab.page.$eval("dialog input", ({ value }) => value), "one");
+});
+
+scenario("two tabs that fix one refused create make one record", async (tab, server) => {
+  await tab.add("one");
+  await tab.reconnect(422);
+  await tab.click("Fix");
+  const other = await tab.another();
+  await other.click("Fix");
+  await other.save("first");
+  await tab.page.bringToFront();
+  await tab.lists("one", "two", "first");
+  await tab.save("second");
+  assert.deepEqual(await server.titles(), ["one", "two", "second"]);
+});
+
+scenario(
+  "an empty answer is a success, and one without an ETag does not end the version checks",
+  async (tab, server) => {
+    server.carry = ({ method }, forward) =>
+      method !== "GET" && forward().then(() => new Response(null, { status: 204 }));
+    await tab.edit(1, "a");
+    await server.call("PATCH", "/tasks/1", { title: "theirs" });
+    server.carry = DOWN;
+    await tab.edit(1, "b");
+    await tab.reconnect(412);
+    assert.deepEqual(await server.titles(), ["theirs", "two"]);
+  },
+);
+
+scenario("a first read waits for the writes, but not for one that gets 500", async (tab, server) => {
+  await tab.add("new");
+  await tab.page.evaluate('window.loaded = client.fetchQuery({ queryKey: ["other"], queryFn: () => "read" }); 0');
+  assert.equal(await tab.page.evaluate('client.getQueryState(["other"]).fetchStatus'), "paused");
+  await server.call("POST", "/tasks", { title: "theirs" });
+  server.carry = ({ method }, forward) => (method === "GET" ? forward() : new Response(null, { status: 500 }));
+  assert.equal(await tab.page.evaluate("loaded"), "read");
+  await tab.lists("one", "two", "theirs", "new");
 });

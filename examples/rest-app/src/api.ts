@@ -8,7 +8,11 @@ export const headers = (): Record<string, string> => ({
 });
 export const rest = createRest({ collections: ["/api/tasks"], user, headers });
 
-document.body.append(Object.assign(document.createElement("pocket-unsent"), { offline: rest.offline }));
+const panel = document.body.appendChild(document.createElement("pocket-unsent"));
+panel.offline = rest.offline;
+panel.label = ({ body }) => decodeURIComponent(body.headers["local-label"] ?? "");
+panel.style.cssText = "position: sticky; bottom: 0; z-index: 9; max-height: 40vh; overflow: auto; background: Canvas";
+
 // A page belongs to one user, and another tab may sign in the next.
 addEventListener("storage", () => {
   if (user() !== rest.owner) location.reload();

@@ -1,14 +1,10 @@
 import { createAsyncStoragePersister } from "@tanstack/query-async-storage-persister";
-import { QueryClient } from "@tanstack/react-query";
+import { onlineManager, QueryClient } from "@tanstack/react-query";
 import type { PersistQueryClientProviderProps } from "@tanstack/react-query-persist-client";
 import { rest } from "./api";
 
 export const client = new QueryClient({
-  defaultOptions: {
-    mutations: { networkMode: "always" },
-    // While a create waits for its answer, a fresh list could show the record twice.
-    queries: { gcTime: Infinity, enabled: ({ state }) => state.data === undefined || !rest.isWaiting() },
-  },
+  defaultOptions: { mutations: { networkMode: "always" }, queries: { gcTime: Infinity } },
 });
 
 export const persistOptions: PersistQueryClientProviderProps["persistOptions"] = {
@@ -19,8 +15,14 @@ export const persistOptions: PersistQueryClientProviderProps["persistOptions"] =
   dehydrateOptions: { shouldDehydrateQuery: ({ state }) => state.data !== undefined },
 };
 
-rest.subscribe(async (saved) => {
-  // A read that began before a write would bring the old values back.
-  await client.cancelQueries({ predicate: ({ state }) => saved !== undefined || state.data !== undefined });
+// Reads pause while a write is on its way, because they could miss it, or show a new record twice.
+const updateOnline = (): void => onlineManager.setOnline(navigator.onLine && !rest.isSending());
+onlineManager.setEventListener(() => void updateOnline());
+for (const type of ["online", "offline"]) addEventListener(type, updateOnline);
+
+rest.subscribe(async () => {
+  updateOnline();
+  // A read that began before a write would bring the old values back. A router's first load would reject if cancelled.
+  await client.cancelQueries({ predicate: (query) => query.isActive() || query.state.data !== undefined });
   await client.invalidateQueries();
 });

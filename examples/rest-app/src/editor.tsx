@@ -1,6 +1,5 @@
 import { useMutation } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
-import { client } from "./client";
 import { type Change, save, type Task } from "./tasks";
 
 type Props = { change: Change; current?: Task; onClose(): void };
@@ -10,15 +9,21 @@ const showModal = (dialog: HTMLDialogElement | null): void => dialog?.showModal(
 /** It keeps the task that it was opened with. A temporary id and version stay valid when the real ones arrive. */
 export function Editor({ change, current, onClose }: Props): ReactNode {
   const [title, setTitle] = useState(change.fields?.title ?? change.task?.title ?? "");
+  const [hadConflict, setHadConflict] = useState(false);
   const { mutate, error, isPending } = useMutation({
     mutationFn: save,
     onSuccess: onClose,
-    onError: () => void client.invalidateQueries(),
+    onError: ({ cause }) => setHadConflict((had) => had || cause === 412),
   });
-  // After a conflict, the user sees the newer task and may save over it.
-  const task = error?.cause === 412 ? (current ?? change.task) : change.task;
+  // After a conflict, the user sees the newer task and may save over it. Another tab may have fixed a refused create.
+  const task = hadConflict ? (current ?? change.task) : (change.task ?? current);
   return (
-    <dialog ref={showModal} onClose={onClose} aria-label="Task">
+    // If Escape closed it during a save, a refusal would go unseen and the text would be lost.
+    <dialog
+      ref={showModal}
+      onClose={({ currentTarget }) => (isPending ? currentTarget.showModal() : onClose())}
+      aria-label="Task"
+    >
       <form
         onSubmit={(event) => {
           event.preventDefault();

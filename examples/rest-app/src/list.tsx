@@ -1,7 +1,6 @@
 import { useMutation } from "@tanstack/react-query";
 import { type ReactNode, useState, useSyncExternalStore } from "react";
 import { rest } from "./api";
-import { client } from "./client";
 import { Editor } from "./editor";
 import { type Change, type Fields, findTask, isRefused, save, type Task, useTasks } from "./tasks";
 
@@ -9,6 +8,7 @@ export function List(): ReactNode {
   const { tasks, isLoaded, error } = useTasks();
   const refused = useSyncExternalStore(rest.subscribe, rest.writes).filter(isRefused);
   const [change, setChange] = useState<Change>();
+  const edited = change?.task ?? change?.corrects;
   return (
     <>
       {error && <p role="status">The list could not be refreshed.</p>}
@@ -32,21 +32,14 @@ export function List(): ReactNode {
         );
       })}
       {change && (
-        <Editor
-          change={change}
-          current={change.task && findTask(tasks, change.task.id)}
-          onClose={() => setChange(undefined)}
-        />
+        <Editor change={change} current={edited && findTask(tasks, edited.id)} onClose={() => setChange(undefined)} />
       )}
     </>
   );
 }
 
 function Row({ task, onEdit }: { task: Task; onEdit(): void }): ReactNode {
-  const { mutate, error, isPending } = useMutation({
-    mutationFn: save,
-    onError: () => void client.invalidateQueries(),
-  });
+  const { mutate, error, isPending, reset } = useMutation({ mutationFn: save });
   return (
     <li>
       <fieldset disabled={isPending}>
@@ -58,7 +51,13 @@ function Row({ task, onEdit }: { task: Task; onEdit(): void }): ReactNode {
           />
           {task.title}
         </label>
-        <button type="button" onClick={onEdit}>
+        <button
+          type="button"
+          onClick={() => {
+            reset();
+            onEdit();
+          }}
+        >
           Edit
         </button>
         <button type="button" onClick={() => mutate({ task })}>

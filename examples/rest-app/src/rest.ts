@@ -17,7 +17,7 @@ interface Options extends Pick<OfflineFetchOptions, "headers"> {
   user(): Id | null | undefined;
 }
 
-/** A request header that is stored, but never sent. */
+/** Request headers that begin with "local-" are stored, but never sent. */
 export const PLACEHOLDER = "local-placeholder";
 const IN_URL = /pending-[\da-f-]{36}/g;
 const IN_JSON = /(?<!\\)"(pending-[\da-f-]{36})"(\s*:)?/g;
@@ -34,17 +34,16 @@ export function createRest({ collections, user, headers }: Options) {
   const listeners = new Set<(saved?: Write) => void>();
   const tabs = new BroadcastChannel(name);
   let writes: UnsentWrite[] = [];
-  let published = load();
+  let calls = 0;
+  let published = load().catch(console.error); // without storage, the app still works online
   offline.unsent.subscribe(() => publish());
   tabs.onmessage = ({ data }: MessageEvent<Write & Answer>) => publish(data);
 
-  /** Reads the stored answers to these writes, or all. If the storage fails, the app still works online. */
+  /** Reads the stored answers to these writes, or all. */
   async function load(placeholders: (string | null)[] = [null]): Promise<void> {
-    const read = database.then((db) => {
-      const { store } = db.transaction("answers");
-      return Promise.all(placeholders.map((key): Promise<Answer[]> => store.getAll(key)));
-    });
-    for (const answer of (await read.catch(console.error))?.flat() ?? []) answers.set(answer.placeholder, answer);
+    const { store } = (await database).transaction("answers");
+    const found: Answer[][] = await Promise.all(placeholders.map((key) => store.getAll(key)));
+    for (const answer of found.flat()) answers.set(answer.placeholder, answer);
   }
 
   /** Updates `writes` and calls the listeners, in the order of the calls. */
@@ -91,24 +90,24 @@ export function createRest({ collections, user, headers }: Options) {
     const placeholder = headers.get(PLACEHOLDER);
     const versions = headers.get("if-match") ?? "";
     const used = `${request.url} ${text} ${versions}`.match(IN_URL);
-    if (used) await load(used);
+    if (used) await load(used).catch(console.error);
 
     const [url, json] = [urlWithIds(request.url), jsonWithIds(text)];
     if (method !== "GET" && (url.match(IN_URL) || json.match(IN_JSON)))
-      return Response.json({ message: "It needs a record that has no id from the server yet." }, { status: 424 });
+      return Response.json({ message: "Not sent, because a record that it needs was not saved." }, { status: 424 });
     if (versions.match(IN_URL)) {
       const known = versions.split(", ").map((each) => (each.match(IN_URL) ? answers.get(each)?.etag : each));
       const newest = known.find(Boolean);
       if (newest) headers.set("if-match", newest);
       else headers.delete("if-match");
     }
-    headers.delete(PLACEHOLDER);
-    if (user() !== owner) throw new Error("The user has changed. Reload the page.");
+    for (const [key] of request.headers) if (key.startsWith("local-")) headers.delete(key);
+    checkUser();
     const body = json === text ? bytes : new Blob([json]);
     const signal = init?.signal ?? (input instanceof Request ? input.signal : null);
     const options = { method, headers, signal, credentials, mode, cache, redirect, keepalive, referrerPolicy };
     const response = await network(url, { ...init, ...options, body: body.size > 0 ? body : null });
-    if (placeholder && isSaved(response)) await remember(placeholder, writeOf(request, text), response);
+    if (placeholder && (await isSaved(response))) await remember(placeholder, writeOf(request, text), response);
     return response;
   }
 
@@ -125,25 +124,41 @@ export function createRest({ collections, user, headers }: Options) {
     await publish({ ...write, ...answer });
   }
 
-  function fetch(input: RequestInfo | URL, init?: RequestInit): Promise<Response> {
+  function checkUser(): void {
+    if (user() !== owner) throw new Error("The user has changed. Reload the page.");
+  }
+
+  async function fetch(input: RequestInfo | URL, init?: RequestInit): Promise<Response> {
+    checkUser();
     const given: Head = input instanceof Request ? input : { method: "GET", url: String(input), headers: {} };
     const method = (init?.method ?? given.method).toUpperCase();
     const headers = new Headers(init?.headers ?? given.headers);
     const isListed = routes.some((route) => route.test(listOf(method, bare(given.url))));
     if (owner == null || !isListed || !["POST", "PUT", "PATCH", "DELETE"].includes(method)) return send(input, init);
     if (!headers.has(PLACEHOLDER)) headers.set(PLACEHOLDER, `pending-${crypto.randomUUID()}`);
-    return offline.fetch(input, { ...init, headers });
+    calls++;
+    void publish();
+    return offline.fetch(input, { ...init, headers }).finally(() => {
+      calls--;
+      return publish();
+    });
   }
 
-  /** `listener` runs in every tab when `writes()` has changed. It gets each write that the server has saved. */
+  /** `listener` runs when `writes()` or `isSending()` changes. In every tab, it gets each write that was saved. */
   function subscribe(listener: (saved?: Write) => void): () => void {
     listeners.add(listener);
     return () => listeners.delete(listener);
   }
 
-  const isWaiting = (): boolean =>
-    offline.unsent.getSnapshot()?.some(({ state }) => state !== "failed") ?? !offline.unsent.error;
-  return { owner, offline, fetch, subscribe, serverId, isWaiting, writes: (): UnsentWrite[] => writes };
+  /** Whether the server may be about to save a write. It is not if the next write needs a sign-in or a repair. */
+  function isSending(): boolean {
+    const rows = offline.unsent.getSnapshot();
+    const next = rows?.find(({ state }) => state !== "failed");
+    const isStuck = [401, 403, 500, "signIn", "thrown"].includes(next?.reason?.status ?? next?.reason?.kind ?? 0);
+    return calls > 0 || (next ? !isStuck : !rows && !offline.unsent.error);
+  }
+
+  return { owner, offline, fetch, subscribe, serverId, isSending, writes: (): UnsentWrite[] => writes };
 }
 
 /** Change this if your server wraps its records, or has another name for `id`. */
@@ -151,9 +166,9 @@ async function createdId(response: Response): Promise<Id> {
   return parse(await response.clone().text())?.id ?? lastSegment(response.headers.get("location") ?? "");
 }
 
-/** A sign-in page or a captive portal answers 200 too. */
-const isSaved = ({ ok, status, redirected, headers }: Response): boolean =>
-  ok && !(status === 200 && (redirected || headers.get("content-type")?.includes("html")));
+/** A sign-in page or a captive portal answers 200 too. The body decides, because some servers label JSON as HTML. */
+const isSaved = async (response: Response): Promise<boolean> =>
+  response.status === 200 ? !response.redirected && !/^\s*</.test(await response.clone().text()) : response.ok;
 const bare = (url: string): string => new URL(url, document.baseURI).href.replace(/\/?([?#].*)?$/, "");
 const listOf = (method: string, path: string): string => (method === "POST" ? path : path.replace(/\/[^/]*$/, ""));
 const lastSegment = (path: string): string => decodeURIComponent(/([^/?]*)\/?(\?|$)/.exec(path)?.[1] ?? "");

@@ -14,7 +14,7 @@ const queryKey = ["tasks"];
 async function request(path: string, init: RequestInit): Promise<unknown> {
   const response = await rest.fetch(path, { ...init, headers: { ...headers(), ...init.headers } });
   const json = await response.json().catch(() => undefined);
-  if (response.ok && json) return json;
+  if (response.ok && (json || response.status !== 200)) return json;
   throw new Error(json?.message ?? `The server gave an unexpected answer (${response.status}).`, {
     cause: response.status,
   });
@@ -28,8 +28,10 @@ function withWrite(tasks: Task[], { list, method, id, fields, etag }: Write): Ta
   const old = tasks.find((task) => String(task.id) === String(id));
   if (method === "DELETE") return tasks.filter((task) => task !== old);
   if (!fields) return tasks;
-  if (old) return tasks.map((task) => (task === old ? { ...old, ...fields, id: old.id, etag } : task));
-  return method === "POST" ? [...tasks, { ...fields, id, etag }] : tasks;
+  const changed = { ...old, ...fields, id: old?.id ?? id } as Task;
+  if (etag) changed.etag = etag; // only if your records have this field
+  if (old) return tasks.map((task) => (task === old ? changed : task));
+  return method === "POST" ? [...tasks, changed] : tasks;
 }
 
 rest.subscribe((saved) => {
@@ -43,7 +45,8 @@ export function useTasks(): { tasks: Task[]; isLoaded: boolean; error: Error | n
 }
 
 export async function save({ task, fields, corrects }: Change): Promise<void> {
-  const headers: Record<string, string> = { "Content-Type": "application/json" };
+  const label = encodeURIComponent(labelOf({ task, fields }));
+  const headers: Record<string, string> = { "Content-Type": "application/json", "local-label": label };
   if (task) headers["If-Match"] = task.etag;
   // With the id of the refused create, the writes that needed it can be retried.
   else if (corrects) headers[PLACEHOLDER] = String(corrects.id);
@@ -52,6 +55,13 @@ export async function save({ task, fields, corrects }: Change): Promise<void> {
   else await request("/api/tasks", { ...init, method: "POST" });
   // The correction is safe by now, so an error here must not make the user save it again.
   if (corrects) void rest.offline.cancel({ messageId: corrects.row.messageId, state: "failed" }).catch(console.error);
+}
+
+function labelOf({ task, fields }: Change): string {
+  if (!task) return `Add “${fields?.title}”`;
+  if (!fields) return `Delete “${task.title}”`;
+  if (fields.title !== undefined) return `Rename “${task.title}” to “${fields.title}”`;
+  return `Mark “${task.title}” as ${fields.done ? "done" : "not done"}`;
 }
 
 /** After any other answer, the server may have applied an earlier attempt, and a correction could repeat it. */
