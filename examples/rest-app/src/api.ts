@@ -8,10 +8,10 @@ export const headers = (): Record<string, string> => ({
 });
 export const rest = createRest({ collections: ["/api/tasks"], user, headers });
 
-const panel = document.body.appendChild(document.createElement("pocket-unsent"));
+const panel = document.createElement("pocket-unsent");
 panel.offline = rest.offline;
 panel.label = ({ body }) => decodeURIComponent(body.headers["local-label"] ?? "");
-panel.style.cssText = "position: sticky; bottom: 0; z-index: 9; max-height: 40vh; overflow: auto; background: Canvas";
+document.body.prepend(panel); // or wherever your users will see it
 
 // A page belongs to one user, and another tab may sign in the next.
 addEventListener("storage", () => {
