@@ -22,7 +22,8 @@ for (const type of ["online", "offline"]) addEventListener(type, updateOnline);
 
 rest.subscribe(async () => {
   updateOnline();
-  // A read that began before a write would bring the old values back. A router's first load would reject if cancelled.
+  // A read that began before a write would bring the old values back.
+  // A first `fetchQuery`, as in a router's loader, goes on, because cancelling it would make it reject.
   await client.cancelQueries({ predicate: (query) => query.isActive() || query.state.data !== undefined });
   await client.invalidateQueries();
 });

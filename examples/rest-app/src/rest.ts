@@ -18,23 +18,23 @@ interface Options extends Pick<OfflineFetchOptions, "headers"> {
 }
 
 /** Request headers that begin with "local-" are stored, but never sent. */
-export const PLACEHOLDER = "local-placeholder";
-const IN_URL = /pending-[\da-f-]{36}/g;
-const IN_JSON = /(?<!\\)"(pending-[\da-f-]{36})"(\s*:)?/g;
+export const PLACEHOLDER_HEADER = "local-placeholder";
+const PLACEHOLDERS = /pending-[\da-f-]{36}/g;
+const JSON_PLACEHOLDERS = /(?<!\\)"(pending-[\da-f-]{36})"(\s*:)?/g; // a whole string, as a value or a key
 const network = globalThis.fetch;
 
 export function createRest({ collections, user, headers }: Options) {
   const owner = user();
   const name = `rest-${owner}`;
-  const routes = collections.map((url) => new RegExp(`^${bare(url).replace(/\/:\w+/g, "/[^/]+")}$`));
-  const match = (request: Request): boolean => request.headers.has(PLACEHOLDER);
+  const routes = collections.map((url) => new RegExp(`^${normalizeUrl(url).replace(/\/:\w+/g, "/[^/]+")}$`));
+  const match = (request: Request): boolean => request.headers.has(PLACEHOLDER_HEADER);
   const offline = createOfflineFetch(name, { match, headers, fetch: send, queuedResponse });
   const database = openDB(`${name}-answers`, 1, { upgrade: (db) => db.createObjectStore("answers") });
   const answers = new Map<string, Answer>();
   const listeners = new Set<(saved?: Write) => void>();
   const tabs = new BroadcastChannel(name);
   let writes: UnsentWrite[] = [];
-  let calls = 0;
+  let runningCalls = 0;
   let published = load().catch(console.error); // without storage, the app still works online
   offline.unsent.subscribe(() => publish());
   tabs.onmessage = ({ data }: MessageEvent<Write & Answer>) => publish(data);
@@ -60,22 +60,25 @@ export function createRest({ collections, user, headers }: Options) {
   }
 
   const serverId = (id: Id): Id => answers.get(String(id))?.id ?? id;
-  const urlWithIds = (url: string): string => url.replace(IN_URL, (id) => encodeURIComponent(serverId(id)));
+  const urlWithIds = (url: string): string => url.replace(PLACEHOLDERS, (id) => encodeURIComponent(serverId(id)));
   const jsonWithIds = (text: string): string =>
-    text.replace(IN_JSON, (_, id, colon = "") => JSON.stringify(colon ? String(serverId(id)) : serverId(id)) + colon);
+    text.replace(
+      JSON_PLACEHOLDERS,
+      (_, id, colon = "") => JSON.stringify(colon ? String(serverId(id)) : serverId(id)) + colon,
+    );
 
   function writeOf({ method, url, headers }: Head, text: string): Write {
-    const [placeholder, base] = [PLACEHOLDER, "if-match"].map((key) => new Headers(headers).get(key) ?? "");
-    const path = new URL(bare(urlWithIds(url))).pathname;
+    const [placeholder, base] = [PLACEHOLDER_HEADER, "if-match"].map((key) => new Headers(headers).get(key) ?? "");
+    const path = new URL(normalizeUrl(urlWithIds(url))).pathname;
     const write = { method, list: listOf(method, path), fields: parse(jsonWithIds(text)) };
     if (method === "POST") return { ...write, id: serverId(placeholder), etag: placeholder };
-    // The earlier versions follow, because this write may yet be refused or discarded.
+    // `etag` lists versions, newest first. If this write is never saved, `send` uses the next one.
     return { ...write, id: lastSegment(path), etag: base && `${placeholder}, ${base}` };
   }
 
   async function queuedResponse(request: Request): Promise<Response> {
     const { id, fields, etag } = writeOf(request, await jsonText(request, await request.blob()));
-    // An id from a URL is text, so an edit's own is better.
+    // An id in an edit's body keeps its type, whereas one from the URL is always a string.
     const record = request.method === "POST" ? { ...fields, id } : { id, ...fields };
     return Response.json(record, { status: 202, headers: { etag } });
   }
@@ -87,16 +90,16 @@ export function createRest({ collections, user, headers }: Options) {
     const bytes = await request.blob();
     const text = await jsonText(request, bytes);
     const headers = new Headers(request.headers);
-    const placeholder = headers.get(PLACEHOLDER);
+    const placeholder = headers.get(PLACEHOLDER_HEADER);
     const versions = headers.get("if-match") ?? "";
-    const used = `${request.url} ${text} ${versions}`.match(IN_URL);
+    const used = `${request.url} ${text} ${versions}`.match(PLACEHOLDERS);
     if (used) await load(used).catch(console.error);
 
     const [url, json] = [urlWithIds(request.url), jsonWithIds(text)];
-    if (method !== "GET" && (url.match(IN_URL) || json.match(IN_JSON)))
+    if (method !== "GET" && (url.match(PLACEHOLDERS) || json.match(JSON_PLACEHOLDERS)))
       return Response.json({ message: "Not sent, because a record that it needs was not saved." }, { status: 424 });
-    if (versions.match(IN_URL)) {
-      const known = versions.split(", ").map((each) => (each.match(IN_URL) ? answers.get(each)?.etag : each));
+    if (versions.match(PLACEHOLDERS)) {
+      const known = versions.split(", ").map((each) => (each.match(PLACEHOLDERS) ? answers.get(each)?.etag : each));
       const newest = known.find(Boolean);
       if (newest) headers.set("if-match", newest);
       else headers.delete("if-match");
@@ -133,13 +136,13 @@ export function createRest({ collections, user, headers }: Options) {
     const given: Head = input instanceof Request ? input : { method: "GET", url: String(input), headers: {} };
     const method = (init?.method ?? given.method).toUpperCase();
     const headers = new Headers(init?.headers ?? given.headers);
-    const isListed = routes.some((route) => route.test(listOf(method, bare(given.url))));
+    const isListed = routes.some((route) => route.test(listOf(method, normalizeUrl(given.url))));
     if (owner == null || !isListed || !["POST", "PUT", "PATCH", "DELETE"].includes(method)) return send(input, init);
-    if (!headers.has(PLACEHOLDER)) headers.set(PLACEHOLDER, `pending-${crypto.randomUUID()}`);
-    calls++;
+    if (!headers.has(PLACEHOLDER_HEADER)) headers.set(PLACEHOLDER_HEADER, `pending-${crypto.randomUUID()}`);
+    runningCalls++;
     void publish();
     return offline.fetch(input, { ...init, headers }).finally(() => {
-      calls--;
+      runningCalls--;
       return publish();
     });
   }
@@ -150,12 +153,12 @@ export function createRest({ collections, user, headers }: Options) {
     return () => listeners.delete(listener);
   }
 
-  /** Whether the server may be about to save a write. It is not if the next write needs a sign-in or a repair. */
+  /** Whether the server may be about to save a write. True until the queue is read, and false while it is stuck. */
   function isSending(): boolean {
     const rows = offline.unsent.getSnapshot();
     const next = rows?.find(({ state }) => state !== "failed");
     const isStuck = [401, 403, 500, "signIn", "thrown"].includes(next?.reason?.status ?? next?.reason?.kind ?? 0);
-    return calls > 0 || (next ? !isStuck : !rows && !offline.unsent.error);
+    return runningCalls > 0 || (next ? !isStuck : !rows && !offline.unsent.error);
   }
 
   return { owner, offline, fetch, subscribe, serverId, isSending, writes: (): UnsentWrite[] => writes };
@@ -169,7 +172,7 @@ async function createdId(response: Response): Promise<Id> {
 /** A sign-in page or a captive portal answers 200 too. The body decides, because some servers label JSON as HTML. */
 const isSaved = async (response: Response): Promise<boolean> =>
   response.status === 200 ? !response.redirected && !/^\s*</.test(await response.clone().text()) : response.ok;
-const bare = (url: string): string => new URL(url, document.baseURI).href.replace(/\/?([?#].*)?$/, "");
+const normalizeUrl = (url: string): string => new URL(url, document.baseURI).href.replace(/\/?([?#].*)?$/, "");
 const listOf = (method: string, path: string): string => (method === "POST" ? path : path.replace(/\/[^/]*$/, ""));
 const lastSegment = (path: string): string => decodeURIComponent(/([^/?]*)\/?(\?|$)/.exec(path)?.[1] ?? "");
 

@@ -2,7 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 import { useSyncExternalStore } from "react";
 import { headers, rest } from "./api";
 import { client } from "./client";
-import { type Id, PLACEHOLDER, type UnsentWrite, type Write } from "./rest";
+import { type Id, PLACEHOLDER_HEADER, type UnsentWrite, type Write } from "./rest";
 
 export type Fields = { title?: string; done?: boolean };
 export type Task = Fields & { id: Id; etag: string };
@@ -49,7 +49,7 @@ export async function save({ task, fields, corrects }: Change): Promise<void> {
   const headers: Record<string, string> = { "Content-Type": "application/json", "local-label": label };
   if (task) headers["If-Match"] = task.etag;
   // With the id of the refused create, the writes that needed it can be retried.
-  else if (corrects) headers[PLACEHOLDER] = String(corrects.id);
+  else if (corrects) headers[PLACEHOLDER_HEADER] = String(corrects.id);
   const init = { headers, body: JSON.stringify(fields) };
   if (task) await request(`/api/tasks/${task.id}`, { ...init, method: fields ? "PATCH" : "DELETE" });
   else await request("/api/tasks", { ...init, method: "POST" });
