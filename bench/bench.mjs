@@ -30,11 +30,15 @@ const here = (ratio) => ratio?.[BROWSER] ?? ratio ?? null;
  */
 export const LINES = ALL.map((line) => ({ ...line, goal: here(line.goal), floor: here(line.floor), isDefault: !ON_REQUEST.includes(line) }));
 
+/** For run.mjs. Lines that share a setup have the same `setup`. @returns {{ id: string, isDefault: boolean, setup?: string }[]} */
+export const listLines = () => LINES.map(({ id, isDefault, shared }) => ({ id, isDefault, setup: shared && LINES.find((line) => line.shared === shared).id }));
+
 /**
  * `largest`: how much the databases of the lines about growth and keys hold.
  * Consecutive lines with the same `shared` use one setup, which is released after the last. `next`: the line that the caller's next call begins with.
+ * Without `retry`, the second run is left to the caller.
  */
-export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, lines, next, tell = () => {} } = {}) {
+export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, lines, next, retry = true, tell = () => {} } = {}) {
   await init();
   const results = [];
   const chosen = LINES.filter((each) => lines.includes(each.id));
@@ -54,7 +58,7 @@ export async function runBench({ quick = false, largest = quick ? 20_000 : 100_0
     let first = null;
     // A line without a floor is there to be read.
     const isBelow = () => floor !== null && measured.ratio < floor;
-    if (isBelow()) {
+    if (retry && isBelow()) {
       first = measured.ratio;
       measured = await attempt(true);
     }

@@ -1,4 +1,4 @@
-/** The bench by hand: a table, a button. bench/run.mjs calls the same `bench` from outside. */
+/** The bench by hand: a table, a button. */
 import { LINES, runBench } from "./bench.mjs";
 
 const status = document.querySelector("#status");
@@ -74,5 +74,3 @@ form.addEventListener("submit", async (event) => {
     button.disabled = false;
   }
 });
-
-globalThis.bench = { run: (options) => runBench({ ...options, tell }), lines: LINES.map(({ id, isDefault }) => ({ id, isDefault })) };

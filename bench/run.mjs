@@ -3,16 +3,22 @@
  *   node bench/run.mjs [--browser chromium|firefox]… [--quick] [--largest N] [--line ID]… [--json FILE]     exit 1 when a line is below its floor
  *   node bench/run.mjs --serve [--port N]                                                     serves the page, to be used by hand
  */
+import { execFileSync } from "node:child_process";
 import { access, writeFile } from "node:fs/promises";
+import { constants } from "node:os";
+import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { launch, openPage } from "../tests/js/support/browsers.mjs";
+import { requireProgram } from "../tests/js/support/programs.mjs";
 import { serve } from "../tests/js/support/server.mjs";
+import { handleRemote, openRemote } from "./remote.mjs";
 import { handleBench } from "./server.mjs";
 
 const USAGE = "usage: node bench/run.mjs [--browser chromium|firefox]… [--quick] [--largest N] [--line ID]… [--json FILE] | --serve [--port N]";
 /** For one line. Making a million conversations takes the longest. */
 const LIMIT = 7_200_000;
+/** The milliseconds for which each browser is still busy starting after it has loaded the page. */
+const SETTLING = { chromium: 2_000, firefox: 4_000 };
 
 function options() {
   try {
@@ -40,14 +46,22 @@ function print({ id, goal, floor, limit, ratio, lowest, highest, oursMs, bareMs,
 }
 
 async function bench(name, server, { quick, line, largest }) {
-  // Reporting requests to the driver would cost more than making them.
-  const browser = await launch(name, { protocolTimeout: LIMIT, networkEnabled: false });
+  if (!Object.hasOwn(SETTLING, name)) throw new Error(`unknown browser ${name}: one of ${Object.keys(SETTLING).join(", ")}`);
+  const version = execFileSync(requireProgram(name), ["--version"], { encoding: "utf8", stdio: "pipe" }).trim();
+  /** @type {import("./remote.mjs").Remote | undefined} */
+  let remote;
+  // In a profile that has seen many databases, Chromium slows Dexie down.
+  const restart = async () => {
+    remote?.close();
+    remote = undefined;
+    remote = await openRemote(name, new URL("bench/bench.mjs", server.url));
+    const lines = await remote.call("listLines");
+    await pause(SETTLING[name]);
+    return lines;
+  };
   try {
-    const version = await browser.version();
-    // The browser logs each request that fails while fetch-link.mjs has cut the link.
-    const page = await openPage(browser, new URL("bench.html", server.url).href, { allow: [/^console: Failed to load resource: net::.*\/bench-link\//] });
-    await page.waitForFunction("Boolean(globalThis.bench)");
-    const lines = await page.evaluate("bench.lines");
+    const lines = await restart();
+    const setupOf = (id) => lines.find((each) => each.id === id).setup;
     const known = lines.map(({ id }) => id);
     const unknown = (line ?? []).filter((id) => !known.includes(id));
     if (unknown.length > 0) throw new Error(`no line is called ${unknown.join(", ")}: ${known.join(", ")}`);
@@ -57,18 +71,26 @@ async function bench(name, server, { quick, line, largest }) {
     const ids = line ?? lines.filter(({ isDefault }) => isDefault).map(({ id }) => id);
     for (const [index, id] of ids.entries()) {
       const begun = Date.now();
-      const settings = { quick, lines: [id], next: ids[index + 1], ...(largest && { largest: Number(largest) }) };
-      const [measured] = await page.evaluate((given) => globalThis.bench.run(given), settings);
+      const settings = { quick, lines: [id], next: ids[index + 1], retry: false, ...(largest && { largest: Number(largest) }) };
+      const measure = () => remote.call("runBench", settings, LIMIT).then(([measured]) => measured, (error) => { throw new Error(`${id}: ${error.message}`); });
+      if (index > 0 && (!setupOf(id) || setupOf(id) !== setupOf(ids[index - 1]))) await restart();
+      let measured = await measure();
+      if (!measured.reached) {
+        await restart();
+        measured = { ...(await measure()), first: measured.ratio };
+      }
       const result = { ...measured, seconds: (Date.now() - begun) / 1_000 };
       print(result);
       results.push(result);
     }
-    await page.close();
     return { browser: name, version, results };
   } finally {
-    await browser.close();
+    remote?.close();
   }
 }
+
+// A signal would skip the exit listeners, which remove the browser and its profile.
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(128 + constants.signals[signal]));
 
 const settings = options();
 try {
@@ -77,7 +99,7 @@ try {
   console.error("pkg/dist/index.js is missing: run `make build` first");
   process.exit(2);
 }
-const server = await serve({ port: Number(settings.port), handle: handleBench });
+const server = await serve({ port: Number(settings.port), handle: (request, response) => handleRemote(request, response) || handleBench(request, response) });
 if (settings.serve) {
   console.log(new URL("bench.html", server.url).href);
 } else {
@@ -85,7 +107,7 @@ if (settings.serve) {
   try {
     for (const name of new Set(settings.browser)) all.push(await bench(name, server, settings));
   } catch (error) {
-    console.error(error.stack);
+    console.error(error.message);
     process.exitCode = 1;
   } finally {
     await server.close();
@@ -94,5 +116,6 @@ if (settings.serve) {
   if (settings.json) await writeFile(settings.json, `${JSON.stringify({ quick: settings.quick, browsers: all }, null, 2)}\n`);
   const below = all.flatMap(({ browser, results }) => results.filter((result) => !result.reached).map((result) => `${browser}: ${result.title}, against ${result.against}: ${number(result.ratio, 2)}x, floor ${result.floor}x`));
   console.log(below.length === 0 ? "\nno line is below its floor" : `\nbelow the floor:\n${below.join("\n")}`);
-  process.exitCode = below.length === 0 ? 0 : 1;
+  // Node 20 can spin for ever while it frees its handles. An explicit exit skips that.
+  process.stdout.write("", () => process.exit(below.length === 0 ? 0 : 1));
 }
