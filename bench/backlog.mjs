@@ -1,6 +1,6 @@
 /** A day's backlog, a key per message, against a hand-written Dexie outbox: listing it, watching it, relaying it and cancelling it. */
-import { deleteBroker, openBroker, watch } from "pocket-broker";
 import { longestPause, pauseLine } from "./blocking.mjs";
+import { perBuild } from "./builds.mjs";
 import { fill, ownKey } from "./handlers.mjs";
 import { withDurability } from "./libraries.mjs";
 import { body } from "./lines.mjs";
@@ -19,7 +19,7 @@ const unique = () => `bench-${crypto.randomUUID()}`;
 
 /** Each kind of outbox: `open(size)` gives one with so many messages, and `close` deletes it. */
 const OUTBOXES = {
-  [OURS]: {
+  ...perBuild(({ openBroker, deleteBroker }) => ({
     async open(size) {
       const broker = await openBroker(unique(), { definitions: { queues: { rows: {} } } });
       await fill(broker, size, ownKey);
@@ -27,7 +27,7 @@ const OUTBOXES = {
     },
     count: (broker) => broker.count("rows"),
     close: (broker) => deleteBroker(broker.name),
-  },
+  })),
   Dexie: {
     async open(size) {
       const db = new Dexie(unique());
@@ -99,26 +99,26 @@ function fresh(kind, [from, to], work) {
 }
 
 const LISTS = {
-  [OURS]: async (broker) => (await broker.pending("rows").toArray()).length,
+  ...perBuild(() => async (broker) => (await broker.pending("rows").toArray()).length),
   Dexie: async (db) => (await db.rows.toArray()).length,
   [PROBE]: (probe) => probe.list(),
 };
 
 const LIVE_LISTS = {
-  [OURS]: (broker) => ({
+  ...perBuild(({ watch }) => (broker) => ({
     ...follow(watch(broker, (views) => views.pending("rows").toArray())),
     add: (n) => broker.enqueue("rows", body(n), ownKey(n)),
-  }),
+  })),
   Dexie: (db) => ({ ...follow(liveQuery(() => db.rows.toArray())), add: (n) => db.rows.add(body(n)) }),
   [PROBE]: (probe) => ({ add: () => probe.addKeys(1), shows: () => probe.readLast() }),
 };
 
 const RELAYS = {
-  async [OURS](broker, staging) {
+  ...perBuild(() => async (broker, staging) => {
     const running = broker.relay(staging.source);
     await running.idle();
     await running.stop();
-  },
+  }),
   async Dexie(db, staging) {
     const source = await new Dexie(staging.source.database).open();
     await db.rows.bulkAdd(await source.table("outbox").toArray());
@@ -129,7 +129,7 @@ const RELAYS = {
 };
 
 const CANCELS = {
-  [OURS]: (broker) => broker.cancel("rows", {}),
+  ...perBuild(() => (broker) => broker.cancel("rows", {})),
   Dexie: async (db) => db.rows.bulkDelete(await db.rows.toCollection().primaryKeys()),
   [PROBE]: (probe) => probe.cancel(),
 };

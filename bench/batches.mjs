@@ -1,7 +1,8 @@
 /** A backlog that goes to a bulk endpoint, against the loop that an application would write with Dexie instead. */
 import { fill, ownKey } from "./handlers.mjs";
+import { perBuild, withBrokers } from "./builds.mjs";
 import { withDurability } from "./libraries.mjs";
-import { body, withBroker } from "./lines.mjs";
+import { body } from "./lines.mjs";
 import { check, OURS, PROBE, race } from "./measure.mjs";
 import { Dexie } from "./peers/dexie.js";
 import { withProbe } from "./probe.mjs";
@@ -30,9 +31,9 @@ async function dexieLoop(table) {
 const runWith = (maxReaders) => (_, tell) =>
   withDurability("strict", () =>
     withProbe((probe) =>
-      withBroker(
-        async (broker) => {
-          const db = new Dexie(`${broker.name}-dexie`);
+      withBrokers(
+        async (brokers) => {
+          const db = new Dexie(`${brokers[OURS].name}-dexie`);
           db.version(1).stores({ rows: "++id" });
           const send = (messages) => post(messages.map(({ messageId, body: item }) => ({ id: messageId, ...item })));
           const sides = {
@@ -41,11 +42,11 @@ const runWith = (maxReaders) => (_, tell) =>
               work: () => dexieLoop(db.rows),
               after: async () => check(await db.rows.count(), 0, "rows left"),
             },
-            [OURS]: {
-              before: () => fill(broker, KEYS, ownKey),
-              work: () => broker.drain("rows", send, { acrossKeys: true, top: TOP, maxReaders }),
-              after: async () => check(await broker.count("rows"), 0, "messages left"),
-            },
+            ...perBuild((_, name) => ({
+              before: () => fill(brokers[name], KEYS, ownKey),
+              work: () => brokers[name].drain("rows", send, { acrossKeys: true, top: TOP, maxReaders }),
+              after: async () => check(await brokers[name].count("rows"), 0, "messages left"),
+            })),
             ...(maxReaders === 1 && {
               [PROBE]: {
                 before: () => probe.fill(KEYS),

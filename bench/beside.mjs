@@ -1,7 +1,8 @@
 /** Work on single messages beside a backlog of 20 000, against the same beside 2 000. */
+import { BUILDS } from "./builds.mjs";
 import { withBroker } from "./lines.mjs";
 import { fill, NOTHING, ownKey, REQUESTS } from "./handlers.mjs";
-import { check, interleave } from "./measure.mjs";
+import { check, interleave, OURS } from "./measure.mjs";
 
 const SIZES = { bare: 2_000, ours: 20_000 };
 const OPERATIONS = 100;
@@ -9,12 +10,13 @@ const definitions = { queues: { rows: {} } };
 
 /** Handles about `OPERATIONS` messages. The readers that are running then still finish. */
 async function handleSome(broker, { job, readers }) {
+  const handler = job.handlerOf(BUILDS[OURS]);
   let left = OPERATIONS;
   const { promise, resolve } = Promise.withResolvers();
   const activation = broker.activate(
     "rows",
     async (...given) => {
-      await job.handler(...given);
+      await handler(...given);
       left -= 1;
       if (left === 0) resolve(activation.stop());
     },

@@ -1,8 +1,7 @@
 /** Lines of `pocket-broker/fetch` against Workbox Background Sync: sending a backlog, and queuing a write behind one. */
-import { deleteBroker } from "pocket-broker";
-import { createOfflineFetch, isQueued } from "../pkg/dist/fetch.js";
+import { perBuild } from "./builds.mjs";
 import { body } from "./lines.mjs";
-import { check, OURS, race } from "./measure.mjs";
+import { check, race } from "./measure.mjs";
 import { Queue } from "./peers/workbox.js";
 
 /** @typedef {import("./fetch.mjs").Settings} Settings */
@@ -46,8 +45,8 @@ async function until(what, isDone) {
   }
 }
 
-/** It is closed between turns, so that none of its work slows Workbox down. @param {Work} work @returns {Backlog} */
-function ours({ size, wait, keyEach }) {
+/** It is closed between turns, so that none of its work slows Workbox down. @param {import("./builds.mjs").Build} build @param {Work} work @returns {Backlog} */
+function ours({ createOfflineFetch, deleteBroker, isQueued }, { size, wait, keyEach }) {
   const name = `bench-${crypto.randomUUID()}`;
   /** @type {ReturnType<typeof createOfflineFetch>} */
   let offline;
@@ -137,15 +136,15 @@ function workbox({ size, wait }) {
  */
 function againstWorkbox(work, operations, side) {
   return async ({ rounds, quick }, tell) => {
-    const [our, their] = [ours(work), workbox(work)];
-    const sides = { [OURS]: side(our), Workbox: side(their) };
+    const [our, their] = [perBuild((build) => ours(build, work)), workbox(work)];
+    const sides = { ...perBuild((_, name) => side(our[name])), Workbox: side(their) };
     const length = quick ? { rounds: 3, warmUp: 1 } : { rounds };
     try {
       await takeArrivals();
       return await race({ ...length, operations, sides, rivals: ["Workbox"], apart: true }, tell);
     } finally {
       await their.remove();
-      await our.remove();
+      for (const backlog of Object.values(our)) await backlog.remove();
     }
   };
 }

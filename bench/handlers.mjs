@@ -1,8 +1,8 @@
 /** What an application runs all day: one message per handler call, against the loop that it would write with Dexie instead. */
 import { deleteBroker, openBroker } from "pocket-broker";
-import { replay } from "pocket-broker/http";
+import { perBuild, withBrokers } from "./builds.mjs";
 import { withDurability } from "./libraries.mjs";
-import { body, withBroker } from "./lines.mjs";
+import { body } from "./lines.mjs";
 import { askWorker, check, once, OURS, PROBE, race } from "./measure.mjs";
 import { Dexie } from "./peers/dexie.js";
 import { withProbe } from "./probe.mjs";
@@ -47,7 +47,7 @@ function draining(broker, operations, [handler, maxReaders], fill) {
   };
 }
 
-export const NOTHING = { bodyOf: body, byHand: () => {}, handler: () => {} };
+export const NOTHING = { bodyOf: body, byHand: () => {}, handlerOf: () => () => {} };
 /** Stored requests for a server that takes 20 ms. */
 export const REQUESTS = {
   bodyOf: (n) => ({
@@ -58,7 +58,7 @@ export const REQUESTS = {
   }),
   byHand: async ({ url, method, headers, body: sent }) =>
     check((await fetch(url, { method, headers, body: sent })).status, 200, "the status of an answer"),
-  handler: replay(),
+  handlerOf: ({ replay }) => replay(),
 };
 
 /** Each reader handles a message and commits. `step(probe)` makes the requests of that commit. */
@@ -81,9 +81,9 @@ function line({ readers, options, operations, isSingly = false, job = NOTHING, s
   const run = ({ rounds }, tell) =>
     withDurability("strict", () =>
       withProbe((probe) =>
-        withBroker(
-          async (broker) => {
-            const db = new Dexie(`${broker.name}-dexie`);
+        withBrokers(
+          async (brokers) => {
+            const db = new Dexie(`${brokers[OURS].name}-dexie`);
             db.version(1).stores({ rows: "++id" });
             const numbers = Array.from({ length: operations }, (_, n) => n);
             const sides = {
@@ -92,8 +92,10 @@ function line({ readers, options, operations, isSingly = false, job = NOTHING, s
                 work: () => dexieLoop(db.rows, readers, job.byHand),
                 after: async () => check(await db.rows.count(), 0, "rows left"),
               },
-              [OURS]: draining(broker, operations, [job.handler, readers], () =>
-                fill(broker, operations, options, { isSingly, bodyOf: job.bodyOf }),
+              ...perBuild((build, name) =>
+                draining(brokers[name], operations, [job.handlerOf(build), readers], () =>
+                  fill(brokers[name], operations, options, { isSingly, bodyOf: job.bodyOf }),
+                ),
               ),
               ...(step && { [PROBE]: probing(probe, step, { readers, operations, job }) }),
             };

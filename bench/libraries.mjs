@@ -2,9 +2,8 @@
  * The same queue on each library, the fastest way that its API allows. Each gives `add(value)`, `addMany(values)`, `take(count)` (the oldest
  * values, deleted when it resolves), `count()` and `close()`. Values are numbered by `n`, from 0 on without gaps.
  */
-import { openBroker } from "pocket-broker";
 import { Bare } from "./bare.mjs";
-import { OURS } from "./measure.mjs";
+import { perBuild } from "./builds.mjs";
 import { Dexie } from "./peers/dexie.js";
 import { openDB } from "./peers/idb.js";
 import { localForage } from "./peers/localforage.js";
@@ -28,7 +27,7 @@ const singly = ({ add, shift, ...rest }) => ({
 });
 
 export const LIBRARIES = {
-  async [OURS](name) {
+  ...perBuild(({ openBroker }) => async (name) => {
     const broker = await openBroker(name, { definitions: { queues: { rows: {} } } });
     return {
       add: (value) => broker.enqueue("rows", value),
@@ -37,7 +36,7 @@ export const LIBRARIES = {
       count: () => broker.count("rows"),
       close: () => broker.close(),
     };
-  },
+  }),
 
   async [BARE](name) {
     const bare = await Bare.open(name);

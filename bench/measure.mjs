@@ -4,6 +4,8 @@
  */
 export const WARM_UP = 2;
 export const OURS = "pocket-broker";
+/** The side of another build of the package: see builds.mjs. */
+export const OTHER = "other build";
 /** The side that shows the limit of the storage layout: see probe.mjs. */
 export const PROBE = "probe";
 /** The milliseconds that every browser's clock can tell apart. */
@@ -21,6 +23,14 @@ export async function timed(work) {
   return performance.now() - begun;
 }
 
+/** The sides rotate. Two builds run next to each other and swap places, so that both follow the same work. @param {string[]} names @param {number} round @returns {string[]} */
+function orderOf(names, round) {
+  const rest = names.filter((name) => name !== OTHER);
+  const order = rest.map((_, index) => rest[(index + round) % rest.length]);
+  if (names.includes(OTHER)) order.splice(order.indexOf(OURS) + (round % 4 < 2 ? 1 : 0), 0, OTHER);
+  return order;
+}
+
 /**
  * One line of the table. Each of `sides`, by name, is { before?(round), work(round), after?(round) }: only `work` is timed, and `after`
  * throws when the work was not done. `operations` is how many one round holds. The ratio is that of `ours` to the fastest of `rivals`.
@@ -31,7 +41,7 @@ export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours =
   const names = Object.keys(sides);
   const times = Object.fromEntries(names.map((name) => [name, []]));
   for (let round = 0; round < rounds + warmUp; round += 1) {
-    const order = names.map((_, index) => names[(index + round) % names.length]);
+    const order = orderOf(names, round);
     for (const group of apart ? order.map((name) => [name]) : [order]) {
       for (const name of group) await sides[name].before?.(round);
       for (const name of group) {
@@ -51,7 +61,9 @@ export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours =
   const ratiosOf = (name) => times[rival].map((ms, round) => ms / times[name][round]);
   const ratios = ratiosOf(ours);
   const limit = PROBE in sides ? median(ratiosOf(PROBE)) : undefined;
-  return { ratio: median(ratios), limit, lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ratios.length, bareMs: each[rival], oursMs: each[ours], each };
+  const gains = times[OTHER]?.map((ms, round) => ms / times[ours][round]);
+  const other = gains && { ratio: median(ratiosOf(OTHER)), ms: each[OTHER], gain: median(gains), lowestGain: Math.min(...gains), highestGain: Math.max(...gains) };
+  return { ratio: median(ratios), limit, other, lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ratios.length, bareMs: each[rival], oursMs: each[ours], each };
 }
 
 /** The same for two sides. */

@@ -1,4 +1,5 @@
 /** Lines against the libraries that somebody might pick instead: the same work, bodies and durability for all, in turns. */
+import { BUILDS } from "./builds.mjs";
 import { BARE, LIBRARIES, withDurability } from "./libraries.mjs";
 import { body } from "./lines.mjs";
 import { check, OURS, PROBE, race } from "./measure.mjs";
@@ -26,7 +27,7 @@ function line({ job: { fill, work }, operations, libraries = ALL, rivals, bytes 
   const run = async (rounds, tell, probe) => {
     const opened = [];
     try {
-      for (const library of libraries) {
+      for (const library of new Set([...Object.keys(BUILDS), ...libraries])) {
         const database = `bench-${crypto.randomUUID()}`;
         opened.push({ library, database, queue: await LIBRARIES[library](database) });
       }
