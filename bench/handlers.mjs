@@ -33,7 +33,7 @@ export async function fill(broker, count, options, { isSingly = false, bodyOf = 
   await Promise.all(calls);
 }
 
-function draining(broker, operations, [handler, maxReaders], fill) {
+export function draining(broker, operations, [handler, maxReaders], fill) {
   let handled;
   return {
     before: fill,
@@ -197,7 +197,7 @@ export const LINES = [
     readers: 8,
     options: ownKey,
     operations: 200,
-    goal: { chromium: 0.4, firefox: 0.9 },
+    goal: { chromium: 0.65, firefox: 0.9 },
     floor: { chromium: 0.32, firefox: 0.44 },
   }),
   line({
