@@ -28,8 +28,8 @@ export function handleRemote(request, response) {
   return true;
 }
 
-/** @param {"chromium" | "firefox"} browser @param {URL} module @param {number} silence @returns {Promise<Remote>} */
-async function start(browser, module, silence) {
+/** @param {"chromium" | "firefox"} browser @param {URL} module @returns {Promise<Remote>} */
+async function start(browser, module) {
   const path = `/bench-remote/${randomUUID()}`;
   const query = new URLSearchParams([...module.searchParams, ["path", path], ["module", module.pathname]]);
   const running = startUndriven(browser, new URL(`/bench/remote.html?${query}`, module).href);
@@ -43,7 +43,7 @@ async function start(browser, module, silence) {
     fail = (reason) => reject(new Error(`${browser} ${reason}`));
   });
   const nextAnswer = () => Promise.race([failure, new Promise((resolve) => (answered = resolve))]);
-  const watchdog = setTimeout(fail, silence, `has been silent for ${silence / 1_000} s: its page hangs or has crashed`);
+  const watchdog = setTimeout(fail, SILENCE, `has been silent for ${SILENCE / 1_000} s: its page hangs or has crashed`);
   running.ended.then((how) => fail(`has ended: ${how}`));
   listeners.set(path, ({ kind, value }, response) => {
     watchdog.refresh();
@@ -75,13 +75,12 @@ async function start(browser, module, silence) {
  * Starts a browser with a new profile. A call rejects if the page has an error, or if the browser dies or hangs.
  * @param {"chromium" | "firefox"} browser
  * @param {URL} module on a server with `handleRemote`. The page gets its query.
- * @param {number} [silence]
  * @returns {Promise<Remote>}
  */
-export async function openRemote(browser, module, silence = SILENCE) {
+export async function openRemote(browser, module) {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await start(browser, module, silence);
+      return await start(browser, module);
     } catch (error) {
       // On a busy machine a browser now and then hangs while it starts.
       if (attempt === STARTS) throw error;

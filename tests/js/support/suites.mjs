@@ -42,6 +42,7 @@ const NOT_IN_WEBKIT = [
 const IN_CHROMIUM_ALONE = [
   "accessibility",
   "bench-page",
+  "bench-remote",
   "comparison",
   "fetch-sync",
   "live-list-requests",
@@ -183,6 +184,7 @@ export const SLOW = [
   "service-worker",
   // These measure real time.
   "bench-page",
+  "bench-remote",
   "throttling",
   // The demo pages, of which `make demo` checks the first two, and other libraries.
   "accessibility",
