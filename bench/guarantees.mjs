@@ -155,15 +155,16 @@ let now = 1_800_000_000_000;
 /** @type {Job} */
 const deliverDelayed = {
   operations: DUE,
-  stores: { delayed: "++id, at", rows: "++id" },
+  // With time in the primary key, one request deletes all due rows. A secondary index would need one for each.
+  stores: { delayed: "[at+value.n]", rows: "++id" },
   dexie: (db) => ({
     before: () => db.delayed.bulkAdd(bodies(DUE).map((value) => ({ value, at: now + 1 + value.n }))),
     work() {
       now += DUE;
       return db.transaction("rw", db.delayed, db.rows, async () => {
-        const due = await db.delayed.where("at").belowOrEqual(now).toArray();
-        db.rows.bulkAdd(due.map(({ value }) => value));
-        db.delayed.bulkDelete(due.map(({ id }) => id));
+        const due = db.delayed.where(":id").below([now + 1]);
+        db.rows.bulkAdd((await due.toArray()).map(({ value }) => value));
+        await due.delete();
       });
     },
     async after(round) {
@@ -209,7 +210,7 @@ export const LINES = [
   {
     id: "deliver-delayed",
     title: "deliver 1 000 delayed messages, each with a due time of its own",
-    against: "a Dexie transaction that moves them from a table indexed by time",
+    against: "a Dexie transaction that moves them from a table keyed by time",
     run: againstDexie(deliverDelayed),
   },
   {
