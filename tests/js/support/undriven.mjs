@@ -8,7 +8,7 @@ import { requireProgram } from "./programs.mjs";
 
 /** @typedef {{ ended: Promise<string>, close: () => void }} Undriven `ended` gives the exit status and the last output */
 
-const KEPT_OUTPUT = 4_000;
+const KEPT_OUTPUT = 1_000;
 
 const FIREFOX_PREFS = {
   // Pop-ups open, and no tab is slowed down or stopped.
