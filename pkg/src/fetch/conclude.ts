@@ -2,12 +2,19 @@
 import { type Content, text } from "../http/answer.js";
 import { hintAtForms } from "../http/form-hint.js";
 import { hasCapacitorHttp } from "../http/capacitor.js";
-import { blocked, conclude as concludeAnswer, hasServerFailed, lastUnanswered, type Sent } from "../http/conclusion.js";
+import {
+  blocked,
+  failOrPostpone,
+  hasServerFailed,
+  lastUnanswered,
+  type Postponed,
+  type Sent,
+} from "../http/conclusion.js";
 import { keyForRetry } from "../http/key.js";
 import { MAX_BODY_BYTES } from "../http/result.js";
 import { fromStoredResponse, toStoredResponse } from "../http/stored-answer.js";
 import { askedBy, decide, decideForeign, peek } from "../http/verdict.js";
-import type { Fail, Retry } from "../util/attempts.js";
+import type { Fail } from "../util/attempts.js";
 import { within } from "../util/waiting.js";
 import type { Attempted } from "./attempt.js";
 import { GRACE, timeLeft } from "./leases.js";
@@ -67,7 +74,7 @@ export async function conclude(
   const content = decision.verdict !== "retry" || isCounted ? await read() : undefined;
   const stored = toStoredResponse(response, content?.bytes, asked);
   if (decision.verdict !== "done") {
-    const result = await concludeAnswer(sent, fromStoredResponse(stored), asked, decision, false);
+    const result = await failOrPostpone(sent, fromStoredResponse(stored), asked, decision, false);
     return result.kind === "fail"
       ? failed(record, { ...changes, answer: stored }, result)
       : postponed(sent, changes, result);
@@ -88,7 +95,7 @@ function sentOf({ maxServerFailures }: Settings, record: RequestRecord): Sent {
   };
 }
 
-function postponed({ past, maxServerFailures }: Sent, changes: Changes, result: Retry): Changes {
+function postponed({ past, maxServerFailures }: Sent, changes: Changes, result: Postponed): Changes {
   const { reason, why, refusedSince, isServerFailure } = result;
   return {
     ...changes,

@@ -19,15 +19,18 @@ export interface Sent extends Policy {
   readonly context: Pick<AttemptContext, "now">;
 }
 
+/** A retry, without what only the engine's scheduling reads. */
+export type Postponed = Omit<Retry, "after" | "isFirm" | "health">;
+
 /** Reads the response's body only for a failure. */
-export async function conclude(
+export async function failOrPostpone(
   sent: Sent,
   arrived: Arrived,
   asked: Asked,
   decision: Exclude<Decision, { verdict: "done" }>,
   wasOffline: boolean,
-): Promise<Retry | Fail> {
-  const { status, headers } = arrived.response;
+): Promise<Postponed | Fail> {
+  const { status } = arrived.response;
   const effect = decision.isUnapplied ? "refused" : effectOf(arrived, asked, decision.verdict === "retry");
   const fail = async (
     health: Evidence["health"],
@@ -59,20 +62,31 @@ export async function conclude(
   const isServerFailure = hasServerFailed(arrived.response, wasOffline);
   const note = isServerFailure ? givingUp(sent) : undefined;
   if (note !== undefined) return fail("down", { ...decision, verdict: "fail", note });
-  const after = retryAfter(headers);
   const now = sent.context.now();
   return {
     kind: "retry",
     reason: sentences(decision.reason, decision.isUnapplied ? undefined : redirectNote(arrived, asked)),
     why: { kind: decision.kind ?? "answered", ...statusOf(arrived.response) },
-    after,
     effect,
     isServerFailure,
+    // A refusal that began in the future begins now: the clock was set back.
+    refusedSince: decision.isRefusal ? Math.min(sent.past.refusedSince ?? now, now) : undefined,
+  };
+}
+
+/** The same for the engine, which also needs a retry's wait and the health of its destination. */
+export async function conclude(...given: Parameters<typeof failOrPostpone>): Promise<Retry | Fail> {
+  const result = await failOrPostpone(...given);
+  if (result.kind === "fail") return result;
+  const [, arrived] = given;
+  const { status, headers } = arrived.response;
+  const after = retryAfter(headers);
+  return {
+    ...result,
+    after,
     // These answers are about one request, and each has to be tried to reach the end of its hour.
     health: pauseOf(arrived) !== undefined || isForbidden(status) || status === 409 || status === 423 ? "up" : "down",
     isFirm: after !== undefined,
-    // A refusal that began in the future begins now: the clock was set back.
-    refusedSince: decision.isRefusal ? Math.min(sent.past.refusedSince ?? now, now) : undefined,
   };
 }
 
