@@ -1,7 +1,7 @@
 // Which calls may be queued.
 import { canCheckIntegrity } from "../http/integrity.js";
 import { isServiceWorker } from "../http/own-attempts.js";
-import { isCrossOrigin } from "../http/target.js";
+import { isCrossOrigin, withoutHash } from "../http/target.js";
 import type { OfflineFetchOptions } from "../types/fetch.js";
 import { invalid, safely } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
@@ -14,9 +14,8 @@ const PATTERN = /\*|^[^?]*(\/:[a-z]|\/\[[a-z.]+\]|[{<^|]|\\[dw/.]|\.\+|\$$|[,\s]
 /** A URL without its scheme, such as "api.example.com/notes". */
 const HOST = /^[\w-]+(\.[\w-]+|:\d+)+(\/|$)/;
 
-const withoutHash = (url: string): string => url.replace(/#.*/s, "");
 const withoutQuery = (url: string): string => url.replace(/[?#].*/s, "");
-const page = (): string => withoutHash(globalThis.location?.href ?? "");
+export const page = (): string => withoutHash(globalThis.location?.href ?? "");
 const decoded = (url: string): string => safely(() => decodeURIComponent(url)) ?? url;
 
 const resolved = (url: unknown, base: string = globalThis.document?.baseURI ?? page()): string | undefined =>

@@ -3,7 +3,7 @@
 import { safely } from "../util/errors.js";
 import { KEY_HEADER } from "./key.js";
 import type { RequestSettings } from "./settings.js";
-import { type Call, targetOf } from "./target.js";
+import { type Call, targetOf, withoutHash } from "./target.js";
 
 /** Marks the `init` of an attempt. It is also the global of `Running`, because the senders are bundled apart. */
 const OWN = /* @__PURE__ */ Symbol.for("pocket-broker.own-attempt");
@@ -73,7 +73,7 @@ const keyOf = ({ init }: Call): string | null => new Headers(init.headers).get(K
 
 function prefixOf(call: Call): string {
   const { method, url } = targetOf(call);
-  return `pocket-broker-attempt:${keyOf(call) ?? `${method} ${url.split("#")[0]}`} `;
+  return `pocket-broker-attempt:${keyOf(call) ?? `${method} ${withoutHash(url)}`} `;
 }
 
 /** A request is known by its idempotency key, or else by its method, URL and body. */

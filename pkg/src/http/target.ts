@@ -18,6 +18,8 @@ export function targetOf({ input, init }: Call): Pick<Request, "url" | "method" 
   return { url, method: (init.method ?? method).toUpperCase(), redirect: init.redirect ?? redirect };
 }
 
+export const withoutHash = (url: string): string => url.replace(/#.*/s, "");
+
 export const isCrossOrigin = (url: string): boolean => new URL(url).origin !== globalThis.location?.origin;
 
 export function originOf(call: Call): string {

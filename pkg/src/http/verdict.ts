@@ -7,7 +7,7 @@ import { isForbidden, named, readUpTo, text, type Arrived, type Content } from "
 import { canCheckIntegrity, hasIntegrity } from "./integrity.js";
 import { KEY_HEADER } from "./key.js";
 import { isQueued } from "./queued.js";
-import { type Call, targetOf } from "./target.js";
+import { type Call, targetOf, withoutHash } from "./target.js";
 
 /** A 403 or 419, or a 409 or 423 that may come from an attempt that is still running, is retried for so many milliseconds. */
 const PATIENCE = 3_600_000;
@@ -95,7 +95,7 @@ export async function judgeDirect(
 ): Promise<{ isFinal: boolean; mayBeApplied: boolean; rejection: string | undefined }> {
   const { status, redirected, url } = response;
   // The caller must not wait for the body that `redirectsOf` reads, so any other URL from a replacement for `fetch` counts.
-  const isElsewhere = redirected || (!isFromBrowser(response) && !!url && url !== targetOf(call).url.split("#")[0]);
+  const isElsewhere = redirected || (!isFromBrowser(response) && !!url && url !== withoutHash(targetOf(call).url));
   const isRunning = mayBeRunning(status, await isKeyInUse(response));
   // After a redirect, the status may be that of the next page, and the write is already answered.
   const isUnavailable = UNAVAILABLE.includes(status) && !redirected;
