@@ -4,8 +4,8 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
-import { minify } from "terser";
 import { thirdPartyLicenses } from "./licenses.mjs";
+import { shrink } from "./shrink.mjs";
 
 /** The oldest browsers of docs/browsers.md. tests/js/docs/old-browsers.test.mjs compares the two. */
 const TARGET = ["chrome100", "firefox97", "safari15.4"];
@@ -99,6 +99,8 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   inject: ["src/util/timers.ts"],
   format: "esm",
   target: TARGET,
+  // All of `TARGET` has `\p{…}`. esbuild would write `new RegExp` for it, which stays in a bundle even if it is unused.
+  supported: { "regexp-unicode-property-escapes": true },
   minify: true,
   legalComments: "none",
   logLevel: "warning",
@@ -107,11 +109,9 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   plugins: [trapGuard, optionalWellFormed, ...options.plugins ?? []],
 })));
 
-// Every page downloads these files, and terser takes another 3 % off their gzip. `reduce_funcs` would create functions in hot loops.
+// Every page downloads these files.
 for (const file of ["dist/shared.js", "dist/outbox.js", "dist/fetch-core.js", "dist/forms.js", "dist/unsent.js"]) {
-  const compress = { passes: 3, inline: 1, hoist_funs: true, unsafe_arrows: true, lhs_constants: false, reduce_funcs: file !== "dist/shared.js" };
-  const { code } = await minify(readFileSync(file, "utf8"), { module: true, ecma: 2022, compress });
-  writeFileSync(file, code);
+  writeFileSync(file, await shrink(readFileSync(file, "utf8")));
 }
 
 // No export condition is Vite's alone, but only Vite reads the field `jsnext` of a folder's package.json.
