@@ -79,7 +79,7 @@ $(MANIFEST): always
 
 # The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
 # Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
-$(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs | $(MANIFEST)
+$(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
 	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
