@@ -153,7 +153,7 @@ impl Connection {
         let is_shared = settings.storage != Storage::Memory;
         let database = name.to_owned();
         let wake = Rc::new(RefCell::new(if is_shared { Some(open_channel(name)) } else { None }));
-        let notified = Rc::clone(&wake);
+        let (notified, clock) = (Rc::clone(&wake), Rc::clone(&given.clock));
         let host = Host {
             name: name.into(),
             store,
@@ -172,9 +172,11 @@ impl Connection {
             spawn: Rc::new(spawn_local),
             wake: Rc::new(move |notification| {
                 match &*notified.borrow() {
-                    Some(wake) => wake.notify(notification),
+                    Some(wake) => wake.notify(notification, clock.now()),
                     // A commit finished during suspension. Publish it on a temporary channel, so that none stays open.
-                    None if is_shared => Wake::new(&database, notification::to_js, drop).notify(notification),
+                    None if is_shared => {
+                        Wake::new(&database, notification::to_js, drop).notify(notification, clock.now())
+                    }
                     None => {}
                 }
             }),

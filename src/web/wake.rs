@@ -1,9 +1,9 @@
 //! Notifications between the contexts of an origin, over a BroadcastChannel.
 //!
 //! They only repeat what the database says, so a lost one merely delays the other contexts. Those that follow a post
-//! closely are merged, except for new due times, handoffs, released groups and election messages, which go at once.
+//! closely are merged, except for earlier due times, handoffs, released groups and election messages, which go at once.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
@@ -11,6 +11,7 @@ use gloo_timers::callback::Timeout;
 use wasm_bindgen::prelude::*;
 use web_sys::{BroadcastChannel, MessageEvent};
 
+use crate::base::Instant;
 use crate::base::browser::close;
 use crate::model::Notification;
 use crate::model::notification::STATES;
@@ -36,6 +37,8 @@ struct Outbox {
     waiting: RefCell<Notification>,
     /// The timer that started at the last post, and its length in milliseconds.
     pause: RefCell<Option<(Timeout, u32)>>,
+    /// The due time in the last post.
+    due: Cell<Option<Instant>>,
 }
 
 impl fmt::Debug for Wake {
@@ -55,13 +58,11 @@ impl Wake {
         if let Some(channel) = &channel {
             channel.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
         }
-        Self {
-            outbox: Rc::new(Outbox { channel, to_js, waiting: RefCell::default(), pause: RefCell::default() }),
-            _on_message: on_message,
-        }
+        let (waiting, pause, due) = Default::default();
+        Self { outbox: Rc::new(Outbox { channel, to_js, waiting, pause, due }), _on_message: on_message }
     }
 
-    pub(crate) fn notify(&self, notification: &Notification) {
+    pub(crate) fn notify(&self, notification: &Notification, now: Instant) {
         if notification.released || notification.role.is_some() {
             // Another context is waiting for this, and it can't be merged with a commit's notification.
             self.send(&(self.outbox.to_js)(notification));
@@ -71,7 +72,9 @@ impl Wake {
         let may_wait =
             self.outbox.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= merge_delay(notification));
         // This context may close at any moment, so the others must learn of scheduled work at once.
-        if notification.due.is_some()
+        // If they still wait for an earlier time, their poll at that time finds the work.
+        let is_covered = |at| self.outbox.due.get().is_some_and(|posted| now < posted && posted <= at);
+        if !notification.due.is_none_or(is_covered)
             || notification.hop
             || !may_wait
             || self.outbox.waiting.borrow().states.len() >= STATES
@@ -94,6 +97,7 @@ impl Wake {
 impl Outbox {
     fn post(self: &Rc<Self>) {
         let notification = self.waiting.take();
+        self.due.set(notification.due);
         let pause = if notification.is_empty() {
             None
         } else {
