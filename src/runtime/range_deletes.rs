@@ -4,23 +4,56 @@ use num_traits::ToPrimitive;
 
 use crate::base::Result;
 use crate::store::{Change, Key, Range, StoreName, Tx};
+use crate::work::pipeline;
 
 /// With fewer deletes in an object store, the read would cost more than it saves.
-const MANY: usize = 32;
+const MANY: usize = 6;
+
+/// The part of an object store that has all of its deletes.
+struct Span {
+    store: StoreName,
+    range: Range,
+    /// The most keys to read. If the deleted records are far apart, these are only the start of the range.
+    limit: usize,
+}
 
 /// Writes that have the same effect as `writes`.
 pub(super) async fn merge(tx: &Tx, mut writes: Vec<Change>) -> Result<Vec<Change>> {
-    if writes.len() < MANY {
+    if writes.iter().filter(|change| !matches!(change, Change::Put(..))).count() < MANY {
         return Ok(writes);
     }
-    for store in StoreName::ALL {
-        let Some((span, deletes)) = span(&writes, store) else { continue };
-        // If the deleted records are far apart, this reads only the start of their span.
-        let limit = 2 * deletes;
-        let stored = match tx.get_keys(store, &span, limit.to_u32()).await {
-            Err(error) if error.is_corrupt() => continue,
-            stored => stored?,
-        };
+    let spans: Vec<Span> = StoreName::ALL.into_iter().filter_map(|store| Span::of(&writes, store)).collect();
+    let stored = pipeline(spans.iter().map(|span| span.read_keys(tx))).await?;
+    for (span, stored) in spans.iter().zip(stored) {
+        if let Some(stored) = stored {
+            span.join_deletes(&mut writes, stored);
+        }
+    }
+    Ok(writes)
+}
+
+impl Span {
+    /// `None` if the deletes are few, or if their order matters because of a put.
+    fn of(writes: &[Change], store: StoreName) -> Option<Self> {
+        let ranges: Vec<Range> = writes.iter().filter_map(|change| change.deleted(store)).collect();
+        let ends: Vec<(&Key, &Key)> = ranges.iter().map(Range::ends).collect::<Option<_>>()?;
+        let (first, last) = (ends.iter().map(|(first, _)| *first).min()?, ends.iter().map(|(_, last)| *last).max()?);
+        let range = Range::between(first.clone(), last.clone());
+        let has_put =
+            |change: &Change| matches!(change, Change::Put(own, key, _) if *own == store && range.contains(key));
+        (ranges.len() >= MANY && !writes.iter().any(has_put)).then_some(Self { store, range, limit: 2 * ranges.len() })
+    }
+
+    /// `None` if a key is unreadable.
+    async fn read_keys(&self, tx: &Tx) -> Result<Option<Vec<Key>>> {
+        match tx.get_keys(self.store, &self.range, self.limit.to_u32()).await {
+            Err(error) if error.is_corrupt() => Ok(None),
+            keys => keys.map(Some),
+        }
+    }
+
+    fn join_deletes(&self, writes: &mut Vec<Change>, stored: Vec<Key>) {
+        let Self { store, limit, .. } = *self;
         let mut is_deleted = vec![false; stored.len()];
         writes.retain(|change| {
             let Some(range) = change.deleted(store) else { return true };
@@ -41,15 +74,4 @@ pub(super) async fn merge(tx: &Tx, mut writes: Vec<Change>) -> Result<Vec<Change
             });
         }
     }
-    Ok(writes)
-}
-
-/// The range of all deletes in a store, and their number. `None` if they are few, or if their order matters because of a put.
-fn span(writes: &[Change], store: StoreName) -> Option<(Range, usize)> {
-    let ranges: Vec<Range> = writes.iter().filter_map(|change| change.deleted(store)).collect();
-    let ends: Vec<(&Key, &Key)> = ranges.iter().map(Range::ends).collect::<Option<_>>()?;
-    let (first, last) = (ends.iter().map(|(first, _)| *first).min()?, ends.iter().map(|(_, last)| *last).max()?);
-    let span = Range::between(first.clone(), last.clone());
-    let has_put = |change: &Change| matches!(change, Change::Put(own, key, _) if *own == store && span.contains(key));
-    (ranges.len() >= MANY && !writes.iter().any(has_put)).then_some((span, ranges.len()))
 }
