@@ -19,7 +19,7 @@ pub(crate) enum Number {
 
 /// The next number of each sequence: a record of `meta`. It also counts the delayed messages, because storing one
 /// claims a stamp and so writes this record anyway.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Numbers {
     next: [u64; 5],
     /// How many messages are delayed.

@@ -8,8 +8,8 @@ use std::cell::Cell;
 use litemap::LiteMap;
 
 use crate::base::Result;
-use crate::model::{Conversation, Queue};
-use crate::store::Tx;
+use crate::model::{Conversation, Numbers, Queue};
+use crate::store::{StoreName, Tx};
 use crate::work::{Cached, ChangeSet, ReadSet};
 
 /// The most conversations that are cached, and the most bytes of bodies that a rollback may waste.
@@ -23,6 +23,7 @@ const PAUSE: u32 = 64;
 pub(crate) struct Records {
     conversations: LiteMap<u64, Box<Conversation>>,
     queues: LiteMap<u32, Queue>,
+    numbers: Option<Numbers>,
 }
 
 impl Records {
@@ -38,13 +39,16 @@ impl Records {
                 self.queues.insert(*number, stored.clone());
             }
         }
-        self
+        Self { numbers: changes.numbers, ..self }
     }
 
     /// Makes `reads`, and returns whether the store has exactly these records. Must be polled before the first write.
     pub(crate) async fn are_stored(&self, tx: &Tx, mut reads: ReadSet) -> Result<bool> {
         let mut stored = ChangeSet::default();
         reads.fetch_once(tx, &mut stored).await?;
+        if let Ok(record) = reads.value(StoreName::Meta, Numbers::key()) {
+            stored.numbers = Some(Numbers::read(record.as_ref())?);
+        }
         Ok(Self::default().with(&stored) == *self)
     }
 }
@@ -83,15 +87,19 @@ impl Speculation {
     pub(crate) fn assume(&self, reads: &ReadSet, bytes: f64, changes: &mut ChangeSet) -> Option<Records> {
         let (mut cached, mut records) = (self.records.take(), Records::default());
         self.spare.take();
-        let (conversations, queues) =
-            reads.only_records().filter(|(_, queues)| !queues.is_empty() && bytes <= BYTES)?;
+        let (conversations, queues, needs_numbers) =
+            reads.only_records().filter(|(_, queues, _)| !queues.is_empty() && bytes <= BYTES)?;
         for number in conversations {
             records.conversations.insert(*number, cached.conversations.remove(number)?);
         }
         for number in queues {
             records.queues.insert(*number, cached.queues.remove(number)?);
         }
+        if needs_numbers {
+            records.numbers = Some(cached.numbers?);
+        }
         self.spare.set(cached.conversations);
+        changes.numbers = records.numbers;
         for (number, conversation) in records.conversations.iter() {
             changes.conversations.insert(*number, Cached::read(Some(conversation.clone())));
         }

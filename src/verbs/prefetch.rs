@@ -19,6 +19,9 @@ impl Verb {
         let named = |handle: &str| Decoded::parse(handle).map(|decoded| decoded.side);
         match self {
             Self::Send(send) => {
+                if send.delay.is_some() {
+                    reads.want_numbers();
+                }
                 for side in send.to.iter().filter_map(|handle| named(handle)) {
                     reads.want_conversation(side.conversation);
                     let (own, peer) = (context.endpoint_queues.get(side), context.endpoint_queues.get(side.peer()));

@@ -10,7 +10,7 @@ use super::pipeline::pipeline;
 use crate::base::{Map, Result, Role, Value};
 use crate::model::message::count;
 use crate::model::record::{float, value};
-use crate::model::{Conversation, Counters, EndpointRecord, Queue};
+use crate::model::{Conversation, Counters, EndpointRecord, Numbers, Queue};
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
 use crate::work::change_set::{Cached, ChangeSet};
 use crate::work::interrupt::{Interrupt, VerbResult};
@@ -135,6 +135,10 @@ impl ReadSet {
         self.answers.get(&Request::Get(StoreName::Conversations, Key::from(float(number))))?.first()
     }
 
+    pub(crate) fn want_numbers(&mut self) {
+        self.want(StoreName::Meta, Numbers::key());
+    }
+
     pub(crate) fn want_queue(&mut self, number: u32) {
         if !self.queues.contains(&number) {
             self.queues.push(number);
@@ -159,9 +163,10 @@ impl ReadSet {
         self.requests.is_empty() && self.conversations.is_empty() && self.queues.is_empty()
     }
 
-    /// The conversations and queues that are queued, unless anything else is.
-    pub(crate) fn only_records(&self) -> Option<(&[u64], &[u32])> {
-        self.requests.is_empty().then_some((&self.conversations, &self.queues))
+    /// The conversations and queues that are queued, and whether [`Numbers`] is. `None` if anything else is queued.
+    pub(crate) fn only_records(&self) -> Option<(&[u64], &[u32], bool)> {
+        let numbers = self.requests.contains_key(&Request::Get(StoreName::Meta, Numbers::key()));
+        (self.requests.len() == usize::from(numbers)).then_some((&self.conversations, &self.queues, numbers))
     }
 
     /// Fetches all queued requests concurrently.

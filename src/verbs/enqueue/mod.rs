@@ -198,6 +198,9 @@ impl Enqueue {
         if let Some(id) = self.dedupe_key(queue.number) {
             reads.want(StoreName::Seen, id.key());
         }
+        if self.options.delay.is_some() {
+            return reads.want_numbers();
+        }
         for (lane, _) in self.shares(service.number) {
             match context.lanes.get(&lane) {
                 Some(number) => reads.want_conversation(number),

@@ -2,6 +2,7 @@
 
 use pocket_broker::definitions::QueueLimits;
 use pocket_broker::store::{Fault, Operation};
+use pocket_broker::{Broker, Delay, EnqueueOptions};
 
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, keyed};
@@ -9,6 +10,7 @@ use super::super::support::shop::{Shop, keyed};
 mount_with_locks! {
     writes_do_not_wait_for_reads_of_cached_records,
     a_change_by_another_tab_is_not_overwritten,
+    a_delayed_message_of_another_tab_and_queue_is_not_overwritten,
     an_enqueue_succeeds_if_only_a_stale_cached_record_says_the_queue_is_full,
 }
 
@@ -38,6 +40,22 @@ async fn a_change_by_another_tab_is_not_overwritten(shop: &Shop) {
     }
     assert_eq!(shop.faults.calls(Operation::Begin), 22, "each tab rolls back once, and then reads first");
     assert_eq!(shop.receive(QUEUE).await.len(), 21);
+    other.close().await;
+}
+
+async fn a_delayed_message_of_another_tab_and_queue_is_not_overwritten(shop: &Shop) {
+    let other = shop.another_tab().await;
+    let delay = async |tab: &Broker, queue: &str| {
+        let options = EnqueueOptions { delay: Some(Delay::After(5.0)), ..keyed("a") };
+        tab.enqueue(queue, vec![shop.message("DEFAULT", "m")], options, None).await.expect("it is stored");
+    };
+    delay(&shop.broker, QUEUE).await;
+    delay(&other, "counter").await;
+    shop.faults.reset_counts();
+    delay(&shop.broker, QUEUE).await;
+    assert_eq!(shop.faults.calls(Operation::Begin), 2, "the cached numbers are stale, so it rolls back once");
+    shop.pass(5.0).await;
+    assert_eq!((shop.receive(QUEUE).await.len(), shop.receive("counter").await.len()), (2, 1));
     other.close().await;
 }
 
