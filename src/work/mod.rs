@@ -10,6 +10,7 @@
 
 pub(crate) mod bodies;
 pub(crate) mod change_set;
+mod first_runs;
 pub(crate) mod interrupt;
 mod locking;
 mod members;

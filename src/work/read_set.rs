@@ -6,6 +6,7 @@ use litemap::LiteMap;
 use num_traits::ToPrimitive;
 
 use super::bodies::{read_bodies, read_body};
+use super::first_runs;
 use super::pipeline::pipeline;
 use crate::base::{Map, Result, Role, Value};
 use crate::model::message::count;
@@ -41,6 +42,14 @@ pub(crate) enum Request {
 }
 
 impl Request {
+    /// Its range, if it asks for the first run in that.
+    fn first_run(&self) -> Option<&Range> {
+        match self {
+            Self::Range(Source::Store(StoreName::Messages), range, Some(1), Direction::Forward) => Some(range),
+            _ => None,
+        }
+    }
+
     /// Whether it asks only for a part of this range of `members` that has none of the range's `keys`.
     fn finds_none_of(&self, range: &Range, keys: &[Key]) -> bool {
         match self {
@@ -196,7 +205,8 @@ impl ReadSet {
             all.push(Request::Get(StoreName::Queues, Key::from(*number)));
         }
 
-        let mut answers = pipeline(all.iter().map(|request| ask(tx, request))).await?.into_iter();
+        let groups = all.chunk_by(are_neighbours).flat_map(|neighbours| neighbours.chunks(first_runs::MOST));
+        let mut answers = pipeline(groups.map(|group| ask_together(tx, group))).await?.into_iter().flatten();
         let mut next = || answers.next().unwrap_or_default();
         for request in all.into_iter().take(others) {
             self.answers.insert(request, next());
@@ -221,6 +231,19 @@ impl ReadSet {
         }
         Ok(())
     }
+}
+
+/// Whether both ask for the first run of an endpoint, in consecutive conversations.
+fn are_neighbours(one: &Request, next: &Request) -> bool {
+    one.first_run().zip(next.first_run()).is_some_and(|(one, next)| first_runs::are_neighbours(one, next))
+}
+
+/// The result of each request. Those that a shared read does not answer are made one by one.
+async fn ask_together(tx: &Tx, requests: &[Request]) -> Result<Vec<Vec<Value>>> {
+    let ranges: Vec<&Range> = requests.iter().filter_map(Request::first_run).collect();
+    let mut answers: Vec<_> = first_runs::read(tx, &ranges).await?.into_iter().map(|run| vec![run]).collect();
+    answers.extend(pipeline(requests.iter().skip(answers.len()).map(|request| ask(tx, request))).await?);
+    Ok(answers)
 }
 
 async fn ask(tx: &Tx, request: &Request) -> Result<Vec<Value>> {

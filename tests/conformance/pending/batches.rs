@@ -10,6 +10,7 @@ use super::*;
 mount! {
     a_batch_takes_keys_by_priority_and_age_each_in_order_and_one_commit_ends_it,
     a_batch_passes_over_held_and_blocked_keys,
+    a_batch_has_each_message_of_neighbouring_keys_of_different_lengths,
     a_batch_ends_before_the_message_that_exceeds_its_bytes,
     messages_that_have_failed_share_a_batch_only_with_each_other,
     a_later_retry_postpones_every_key_and_every_unordered_message,
@@ -28,7 +29,7 @@ fn bodies(rows: &[Rows]) -> Vec<String> {
     rows.iter().flat_map(Rows::messages).map(|message| show_body(&message.body)).collect()
 }
 
-async fn batch(broker: &Broker, top: u32) -> (Rc<Transaction>, Vec<String>) {
+pub(super) async fn batch(broker: &Broker, top: u32) -> (Rc<Transaction>, Vec<String>) {
     let transaction = broker.begin().expect("the broker is open");
     let rows = transaction.receive_batch(QUEUE, top.into(), None, None).await.expect("the queue is on");
     (transaction, bodies(&rows))
@@ -78,6 +79,13 @@ async fn a_batch_passes_over_held_and_blocked_keys(shop: &Shop) {
     assert_eq!(handled(&shop.broker, 10).await, ["b1", "d1"]);
     running.commit().await.expect("it commits");
     assert_eq!(handled(&shop.broker, 10).await, ["a2", "child"]);
+}
+
+async fn a_batch_has_each_message_of_neighbouring_keys_of_different_lengths(shop: &Shop) {
+    let bodies = ["a1", "b1", "b2", "b3", "b4", "c1", "d1", "e1", "f1", "g1", "h1", "h2"];
+    fill(shop, &bodies).await;
+    assert_eq!(handled(&shop.broker, 11).await, bodies[..11]);
+    assert_eq!(drain(&shop.broker).await, ["h2"]);
 }
 
 async fn a_batch_ends_before_the_message_that_exceeds_its_bytes(shop: &Shop) {

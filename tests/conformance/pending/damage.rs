@@ -9,6 +9,7 @@ use super::*;
 mount! {
     a_lost_dependency_puts_its_dependents_on_hold,
     an_unreadable_node_is_rebuilt,
+    a_batch_has_the_neighbours_of_an_unreadable_message,
     an_unreadable_outcome_is_quarantined_and_the_others_are_listed,
 }
 
@@ -45,6 +46,16 @@ async fn an_unreadable_node_is_rebuilt(shop: &Shop) {
     enqueue(shop, "c", after(&["b"], keyed("c"))).await;
     let tab = damage(shop, StoreName::Members, Range::prefix(["n", QUEUE, "b"].map(Key::from).into())).await;
     assert_eq!(drain(&tab).await, ["a", "b", "c"]);
+}
+
+async fn a_batch_has_the_neighbours_of_an_unreadable_message(shop: &Shop) {
+    let bodies = ["a", "b", "c", "d", "e", "f", "g"];
+    batches::fill(shop, &bodies).await;
+    let tab = damage(shop, StoreName::Messages, Range::all()).await;
+    let (running, received) = batches::batch(&tab, 10).await;
+    assert_eq!(received, bodies[1..]);
+    running.commit().await.expect("it commits");
+    assert_eq!(shop.queue("error").await.ready, 1);
 }
 
 async fn an_unreadable_outcome_is_quarantined_and_the_others_are_listed(shop: &Shop) {
