@@ -200,10 +200,15 @@ impl Run {
         Value::object(run)
     }
 
+    /// The conversation that a record of the store `messages` names, without decoding the rest.
+    pub(crate) fn conversation_of(record: &Value) -> Option<u64> {
+        record::whole(&record.field("c")).ok().map(|side| EndpointId::from_number(side).conversation)
+    }
+
     /// Reads a record of the store `messages`.
     pub(crate) fn read(record: &Value) -> Read<Self> {
-        let head = Value::list(["v", "c", "k", "l", "n", "q", "o"].map(|name| record.field(name)).into());
-        let mut head = Fields::open(&head).map_err(|problem| match problem {
+        let head = ["v", "c", "k", "l", "n", "q", "o"].map(|name| record.field(name));
+        let mut head = Fields::of(head.into()).after_format().map_err(|problem| match problem {
             Unreadable::Field(problem) => Unreadable::shape(record, problem),
             newer => newer,
         })?;

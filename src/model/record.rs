@@ -78,9 +78,17 @@ pub(crate) struct Fields {
 impl Fields {
     /// Opens a record of format 1.
     pub(crate) fn open(record: &Value) -> Read<Self> {
-        let mut fields = Self::part(record)?;
-        match fields.number()? {
-            1 => Ok(fields),
+        Self::part(record)?.after_format()
+    }
+
+    pub(crate) fn of(items: Vec<Value>) -> Self {
+        Self { items: items.into_iter() }
+    }
+
+    /// The fields after the next one, which must be the format number 1.
+    pub(crate) fn after_format(mut self) -> Read<Self> {
+        match self.number()? {
+            1 => Ok(self),
             format => Err(Unreadable::Format(format)),
         }
     }
@@ -90,7 +98,7 @@ impl Fields {
         if !list.is_list() {
             return Err(Unreadable::shape(list, "it is not a list"));
         }
-        Ok(Self { items: list.items().into_iter() })
+        Ok(Self::of(list.items()))
     }
 
     /// The next field, whatever it is; `undefined` after the last one: older records are shorter.

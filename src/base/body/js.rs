@@ -149,7 +149,7 @@ impl Value {
 
     /// The items of an array; none for anything else.
     pub fn items(&self) -> Vec<Self> {
-        self.array().map(|list| list.iter().map(Self).collect()).unwrap_or_default()
+        self.array().map(|list| (0..list.length()).map(|index| Self(list.get(index))).collect()).unwrap_or_default()
     }
 
     /// A part of an array: items `from` (included) to `to` (excluded).

@@ -56,6 +56,9 @@ pub(crate) async fn select_delayed(
     let (mut looked_at, mut bytes, mut records) = (0, 0.0, FEW);
     while left > 0 {
         let keys = driver.tx.get_keys(StoreName::Delayed, &range, Some(records)).await?;
+        if keys.is_empty() {
+            break;
+        }
         let runs = driver.tx.get_range(StoreName::Delayed, &range, Some(records), Direction::Forward).await?;
         for (key, record) in keys.iter().zip(&runs) {
             // An unreadable run goes to the error queue when it is due.

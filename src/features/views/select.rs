@@ -69,8 +69,10 @@ impl Cursor {
         let left = whole(1).or(filter.limit()).unwrap_or(u64::MAX);
         let places = position.and_then(|position| position.get(2..)).unwrap_or_default();
         let mut streams = driver.look(|work| streams(work, selection, &filter, places, reached)).await?;
-        for stream in &mut streams {
-            stream.reads_all = extent == Extent::All && left == u64::MAX;
+        if extent == Extent::All && left == u64::MAX {
+            for stream in &mut streams {
+                stream.want_all();
+            }
         }
         read_ahead(driver.tx, &mut streams, filter.direction()).await?;
         Ok(Self { streams, filter, shows_held: selection.shows_held, reached, left })

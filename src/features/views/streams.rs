@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use futures_util::future::{OptionFuture, join};
+use futures_util::future::join;
 use num_traits::ToPrimitive;
 
 use super::PAGE_BYTES;
@@ -31,7 +31,7 @@ pub(super) struct Stream {
     batch: u32,
     is_complete: bool,
     /// All runs are wanted, so the reads grow and overlap with the decoding.
-    pub(super) reads_all: bool,
+    reads_all: bool,
     /// The keys of runs that are not wanted, in the middle of the range.
     skipped: Option<Range>,
     /// The result of the next read, if it has been made.
@@ -59,6 +59,14 @@ impl Stream {
         }
     }
 
+    /// Notes that all runs are wanted, except the skipped ones.
+    pub(super) fn want_all(&mut self) {
+        self.reads_all = true;
+        if self.skipped.is_none() {
+            self.batch = RUNS;
+        }
+    }
+
     /// The first order of the next run, which stays in the stream.
     pub(super) async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> VerbResult<Option<u64>> {
         while self.runs.is_empty() && !self.is_complete {
@@ -68,48 +76,56 @@ impl Stream {
                 None => tx.get_range(self.source, &self.range, Some(self.batch), direction).await?,
             };
             self.is_complete = count(records.len()) < u64::from(self.batch);
-            let mut omitted = None;
-            for (index, record) in records.iter().enumerate() {
-                match Run::read(record) {
-                    Ok(run) => self.runs.push_back(run),
-                    Err(problem) => {
-                        let error = self.unreadable(driver, direction, index, problem).await?;
-                        // In the index, a primary key does not say where to go on.
-                        let place =
-                            place_of(&error).filter(|_| driver.omits_unreadable && self.source != Source::Order);
-                        (omitted, self.is_complete) = (Some(place.ok_or(error)?.1), false);
-                        break;
-                    }
-                }
+            // Storage reads the conversations while the runs are decoded, and the next runs while the conversations are.
+            let numbers: Vec<u64> = records.iter().filter_map(Run::conversation_of).collect();
+            let conversations = driver.look(|work| work.need(numbers.iter().copied(), []));
+            let (conversations, problem) = join(conversations, self.decode(tx, &records, direction)).await;
+            conversations?;
+            if let Some(problem) = problem? {
+                let error = self.unreadable(driver, direction, self.runs.len(), problem).await?;
+                // In the index, a primary key does not say where to go on.
+                let place = place_of(&error).filter(|_| driver.omits_unreadable && self.source != Source::Order);
+                self.continue_after(place.ok_or(error)?.1, direction);
+                self.is_complete = false;
             }
-            let last = self.runs.back().map(|last| match self.source {
-                Source::Order => order_key(last.service.unwrap_or_default(), last.first_order),
-                Source::Store(_) => last.key(),
-            });
-            if let Some(key) = omitted.or(last) {
-                let end = self.skipped.as_ref().filter(|skipped| skipped.contains(&key)).and_then(Range::ends);
-                let key = end.map_or(key, |(_, end)| end.clone());
-                match direction {
-                    Direction::Forward => self.range.lower = Bound::Excluding(key),
-                    Direction::Backward => self.range.upper = Bound::Excluding(key),
-                }
-            }
-            let are_small = self.runs.iter().all(|run| run.columns.size * f64::from(SMALL_RUNS) <= PAGE_BYTES);
-            self.batch = if self.reads_all && self.batch >= RUNS && are_small { SMALL_RUNS } else { RUNS };
-            let ahead = if self.batch == SMALL_RUNS && !self.is_complete {
-                Some(tx.get_range(self.source, &self.range, Some(self.batch), direction))
-            } else {
-                None
-            };
-            let conversations = driver.look(|work| work.need(self.runs.iter().map(|run| run.side.conversation), []));
-            let (conversations, ahead) = join(conversations, OptionFuture::from(ahead)).await;
-            self.ahead = conversations.map(|()| ahead)?.transpose()?;
             let unreadable = &driver.changes.unreadable;
             if let Some(error) = self.runs.iter().find_map(|run| unreadable.get(&run.side.conversation)) {
                 return Err(error.clone().into());
             }
         }
         Ok(self.runs.front().map(|run| run.first_order))
+    }
+
+    /// Decodes the records, and prepares the next read. It stops at an unreadable record, and returns its problem.
+    async fn decode(&mut self, tx: &Tx, records: &[Value], direction: Direction) -> Result<Option<Unreadable>> {
+        for record in records {
+            match Run::read(record) {
+                Ok(run) => self.runs.push_back(run),
+                Err(problem) => return Ok(Some(problem)),
+            }
+        }
+        if let Some(last) = self.runs.back() {
+            let key = match self.source {
+                Source::Order => order_key(last.service.unwrap_or_default(), last.first_order),
+                Source::Store(_) => last.key(),
+            };
+            self.continue_after(key, direction);
+        }
+        let are_small = self.runs.iter().all(|run| run.columns.size * f64::from(SMALL_RUNS) <= PAGE_BYTES);
+        self.batch = if self.reads_all && self.batch >= RUNS && are_small { SMALL_RUNS } else { RUNS };
+        if self.batch == SMALL_RUNS && !self.is_complete {
+            self.ahead = Some(tx.get_range(self.source, &self.range, Some(self.batch), direction).await?);
+        }
+        Ok(None)
+    }
+
+    fn continue_after(&mut self, key: Key, direction: Direction) {
+        let end = self.skipped.as_ref().filter(|skipped| skipped.contains(&key)).and_then(Range::ends);
+        let key = end.map_or(key, |(_, end)| end.clone());
+        match direction {
+            Direction::Forward => self.range.lower = Bound::Excluding(key),
+            Direction::Backward => self.range.upper = Bound::Excluding(key),
+        }
     }
 
     /// The error for unreadable record `index` of the remaining range. Its key is read from the store.
