@@ -1,5 +1,7 @@
 //! Turns a unit of work's changes into writes: runs, ready-index entries, conversations and queue records.
 
+use std::rc::Rc;
+
 use crate::base::{EndpointId, Map, Role};
 use crate::context::cache::IndexChange;
 use crate::model::record::{self, float};
@@ -27,7 +29,7 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
         }
         flush_names(work, number);
         let Some(cached) = work.changes.conversations.get(&number) else { continue };
-        let lane = |conversation: &Option<Box<Conversation>>| conversation.as_deref().and_then(Lane::of);
+        let lane = |conversation: &Option<Rc<Conversation>>| conversation.as_deref().and_then(Lane::of);
         match (lane(&cached.stored), lane(&cached.current)) {
             (_, Some(lane)) => work.context.lanes.put(lane, number),
             (Some(gone), None) => work.context.lanes.forget(&gone),
@@ -59,7 +61,7 @@ fn remove_empty_lanes(work: &mut Work<'_>) -> VerbResult<()> {
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
     let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
     for conversation in empty {
-        lane::remove(work, conversation)?;
+        lane::remove(work, conversation.boxed())?;
     }
     Ok(())
 }
@@ -89,7 +91,8 @@ fn put_runs(work: &mut Work<'_>, pending: &Pending, first_order: u64) {
     }
     let cached =
         work.changes.conversations.get_mut(&pending.side.conversation).and_then(|cached| cached.current.as_mut());
-    if let Some(side) = cached.and_then(|conversation| conversation.side_mut(pending.side.role).as_mut()) {
+    if let Some(side) = cached.and_then(|conversation| Rc::make_mut(conversation).side_mut(pending.side.role).as_mut())
+    {
         side.runs += runs;
         side.has_bodies |= has_bodies;
         if side.first_order == 0 {
@@ -118,7 +121,9 @@ fn reconcile(work: &mut Work<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64
     let has_waited = was_blocked || before.is_some_and(EndpointRecord::waits);
     // An entry that went last is later than its rows. It stays so only while the failing row is first.
     let may_be_late = has_waited || before.is_some_and(EndpointRecord::goes_last);
-    if let Some(side) = cached.current.as_mut().and_then(|conversation| conversation.side_mut(id.role).as_mut()) {
+    if let Some(side) =
+        cached.current.as_mut().and_then(|conversation| Rc::make_mut(conversation).side_mut(id.role).as_mut())
+    {
         let arrived = arrivals.get(&id).copied().unwrap_or(side.first_order);
         let kept = side.entry.filter(|_| !may_be_late || side.goes_last());
         let entry = kept.unwrap_or(if may_be_late { side.first_order } else { arrived });
@@ -136,7 +141,7 @@ fn reconcile(work: &mut Work<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64
         }
     }
     let queue = |side: &EndpointRecord| work.catalog.queue_of(side.service).map_or(0, |queue| queue.number);
-    let entry = |conversation: &Option<Box<Conversation>>| {
+    let entry = |conversation: &Option<Rc<Conversation>>| {
         let conversation = conversation.as_ref()?;
         ReadyEntry::of(conversation, id, queue(conversation.side(id.role)?))
     };
@@ -149,7 +154,7 @@ fn reconcile(work: &mut Work<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64
     let [was, is] = [before, after].map(|side| side?.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()));
     work.changes.notification.transmission |= was != is;
     let held = |side: &EndpointRecord| side.held_entry.map(|order| HeldEntry { queue: queue(side), order, side: id });
-    let outgoing = |conversation: &Option<Box<Conversation>>| OutgoingEntry::of(conversation.as_ref()?, id.role);
+    let outgoing = |conversation: &Option<Rc<Conversation>>| OutgoingEntry::of(conversation.as_ref()?, id.role);
     let outgoing = (outgoing(&cached.stored), outgoing(&cached.current));
 
     let mut writes = Vec::new();

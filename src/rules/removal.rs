@@ -40,7 +40,7 @@ impl Marks {
                     expiry.at = work.now;
                 }
                 // Not `save`: nothing visible has changed, so there is no notification.
-                work.changes.set_conversation(id.conversation, Some(lane));
+                work.changes.set_conversation(id.conversation, Some(lane.into()));
             }
         }
         Ok(())

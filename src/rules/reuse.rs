@@ -41,8 +41,8 @@ impl<'a> Reuse<'a> {
             .values()
             .filter_map(|cached| cached.current.as_ref())
             .find(|known| is_named(known));
-        if known.is_some() {
-            return Ok(known.cloned());
+        if let Some(known) = known {
+            return Ok(Some(known.boxed()));
         }
         let Some(record) = work.get(StoreName::Members, self.key())? else { return Ok(None) };
         let number = named(&record).map_err(|problem| problem.at(StoreName::Members, &self.key()))?;

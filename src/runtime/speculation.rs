@@ -4,6 +4,7 @@
 //! transaction commits only if their results equal the cache. Otherwise it is rolled back, and runs again without the cache.
 
 use std::cell::Cell;
+use std::rc::Rc;
 
 use litemap::LiteMap;
 
@@ -21,7 +22,7 @@ const PAUSE: u32 = 64;
 /// Records as the last commits have left them.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct Records {
-    conversations: LiteMap<u64, Box<Conversation>>,
+    conversations: LiteMap<u64, Rc<Conversation>>,
     queues: LiteMap<u32, Queue>,
     numbers: Option<Numbers>,
 }
@@ -58,7 +59,7 @@ impl Records {
 pub(crate) struct Speculation {
     records: Cell<Records>,
     /// The cached conversations that the running storage transaction does not need.
-    spare: Cell<LiteMap<u64, Box<Conversation>>>,
+    spare: Cell<LiteMap<u64, Rc<Conversation>>>,
     pause: Cell<u32>,
 }
 

@@ -69,7 +69,7 @@ type Noted = Option<DedupeRecord>;
 /// What has been read and changed. A transaction keeps it from call to call; every other unit of work begins with an empty one.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeSet {
-    pub(crate) conversations: Map<u64, Cached<Box<Conversation>>>,
+    pub(crate) conversations: Map<u64, Cached<Rc<Conversation>>>,
     /// Conversations whose records can't be read, and why.
     pub(crate) unreadable: Map<u64, Error>,
     pub(crate) queues: LiteMap<u32, Cached<Queue>>,
@@ -114,7 +114,7 @@ pub(crate) struct ChangeSet {
 pub(super) enum Undo {
     Conversation {
         number: u64,
-        current: Option<Box<Conversation>>,
+        current: Option<Rc<Conversation>>,
         dirty: bool,
     },
     NewConversation(u64),
@@ -155,7 +155,7 @@ impl ChangeSet {
     /// Caches a conversation's stored record, or the error if it is unreadable.
     pub(crate) fn read_conversation(&mut self, number: u64, record: Option<&Value>) {
         match record.map(|record| Conversation::from_record(number, record)).transpose() {
-            Ok(conversation) => _ = self.conversations.insert(number, Cached::read(conversation)),
+            Ok(conversation) => _ = self.conversations.insert(number, Cached::read(conversation.map(Rc::from))),
             Err(error) => _ = self.unreadable.insert(number, error),
         }
     }
@@ -166,7 +166,7 @@ impl ChangeSet {
     }
 
     /// A conversation that was only read.
-    pub(crate) fn unchanged(&self, number: u64) -> Option<&Cached<Box<Conversation>>> {
+    pub(crate) fn unchanged(&self, number: u64) -> Option<&Cached<Rc<Conversation>>> {
         self.conversations.get(&number).filter(|cached| !cached.dirty)
     }
 
@@ -303,7 +303,7 @@ impl ChangeSet {
         }
     }
 
-    pub(crate) fn set_conversation(&mut self, number: u64, current: Option<Box<Conversation>>) {
+    pub(crate) fn set_conversation(&mut self, number: u64, current: Option<Rc<Conversation>>) {
         self.effects += 1;
         match self.conversations.get_mut(&number) {
             Some(cached) => {

@@ -147,7 +147,12 @@ impl Work<'_> {
         if let Some(error) = self.changes.unreadable.get(&number) {
             return Err(error.clone().into());
         }
-        Ok(self.changes.conversations.get(&number).and_then(|cached| cached.current.clone()))
+        Ok(self
+            .changes
+            .conversations
+            .get(&number)
+            .and_then(|cached| cached.current.as_deref())
+            .map(Conversation::boxed))
     }
 
     /// In a dry run, the conversation as it is stored now, with this transaction's group moves applied. A receive in a
@@ -262,7 +267,7 @@ impl Work<'_> {
     pub(crate) fn save(&mut self, conversation: Box<Conversation>) {
         self.changes.notification.conversations = true;
         let number = conversation.number;
-        self.changes.set_conversation(number, (!conversation.is_gone()).then_some(conversation));
+        self.changes.set_conversation(number, (!conversation.is_gone()).then(|| conversation.into()));
     }
 
     /// Changes the counters of a service in its queue's record.

@@ -167,6 +167,11 @@ pub(crate) struct Conversation {
 }
 
 impl Conversation {
+    /// A copy that a verb may change.
+    pub(crate) fn boxed(&self) -> Box<Self> {
+        Box::new(self.clone())
+    }
+
     pub(crate) fn side(&self, role: Role) -> Option<&EndpointRecord> {
         match role {
             Role::Initiator => self.initiator.as_ref(),

@@ -3,6 +3,8 @@
 //! The name is a record in `members`, written at the flush. A target always has one, an initiator from its first
 //! transmission.
 
+use std::rc::Rc;
+
 use crate::base::{EndpointId, Role, Value};
 use crate::model::record::float;
 use crate::model::{Conversation, Fields, Read};
@@ -25,7 +27,7 @@ pub(crate) fn find(work: &mut Work<'_>, id: &str, role: Role) -> VerbResult<Opti
     let name = key(id, role);
     let changed = work.changes.conversations.values().filter_map(|cached| cached.current.as_ref());
     if let Some(known) = changed.into_iter().find(|known| name_of(known, role).as_ref() == Some(&name)) {
-        return Ok(Some(known.clone()));
+        return Ok(Some(known.boxed()));
     }
     let Some(record) = work.get(StoreName::Members, name)? else { return Ok(None) };
     let side = read_side(&record).map_err(|problem| problem.at(StoreName::Members, &key(id, role)))?;
@@ -38,7 +40,7 @@ pub(crate) fn flush_names(work: &mut Work<'_>, number: u64) {
     let Some(cached) = work.changes.conversations.get(&number) else { return };
     let mut writes = Vec::new();
     for role in [Role::Initiator, Role::Target] {
-        let name = |conversation: &Option<Box<Conversation>>| name_of(conversation.as_deref()?, role);
+        let name = |conversation: &Option<Rc<Conversation>>| name_of(conversation.as_deref()?, role);
         let (old, new) = (name(&cached.stored), name(&cached.current));
         if old != new {
             writes.extend(old.map(|key| Change::Delete(StoreName::Members, key)));
