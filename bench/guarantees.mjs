@@ -191,6 +191,7 @@ export const LINES = [
     id: "handle-keys-safe",
     title: "handle a key per message with one reader, safe from other tabs and crashes",
     against: "a Dexie loop with a Web Lock per key and a stored attempt count",
+    floor: 0.28,
     run: againstDexie(handleSafely),
   },
   {
@@ -198,6 +199,7 @@ export const LINES = [
     title: "handle one key with one reader, and keep each result",
     against: "a Dexie loop that stores the result and deletes the row in one transaction",
     goal: 0.8,
+    floor: 0.35,
     run: againstDexie(handleOutcomes),
   },
   {
@@ -205,18 +207,21 @@ export const LINES = [
     title: "enqueue one at a time, with a delay",
     against: "Dexie's add",
     goal: { chromium: 0.65, firefox: 0.5 },
+    floor: { chromium: 0.55, firefox: 0.45 },
     run: againstDexie(enqueueDelayed),
   },
   {
     id: "deliver-delayed",
     title: "deliver 1 000 delayed messages, each with a due time of its own",
     against: "a Dexie transaction that moves them from a table keyed by time",
+    floor: { chromium: 0.9, firefox: 0.55 },
     run: againstDexie(deliverDelayed),
   },
   {
     id: "retained",
     title: "a send and a receive, with retention",
     against: "Dexie's add, and marking the oldest unread row as received",
+    floor: 0.28,
     run: againstDexie(retained),
   },
 ];

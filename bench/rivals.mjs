@@ -88,7 +88,7 @@ export const LINES = [
   line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, libraries: [OURS, BARE, "Dexie"], rivals: [BARE], goal: 0.8, floor: 0.35 }),
   line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, "localForage"], rivals: ["localForage"], goal: 50, floor: { chromium: 13, firefox: 6 } }),
   line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], goal: 8, floor: { chromium: 8, firefox: 3 } }),
-  line({ id: "enqueue-batch-dexie", title: "enqueue 1 000 as one batch", job: batch, operations: 1_000, libraries: [OURS, "Dexie"], rivals: ["Dexie"] }),
+  line({ id: "enqueue-batch-dexie", title: "enqueue 1 000 as one batch", job: batch, operations: 1_000, libraries: [OURS, "Dexie"], rivals: ["Dexie"], floor: { chromium: 5, firefox: 2.5 } }),
   line({ id: "take-hundreds", title: "take and finish in hundreds", job: taking(100, batch), operations: 2_000, libraries: WITH_BATCHES, rivals: [BARE], goal: 1.2, floor: { chromium: 0.9, firefox: 0.45 } }),
   {
     id: "cold-start",
