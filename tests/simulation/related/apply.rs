@@ -126,6 +126,9 @@ impl Model {
             Call::Commit(calls) if calls.len() > 1 && calls.iter().any(|call| self.leaves_unfailed(call)) => {
                 answer = Answer::Refused(ErrorCode::InvalidArgument);
             }
+            Call::Commit(calls) if self.ends_retried_lane(calls) => {
+                answer = Answer::Refused(ErrorCode::InvalidArgument)
+            }
             Call::Commit(calls) => {
                 for call in calls {
                     if let refused @ Answer::Refused(_) = self.apply(call, step)? {

@@ -20,6 +20,16 @@ impl Model {
         })
     }
 
+    /// Whether the calls end the lane of a message that they fail with a retry.
+    pub(super) fn ends_retried_lane(&self, calls: &[Call]) -> bool {
+        let is_ended = |own: Lane| calls.iter().any(|call| matches!(call, Call::End { lane, .. } if *lane == own));
+        let loses_retry = |(id, verdict): &(Id, Option<Verdict>)| {
+            matches!(verdict, Some(Verdict::RetryAtOnce | Verdict::RetryIn(_)))
+                && self.lane_of(*id).is_some_and(is_ended)
+        };
+        calls.iter().any(|call| matches!(call, Call::Judged { items, .. } if items.iter().any(loses_retry)))
+    }
+
     /// No message behind a failed one is done. It can fail too, if all before it have left for the error queue.
     pub(super) fn judge(&mut self, items: &[(Id, Option<Verdict>)]) -> Option<Answer> {
         let (mut failed, mut closed, mut ended) = (Vec::new(), Vec::new(), Vec::new());
