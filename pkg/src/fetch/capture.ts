@@ -3,7 +3,7 @@ import { LARGE, withBodyOf, withBytes, withoutBody } from "../http/to-stored-req
 import type { StoredRequest } from "../types/http.js";
 import { safely } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
-import { page } from "./match.js";
+import { pageUrl } from "./match.js";
 
 export interface Capture {
   /** A copy that needed no reading, if the kind of body allows one. */
@@ -42,7 +42,7 @@ function headOf(request: Request, init: RequestInit | undefined): StoredRequest 
   const head = withoutBody(request);
   delete head.headers["authorization"];
   // Another page may send it, and servers read the form's page from `Referer`.
-  if (page().startsWith("http")) head.referrer ??= page();
+  if (pageUrl().startsWith("http")) head.referrer ??= pageUrl();
   if (init?.priority) head.priority = init.priority;
   return head;
 }

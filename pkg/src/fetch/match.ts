@@ -15,15 +15,15 @@ const PATTERN = /\*|^[^?]*(\/:[a-z]|\/\[[a-z.]+\]|[{<^|]|\\[dw/.]|\.\+|\$$|[,\s]
 const HOST = /^[\w-]+(\.[\w-]+|:\d+)+(\/|$)/;
 
 const withoutQuery = (url: string): string => url.replace(/[?#].*/s, "");
-export const page = (): string => withoutHash(globalThis.location?.href ?? "");
+export const pageUrl = (): string => withoutHash(globalThis.location?.href ?? "");
 const decoded = (url: string): string => safely(() => decodeURIComponent(url)) ?? url;
 
-const resolved = (url: unknown, base: string = globalThis.document?.baseURI ?? page()): string | undefined =>
+const resolved = (url: unknown, base: string = globalThis.document?.baseURI ?? pageUrl()): string | undefined =>
   safely(() => new URL(url as string, base || undefined).href);
 
 export function isPrefix(value: string): boolean {
   const prefix = withoutHash(value).trim();
-  if (value.trim() === "" || (prefix !== page() && PATTERN.test(prefix))) return false;
+  if (value.trim() === "" || (prefix !== pageUrl() && PATTERN.test(prefix))) return false;
   return HOST.test(prefix) || resolved(prefix, "http://localhost")?.startsWith("http") === true;
 }
 
@@ -40,9 +40,9 @@ export function matcherOf(match: OfflineFetchOptions["match"]): Matcher {
 function prefixMatcher(prefix: string): Matcher {
   const first = resolved(prefix);
   // That is the `action` of a form without one, and it follows the page's query.
-  const ownPath = first === page() && withoutQuery(first);
+  const ownPath = first === pageUrl() && withoutQuery(first);
   return (url): boolean => {
-    if (withoutHash(url) === page() && withoutQuery(url) === ownPath) return true;
+    if (withoutHash(url) === pageUrl() && withoutQuery(url) === ownPath) return true;
     const meanings = [first, resolved(prefix), HOST.test(prefix) && resolved(`//${prefix}`, url)];
     return meanings.some((start) => start && (url.startsWith(start) || decoded(url).startsWith(decoded(start))));
   };
