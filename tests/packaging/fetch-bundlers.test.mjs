@@ -57,12 +57,11 @@ for (const version of [7, 8]) {
 }
 
 test("Vite 8: if the engine's chunk stalls, and then its spare script, the third download sends the request", async (t) => {
-  const { site, visit } = await build(t, vite(8));
-  const page = await visit();
+  const { site } = await build(t, vite(8));
+  const page = await openApp(t, `${site.url}notes/#engine-only`);
   const scripts = () => site.downloads.filter(isEngineScript).length;
   site.stalls = (file) => isEngineScript(file) && scripts() <= 2;
-  // Only the engine retries after a 500.
-  site.answer = () => [[503, 500][site.writes.length - 1] ?? 201];
+  site.answer = () => [site.writes.length === 1 ? 503 : 201];
   assert.equal(await page.evaluate('save("milk")'), "queued");
   await site.until(() => scripts() === 3);
   await assertArrivesOnce(site, page);
