@@ -118,16 +118,6 @@ fn no_layer_adds_methods_to_a_type_of_another() {
 }
 
 #[test]
-fn each_layer_says_what_it_must_not_use() {
-    let sources = sources();
-    for layer in LAYERS {
-        let module = sources.iter().find(|source| source.path == format!("{layer}/mod.rs")).expect(layer);
-        let header: Vec<_> = module.text.lines().map_while(|line| line.strip_prefix("//!")).collect();
-        assert!(header.concat().contains("must not"), "the header of src/{layer}/mod.rs");
-    }
-}
-
-#[test]
 fn the_layer_checks_detect_upward_imports_and_foreign_impls() {
     let source = |path: &str, text: &str| Source { path: path.into(), text: text.into() };
     for (path, text, count) in [

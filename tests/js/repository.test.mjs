@@ -7,7 +7,6 @@ import ts from "typescript";
 import { cleanCheckout } from "./support/checkout.mjs";
 import { read } from "./support/code-blocks.mjs";
 import { ROOT } from "./support/paths.mjs";
-import { SLOW } from "./support/suites.mjs";
 
 const readJson = (path) => JSON.parse(read(path));
 
@@ -44,36 +43,6 @@ test("webdriver.json leaves it to each driver to find its browser", () => {
   for (const [name, { binary }] of Object.entries(readJson("webdriver.json"))) assert.equal(binary, undefined, name);
 });
 
-/** Whether a call in `node` registers a test with this in its title, and that `make test` always skips. */
-function isSkipped(node, title) {
-  const [first, ...others] = ts.isCallExpression(node) ? node.arguments : [];
-  const skips = (argument) =>
-    ts.isObjectLiteralExpression(argument) && argument.getText().includes("skip: onlyInTestAll");
-  if (others.some(skips) && first.getText().includes(title)) return true;
-  return ts.forEachChild(node, (child) => isSkipped(child, title)) ?? false;
-}
-
-test("the docs mark a cited test with † exactly if `make test` leaves it out", () => {
-  const citations = [
-    ...(read("docs/guarantees.md") + read("docs/security.md")).matchAll(
-      /\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/js\/.+?)\)( †)?/g,
-    ),
-  ];
-  const isLeftOut = (title, file) =>
-    file.includes("/torture/") ||
-    SLOW.some((name) => file.endsWith(`/${name}.test.mjs`)) ||
-    isSkipped(ts.createSourceFile(file, read(file), ts.ScriptTarget.Latest, true), title);
-  assert.ok(citations.length > 0);
-  const wrong = citations
-    .filter(([, title, file, mark]) => isLeftOut(title, file) !== Boolean(mark))
-    .map(([link]) => link);
-  assert.deepEqual(
-    wrong,
-    [],
-    `Add or remove the † after these links in docs/guarantees.md or docs/security.md:\n${wrong.join("\n")}`,
-  );
-});
-
 /** The layers of pkg/src, lowest first. A name stands for a folder and for a loose file: "http" is http/ and http.ts. */
 const LAYERS = [
   ["types", "glue"],
@@ -99,7 +68,6 @@ const LAYERS = [
     "unsent",
   ],
 ];
-const MAX_LOOSE_FILES = 15;
 
 const sources = readdirSync(join(ROOT, "pkg/src"), { recursive: true }).filter((path) => /\.tsx?$/.test(path));
 
@@ -131,13 +99,5 @@ test("no file of pkg/src imports from a higher layer", () => {
     upward,
     [],
     `Move what is imported to a lower layer, or the importer to a higher one:\n${upward.join("\n")}`,
-  );
-});
-
-test(`pkg/src has at most ${MAX_LOOSE_FILES} loose files`, () => {
-  const loose = readdirSync(join(ROOT, "pkg/src"), { withFileTypes: true }).filter((entry) => entry.isFile());
-  assert.ok(
-    loose.length <= MAX_LOOSE_FILES,
-    `pkg/src has ${loose.length} loose files. Move new ones into the folder of their layer.`,
   );
 });

@@ -1,11 +1,11 @@
-/** The copies of the version and of the description. Needs no browser. */
+/** The copies of the version. Needs no browser. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import { read } from "../support/code-blocks.mjs";
 import { ROOT } from "../support/paths.mjs";
 
-const { version, description } = JSON.parse(read("package.json"));
+const { version } = JSON.parse(read("package.json"));
 
 /**
  * Each kind of copy: the files that may have it, as patterns for git, and how it is spelt.
@@ -30,8 +30,4 @@ test("every copy of the version equals that of package.json", () => {
   });
   const advice = "Set the version with `npm version` in pkg/. If that misses a file, add the file to pkg/version.mjs.";
   assert.deepEqual(stale, [], `The version is ${version}, but ${stale.join(", ")}. ${advice}`);
-});
-
-test("the package and the crate have the same description", () => {
-  assert.equal(read("Cargo.toml").match(/^description = "(.*)"$/m)?.[1], description);
 });

@@ -91,7 +91,7 @@ const WITHOUT_LOCKS = [
 ];
 
 /** What the quick suite leaves out in the main browser. */
-export const SLOW = [
+const SLOW = [
   // Long runs over features that other files test.
   "backlog",
   "delayed-crash",
