@@ -4,7 +4,7 @@
 //! Suspending releases them and closes the gate in front of the store and the locks. New requests wait at the gate.
 
 use super::Broker;
-use crate::features::custom_store::poller::keep_polling_store;
+use crate::features::custom_store::leader::keep_polling_store;
 use crate::features::transmitter::keep_transmitting;
 use crate::model::Loss;
 

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::calls::{ask, commit_step};
-use super::poller::again_at;
+use super::back_off::again_at;
 use crate::base::{Instant, Result};
 use crate::model::{DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::tombstones::{Removal, Removed, gone, id_of, read};

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::calls::{ask, commit_step};
-use super::poller::{again_at, back_off, pause};
+use super::back_off::{LONGEST_BACK_OFF, again_at, back_off, pause};
 use crate::base::{Error, ErrorCode, Instant, Result};
 use crate::model::message::count;
 use crate::model::{Delayed, DelayedMessage, DelayedMessageStore, delayed};
@@ -23,8 +23,6 @@ const ROWS: u32 = 32;
 const BYTES: f64 = 16_777_216.0;
 /// A claimed replacement starts within this many milliseconds of real time, or not at all.
 const PROMPT: f64 = 1_000.0;
-/// The longest back-off of a row that the store rejects.
-const LONGEST: f64 = 60_000.0;
 
 /// Rows of the handoff, and the key of the last record read.
 struct HandoffPage {
@@ -94,7 +92,7 @@ pub(crate) async fn forward(
             let handoff = delayed.handoff.unwrap_or_default();
             let (now, own) = (core.host.clock.now(), Waiting::of(delayed));
             // A back-off longer than the maximum means that the clock was set back.
-            let is_postponed = !eager && handoff.not_before > now && handoff.not_before <= now + LONGEST;
+            let is_postponed = !eager && handoff.not_before > now && handoff.not_before <= now + LONGEST_BACK_OFF;
             let claimed = handoff.claimed_until(now).filter(|_| handoff.replaces);
             if is_postponed || claimed.is_some() || waiting.iter().any(|other| other.keeps(&own)) {
                 if is_postponed {

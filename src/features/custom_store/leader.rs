@@ -16,8 +16,18 @@ use crate::runtime::store_poller::Job;
 const SHORTEST: f64 = 10.0;
 const LONGEST: f64 = 60_000.0;
 
+/// Starts the background task if there is a custom store and it is not running.
+pub(crate) fn keep_polling_store(core: &Rc<Core>) {
+    if core.is_open() && core.host.delayed_store.is_some() {
+        core.store_poller.calls.open();
+        if !core.store_poller.is_running.replace(true) {
+            (core.host.spawn)(run(Rc::downgrade(core)).boxed_local());
+        }
+    }
+}
+
 /// Runs while a broker is open. It does not keep the database open.
-pub(crate) async fn run(core: Weak<Core>) {
+async fn run(core: Weak<Core>) {
     loop {
         let Some(this) = core.upgrade() else { return };
         if !this.is_open() {

@@ -7,6 +7,7 @@
 //! failing message backs off by itself; a failing store pauses the job through its circuit breaker.
 
 pub(crate) mod api;
+pub(crate) mod back_off;
 pub(crate) mod calls;
 pub(crate) mod clean;
 pub(crate) mod fetch;
@@ -14,4 +15,5 @@ pub(crate) mod forwarder;
 pub(crate) mod leader;
 pub(crate) mod pending;
 pub(crate) mod poller;
+pub(crate) mod round;
 pub(crate) mod views;

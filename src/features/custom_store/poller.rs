@@ -10,58 +10,19 @@ use super::calls::ask;
 use super::clean::clean;
 use super::fetch::fetch_all;
 use super::forwarder::forward;
-use super::leader::run;
+use super::round::Round;
+use super::back_off::{again_at, back_off, pause};
 use crate::base::{BreakerState, Error, ErrorCode, Instant, doubled};
 use crate::model::{DelayedMessageStore, Notification};
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
 use crate::runtime::store_poller::{Job, State};
 
-/// The shortest sleep, and the longest, in milliseconds.
-const SHORTEST: f64 = 10.0;
-const LONGEST: f64 = 60_000.0;
+/// The first and the longest wait for a due message that another instance holds, in milliseconds.
+const FIRST_HELD_WAIT: f64 = 10.0;
+const LONGEST_HELD_WAIT: f64 = 1_000.0;
 /// How long [`poll_store`] waits for the forward and clean jobs, in milliseconds of real time.
 const DETACH_AFTER: f64 = 5_000.0;
-/// The first wait after a failure.
-const FIRST: f64 = 1_000.0;
-
-/// Sets `again` to the earlier of itself and `at`.
-pub(crate) fn again_at(again: &mut Option<Instant>, at: Instant) {
-    *again = Some(again.map_or(at, |again| again.min(at)));
-}
-
-/// What a round has done.
-#[derive(Debug, Default)]
-pub(crate) struct Round {
-    pub(crate) moved: u64,
-    /// When the job should run again.
-    pub(crate) again: Option<Instant>,
-    pub(crate) problem: Option<Error>,
-}
-
-/// The back-off after `failures` failures: 1 s, doubling up to 60 s, less up to a quarter of jitter.
-pub(crate) fn back_off(core: &Core, failures: u64) -> f64 {
-    let jitter = core.host.ids.uuid().as_bytes().last().copied().map_or(0.0, f64::from) / 256.0;
-    doubled(FIRST, failures, LONGEST) * (1.0 - jitter / 4.0)
-}
-
-/// Records a failure, and reports it when the breaker says so. Returns the pause before the next attempt.
-pub(crate) fn pause(core: &Rc<Core>, operation: Operation, error: &Error) -> f64 {
-    let pause = core.store_poller.breakers.failure(core, operation, error);
-    // `watch_breakers` has a new deadline.
-    core.store_poller.wake.notify();
-    pause
-}
-
-/// Starts the background task if there is a custom store and it is not running.
-pub(crate) fn keep_polling_store(core: &Rc<Core>) {
-    if core.is_open() && core.host.delayed_store.is_some() {
-        core.store_poller.calls.open();
-        if !core.store_poller.is_running.replace(true) {
-            (core.host.spawn)(run(Rc::downgrade(core)).boxed_local());
-        }
-    }
-}
 
 /// Runs one round of each job. `eager`: ignore pauses and back-offs. A forward or clean round that hangs goes on in the
 /// background after [`DETACH_AFTER`].
@@ -210,5 +171,5 @@ fn look_again(core: &Core, next: Instant) -> Instant {
     }
     let passed = core.store_poller.passed.get();
     core.store_poller.passed.set(passed + 1);
-    now + doubled(SHORTEST, passed, FIRST)
+    now + doubled(FIRST_HELD_WAIT, passed, LONGEST_HELD_WAIT)
 }
