@@ -28,4 +28,3 @@ pub(crate) fn pause(core: &Rc<Core>, operation: Operation, error: &Error) -> f64
     core.store_poller.wake.notify();
     pause
 }
-

@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::calls::{ask, commit_step};
 use super::back_off::again_at;
+use super::calls::{ask, commit_step};
 use crate::base::{Instant, Result};
 use crate::model::{DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::tombstones::{Removal, Removed, gone, id_of, read};

@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::calls::{ask, ask_to_the_end, commit_step};
 use super::back_off::{back_off, pause};
+use super::calls::{ask, ask_to_the_end, commit_step};
 use super::round::Round;
 use crate::base::{Error, ErrorCode, Instant, Map, Result};
 use crate::model::{DelayedMessage, DelayedMessageStore, Fetched};

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use super::calls::{ask, commit_step};
 use super::back_off::{LONGEST_BACK_OFF, again_at, back_off, pause};
+use super::calls::{ask, commit_step};
 use crate::base::{Error, ErrorCode, Instant, Result};
 use crate::model::message::count;
-use crate::model::{Delayed, DelayedMessage, DelayedMessageStore, delayed};
+use crate::model::{Delayed, DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::dispatch::body_lost;
 use crate::rules::delayed::handoff::{behind, read, rows, shown, stamp_of, whole};
 use crate::runtime::breakers::Operation;
@@ -66,139 +66,219 @@ async fn read_page(core: &Core, range: &Range) -> Result<HandoffPage> {
     .await
 }
 
-/// Forwards all waiting rows. `eager`: including those in back-off. Returns when the job should run again.
-pub(crate) async fn forward(
-    core: &Rc<Core>,
-    store: &Rc<dyn DelayedMessageStore>,
+/// What [`forward`] has done.
+pub(crate) struct Forwarded {
+    /// How many messages the store has taken.
+    pub(crate) stored: u64,
+    /// When the job should run again, or why it stopped.
+    pub(crate) again: Result<Option<Instant>, Pause>,
+}
+
+/// Forwards all waiting rows. `eager`: including those in back-off.
+pub(crate) async fn forward(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, eager: bool) -> Forwarded {
+    let mut forwarder = Forwarder { core, store, eager, waiting: Vec::new(), again: None, stored: 0 };
+    let again = forwarder.forward_all().await;
+    Forwarded { stored: forwarder.stored, again }
+}
+
+/// One round of the job.
+struct Forwarder<'a> {
+    core: &'a Rc<Core>,
+    store: &'a Rc<dyn DelayedMessageStore>,
     eager: bool,
-    given: &mut u64,
-) -> Result<Option<Instant>, Pause> {
-    // Starts after the row that failed last and reaches it at the end, so a row that always fails does not block the others.
-    let resumed = core.store_poller.resume.take();
-    let mut range = resumed.as_ref().map_or_else(rows, |(stamp, _)| behind(*stamp));
-    let mut is_whole = resumed.is_none();
-    let mut again: Option<Instant> = None;
-    // A waiting row holds back later rows with the same time and destination.
-    let mut waiting: Vec<Waiting> = resumed.map(|(_, waiting)| waiting).unwrap_or_default();
-    while core.is_open() {
-        let page = read_page(core, &range).await.map_err(|error| Pause::of(core, &error))?;
-        if let Some(problem) = &page.problem {
-            // The repair quarantines the row. If that fails, as on a full disk, the other rows go on.
-            let _ = core.repair(problem, &mut None).await;
+    /// The rows that stay in the handoff. Each holds back later rows with the same time and destination.
+    waiting: Vec<Waiting>,
+    /// When the first back-off or claim of those rows ends.
+    again: Option<Instant>,
+    stored: u64,
+}
+
+/// How the forwarding of a page ended.
+enum PageEnd<'a> {
+    Complete,
+    /// The broker was closed or suspended since the read, so another context may have forwarded these rows.
+    Outdated,
+    /// The rows after this one have not been offered.
+    Failed(&'a Delayed, Failure),
+}
+
+/// What became of a message that was offered to the store.
+enum Offered {
+    Stored(Option<Claimed>),
+    /// Another context may be replacing it, or it has left the handoff.
+    Skipped,
+}
+
+/// Why the store did not take a message, and the claim if one was made.
+struct Failure {
+    error: Error,
+    claimed: Option<Claimed>,
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self { error, claimed: None }
+    }
+}
+
+impl Forwarder<'_> {
+    async fn forward_all(&mut self) -> Result<Option<Instant>, Pause> {
+        let core = self.core;
+        let mut range = rows();
+        let mut must_wrap_around = false;
+        // The row that failed last comes last, so a row that always fails does not block the others.
+        if let Some((failed, waiting)) = core.store_poller.resume.take() {
+            range = behind(failed);
+            must_wrap_around = true;
+            self.waiting = waiting;
         }
+        while core.is_open() {
+            let page = read_page(core, &range).await.map_err(|error| Pause::of(core, &error))?;
+            if let Some(problem) = &page.problem {
+                // The repair quarantines the row. If that fails, as on a full disk, the other rows go on.
+                let _ = core.repair(problem, &mut None).await;
+            }
+            match self.forward_page(&page).await? {
+                PageEnd::Outdated => return Ok(Some(core.host.clock.now())),
+                PageEnd::Failed(delayed, failure) => {
+                    self.record_failure(delayed, failure).await?;
+                    range = behind(delayed.place.stamp);
+                }
+                PageEnd::Complete => match page.last {
+                    Some(last) => range.lower = Bound::Excluding(last),
+                    None if must_wrap_around => {
+                        must_wrap_around = false;
+                        range = rows();
+                    }
+                    None => break,
+                },
+            }
+        }
+        self.release_replaced().await;
+        Ok(self.again)
+    }
+
+    /// Offers the rows to the store until one fails. Then deletes those that it took from the handoff, in one commit.
+    async fn forward_page<'p>(&mut self, page: &'p HandoffPage) -> Result<PageEnd<'p>, Pause> {
+        let core = self.core;
         let mut stored = Vec::new();
-        let mut failure = None;
+        let mut end = PageEnd::Complete;
         for delayed in &page.messages {
-            let handoff = delayed.handoff.unwrap_or_default();
-            let (now, own) = (core.host.clock.now(), Waiting::of(delayed));
-            // A back-off longer than the maximum means that the clock was set back.
-            let is_postponed = !eager && handoff.not_before > now && handoff.not_before <= now + LONGEST_BACK_OFF;
-            let claimed = handoff.claimed_until(now).filter(|_| handoff.replaces);
-            if is_postponed || claimed.is_some() || waiting.iter().any(|other| other.keeps(&own)) {
-                if is_postponed {
-                    again_at(&mut again, handoff.not_before);
-                }
-                if let Some(until) = claimed {
-                    again_at(&mut again, until);
-                }
-                waiting.push(own);
+            let row = Waiting::of(delayed);
+            let waits_until = self.waits_until(delayed);
+            if let Some(until) = waits_until {
+                again_at(&mut self.again, until);
+            }
+            if waits_until.is_some() || self.waiting.iter().any(|earlier| earlier.keeps(&row)) {
+                self.waiting.push(row);
                 continue;
             }
-            // Another context may have forwarded these rows while the page was suspended.
             if core.gate.closings() != page.closings || !core.is_open() {
-                return Ok(Some(now));
+                return Ok(PageEnd::Outdated);
             }
-            let mut claimed = None;
-            match give(core, store, delayed, handoff, &mut claimed).await {
-                Ok(true) => {
+            match self.offer(delayed).await {
+                Ok(Offered::Stored(claimed)) => {
                     core.store_poller.breakers.store.success();
                     stored.push((delayed.place.stamp, claimed));
                 }
-                Ok(false) => waiting.push(own),
-                Err(error) => {
-                    failure = Some((delayed, handoff, claimed, error));
+                Ok(Offered::Skipped) => self.waiting.push(row),
+                Err(failure) => {
+                    end = PageEnd::Failed(delayed, failure);
                     break;
                 }
             }
         }
         if !stored.is_empty() {
-            *given += count(stored.len());
-            let stored = Step::Stored(Stored(stored));
-            commit_step(core, stored).await.map_err(|error| Pause::of(core, &error))?;
+            self.stored += count(stored.len());
+            commit_step(core, Step::Stored(Stored(stored))).await.map_err(|error| Pause::of(core, &error))?;
             core.store_poller.fetch_again();
         }
-        match failure {
-            Some((.., error)) if error.code() == ErrorCode::Closed => return Err(Pause::closed()),
-            Some((delayed, handoff, claimed, error)) => {
-                let stamp = delayed.place.stamp;
-                if is_unrecoverable(&error) {
-                    core.store_poller.breakers.store.success();
-                    let refused = Step::NotStored(NotStored { stamp, claimed, error, again_at: None });
-                    commit_step(core, refused).await.map_err(|error| Pause::of(core, &error))?;
-                    // The rows after it have not been offered yet.
-                    range = behind(stamp);
-                    continue;
-                }
-                let pause = Pause::of(core, &error);
-                let wait = back_off(core, handoff.failures).max(pause.wait);
-                let again_at = Some(core.host.clock.now() + wait);
-                // If this commit fails, the row is retried without a back-off of its own.
-                let _ = commit_step(core, Step::NotStored(NotStored { stamp, claimed, error, again_at })).await;
-                waiting.push(Waiting::of(delayed));
-                core.store_poller.resume.replace(Some((stamp, waiting)));
-                return Err(pause);
-            }
-            None => {}
-        }
-        match page.last {
-            Some(last) => range.lower = Bound::Excluding(last),
-            None if is_whole => break,
-            None => {
-                is_whole = true;
-                range = rows();
-            }
-        }
+        Ok(end)
     }
-    // Releases the messages fetched under their old time. Those not replaced yet stay held, or they would be fetched again.
-    let mut moved = core.store_poller.moved.take();
-    let is_waiting = |message: &DelayedMessage| waiting.iter().any(|other| *other.id == *message.message_id);
-    core.store_poller.moved.borrow_mut().extend(moved.extract_if(.., |message| is_waiting(message)));
-    for message in moved {
-        let _ = ask(core, "release", store.release(message)).await;
-    }
-    Ok(again)
-}
 
-/// Gives one message to the store. Returns `false` if another context is replacing it, or it has left the handoff. A
-/// replacement is claimed in a commit first, so that its `remove` cannot delete what another leader has stored since.
-async fn give(
-    core: &Rc<Core>,
-    store: &Rc<dyn DelayedMessageStore>,
-    delayed: &Rc<Delayed>,
-    handoff: delayed::Handoff,
-    claimed: &mut Option<Claimed>,
-) -> Result<bool> {
-    if delayed.lacks_body() {
-        return Err(body_lost().with("unrecoverable", true));
+    /// When the row's back-off or its claim ends, whichever is first. `None` if it has neither.
+    fn waits_until(&self, delayed: &Delayed) -> Option<Instant> {
+        let handoff = delayed.handoff.unwrap_or_default();
+        let now = self.core.host.clock.now();
+        let mut until = handoff.claimed_until(now).filter(|_| handoff.replaces);
+        // A back-off longer than the maximum means that the clock was set back.
+        if !self.eager && handoff.not_before > now && handoff.not_before <= now + LONGEST_BACK_OFF {
+            again_at(&mut until, handoff.not_before);
+        }
+        until
     }
-    let message = shown(delayed);
-    if !handoff.replaces {
-        // The store may have it already, if the commit that recorded that was lost.
-        return ask(core, "store", store.store(message)).await.map(|_| true);
+
+    /// Gives one message to the store. A replacement is claimed in a commit first, so that its `remove` cannot delete
+    /// what another leader has stored since.
+    async fn offer(&self, delayed: &Rc<Delayed>) -> Result<Offered, Failure> {
+        let core = self.core;
+        if delayed.lacks_body() {
+            return Err(body_lost().with("unrecoverable", true).into());
+        }
+        let message = shown(delayed);
+        if !delayed.handoff.is_some_and(|handoff| handoff.replaces) {
+            // The store may have it already, if the commit that recorded that was lost.
+            ask(core, "store", self.store.store(message)).await?;
+            return Ok(Offered::Stored(None));
+        }
+        let began = core.host.pulse.clock.now();
+        let result = commit_step(core, Step::Claim(Claim(delayed.place.stamp))).await?;
+        let StepResult::Claimed(Some(claimed)) = result else { return Ok(Offered::Skipped) };
+        if (core.host.pulse.clock.now() - began).abs() > PROMPT {
+            // The page may have been frozen, and another context may have claimed the row since.
+            return Ok(Offered::Skipped);
+        }
+        match self.replace(message).await {
+            Ok(()) => Ok(Offered::Stored(Some(claimed))),
+            Err(error) => Err(Failure { error, claimed: Some(claimed) }),
+        }
     }
-    let began = core.host.pulse.clock.now();
-    let result = commit_step(core, Step::Claim(Claim(delayed.place.stamp))).await?;
-    let StepResult::Claimed(Some(own)) = result else { return Ok(false) };
-    *claimed = Some(own);
-    if (core.host.pulse.clock.now() - began).abs() > PROMPT {
-        // The page may have been frozen, and another context may have claimed the row since.
-        return Ok(false);
+
+    async fn replace(&self, message: DelayedMessage) -> Result<()> {
+        let id = Rc::clone(&message.message_id);
+        ask(self.core, "remove", self.store.remove(DelayedMessage::with_id(Rc::clone(&id)))).await?;
+        let is_stored = ask(self.core, "store", self.store.store(message)).await?;
+        if is_stored { Ok(()) } else { Err(still_there(&id)) }
     }
-    let id = Rc::clone(&message.message_id);
-    ask(core, "remove", store.remove(DelayedMessage::with_id(Rc::clone(&id)))).await?;
-    match ask(core, "store", store.store(message)).await? {
-        true => Ok(true),
-        false => Err(still_there(&id)),
+
+    /// Dead-letters a message that the store will never take. After any other failure, the row backs off and the job pauses.
+    async fn record_failure(&mut self, delayed: &Delayed, Failure { error, claimed }: Failure) -> Result<(), Pause> {
+        let core = self.core;
+        let stamp = delayed.place.stamp;
+        if error.code() == ErrorCode::Closed {
+            return Err(Pause::closed());
+        }
+        if is_unrecoverable(&error) {
+            core.store_poller.breakers.store.success();
+            let refused = Step::NotStored(NotStored { stamp, claimed, error, again_at: None });
+            commit_step(core, refused).await.map_err(|error| Pause::of(core, &error))?;
+            return Ok(());
+        }
+        let pause = Pause::of(core, &error);
+        let wait = back_off(core, delayed.handoff.unwrap_or_default().failures).max(pause.wait);
+        let again_at = Some(core.host.clock.now() + wait);
+        // If this commit fails, the row is retried without a back-off of its own.
+        let _ = commit_step(core, Step::NotStored(NotStored { stamp, claimed, error, again_at })).await;
+        self.waiting.push(Waiting::of(delayed));
+        core.store_poller.resume.replace(Some((stamp, std::mem::take(&mut self.waiting))));
+        Err(pause)
+    }
+
+    /// Releases the messages fetched under their old time. Those not replaced yet stay held, or they would be fetched again.
+    async fn release_replaced(&self) {
+        let is_waiting = |message: &DelayedMessage| self.waiting.iter().any(|row| *row.id == *message.message_id);
+        let moved = &self.core.store_poller.moved;
+        let mut replaced = Vec::new();
+        for message in moved.take() {
+            if is_waiting(&message) {
+                moved.borrow_mut().push(message);
+            } else {
+                replaced.push(message);
+            }
+        }
+        for message in replaced {
+            let _ = ask(self.core, "release", self.store.release(message)).await;
+        }
     }
 }
 

@@ -6,12 +6,12 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{Either, join3, select};
 
+use super::back_off::{again_at, back_off, pause};
 use super::calls::ask;
 use super::clean::clean;
 use super::fetch::fetch_all;
 use super::forwarder::forward;
 use super::round::Round;
-use super::back_off::{again_at, back_off, pause};
 use crate::base::{BreakerState, Error, ErrorCode, Instant, doubled};
 use crate::model::{DelayedMessageStore, Notification};
 use crate::runtime::breakers::Operation;
@@ -79,16 +79,20 @@ pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
         return round;
     }
     let pause = match job {
-        Job::Forward => match forward(core, &store, eager, &mut round.moved).await {
-            Ok(again) => {
-                round.again = again;
-                None
+        Job::Forward => {
+            let forwarded = forward(core, &store, eager).await;
+            round.moved = forwarded.stored;
+            match forwarded.again {
+                Ok(again) => {
+                    round.again = again;
+                    None
+                }
+                Err(pause) => {
+                    round.problem = pause.error;
+                    Some(pause.wait)
+                }
             }
-            Err(pause) => {
-                round.problem = pause.error;
-                Some(pause.wait)
-            }
-        },
+        }
         Job::Clean => match clean(core, &store).await {
             Ok(again) => {
                 round.again = again;

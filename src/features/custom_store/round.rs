@@ -10,4 +10,3 @@ pub(crate) struct Round {
     pub(crate) again: Option<Instant>,
     pub(crate) problem: Option<Error>,
 }
-
