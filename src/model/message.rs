@@ -21,6 +21,8 @@ use crate::store::{Key, Range};
 /// The most rows and bytes in a run.
 pub(crate) const RUN_ROWS: usize = 256;
 pub(crate) const RUN_BYTES: f64 = 65_536.0;
+/// A number above that of every row, for a range without an end.
+pub(crate) const ABOVE_ALL_ROWS: u64 = 1 << 53;
 
 /// The `status` column of a queue row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,10 +6,10 @@ use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, Result, sort};
 use crate::model::delayed::run::read_ids;
-use crate::model::message::count;
+use crate::model::message::{ABOVE_ALL_ROWS, count};
 use crate::model::{Class, Conversation, Owner, Rows, Run, Status, System};
 use crate::rules::consume::{Consume, ConsumedRun};
-use crate::rules::run_reader::{END, cache_runs, missing, no_body, read_system};
+use crate::rules::run_reader::{cache_runs, missing, no_body, read_system};
 use crate::store::{StoreName, Tx};
 use crate::work::bodies::read_body;
 use crate::work::{Expired, Interrupt, VerbResult, Work};
@@ -82,7 +82,7 @@ pub(crate) fn readable(work: &Work<'_>, conversation: &Conversation, id: Endpoin
     let mut system: Vec<_> = system.map(|row| (row.kind, row.number)).collect();
     sort::ascending(&mut system);
     let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
-    let to = side.visible_end().min(side.first_blocked().unwrap_or(END)).max(from);
+    let to = side.visible_end().min(side.first_blocked().unwrap_or(ABOVE_ALL_ROWS)).max(from);
     (from < to || !system.is_empty()).then_some(Readable { from, to, system })
 }
 
@@ -98,8 +98,8 @@ pub(crate) fn first_order(work: &mut Work<'_>, conversation: &Conversation, id: 
 }
 
 fn find_first_order(work: &mut Work<'_>, conversation: &Conversation, id: EndpointId) -> VerbResult<u64> {
-    let Some(readable) = readable(work, conversation, id) else { return Ok(END) };
-    let mut first = END;
+    let Some(readable) = readable(work, conversation, id) else { return Ok(ABOVE_ALL_ROWS) };
+    let mut first = ABOVE_ALL_ROWS;
     // Blocked rows count too, so that the order stays a lower bound after their release.
     if conversation.side(id.role).is_some_and(|side| readable.from < side.visible_end()) {
         let run = match work.context.runs.get(id, readable.from) {

@@ -7,13 +7,10 @@ use num_traits::ToPrimitive;
 
 use crate::base::ids::text;
 use crate::base::{Body, EndpointId, Error};
-use crate::model::message::{self, count};
+use crate::model::message::{self, ABOVE_ALL_ROWS, count};
 use crate::model::{Class, Row, Run};
 use crate::store::{Key, Range, StoreName};
 use crate::work::{ReadSet, VerbResult, Work};
-
-/// Above every sequence number.
-pub(super) const END: u64 = 1 << 53;
 
 pub(super) fn no_body(key: &Key) -> Error {
     Error::corrupt(StoreName::Bodies.name(), key, "the body of a message is missing")
@@ -72,7 +69,11 @@ pub(crate) fn cache_runs(work: &mut Work<'_>, id: EndpointId, from: u64, limit: 
 
 /// Requests what [`cache_runs`] reads.
 pub(crate) fn want_runs(reads: &mut ReadSet, id: EndpointId, from: u64, limit: u64) {
-    reads.want_range(StoreName::Messages, message::keys_between(id, Class::Received, from, END), limit.to_u32());
+    reads.want_range(
+        StoreName::Messages,
+        message::keys_between(id, Class::Received, from, ABOVE_ALL_ROWS),
+        limit.to_u32(),
+    );
 }
 
 /// Reads runs of a class, starting with the one that holds `from` and stopping before an unreadable one.
@@ -82,7 +83,7 @@ pub(crate) fn read_runs(
     from: u64,
     limit: u64,
 ) -> VerbResult<VecDeque<Rc<Run>>> {
-    read_runs_in(work, message::keys_between(id, class, from, END), limit)
+    read_runs_in(work, message::keys_between(id, class, from, ABOVE_ALL_ROWS), limit)
 }
 
 /// Reads the runs that hold `rows` sent rows from number `from`, and at most one run's worth of rows more.

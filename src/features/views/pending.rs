@@ -12,7 +12,7 @@ use crate::context::host::Host;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
 use crate::model::{
-    Delayed, DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery,
+    Delayed, DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery, Status,
 };
 use crate::rules::by_key;
 use crate::rules::delayed::handoff::whole;
@@ -69,7 +69,8 @@ pub(crate) async fn pending(
     let (part, inner) = position.and_then(<[f64]>::split_first).unzip();
     let mut part = part.and_then(ToPrimitive::to_u32).unwrap_or(FAILED);
     let mut inner = inner.map(<[f64]>::to_vec);
-    let (mut rows, mut cursor) = (Vec::new(), None);
+    let mut rows = Vec::new();
+    let mut cursor = None;
     // Page by page even for a snapshot, so that only the matches stay in memory.
     while part <= DELAYED {
         let page = match part {
@@ -93,7 +94,10 @@ pub(crate) async fn pending(
                 return Ok(Page { rows, next: Some([f64::from(part)].into_iter().chain(next).collect()) });
             }
             Some(_) => {}
-            None => (part, cursor) = (part + 1, None),
+            None => {
+                part += 1;
+                cursor = None;
+            }
         }
         inner = page.next;
     }
@@ -111,8 +115,8 @@ async fn open(
     position: Option<&[f64]>,
     extent: Extent,
 ) -> VerbResult<Cursor> {
-    let filter =
-        RowQuery { filter: RowFilter { status: Some(vec![1.0]), ..RowFilter::default() }, key: filter.key.clone() };
+    let only_ready = RowFilter { status: Some(vec![Status::Ready.number().into()]), ..RowFilter::default() };
+    let filter = RowQuery { filter: only_ready, key: filter.key.clone() };
     let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true, only: only.as_deref() };
     Cursor::open(driver, selection, filter, position, extent).await
 }

@@ -10,14 +10,12 @@ use num_traits::ToPrimitive;
 use super::pending::{PendingQuery, pending};
 use super::{Extent, waits};
 use crate::model::change_log::Changed;
+use crate::model::message::ABOVE_ALL_ROWS;
 use crate::model::record::float;
 use crate::model::{Interval, Obstacles, PendingFilter, PendingMessage, PendingState};
 use crate::rules::change_log;
 use crate::runtime::driver::Driver;
 use crate::work::VerbResult;
-
-/// No row has a higher number.
-const MAX_ROW: u64 = 1 << 53;
 
 /// The difference between an earlier list of pending messages and the current one.
 #[derive(Debug)]
@@ -81,7 +79,7 @@ pub(super) async fn changes(
     let locked = since.get(3..).unwrap_or_default().chunks(2).filter_map(|pair| {
         let (number, from) = (pair.first()?.to_u64()?, pair.last()?.to_u64());
         Some(from.map_or(Changed::conversation(number), |from| {
-            Changed::Conversation(number, Interval { from, to: MAX_ROW })
+            Changed::Conversation(number, Interval { from, to: ABOVE_ALL_ROWS })
         }))
     });
     let changed = logged.as_ref().map(|logged| joined(logged.iter().copied().chain(locked)));

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Role};
-use crate::model::message::{self, count, system};
+use crate::model::message::{self, ABOVE_ALL_ROWS, count, system};
 use crate::model::{Class, Conversation, Row, Run};
 use crate::rules::dropped::drop_stored;
 use crate::rules::run_reader::{copy_row, missing, read_runs};
@@ -14,8 +14,6 @@ use crate::work::{Interrupt, Pending, VerbResult, Work};
 /// The most parked rows and bytes per endpoint.
 const MAX_ROWS: u64 = 1_000;
 const MAX_BYTES: f64 = 16_777_216.0;
-/// Above every sequence number.
-const END: u64 = 1 << 53;
 
 /// The sequence number and body size of a new row.
 pub(crate) struct Number {
@@ -179,7 +177,7 @@ pub(crate) fn drop_parked(work: &mut Work<'_>, conversation: &mut Conversation, 
     let Some(first) = side.ahead.parked.first().map(|first| first.from) else { return Ok(()) };
     side.ahead = crate::model::Ahead::default();
     work.changes.drop_rows(&|pending| pending.side == id && pending.class == Class::Parked);
-    let range = message::keys_between(id, Class::Parked, 0, END);
+    let range = message::keys_between(id, Class::Parked, 0, ABOVE_ALL_ROWS);
     if side.has_bodies {
         work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
     }

@@ -4,7 +4,7 @@
 use super::lanes::cut_out;
 use super::{Lost, NO_BODY, lost_in, problem_of, raw_row, read_key};
 use crate::base::{Body, EndpointId, Role, Value};
-use crate::model::message::{self, count, system};
+use crate::model::message::{self, ABOVE_ALL_ROWS, count, system};
 use crate::model::{Class, Conversation, Dropped, EndpointRecord, RUN_ROWS, Read, Row, Run, State, System, Unreadable};
 use crate::rules::remote::failing::after_loss;
 use crate::rules::{arrival, error_queue, recoverability, retention};
@@ -13,8 +13,6 @@ use crate::work::{Pending, VerbResult, Work};
 
 /// The code of the Error that replaces an unreadable one.
 const REMOVED: i32 = -9672;
-/// Above every sequence number.
-const END: u64 = 1 << 53;
 
 /// Rows to remove from an endpoint: numbers `from..to` of one class.
 pub(super) struct Rows {
@@ -30,7 +28,7 @@ pub(crate) fn repair_run(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     let Some(conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let Some(side) = conversation.side(id.role) else { return Ok(false) };
     // A run's key has the number of its last row, so search upwards from `number`.
-    let last = if class == Class::System { number } else { END };
+    let last = if class == Class::System { number } else { ABOVE_ALL_ROWS };
     let range = message::keys_between(id, class, number, last);
     let found = work.get_keys(StoreName::Messages, range.clone(), Some(1))?.first().and_then(Key::from_value);
     let record = work.get_range(StoreName::Messages, range, Some(1))?.first().cloned();
@@ -138,7 +136,7 @@ pub(crate) fn repair_body(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
     if work.get(StoreName::Bodies, key.clone())?.is_some() {
         return Ok(true);
     }
-    let range = message::keys_between(id, class, number, if class == Class::System { number } else { END });
+    let range = message::keys_between(id, class, number, if class == Class::System { number } else { ABOVE_ALL_ROWS });
     let Some(run) = work.read_range(StoreName::Messages, range, Some(1), Run::read)?.pop() else { return Ok(false) };
     let Some(index) = number.checked_sub(run.first()).and_then(|index| usize::try_from(index).ok()) else {
         return Ok(false);
@@ -310,7 +308,7 @@ impl Rows {
             }
             // Parked rows are unacknowledged, so the peer sends them again.
             Class::Parked => {
-                let others = message::keys_between(self.id, Class::Parked, 0, END);
+                let others = message::keys_between(self.id, Class::Parked, 0, ABOVE_ALL_ROWS);
                 let others = work.get_range(StoreName::Messages, others, None)?.iter();
                 let others = others.filter_map(|record| Run::read(record).ok());
                 let left = others.filter(|run| run.last < self.from || run.first() >= self.to);
