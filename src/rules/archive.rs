@@ -4,104 +4,241 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Instant, Part, Role, Value, sort};
+use crate::base::{EndpointId, Instant, Part, Role, Value, sort};
 use crate::model::columns::Column;
 use crate::model::lane::LaneRecord;
-use crate::model::message::{self, count};
+use crate::model::message::{self, ABOVE_ALL_ROWS, count};
 use crate::model::record::float;
 use crate::model::visibility::segments;
-use crate::model::{Class, Columns, Conversation, Fields, LaneKey, NEVER, Number, Owner, Read, Rows, Run, Status};
+use crate::model::{
+    Class, Columns, Conversation, EndpointRecord, Fields, LaneKey, NEVER, Number, Owner, Read, Rows, Run, Status,
+};
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, VerbResult, Work};
 
 /// The first part of the keys of archived large bodies. Before format 4, they were inside the archive record.
 const BODIES: &str = "archive";
+/// The first field of an archive record.
+const RECORD_VERSION: u32 = 1;
+/// Where an archive record's key has the row count. Before it are the time, the stamp and the part.
+const ROW_COUNT_IN_KEY: usize = 3;
+/// The packing of a body that needs no decoding.
+const NOT_PACKED: u32 = 0;
 
-/// Archives all rows of an endpoint, or only the received ones. Returns their count.
+/// Which rows of an endpoint are archived.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    All,
+    /// Those that were received and retained.
+    Received,
+}
+
+/// A body that has its own record, with the class and number of its row.
+struct LargeBody {
+    class: Class,
+    number: u64,
+    body: Part,
+}
+
+/// Runs, and their large bodies.
+struct Contents {
+    runs: Vec<Run>,
+    bodies: Vec<LargeBody>,
+}
+
+/// Archives the rows of an endpoint. Returns their count.
 pub(crate) fn copy(
     work: &mut Work<'_>,
     conversation: &Conversation,
     role: Role,
-    queue: &Rc<str>,
-    only_received: bool,
+    queue: &str,
+    scope: Scope,
 ) -> VerbResult<u64> {
     let Some(side) = conversation.side(role) else { return Ok(0) };
     let id = conversation.id_of(role);
-    // The transaction's commit deletes the rows it has received, unless the queue retains them.
-    let retains = work.catalog.queue_of(side.service).is_some_and(|queue| queue.retention);
-    let taken = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
-    let rows = match (only_received, retains) {
-        (true, true) => side.kept + taken,
-        (true, false) => side.kept,
-        (false, true) => side.unread + side.kept + side.copies + side.parked,
-        (false, false) => (side.unread + side.kept + side.copies + side.parked).saturating_sub(taken),
+    let expected = count_rows(work, id, side, scope);
+    if work.is_dry_run() || expected == 0 {
+        return Ok(expected);
+    }
+    let runs = match scope {
+        Scope::All => read_or_quarantine(work, conversation, message::keys_of(id))?,
+        Scope::Received => read_received(work, conversation, id, side.cursor)?,
     };
-    if work.is_dry_run() || rows == 0 {
-        return Ok(rows);
-    }
-    let mut range = message::keys_of(id);
-    let mut partly = Vec::new();
-    if only_received {
-        // Received rows are in the runs below the cursor and in the run that contains it.
-        partly = read_runs(
-            work,
-            conversation,
-            role,
-            message::keys_between(id, Class::Received, side.cursor, u64::MAX >> 11),
-            Some(1),
-        )?;
-        range.upper = Bound::Excluding(message::key(id, Class::Received, side.cursor));
-    }
-    let mut runs = read_or_quarantine(work, conversation, range)?;
-    runs.append(&mut partly);
-    let bodies = large_bodies(work, &runs)?;
+    let mut contents = Contents::with_bodies(work, runs)?;
     let stamp = work.claim(Number::Stamp, 1)?;
-    // Rows added by this unit of work are not in a stored run yet.
-    let mut fresh = Vec::new();
     work.claim_orders()?;
-    for index in 0..if only_received { 0 } else { work.changes.pending.len() } {
-        let rows = work
-            .changes
-            .pending
-            .get(index)
-            .filter(|pending| pending.side == id)
-            .map_or(0, |pending| count(pending.rows.len()));
-        let order = if rows > 0 { work.orders(side.service, rows)? } else { continue };
-        for (run, large) in work.changes.pending.get(index).map(|pending| pending.runs(order)).unwrap_or_default() {
-            fresh.extend(large.into_iter().map(|(number, body)| ((run.class, number), body)));
-            runs.push(run);
-        }
+    if scope == Scope::All {
+        contents.add_unflushed(work, id, side.service)?;
     }
     // Queue order, which interleaves sent and received rows.
-    sort::by_key(&mut runs, |run| run.first_order);
+    sort::by_key(&mut contents.runs, |run| run.first_order);
+
     let owner = Owner::of(conversation, role);
-    let (mut part, mut copied) = (0u64, 0);
-    for run in &runs {
-        let received = |status| !only_received || status == Status::RetainedReceived;
-        for (from, to, status) in segments(side, run).into_iter().filter(|(.., status)| received(*status)) {
-            let mut rows = Rows::of(&work.catalog, &owner, run, from, to, status);
-            let key = [work.now, float(stamp), float(part), float(count(rows.count))];
-            let mut large = Vec::new();
-            for index in run.large_between(from, to) {
-                let place = (run.class, run.first() + count(index));
-                match bodies.iter().chain(&fresh).find(|(other, _)| *other == place) {
-                    Some((_, body)) => {
-                        work.put_body(body_key(&key, index - from), body);
-                        large.push((index - from, run.size_of(index)));
-                    }
-                    // A lost body is undefined, with nothing to decode.
-                    None => rows.packings = rows.packings.with_item(index - from, Value::from(0u32)),
-                }
+    let mut writer = Writer { owner, queue, bodies: &contents.bodies, stamp, parts: 0, rows: 0 };
+    for run in &contents.runs {
+        for (from, to, status) in segments(side, run) {
+            if scope == Scope::All || status == Status::RetainedReceived {
+                writer.write(work, run, from, to, status);
             }
-            let record = archived(&owner, queue, key, run, from, &rows, large);
-            work.write(Change::Put(StoreName::Archive, Key::list(key.map(Key::Number)), record));
-            part += 1;
-            copied += count(rows.count);
         }
     }
     work.changes.notification.archive = true;
-    Ok(copied)
+    Ok(writer.rows)
+}
+
+/// How many rows [`copy`] will archive, by the endpoint's counters.
+fn count_rows(work: &Work<'_>, id: EndpointId, side: &EndpointRecord, scope: Scope) -> u64 {
+    // The transaction's commit deletes the rows it has received, unless the queue retains them.
+    let retains = work.catalog.queue_of(side.service).is_some_and(|queue| queue.retention);
+    let taken = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
+    let all = side.unread + side.kept + side.copies + side.parked;
+    match scope {
+        Scope::All if retains => all,
+        Scope::All => all.saturating_sub(taken),
+        Scope::Received if retains => side.kept + taken,
+        Scope::Received => side.kept,
+    }
+}
+
+/// Reads the runs with received rows: those below the cursor, and the one that contains it.
+fn read_received(
+    work: &mut Work<'_>,
+    conversation: &Conversation,
+    id: EndpointId,
+    cursor: u64,
+) -> VerbResult<Vec<Run>> {
+    let from_cursor = message::keys_between(id, Class::Received, cursor, ABOVE_ALL_ROWS);
+    let mut at_cursor = work
+        .read_range(StoreName::Messages, from_cursor, Some(1), Run::read)
+        .map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))?;
+    let mut below_cursor = message::keys_of(id);
+    below_cursor.upper = Bound::Excluding(message::key(id, Class::Received, cursor));
+    let mut runs = read_or_quarantine(work, conversation, below_cursor)?;
+    runs.append(&mut at_cursor);
+    Ok(runs)
+}
+
+impl Contents {
+    /// Reads the large bodies of the runs, all in one round trip.
+    fn with_bodies(work: &mut Work<'_>, runs: Vec<Run>) -> VerbResult<Self> {
+        let mut bodies = Vec::new();
+        let mut needs_read = false;
+        for run in &runs {
+            for index in run.large_between(0, run.count) {
+                let number = run.first() + count(index);
+                match work.body(message::key(run.side, run.class, number)) {
+                    Ok(Some(body)) => bodies.push(LargeBody { class: run.class, number, body }),
+                    Ok(None) => {}
+                    Err(Interrupt::NeedsRead) => needs_read = true,
+                    Err(interrupt) => return Err(interrupt),
+                }
+            }
+        }
+        if needs_read { Err(Interrupt::NeedsRead) } else { Ok(Self { runs, bodies }) }
+    }
+
+    /// Adds the endpoint's rows from this unit of work, which are not in a stored run yet.
+    fn add_unflushed(&mut self, work: &mut Work<'_>, id: EndpointId, service: u32) -> VerbResult<()> {
+        // By index, because `orders` borrows all of `work`.
+        for index in 0..work.changes.pending.len() {
+            let rows = match work.changes.pending.get(index) {
+                Some(pending) if pending.side == id && !pending.rows.is_empty() => count(pending.rows.len()),
+                _ => continue,
+            };
+            let first_order = work.orders(service, rows)?;
+            let Some(pending) = work.changes.pending.get(index) else { continue };
+            for (run, large) in pending.runs(first_order) {
+                for (number, body) in large {
+                    self.bodies.push(LargeBody { class: run.class, number, body });
+                }
+                self.runs.push(run);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Writes the archive records of one endpoint, and counts them and their rows.
+struct Writer<'a> {
+    owner: Owner,
+    queue: &'a str,
+    bodies: &'a [LargeBody],
+    stamp: u64,
+    parts: u64,
+    rows: u64,
+}
+
+impl Writer<'_> {
+    /// Writes the rows `from..to` of a run as one record, and copies their large bodies.
+    fn write(&mut self, work: &mut Work<'_>, run: &Run, from: usize, to: usize, status: Status) {
+        let rows = Rows::of(&work.catalog, &self.owner, run, from, to, status);
+        let key = [work.now, float(self.stamp), float(self.parts), float(count(rows.count))];
+        let mut copy = as_run(&rows, run, from);
+        for index in run.large_between(from, to) {
+            let number = run.first() + count(index);
+            let index_in_copy = index - from;
+            match self.bodies.iter().find(|large| large.class == run.class && large.number == number) {
+                Some(large) => {
+                    work.put_body(body_key(&key, index_in_copy), &large.body);
+                    copy.columns.large.push((index_in_copy, run.size_of(index)));
+                }
+                // A lost body is undefined, with nothing to decode.
+                None => copy.columns.packings = copy.columns.packings.with_item(index_in_copy, NOT_PACKED.into()),
+            }
+        }
+        let record = self.record(key, rows.status, &copy);
+        work.write(Change::Put(StoreName::Archive, Key::list(key.map(Key::Number)), record));
+        self.parts += 1;
+        self.rows += count(rows.count);
+    }
+
+    /// The record that [`Archived::read`] reads.
+    fn record(&self, key: [f64; 4], status: Status, run: &Run) -> Value {
+        let owner = &self.owner;
+        let texts = [
+            self.queue,
+            &*owner.group_id,
+            &*owner.handle,
+            &*owner.conversation_id,
+            &*owner.service,
+            &*owner.far_service,
+            &*owner.contract,
+        ];
+        let lane = match &owner.lane {
+            Some(lane) => lane.enqueue_key().map_or_else(|| lane.key.record(), |key| Value::from(&**key)),
+            None => Value::null(),
+        };
+        let mut record = vec![Value::from(RECORD_VERSION)];
+        record.extend(key.map(Value::from));
+        record.extend([Value::from(status.number()), Value::from(owner.priority)]);
+        record.extend(texts.map(Value::from));
+        record.extend([run.record(), lane]);
+        Value::list(record)
+    }
+}
+
+/// The rows, which begin at the index `from` of `source`, as a run of their own without large bodies.
+fn as_run(rows: &Rows, source: &Run, from: usize) -> Run {
+    Run {
+        service: None,
+        first_order: rows.order,
+        last: source.first() + count(from + rows.count.saturating_sub(1)),
+        count: rows.count,
+        sequence: rows.sequence,
+        times: rows.times.clone(),
+        columns: Columns {
+            types: rows.types.clone(),
+            ids: rows.ids.clone(),
+            headers: rows.headers.clone(),
+            bodies: rows.bodies.clone(),
+            packings: rows.packings.clone(),
+            large: Vec::new(),
+            size: source.columns.size,
+        },
+        expires: Column::Same(NEVER),
+        ..source.clone()
+    }
 }
 
 /// The key of a large body in the archive record with this key.
@@ -116,81 +253,7 @@ pub(crate) fn body_keys(record: &Key) -> Range {
     Range::prefix([&[BODIES.into()], parts].concat())
 }
 
-fn read_runs(
-    work: &mut Work<'_>,
-    conversation: &Conversation,
-    role: Role,
-    range: Range,
-    limit: Option<u32>,
-) -> VerbResult<Vec<Run>> {
-    let runs = work.read_range(StoreName::Messages, range, limit, Run::read);
-    runs.map_err(|interrupt| interrupt.about(&conversation.handle(role)))
-}
-
-/// Reads the bodies that have their own records, and returns them with their class and number.
-fn large_bodies(work: &mut Work<'_>, runs: &[Run]) -> VerbResult<Vec<((Class, u64), Part)>> {
-    let places =
-        runs.iter().flat_map(|run| run.large_between(0, run.count).map(move |index| (run, run.first() + count(index))));
-    let mut bodies = Vec::new();
-    let mut is_missing = false;
-    for (run, number) in places {
-        match work.body(message::key(run.side, run.class, number)) {
-            Ok(body) => bodies.extend(body.map(|body| ((run.class, number), body))),
-            Err(Interrupt::NeedsRead) => is_missing = true,
-            Err(interrupt) => return Err(interrupt),
-        }
-    }
-    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(bodies) }
-}
-
-fn archived(
-    owner: &Owner,
-    queue: &str,
-    key: [f64; 4],
-    run: &Run,
-    from: usize,
-    rows: &Rows,
-    large: Vec<(usize, f64)>,
-) -> Value {
-    let copy = Run {
-        service: None,
-        first_order: rows.order,
-        last: run.first() + count(from + rows.count.saturating_sub(1)),
-        count: rows.count,
-        sequence: rows.sequence,
-        times: rows.times.clone(),
-        columns: Columns {
-            types: rows.types.clone(),
-            ids: rows.ids.clone(),
-            headers: rows.headers.clone(),
-            bodies: rows.bodies.clone(),
-            packings: rows.packings.clone(),
-            large,
-            size: run.columns.size,
-        },
-        expires: Column::Same(NEVER),
-        ..run.clone()
-    };
-    let mut record = vec![Value::from(1u32)];
-    record.extend(key.map(Value::from));
-    record.extend([Value::from(rows.status.number()), Value::from(owner.priority)]);
-    let texts = [
-        queue,
-        &*owner.group_id,
-        &*owner.handle,
-        &*owner.conversation_id,
-        &*owner.service,
-        &*owner.far_service,
-        &*owner.contract,
-    ];
-    record.extend(texts.map(Value::from));
-    record.push(copy.record());
-    record.push(owner.lane.as_ref().map_or_else(Value::null, |lane| {
-        lane.enqueue_key().map_or_else(|| lane.key.record(), |key| Value::from(&**key))
-    }));
-    Value::list(record)
-}
-
+/// An archive record: rows of one run that have the same status.
 pub(crate) struct Archived {
     pub(crate) at: Instant,
     /// Time, stamp, part, row count.
@@ -226,7 +289,8 @@ impl Archived {
             retries: Vec::new(),
             is_blocked: false,
         };
-        let (run, lane) = (Run::read(&fields.any())?, fields.any());
+        let run = Run::read(&fields.any())?;
+        let lane = fields.any();
         if !lane.is_null() && !lane.is_undefined() {
             owner.lane = Some(LaneRecord { key: LaneKey::read(&lane)?, base: 0, failed: None });
         }
@@ -240,7 +304,7 @@ pub(crate) fn purge(work: &mut Work<'_>, before: Instant) -> VerbResult<u64> {
     work.after_others()?;
     let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };
     let keys = work.get_keys(StoreName::Archive, range.clone(), None)?;
-    let purged = keys.iter().filter_map(|key| key.item(3).number()).filter_map(|rows| rows.to_u64()).sum();
+    let purged = keys.iter().filter_map(|key| key.item(ROW_COUNT_IN_KEY).number()?.to_u64()).sum();
     if !keys.is_empty() {
         work.changes.notification.archive = true;
         work.write(Change::DeleteRange(StoreName::Archive, range));

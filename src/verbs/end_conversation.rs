@@ -118,7 +118,9 @@ impl End {
         if !self.options.archive.unwrap_or(queue.archive) {
             return Ok(0);
         }
-        archive::copy(work, conversation, role, &queue.name, conversation.lane.is_some() && !self.options.cleanup)
+        let keeps_unread = conversation.lane.is_some() && !self.options.cleanup;
+        let scope = if keeps_unread { archive::Scope::Received } else { archive::Scope::All };
+        archive::copy(work, conversation, role, &queue.name, scope)
     }
 
     fn drop_undeliverable(
