@@ -14,189 +14,233 @@ use uuid::Uuid;
 use crate::base::ids::text;
 use crate::base::{BLUR, EndpointId, Instant};
 use crate::model::message::{self, count};
-use crate::model::record::float;
+use crate::model::record::{self, float};
 use crate::model::visibility::segments;
 use crate::model::{Class, EndpointRecord, Queue, QueueDefinition, RUN_ROWS, Run, Status};
 use crate::rules::sweep;
 use crate::store::{Bound, Change, Key, Range, Source, StoreName};
 use crate::work::{VerbResult, Work, pass_over};
 
-/// Runs per page, and pages per commit.
-const RUNS: u32 = 32;
-const PAGES: usize = 8;
-/// Age checks are at least `maxAge / PART` apart, so that old rows are deleted in batches.
-const PART: f64 = 64.0;
+const RUNS_PER_PAGE: u32 = 32;
+const PAGES_PER_COMMIT: usize = 8;
+/// The most age checks within one `maxAge`, so that old rows are deleted in batches.
+const CHECKS_PER_MAX_AGE: f64 = 64.0;
 
 /// Applies the limits of the queues that a commit touched, after its other writes. Returns whether anything changed.
-pub(crate) fn bound(work: &mut Work<'_>) -> VerbResult<bool> {
+pub(crate) fn enforce_limits(work: &mut Work<'_>) -> VerbResult<bool> {
     let numbers: Vec<u32> = work.changes.queues.keys().copied().collect();
-    let effects = work.changes.effects;
+    let effects_before = work.changes.effects;
     for number in numbers {
         let Some(queue) = work.catalog.queue_by_number(number).cloned() else { continue };
-        let is_bound = queue.retention && (queue.max_rows.is_some() || queue.max_age.is_some());
-        let due = work.changes.queues.get(&number).and_then(|cached| cached.current.as_ref()?.oldest_due);
-        if is_bound || due.is_some() {
-            bound_queue(work, &queue, is_bound, due)?;
+        let has_limits = queue.retention && (queue.max_rows.is_some() || queue.max_age.is_some());
+        let scheduled = work.changes.queues.get(&number).and_then(|cached| cached.current.as_ref()?.oldest_due);
+        if !has_limits && scheduled.is_none() {
+            continue;
         }
+        let retained = work.queue(number)?.total(|counters| counters.kept + counters.copies);
+        let needed = if has_limits { trim_queue(work, &queue, retained, scheduled)? } else { None };
+        reschedule_age_check(work, number, scheduled, needed);
     }
-    Ok(work.changes.effects > effects)
+    Ok(work.changes.effects > effects_before)
 }
 
-fn bound_queue(work: &mut Work<'_>, queue: &QueueDefinition, is_bound: bool, due: Option<Instant>) -> VerbResult<()> {
-    let retained = |queue: &Queue| queue.total(|counters| counters.kept + counters.copies);
-    let retained = retained(work.queue(queue.number)?);
-    let max_age = queue.max_age.filter(|_| is_bound).map(float);
-    let excess = queue.max_rows.filter(|_| is_bound).map_or(0, |max| retained.saturating_sub(max));
-    let mut next = None;
-    if retained > 0 && (excess > 0 || max_age.is_some()) {
-        let effects = work.changes.effects;
-        let is_due = max_age.is_some() && due.is_none_or(|due| due <= work.now);
-        let left = drop_oldest(work, queue, excess, max_age.map(|age| work.now - age), is_due)?;
-        next = max_age.and_then(|age| match left {
-            Left::Row(oldest) => Some((oldest.min(work.now) + age).max(work.now + age / PART)),
-            // Continue at once while there is progress.
-            Left::Unseen if work.changes.effects > effects => Some(work.now),
-            Left::Unseen => Some(work.now + age / PART),
-            Left::Nothing => None,
-        });
+/// Deletes the rows that exceed the queue's limits. Returns when the next age check is needed.
+fn trim_queue(
+    work: &mut Work<'_>,
+    queue: &QueueDefinition,
+    retained: u64,
+    scheduled: Option<Instant>,
+) -> VerbResult<Option<Instant>> {
+    let excess = queue.max_rows.map_or(0, |max| retained.saturating_sub(max));
+    let max_age = queue.max_age.map(float);
+    if retained == 0 || (excess == 0 && max_age.is_none()) {
+        return Ok(None);
     }
-    // Keep an existing due row that fires no later than needed.
-    if next.is_some() && due.is_some_and(|due| due > work.now && next.is_some_and(|next| due <= next)) {
-        return Ok(());
+    let mut trim = Trim {
+        excess,
+        cutoff: max_age.map(|age| work.now - age),
+        is_age_check_due: max_age.is_some() && scheduled.is_none_or(|at| at <= work.now),
+    };
+    let effects_before = work.changes.effects;
+    let remaining = trim.drop_oldest(work, queue.number)?;
+    let has_dropped = work.changes.effects > effects_before;
+
+    let Some(max_age) = max_age else { return Ok(None) };
+    let earliest_check = work.now + max_age / CHECKS_PER_MAX_AGE;
+    Ok(match remaining {
+        Remaining::Since(oldest) => Some((oldest.min(work.now) + max_age).max(earliest_check)),
+        Remaining::Unknown if has_dropped => Some(work.now),
+        Remaining::Unknown => Some(earliest_check),
+        Remaining::Nothing => None,
+    })
+}
+
+/// Moves the due row of a queue's age check, unless it is still to come and early enough.
+fn reschedule_age_check(work: &mut Work<'_>, queue: u32, scheduled: Option<Instant>, needed: Option<Instant>) {
+    let is_in_time =
+        scheduled.zip(needed).is_some_and(|(scheduled, needed)| work.now < scheduled && scheduled <= needed);
+    if is_in_time || scheduled == needed {
+        return;
     }
-    if next != due {
-        if let Some(due) = due {
-            work.drop_due(&Queue::due(queue.number, due));
+    if let Some(at) = scheduled {
+        work.drop_due(&Queue::due(queue, at));
+    }
+    if let Some(at) = needed {
+        work.put_due(&Queue::due(queue, at), record::empty());
+    }
+    work.change_queue(queue, |queue| queue.oldest_due = needed);
+}
+
+/// What is still to be dropped from a queue.
+struct Trim {
+    /// The number of rows above `maxRows`.
+    excess: u64,
+    /// Rows up to this time are too old.
+    cutoff: Option<Instant>,
+    is_age_check_due: bool,
+}
+
+/// The retained rows that a [`Trim`] leaves.
+enum Remaining {
+    /// The oldest has this time.
+    Since(Instant),
+    /// The scan reached the limit for one commit.
+    Unknown,
+    Nothing,
+}
+
+/// What a [`Trim`] has dropped from one run.
+#[derive(Default)]
+struct Dropped {
+    received: u64,
+    sent: u64,
+    /// The time of the first retained row that stays.
+    first_remaining: Option<Instant>,
+}
+
+impl Trim {
+    fn drop_oldest(&mut self, work: &mut Work<'_>, queue: u32) -> VerbResult<Remaining> {
+        let mut scan = QueueScan::new(work, queue);
+        let mut remaining = Remaining::Nothing;
+        while let Some(run) = scan.next(work)? {
+            let Some(time) = self.drop_from_run(work, &run)? else { continue };
+            remaining = Remaining::Since(time);
+            // Old rows can follow one that was stored while the clock was ahead. Only an age check looks for them, so
+            // that not every commit does.
+            let looks_further = self.is_age_check_due && time > work.now + BLUR;
+            if !looks_further {
+                return Ok(remaining);
+            }
         }
-        if let Some(at) = next {
-            work.put_due(&Queue::due(queue.number, at), crate::base::Value::list(vec![crate::base::Value::from(1u32)]));
-        }
-        work.change_queue(queue.number, |queue| queue.oldest_due = next);
+        Ok(if scan.needs_page() { Remaining::Unknown } else { remaining })
     }
-    Ok(())
+
+    /// Returns the time of the run's first retained row that stays.
+    fn drop_from_run(&mut self, work: &mut Work<'_>, run: &Run) -> VerbResult<Option<Instant>> {
+        let conversation = pass_over(work.conversation(run.side.conversation), &mut None)?.flatten();
+        let Some(mut conversation) = conversation else { return Ok(None) };
+        let Some(side) = conversation.side_mut(run.side.role).as_mut() else { return Ok(None) };
+        let dropped = self.forget_rows(side, run);
+        if dropped.received + dropped.sent > 0 {
+            side.kept = side.kept.saturating_sub(dropped.received);
+            side.copies = side.copies.saturating_sub(dropped.sent);
+            if !side.needs(run) {
+                side.runs = side.runs.saturating_sub(1);
+                delete(work, run, side);
+            }
+            work.count(side.service, |counters| {
+                counters.kept = counters.kept.saturating_sub(dropped.received);
+                counters.copies = counters.copies.saturating_sub(dropped.sent);
+            })?;
+            work.save(conversation);
+        }
+        Ok(dropped.first_remaining)
+    }
+
+    /// Has the endpoint forget the run's retained rows, up to the first that is within both limits.
+    fn forget_rows(&mut self, side: &mut EndpointRecord, run: &Run) -> Dropped {
+        let mut dropped = Dropped::default();
+        for (from, to, status) in segments(side, run) {
+            let counter = match status {
+                Status::RetainedReceived => &mut dropped.received,
+                Status::RetainedSent => &mut dropped.sent,
+                Status::Ready | Status::NotYetComplete => continue,
+            };
+            for index in from..to {
+                let time = run.times.get(index).copied().unwrap_or_default();
+                if self.excess == 0 && self.cutoff.is_none_or(|cutoff| time > cutoff) {
+                    dropped.first_remaining = Some(time);
+                    return dropped;
+                }
+                self.excess = self.excess.saturating_sub(1);
+                *counter += 1;
+                side.forget(run, run.first() + count(index) + 1);
+            }
+        }
+        dropped
+    }
+}
+
+/// A scan over the runs of all services on a queue, oldest first.
+struct QueueScan {
+    services: Vec<ServiceScan>,
+    pages_left: usize,
+}
+
+impl QueueScan {
+    fn new(work: &Work<'_>, queue: u32) -> Self {
+        let services = work.catalog.services_on(queue).map(|service| ServiceScan::new(service.number)).collect();
+        Self { services, pages_left: PAGES_PER_COMMIT }
+    }
+
+    /// `None` at the end, or if the next run may be in a page beyond the limit for one commit.
+    fn next(&mut self, work: &mut Work<'_>) -> VerbResult<Option<Run>> {
+        for service in &mut self.services {
+            if service.needs_page() && self.pages_left > 0 {
+                self.pages_left -= 1;
+                service.read_page(work)?;
+            }
+        }
+        if self.needs_page() {
+            return Ok(None);
+        }
+        let next_order = |service: &ServiceScan| service.runs.front().map_or(u64::MAX, |run| run.first_order);
+        let Some(oldest) = self.services.iter_mut().min_by_key(|service| next_order(service)) else { return Ok(None) };
+        Ok(oldest.runs.pop_front())
+    }
+
+    fn needs_page(&self) -> bool {
+        self.services.iter().any(ServiceScan::needs_page)
+    }
 }
 
 /// A scan over one service's runs, oldest first.
-struct OldestRuns {
+struct ServiceScan {
     service: u32,
     range: Range,
     runs: VecDeque<Run>,
     is_complete: bool,
 }
 
-impl OldestRuns {
+impl ServiceScan {
     fn new(service: u32) -> Self {
         Self { service, range: Range::prefix(vec![service.into()]), runs: VecDeque::new(), is_complete: false }
     }
 
-    /// The order of the next run.
-    fn peek(&mut self, work: &mut Work<'_>, pages: &mut usize) -> VerbResult<Option<u64>> {
-        if self.runs.is_empty() && !self.is_complete && *pages > 0 {
-            *pages -= 1;
-            let records = work.get_page(Source::Order, self.range.clone(), RUNS)?;
-            self.is_complete = count(records.len()) < u64::from(RUNS);
-            // Skip unreadable runs. They fail the call that asks for them.
-            self.runs = records.iter().filter_map(|record| Run::read(record).ok()).collect();
-            match self.runs.back() {
-                Some(last) => {
-                    let key = Key::list([self.service.into(), float(last.first_order).into()]);
-                    self.range.lower = Bound::Excluding(key);
-                }
-                None => self.is_complete = true,
-            }
-        }
-        Ok(self.runs.front().map(|run| run.first_order))
+    fn needs_page(&self) -> bool {
+        self.runs.is_empty() && !self.is_complete
     }
-}
 
-/// What remains after [`drop_oldest`].
-enum Left {
-    /// The time of the oldest row that stays.
-    Row(Instant),
-    /// Unknown: the scan reached the limit for one commit.
-    Unseen,
-    Nothing,
-}
-
-/// Drops the `excess` oldest rows, and all rows up to the time `before`. Rows that were stored while the clock was ahead
-/// are passed only if the age check `is_due`, so that not every commit reads them.
-fn drop_oldest(
-    work: &mut Work<'_>,
-    queue: &QueueDefinition,
-    mut excess: u64,
-    before: Option<Instant>,
-    is_due: bool,
-) -> VerbResult<Left> {
-    let services: Vec<u32> = work.catalog.services_on(queue.number).map(|service| service.number).collect();
-    let mut scans: Vec<OldestRuns> = services.into_iter().map(OldestRuns::new).collect();
-    let (mut pages, mut left) = (PAGES, Left::Nothing);
-    loop {
-        let mut next: Option<(usize, u64)> = None;
-        for (index, scan) in scans.iter_mut().enumerate() {
-            if let Some(order) = scan.peek(work, &mut pages)? {
-                next = if next.is_none_or(|(_, other)| order < other) { Some((index, order)) } else { next };
-            }
+    fn read_page(&mut self, work: &mut Work<'_>) -> VerbResult<()> {
+        let records = work.get_page(Source::Order, self.range.clone(), RUNS_PER_PAGE)?;
+        // Skip unreadable runs. They fail the call that asks for them.
+        self.runs = records.iter().filter_map(|record| Run::read(record).ok()).collect();
+        self.is_complete = count(records.len()) < u64::from(RUNS_PER_PAGE) || self.runs.is_empty();
+        if let Some(last) = self.runs.back() {
+            self.range.lower = Bound::Excluding(Key::list([self.service.into(), float(last.first_order).into()]));
         }
-        // A service whose next page could not be read within the limit may have the oldest run.
-        if scans.iter().any(|scan| scan.runs.is_empty() && !scan.is_complete) {
-            return Ok(Left::Unseen);
-        }
-        let run = next.and_then(|(index, _)| scans.get_mut(index)?.runs.pop_front());
-        let Some(run) = run else { return Ok(left) };
-        match drop_of_run(work, &run, &mut excess, before)? {
-            Some(stays) if is_due && stays > work.now + BLUR => left = Left::Row(stays),
-            Some(stays) => return Ok(Left::Row(stays)),
-            None => {}
-        }
+        Ok(())
     }
-}
-
-/// Applies [`drop_oldest`] to one run. Returns the time of the first retained row that stays.
-fn drop_of_run(
-    work: &mut Work<'_>,
-    run: &Run,
-    excess: &mut u64,
-    before: Option<Instant>,
-) -> VerbResult<Option<Instant>> {
-    let conversation = pass_over(work.conversation(run.side.conversation), &mut None)?.flatten();
-    let Some(mut conversation) = conversation else { return Ok(None) };
-    let Some(side) = conversation.side_mut(run.side.role).as_mut() else { return Ok(None) };
-    let (mut kept, mut copies, mut stays) = (0, 0, None);
-    for (from, to, status) in segments(side, run) {
-        let gone = match status {
-            Status::RetainedReceived => &mut kept,
-            Status::RetainedSent => &mut copies,
-            Status::Ready | Status::NotYetComplete => continue,
-        };
-        for index in from..to {
-            let time = run.times.get(index).copied().unwrap_or_default();
-            if *excess == 0 && before.is_none_or(|before| time > before) {
-                stays = Some(time);
-                break;
-            }
-            *excess = excess.saturating_sub(1);
-            *gone += 1;
-            side.forget(run, run.first() + count(index) + 1);
-        }
-        if stays.is_some() {
-            break;
-        }
-    }
-    if kept + copies > 0 {
-        side.kept = side.kept.saturating_sub(kept);
-        side.copies = side.copies.saturating_sub(copies);
-        if !side.needs(run) {
-            side.runs = side.runs.saturating_sub(1);
-            delete(work, run, side);
-        }
-        let service = side.service;
-        work.count(service, |counters| {
-            counters.kept = counters.kept.saturating_sub(kept);
-            counters.copies = counters.copies.saturating_sub(copies);
-        })?;
-        work.save(conversation);
-    }
-    Ok(stays)
 }
 
 /// Deletes a run and its large bodies.
@@ -220,12 +264,10 @@ pub(crate) fn forget_message(work: &mut Work<'_>, id: EndpointId, message: Uuid,
     let mut runs = work.read_range(StoreName::Messages, redriven, None, Run::read)?;
     let original = message::keys_between(id, Class::Received, sequence, sequence + count(RUN_ROWS));
     runs.extend(work.read_range(StoreName::Messages, original, Some(1), Run::read)?);
-    let (message, mut gone) = (text(message), 0);
+    let message = text(message);
+    let mut gone = 0;
     for run in runs {
-        let retained = segments(side, &run).into_iter().filter(|(.., status)| *status == Status::RetainedReceived);
-        let Some(index) = retained.flat_map(|(from, to, _)| from..to).find(|index| run.id_of(*index) == message) else {
-            continue;
-        };
+        let Some(index) = find_retained(side, &run, &message) else { continue };
         gone += 1;
         if run.class == Class::Received {
             let number = run.first() + count(index);
@@ -242,4 +284,10 @@ pub(crate) fn forget_message(work: &mut Work<'_>, id: EndpointId, message: Uuid,
     work.count(side.service, |counters| counters.kept = counters.kept.saturating_sub(gone))?;
     work.save(lane);
     Ok(())
+}
+
+/// The index of the message among the run's received and retained rows.
+fn find_retained(side: &EndpointRecord, run: &Run, message_id: &str) -> Option<usize> {
+    let retained = segments(side, run).into_iter().filter(|(.., status)| *status == Status::RetainedReceived);
+    retained.flat_map(|(from, to, _)| from..to).find(|index| *run.id_of(*index) == *message_id)
 }

@@ -124,7 +124,7 @@ async fn run_verbs(
         return Err(Interrupt::NeedsLock(group.into()));
     }
     driver.hand_over().await?;
-    if driver.run(Purpose::Commit, retention::bound).await? {
+    if driver.run(Purpose::Commit, retention::enforce_limits).await? {
         driver.hand_over().await?;
     }
     tx.flush()?;
