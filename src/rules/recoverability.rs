@@ -11,11 +11,13 @@ use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Instant, doubled};
 use crate::model::message::header_object;
+use crate::model::record::float;
 use crate::model::{
     Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, OutcomeState,
     RETRY_KEY, Reason, Recoverability, Recovered, Report, Retry, due,
 };
 use crate::rules::consume::Consume;
+use crate::rules::error_queue::Unread;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
 use crate::rules::resume::MissedResume;
@@ -53,6 +55,44 @@ pub(crate) struct Recover {
 /// A row, and the id of its message.
 type Postponed = (EndpointId, (Class, u64), Rc<str>);
 
+/// A name and a value.
+type Header = (&'static str, Rc<str>);
+
+/// What follows a failure.
+#[derive(Clone, Copy)]
+struct Decision {
+    next: Next,
+    /// The milliseconds before the next attempt.
+    wait: Option<f64>,
+}
+
+impl Decision {
+    const RETRY_NOW: Self = Self { next: Next::Immediate, wait: None };
+    const ROLL_BACK: Self = Self { next: Next::Rollback, wait: None };
+    const DEAD_LETTER: Self = Self { next: Next::ErrorQueue, wait: None };
+    const HOLD: Self = Self::retry_after(NEVER);
+
+    const fn retry_after(wait: f64) -> Self {
+        Self { next: Next::Delayed, wait: Some(wait) }
+    }
+
+    /// Whether no attempt follows unless the application asks for one.
+    fn is_final(self) -> bool {
+        self.next == Next::ErrorQueue || self.wait == Some(NEVER)
+    }
+}
+
+/// A row whose failure has been counted, but not stored yet.
+struct Counted {
+    id: EndpointId,
+    handle: Rc<str>,
+    retry: Retry,
+    /// The headers that the message gets if the decision is final.
+    headers: Vec<Header>,
+    /// The row is retried in a lane of its own.
+    steps_aside: bool,
+}
+
 impl Recover {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Recovered> {
         let others = self.postponed_with_it(work)?;
@@ -61,7 +101,8 @@ impl Recover {
         for (id, row, message_id) in others {
             self.count(work, id, row, &message_id, false)?;
         }
-        replaced::end_unmarked(work, &self.marks.sides).map(|()| recovered)
+        replaced::end_unmarked(work, &self.marks.sides)?;
+        Ok(recovered)
     }
 
     /// Counts the failure in a commit that finishes other rows. With `steps_aside`, the row leaves its lane in any case.
@@ -124,74 +165,99 @@ impl Recover {
             return Ok(nothing);
         };
         let mut retry = take_retry(work, id, side, row);
+        self.note_attempt(side, &mut retry);
+        let headers = self.headers_for(side, row);
+        // From here on `retry` says whether the row may have been sent.
+        side.attempt_counts.was_begun = false;
+        self.note_on_queue(work, side.service)?;
+
+        let mut decision = self.decide(&mut retry);
+        if self.waits_for_ended_pause(work, side.service)? && decision.wait.is_some() {
+            decision = Decision::retry_after(0.0);
+        }
+        let is_replaced = side.is_replaced(row);
+        work.save(conversation.clone());
+        if is_replaced && replaced::end(work, &conversation)? {
+            return Ok(nothing);
+        }
+
+        let is_unordered = row.0 == Class::Received && conversation.is_unordered();
+        let steps_aside = steps_aside || (is_unordered && decision.wait.is_some());
+        let counted = Counted { id, handle: Rc::clone(&handle), retry, headers, steps_aside };
+        let recovered = self.carry_out(work, counted, decision)?;
+        self.notify(work, message_id, handle, &recovered);
+        Ok(recovered)
+    }
+
+    /// Notes on the endpoint and in the retry state how the attempt went.
+    fn note_attempt(&self, side: &mut EndpointRecord, retry: &mut Retry) {
         retry.server_failures += u64::from(self.assessment.is_server_failure);
         retry.has_timed_out = self.assessment.has_timed_out;
+        retry.is_unsent = self.report.sent == Some(0);
+        retry.refused_since = self.report.refused_since;
+        retry.is_firm = self.report.is_firm;
         // On a full disk the attempt has no mark that would say so.
         if self.marks.applied != Some(0) {
-            side.set_may_be_applied(row);
+            side.set_may_be_applied(retry.row);
         }
         if self.policy.finally != Finally::Rollback {
             // Only unfinished attempts in a row count.
             side.attempt_counts.unfinished = 0;
         }
-        let report = &self.report;
-        let mut headers = report.headers.clone();
+    }
+
+    /// Those of the reported headers that the row may get.
+    fn headers_for(&self, side: &EndpointRecord, row: (Class, u64)) -> Vec<Header> {
+        let mut headers = self.report.headers.clone();
         // After a takeover, another attempt may have begun since the handler asked for a new key.
         if self.assessment.applied.is_some() && side.may_be_applied(row) {
             headers.retain(|(name, _)| *name != RETRY_KEY);
         }
-        // From here on `retry` says whether the row may have been sent.
-        side.attempt_counts.was_begun = false;
-        (retry.is_unsent, retry.refused_since, retry.is_firm) =
-            (report.sent == Some(0), report.refused_since, report.is_firm);
-        pauses::store_reported(work, side.service, report, self.reported_at)?;
+        headers
+    }
+
+    /// Stores the reported pause and outage, which also concern the queue's other messages.
+    fn note_on_queue(&self, work: &mut Work<'_>, service: u32) -> VerbResult<()> {
+        pauses::store_reported(work, service, &self.report, self.reported_at)?;
         if let Some(outage) = &self.assessment.outage {
-            let queue = work.queue_of(side.service)?.number;
+            let queue = work.queue_of(service)?.number;
             end_outage(work, queue, &outage.destination)?;
             work.change_queue(queue, |queue| queue.outages.push(outage.clone()));
         }
-        let (mut next, mut wait) = self.decide(&mut retry);
-        if self.waits_for_ended_pause(work, side.service)? {
-            wait = wait.and(Some(0.0));
-        }
-        let is_unordered = row.0 == Class::Received && conversation.is_unordered();
-        let is_replaced = conversation.side(id.role).is_some_and(|side| side.is_replaced(row));
-        work.save(conversation.clone());
-        if is_replaced && replaced::end(work, &conversation)? {
-            return Ok(nothing);
-        }
-        let mut moved = None;
-        if next == Next::ErrorQueue || steps_aside || (is_unordered && wait.is_some()) {
-            let unread = error_queue::Unread::read(work, id, row)?;
-            if next == Next::ErrorQueue && !unread.may_be_moved(work, &self.failure.queue)? {
-                (next, wait) = (Next::Delayed, Some(LONGEST));
-                moved = steps_aside.then_some(unread);
-            } else {
-                moved = Some(unread);
+        Ok(())
+    }
+
+    /// Moves the row to the error queue or to a lane of its own, or stores its retry state where it is.
+    fn carry_out(&self, work: &mut Work<'_>, counted: Counted, mut decision: Decision) -> VerbResult<Recovered> {
+        let Counted { id, mut handle, mut retry, headers, steps_aside } = counted;
+        let mut leaving = None;
+        if decision.next == Next::ErrorQueue || steps_aside {
+            let unread = Unread::read(work, id, retry.row)?;
+            if decision.next == Next::ErrorQueue && !unread.may_be_moved(work, &self.failure.queue)? {
+                decision = Decision::retry_after(LONGEST);
             }
+            leaving = Some(unread);
         }
-        if (next == Next::ErrorQueue || wait == Some(NEVER)) && !headers.is_empty() {
+        if decision.is_final() && !headers.is_empty() {
             retry.headers = retry.headers.merged(&header_object(&headers));
         }
-        let until = wait.map(|wait| work.now + wait);
-        let mut recovered = Recovered {
-            attempts: retry.attempts,
-            next,
-            retry_at: until.filter(|at| *at < NEVER),
-            handle: Rc::clone(&handle),
-        };
-        match (moved, next) {
-            (Some(unread), Next::ErrorQueue) => {
+        let next = decision.next;
+        let attempts = retry.attempts;
+        let mut until = decision.wait.map(|wait| work.now + wait);
+        match leaving {
+            Some(unread) if next == Next::ErrorQueue => {
                 error_queue::dead_letter(work, unread, &retry, &self.failure)?;
             }
-            (Some(unread), _) => {
-                recovered.handle = error_queue::step_aside(work, unread, retry, until)?;
-            }
-            (None, _) => keep(work, id, retry, until)?,
+            Some(unread) if steps_aside => handle = error_queue::step_aside(work, unread, retry, until)?,
+            _ => keep(work, id, retry, until)?,
         }
-        if next == Next::Delayed && self.resume.catch_up(work, &recovered.handle)? {
-            recovered.retry_at = Some(work.now);
+        if next == Next::Delayed && self.resume.catch_up(work, &handle)? {
+            until = Some(work.now);
         }
+        Ok(Recovered { attempts, next, retry_at: until.filter(|at| *at < NEVER), handle })
+    }
+
+    fn notify(&self, work: &mut Work<'_>, message_id: &Rc<str>, handle: Rc<str>, recovered: &Recovered) {
         if !self.is_excused {
             work.changes.notification.failed.push(Failed {
                 message_id: Rc::clone(message_id),
@@ -202,7 +268,6 @@ impl Recover {
             });
         }
         work.changes.notification.touch(&self.failure.queue);
-        Ok(recovered)
     }
 
     /// Whether the message was held back unsent for a pause that `retryNow` has ended since it was received.
@@ -214,45 +279,54 @@ impl Recover {
         Ok(work.queue(queue)?.pauses.is_empty())
     }
 
-    /// Returns the next step and the wait before it, in milliseconds.
-    fn decide(&self, retry: &mut Retry) -> (Next, Option<f64>) {
+    /// Counts the failure in `retry`, and decides what follows.
+    fn decide(&self, retry: &mut Retry) -> Decision {
         if self.is_excused {
-            return (Next::Immediate, None);
+            return Decision::RETRY_NOW;
         }
         retry.error = Some(Rc::clone(&self.failure.error.message));
         retry.reason = Some(self.assessment.reason.clone().unwrap_or_else(|| Reason::new(Reason::ERROR)));
-        let policy = &self.policy;
         if let FailureKind::Later(after) = self.failure.kind {
-            retry.postponed += 1;
-            if let Some(after) = after {
-                // Only a hold has no end time.
-                return (Next::Delayed, Some(after.min(f64::MAX)));
-            }
-            let times = if self.assessment.is_deferral { &mut retry.deferrals } else { &mut retry.backoffs };
-            let wait = doubled(FIRST, *times, LONGEST);
-            *times += 1;
-            return (Next::Delayed, Some((wait * (1.0 - self.report.jitter.clamp(0.0, 1.0))).round()));
+            return self.postpone(retry, after);
         }
-        (retry.postponed, retry.backoffs, retry.deferrals) = (0, 0, 0);
+        retry.postponed = 0;
+        retry.backoffs = 0;
+        retry.deferrals = 0;
         retry.attempts += 1;
+        self.apply_policy(retry.attempts)
+    }
+
+    /// The message waits as long as the handler asked, or else twice as long as before. No attempt is used up.
+    fn postpone(&self, retry: &mut Retry, after: Option<f64>) -> Decision {
+        retry.postponed += 1;
+        if let Some(after) = after {
+            // Only a hold has no end time.
+            return Decision::retry_after(after.min(f64::MAX));
+        }
+        let times = if self.assessment.is_deferral { &mut retry.deferrals } else { &mut retry.backoffs };
+        let wait = doubled(FIRST, *times, LONGEST);
+        *times += 1;
+        Decision::retry_after((wait * (1.0 - self.report.jitter.clamp(0.0, 1.0))).round())
+    }
+
+    /// A round is an attempt and its immediate retries. The wait grows with each round.
+    fn apply_policy(&self, attempts: u64) -> Decision {
+        let policy = &self.policy;
         if policy.finally == Finally::Rollback {
-            return (Next::Rollback, None);
+            return Decision::ROLL_BACK;
         }
-        let round = policy.immediate_retries + 1;
-        let is_last =
-            self.failure.kind == FailureKind::Unrecoverable || retry.attempts >= round * (policy.delayed_retries + 1);
-        if !is_last && !retry.attempts.is_multiple_of(round) {
-            return (Next::Immediate, None);
+        let attempts_per_round = policy.immediate_retries + 1;
+        let max_attempts = attempts_per_round * (policy.delayed_retries + 1);
+        let wait = policy.time_increase * float(attempts.div_ceil(attempts_per_round));
+        if attempts < max_attempts && self.failure.kind != FailureKind::Unrecoverable {
+            let ends_round = attempts.is_multiple_of(attempts_per_round);
+            return if ends_round { Decision::retry_after(wait) } else { Decision::RETRY_NOW };
         }
-        let rounds = crate::model::record::float(retry.attempts.div_ceil(round));
-        let wait = policy.time_increase * rounds;
-        if is_last && policy.finally == Finally::ErrorQueue {
-            return if self.holds { (Next::Delayed, Some(NEVER)) } else { (Next::ErrorQueue, None) };
+        match policy.finally {
+            Finally::ErrorQueue if self.holds => Decision::HOLD,
+            Finally::ErrorQueue => Decision::DEAD_LETTER,
+            _ => Decision::retry_after(wait.clamp(FIRST, LONGEST)),
         }
-        if is_last {
-            return (Next::Delayed, Some(wait.clamp(FIRST, LONGEST)));
-        }
-        (Next::Delayed, Some(wait))
     }
 }
 
