@@ -3,12 +3,11 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Map, Role};
-use crate::context::cache::IndexChange;
-use crate::model::record::{self, float};
-use crate::model::{Class, Conversation, Due, EndpointRecord, HeldEntry, Lane, OutgoingEntry, ReadyEntry, message};
+use crate::model::record::float;
+use crate::model::{Class, Lane, message};
 use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::remote::name::flush_names;
-use crate::rules::{change_log, lane, outcomes};
+use crate::rules::{change_log, index_entries, lane, outcomes};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Pending, VerbResult, Work};
 
@@ -19,40 +18,53 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     change_log::flush(work)?;
     work.claim_orders()?;
     let arrivals = flush_rows(work)?;
-    let numbers: Vec<u64> =
+    flush_conversations(work, &arrivals);
+    write_members(work);
+    write_queues(work);
+    Ok(())
+}
+
+fn flush_conversations(work: &mut Work<'_>, arrivals: &Map<EndpointId, u64>) {
+    let changed: Vec<u64> =
         work.changes.conversations.iter().filter(|(_, cached)| cached.dirty).map(|(number, _)| *number).collect();
-    for number in numbers {
+    for number in changed {
         for role in [Role::Initiator, Role::Target] {
             let id = EndpointId { conversation: number, role };
-            reconcile(work, id, &arrivals);
+            index_entries::reconcile(work, id, arrivals.get(&id).copied());
             remember_queue(work, id);
         }
         flush_names(work, number);
-        let Some(cached) = work.changes.conversations.get(&number) else { continue };
-        let lane = |conversation: &Option<Rc<Conversation>>| conversation.as_deref().and_then(Lane::of);
-        match (lane(&cached.stored), lane(&cached.current)) {
-            (_, Some(lane)) => work.context.lanes.put(lane, number),
-            (Some(gone), None) => work.context.lanes.forget(&gone),
-            (None, None) => {}
-        }
-        let key = Key::from(float(number));
-        let write = match &cached.current {
-            Some(conversation) => Some(Change::Put(StoreName::Conversations, key, conversation.record())),
-            None => cached.stored.is_some().then_some(Change::Delete(StoreName::Conversations, key)),
-        };
-        work.changes.writes.extend(write);
+        remember_lane(work, number);
+        write_conversation(work, number);
     }
-    work.changes.writes.extend(work.changes.members.iter().map(|(key, record)| match record {
-        Some(record) => Change::Put(StoreName::Members, key.clone(), record.clone()),
-        None => Change::Delete(StoreName::Members, key.clone()),
-    }));
-    let changed = work.changes.queues.iter().filter(|(_, cached)| cached.dirty);
-    let writes = changed.map(|(number, cached)| match &cached.current {
-        Some(queue) => Change::Put(StoreName::Queues, Key::from(*number), queue.record()),
-        None => Change::Delete(StoreName::Queues, Key::from(*number)),
-    });
-    work.changes.writes.extend(writes);
-    Ok(())
+}
+
+fn write_conversation(work: &mut Work<'_>, number: u64) {
+    let Some(cached) = work.changes.conversations.get(&number) else { return };
+    let key = Key::from(float(number));
+    if let Some(conversation) = &cached.current {
+        work.changes.writes.push(Change::Put(StoreName::Conversations, key, conversation.record()));
+    } else if cached.stored.is_some() {
+        work.changes.writes.push(Change::Delete(StoreName::Conversations, key));
+    }
+}
+
+fn write_members(work: &mut Work<'_>) {
+    for (key, record) in work.changes.members.iter() {
+        work.changes.writes.push(match record {
+            Some(record) => Change::Put(StoreName::Members, key.clone(), record.clone()),
+            None => Change::Delete(StoreName::Members, key.clone()),
+        });
+    }
+}
+
+fn write_queues(work: &mut Work<'_>) {
+    for (number, cached) in work.changes.queues.iter().filter(|(_, cached)| cached.dirty) {
+        work.changes.writes.push(match &cached.current {
+            Some(queue) => Change::Put(StoreName::Queues, Key::from(*number), queue.record()),
+            None => Change::Delete(StoreName::Queues, Key::from(*number)),
+        });
+    }
 }
 
 /// Removes lanes that are now empty. RECEIVE does not, because a timer or message may follow in the same transaction.
@@ -80,7 +92,8 @@ fn flush_rows(work: &mut Work<'_>) -> VerbResult<Map<EndpointId, u64>> {
 }
 
 fn put_runs(work: &mut Work<'_>, pending: &Pending, first_order: u64) {
-    let (mut runs, mut has_bodies) = (0, false);
+    let mut runs = 0;
+    let mut has_bodies = false;
     for (run, bodies) in pending.runs(first_order) {
         for (number, value) in bodies {
             has_bodies = true;
@@ -111,98 +124,12 @@ fn remember_queue(work: &Work<'_>, id: EndpointId) {
     }
 }
 
-/// Makes an endpoint's ready-index entries match its record: a ready entry while it has rows to receive,
-/// a held entry while rows are held, and an outgoing entry while rows await transmission. Likewise its due rows.
-fn reconcile(work: &mut Work<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64>) {
-    let Some(cached) = work.changes.conversations.get_mut(&id.conversation) else { return };
-    let before = cached.stored.as_ref().and_then(|stored| stored.side(id.role));
-    let was_blocked = before.is_some_and(EndpointRecord::is_blocked);
-    // After a wait, the oldest unread row may be older than the rows that just arrived.
-    let has_waited = was_blocked || before.is_some_and(EndpointRecord::waits);
-    // An entry that went last is later than its rows. It stays so only while the failing row is first.
-    let may_be_late = has_waited || before.is_some_and(EndpointRecord::goes_last);
-    if let Some(side) =
-        cached.current.as_mut().and_then(|conversation| Rc::make_mut(conversation).side_mut(id.role).as_mut())
-    {
-        let arrived = arrivals.get(&id).copied().unwrap_or(side.first_order);
-        let kept = side.entry.filter(|_| !may_be_late || side.goes_last());
-        let entry = kept.unwrap_or(if may_be_late { side.first_order } else { arrived });
-        side.entry = side.is_ready().then_some(entry);
-        side.held_entry = (side.held_count() > 0).then(|| side.held_entry.unwrap_or(arrived));
-        side.expiry = side.expiry.filter(|_| side.cursor < side.next_expected);
-        if !side.has_pending() {
-            side.links = None;
-        }
-        if was_blocked
-            && side.is_ready()
-            && let Some(queue) = work.catalog.queue_of(side.service)
-        {
-            work.changes.notification.enqueue(&queue.name);
-        }
-    }
-    let queue = |side: &EndpointRecord| work.catalog.queue_of(side.service).map_or(0, |queue| queue.number);
-    let entry = |conversation: &Option<Rc<Conversation>>| {
-        let conversation = conversation.as_ref()?;
-        ReadyEntry::of(conversation, id, queue(conversation.side(id.role)?))
-    };
-    let entries = (entry(&cached.stored), entry(&cached.current));
-    let (before, after) = (
-        cached.stored.as_ref().and_then(|stored| stored.side(id.role)),
-        cached.current.as_ref().and_then(|current| current.side(id.role)),
-    );
-    // Notify if the transmission queue's columns changed: attempts, next attempt or status.
-    let [was, is] = [before, after].map(|side| side?.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()));
-    work.changes.notification.transmission |= was != is;
-    let held = |side: &EndpointRecord| side.held_entry.map(|order| HeldEntry { queue: queue(side), order, side: id });
-    let outgoing = |conversation: &Option<Rc<Conversation>>| OutgoingEntry::of(conversation.as_ref()?, id.role);
-    let outgoing = (outgoing(&cached.stored), outgoing(&cached.current));
-
-    let mut writes = Vec::new();
-    if entries.0 != entries.1 {
-        let old = entries.0.iter().flat_map(|entry| [Some(entry.key()), entry.twin_key()]).flatten();
-        writes.extend(old.map(|key| Change::Delete(StoreName::Turns, key)));
-        let new = entries
-            .1
-            .iter()
-            .flat_map(|entry| [Some((entry.key(), entry.record())), entry.twin_key().map(|key| (key, entry.record()))])
-            .flatten();
-        writes.extend(new.map(|(key, record)| Change::Put(StoreName::Turns, key, record)));
-    }
-    let may_go = |entry: &OutgoingEntry| outgoing.0.as_ref().is_none_or(|before| entry.at < before.at);
-    work.changes.notification.outgoing |= outgoing.1.as_ref().is_some_and(may_go);
-    if outgoing.0 != outgoing.1 {
-        writes.extend(outgoing.0.iter().flat_map(OutgoingEntry::keys).map(|key| Change::Delete(StoreName::Turns, key)));
-        let puts = |entry: &OutgoingEntry| {
-            let record = entry.record();
-            entry.keys().map(move |key| Change::Put(StoreName::Turns, key, record.clone()))
-        };
-        writes.extend(outgoing.1.iter().flat_map(puts));
-    }
-    let (old, new) = (before.and_then(held), after.and_then(held));
-    if old != new {
-        writes.extend(old.map(|entry| Change::Delete(StoreName::Turns, entry.key())));
-        writes.extend(new.map(|entry| Change::Put(StoreName::Turns, entry.key(), entry.record())));
-    }
-    let expiry = [before, after].map(|side| Due::expiry(id, side?));
-    work.changes.writes.extend(writes);
-    let transmit = [&outgoing.0, &outgoing.1].map(|entry| entry.as_ref().and_then(Due::transmit));
-    for [old, new] in [transmit, expiry].into_iter().filter(|[old, new]| old != new) {
-        if let Some(due) = &old {
-            work.drop_due(due);
-        }
-        if let Some(due) = &new {
-            work.put_due(due, record::empty());
-        }
-    }
-    if entries.0 != entries.1 {
-        for (entry, is_added) in [(entries.0, false), (entries.1, true)] {
-            let Some(entry) = entry else { continue };
-            let mut version = None;
-            work.change_queue(entry.queue, |queue| {
-                version = Some(queue.index_version);
-                queue.index_version += 1;
-            });
-            work.changes.index_changes.extend(version.map(|version| IndexChange { version, entry, is_added }));
-        }
+/// Caches which conversation a lane is, or forgets a lane that is gone.
+fn remember_lane(work: &Work<'_>, number: u64) {
+    let Some(cached) = work.changes.conversations.get(&number) else { return };
+    if let Some(lane) = cached.current.as_deref().and_then(Lane::of) {
+        work.context.lanes.put(lane, number);
+    } else if let Some(gone) = cached.stored.as_deref().and_then(Lane::of) {
+        work.context.lanes.forget(&gone);
     }
 }

@@ -20,6 +20,7 @@ pub(crate) mod error_queue;
 pub(crate) mod expiry;
 pub(crate) mod finish;
 pub(crate) mod flush;
+pub(crate) mod index_entries;
 pub(crate) mod lane;
 pub(crate) mod lane_rows;
 pub(crate) mod local_delivery;
