@@ -1,5 +1,5 @@
-//! Generates `pkg/src/wasm/generated.ts` from the error codes and from the types in `src` that derive `Deserialize` or
-//! `Serialize`.
+//! Generates `pkg/src/wasm/generated.ts` from the error codes, from [`CONSTANTS`] and from the types in `src` that derive
+//! `Deserialize` or `Serialize`.
 //!
 //! Half of those types exist only on wasm32, where a derive such as ts-rs would need a build of its own. So this reads
 //! the sources, with serde's own parser of `#[serde(…)]`. It fails on a type that it can't translate.
@@ -18,10 +18,18 @@ use serde_derive_internals::name::MultiName;
 use serde_derive_internals::{Ctxt, Derive};
 use syn::punctuated::Punctuated;
 use syn::visit::{self, Visit};
-use syn::{DeriveInput, GenericArgument, Item, PathArguments, Token, Type};
+use syn::{DeriveInput, Expr, ExprLit, GenericArgument, Item, Lit, PathArguments, Token, Type};
 
 const FILE: &str = "pkg/src/wasm/generated.ts";
 const COMMAND: &str = "SAVE_TYPES=1 cargo test --test boundary";
+
+/// The constants that the package needs too: the name there, then the file and the name in Rust.
+const CONSTANTS: [(&str, &str, &str); 4] = [
+    ("ERROR_QUEUE", "src/model/definitions/mod.rs", "ERROR_QUEUE"),
+    ("LEASE_MS", "src/context/lease.rs", "LIFE"),
+    ("RESERVED_HEADERS", "src/model/transmission/inbound.rs", "RESERVED"),
+    ("RESERVED_HEADER_PREFIX", "src/model/transmission/inbound.rs", "RESERVED_PREFIX"),
+];
 
 /// The serde types by name, each with the directions that it derives.
 #[derive(Default)]
@@ -165,7 +173,7 @@ impl Translator<'_> {
             Type::Slice(slice) => return array(&self.translate(&slice.elem)),
             Type::Tuple(items) => return tuple(items.elems.iter().map(|item| self.translate(item)).collect()),
             Type::Array(items) => {
-                let syn::Expr::Lit(syn::ExprLit { lit: syn::Lit::Int(length), .. }) = &items.len else {
+                let Expr::Lit(ExprLit { lit: Lit::Int(length), .. }) = &items.len else {
                     return array(&self.translate(&items.elem));
                 };
                 return tuple(vec![self.translate(&items.elem); length.base10_parse().unwrap()]);
@@ -204,6 +212,30 @@ fn literals<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     names.into_iter().map(|name| format!("{name:?}")).collect::<Vec<_>>().join(" | ")
 }
 
+/// The value of a constant, in TypeScript.
+fn constant(file: &Path, name: &str) -> String {
+    for item in syn::parse_file(&fs::read_to_string(file).unwrap()).unwrap().items {
+        if let Item::Const(item) = item
+            && item.ident == name
+        {
+            return literal(&item.expr).unwrap_or_else(|| panic!("`{name}` must be a literal, or an array of them"));
+        }
+    }
+    panic!("{} has no constant `{name}`", file.display())
+}
+
+fn literal(value: &Expr) -> Option<String> {
+    match value {
+        Expr::Lit(ExprLit { lit: Lit::Str(text), .. }) => Some(format!("{:?}", text.value())),
+        Expr::Lit(ExprLit { lit: Lit::Float(number), .. }) => Some(number.base10_parse::<f64>().ok()?.to_string()),
+        Expr::Array(array) => {
+            let items: Vec<_> = array.elems.iter().map(literal).collect::<Option<_>>()?;
+            Some(format!("[{}]", items.join(", ")))
+        }
+        _ => None,
+    }
+}
+
 /// Breaks a declaration at 120 columns, between fields if it has any.
 fn wrap(declaration: &str) -> String {
     let mut lines = vec![String::new()];
@@ -222,8 +254,11 @@ fn the_generated_typescript_matches_the_rust_types() {
     let mut types = Types::default();
     types.read(&root.join("src"));
     let codes = format!("export type ErrorCode = {};", literals(ErrorCode::ALL.iter().map(|code| code.name())));
-    let declarations: String = types.declarations().chain([codes]).map(|declaration| wrap(&declaration)).collect();
-    let expected = format!("// Generated from the Rust types of the same names by `{COMMAND}`.\n\n{declarations}");
+    let constants =
+        CONSTANTS.map(|(name, file, rust)| format!("export const {name} = {};", constant(&root.join(file), rust)));
+    let declarations: String =
+        types.declarations().chain([codes]).chain(constants).map(|declaration| wrap(&declaration)).collect();
+    let expected = format!("// Generated from the Rust types and constants by `{COMMAND}`.\n\n{declarations}");
 
     if env::var_os("SAVE_TYPES").is_some() {
         fs::write(root.join(FILE), &expected).unwrap();

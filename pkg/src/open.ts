@@ -12,6 +12,7 @@ import { receiptDatabase } from "./util/forms-hook.js";
 import { outboxDatabase } from "./util/staged.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
+import { ERROR_QUEUE } from "./wasm/generated.js";
 import type { CloseReason, Notice, RawBroker, RawOpenOptions } from "./wasm/raw.js";
 import { release } from "./wasm/release.js";
 import type { Broker, Clock, OpenOptions } from "./types/broker.js";
@@ -56,7 +57,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
     throw invalid("delayedDelivery.store", "serves a broker of another name already: make a store for each");
   }
   if (store !== undefined) store.opening.signal = signal;
-  const delayed = { ...DEFAULTS, transactionMode: store === undefined ? "transaction-scope" as const : "sends-atomic-with-receive" as const, ...settings };
+  const delayed = { errorQueue: ERROR_QUEUE, transactionMode: store === undefined ? "transaction-scope" as const : "sends-atomic-with-receive" as const, ...settings };
   const glue = await unlessAborted(load(wasm), signal);
   const encoding: Pick<RawOpenOptions, "codec"> = codec === undefined ? {} : { codec: [codec.id, await unlessAborted(codec.sample(), signal)] };
   const limits = limitsOf(maxMessageBytes, codec !== undefined);
@@ -71,13 +72,13 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
     }).then((raw) => verified(raw, codec, signal), rethrow);
   store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
-  broker = new PocketBroker(name, raw, { limits, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep }, [DEFAULTS.errorQueue, delayed.errorQueue]);
+  broker = new PocketBroker(name, raw, { limits, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep }, [ERROR_QUEUE, delayed.errorQueue]);
   if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
   clock?.hook?.watch(broker.watched());
   try {
     if (definitions !== undefined) await unlessAborted(broker.define(definitions), signal);
-    if (delayed.errorQueue !== DEFAULTS.errorQueue) await unlessAborted(checkErrorQueue(broker, delayed.errorQueue), signal);
+    if (delayed.errorQueue !== ERROR_QUEUE) await unlessAborted(checkErrorQueue(broker, delayed.errorQueue), signal);
     return broker;
   } catch (error) {
     closeQuietly(broker);
@@ -124,12 +125,6 @@ async function checkErrorQueue(broker: PocketBroker, queue: string): Promise<voi
   }
 }
 
-/** How long storing, fetching and dispatching may fail before `critical-error` tells it. */
-const BREAKER = 30_000;
-const DEFAULTS = {
-  numberOfRetries: 0, timeToTriggerStoreCircuitBreaker: BREAKER, timeToTriggerFetchCircuitBreaker: BREAKER, timeToTriggerDispatchCircuitBreaker: BREAKER,
-  maximumRecoveryFailuresPerSecond: 1, errorQueue: "error",
-} as const;
 const MODES = ["none", "receive-only", "sends-atomic-with-receive", "transaction-scope"] as const;
 
 function delayedStore(value: unknown, argument: string): DelayedMessageStore {

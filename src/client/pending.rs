@@ -13,6 +13,7 @@ use super::id::MessageId;
 use super::time::system_time;
 use crate::base::ErrorCode;
 use crate::broker::Broker;
+use crate::context::lease;
 use crate::model::{self, ERROR_QUEUE, PendingFilter, PendingState};
 
 /// Selects messages of a queue. A [`MessageId`] or a [`PendingState`] converts into one.
@@ -128,7 +129,7 @@ impl<T: DeserializeOwned> PendingMessage<T> {
             state: state(row),
             is_running: row.is_running(),
             attempts: failed.filter(|_| row.last_error.is_none()).map_or(row.attempts, |failed| failed.attempts),
-            last_error: last_error(row).or(failed.map(|failed| &*failed.error.message)).map(with_rust_names),
+            last_error: last_error(row).or_else(|| failed.map(|failed| with_rust_names(&failed.error.message))),
             due_at: row.due_at.map(system_time),
             blocked_by: row.blocked_by().map(MessageId::of),
             may_be_applied: row.may_be_applied() || failed.is_some_and(|failed| failed.may_be_applied),
@@ -142,13 +143,16 @@ fn state(row: &model::PendingMessage) -> PendingState {
     if row.state == PendingState::Ready && row.failed.is_some() { PendingState::Failed } else { row.state }
 }
 
-fn last_error(row: &model::PendingMessage) -> Option<&str> {
+fn last_error(row: &model::PendingMessage) -> Option<String> {
     match row.obstacles() {
-        Some(obstacles) if obstacles.is_off => Some("The queue is off."),
-        Some(obstacles) if obstacles.is_activation_off => Some("The queue's activation is off."),
+        Some(obstacles) if obstacles.is_off => Some("The queue is off.".into()),
+        Some(obstacles) if obstacles.is_activation_off => Some("The queue's activation is off.".into()),
         Some(obstacles) if obstacles.is_leased && row.last_error.is_none() => {
-            Some("Another tab holds the lock of its key. If that tab has closed, the lock ends within 150 s.")
+            let seconds = lease::LIFE / 1_000.0;
+            Some(format!(
+                "Another tab holds the lock of its key. If that tab has closed, the lock ends within {seconds} s."
+            ))
         }
-        _ => row.last_error.as_deref(),
+        _ => row.last_error.as_deref().map(with_rust_names),
     }
 }

@@ -3,18 +3,19 @@ import { abortSignal, anyValue, describe, duration, finiteMilliseconds, flag, in
 import { BrokerError, invalid } from "../util/errors.js";
 import { MOST_DEPENDENCIES } from "../util/staged.js";
 import { tagOf } from "../util/tag.js";
+import { RESERVED_HEADER_PREFIX, RESERVED_HEADERS } from "../wasm/generated.js";
 import type { Headers, RawBeginDialog, RawDependency, RawEnd, RawEnqueue, RawReceive, RawWhen } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 
 /** What the error queue writes into headers itself. */
-const RESERVED = /^(ExceptionInfo\..*|FailedQ|TimeOfFailure|ProcessingEndpoint|Retries)$/s;
+const isReserved = (name: string): boolean => RESERVED_HEADERS.includes(name) || name.startsWith(RESERVED_HEADER_PREFIX);
 
 function headers(value: unknown, argument: string): Headers {
   const given = plain(value, argument);
   const entries = Object.keys(given).map((name): [string, string] => {
     const at = `${argument}[${quoted(name)}]`;
     longText(name, at);
-    if (RESERVED.test(name)) throw invalid(at, "is a header that the error queue writes itself: choose another name");
+    if (isReserved(name)) throw invalid(at, "is a header that the error queue writes itself: choose another name");
     return [name, keyText(given[name], at, longText)];
   });
   return Object.fromEntries(entries);

@@ -1,13 +1,13 @@
 // The `lastError` and `reason` of a pending message that waits for something other than its own failure.
 import { destinationOf, EVERYWHERE } from "../util/attempts.js";
 import { waiting } from "../util/reasons.js";
+import { LEASE_MS } from "../wasm/generated.js";
 import type { RawObstacles } from "../wasm/raw.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { Stall } from "./hints/stalls.js";
 
 const TURN = "Not sent yet: it waits for its turn behind other requests to the same origin.";
-const LEASED =
-  "Not handled yet: another tab holds the lock of its key. If that tab has closed, the lock ends within 150 s.";
+const LEASED = `Not handled yet: another tab holds the lock of its key. If that tab has closed, the lock ends within ${LEASE_MS / 1_000} s.`;
 
 const STALLS: Record<Stall["of"], string> = {
   wait: "Its wait can't end while the storage is full.",

@@ -1,14 +1,14 @@
 // Which leases have ended. That needs no write, so a request is taken over even when the storage is full.
 import { unlessAborted } from "../util/abort.js";
 import { sleep } from "../util/waiting.js";
+import { LEASE_MS } from "../wasm/generated.js";
 import type { Lease, RequestRecord } from "./record.js";
 
 /** A lease outlasts its attempt by so many milliseconds, for the commits before and after it. */
 export const GRACE = 1_000;
-/** Replaces a `wait` or `timeout` of Infinity where nothing else would end the lease of a dead or frozen tab. */
-const LONGEST_LEASE = 150_000;
 
-const finite = (ms: number): number => (ms === Infinity ? LONGEST_LEASE : ms);
+/** Replaces a `wait` or `timeout` of Infinity where nothing else would end the lease of a dead or frozen tab. */
+const finite = (ms: number): number => (ms === Infinity ? LEASE_MS : ms);
 
 /** The length of a lease for an attempt with this time limit, which may first `wait` for its turn. */
 export const leaseLength = (limit: number, hasLock: boolean, wait = 0): number =>

@@ -1,4 +1,4 @@
-// Generated from the Rust types of the same names by `SAVE_TYPES=1 cargo test --test boundary`.
+// Generated from the Rust types and constants by `SAVE_TYPES=1 cargo test --test boundary`.
 
 export type Acknowledgement = { conversationId: string; fromInitiator: boolean; sequence: number; fromBroker: string;
   toBroker: string };
@@ -169,3 +169,7 @@ export type ErrorCode = "InvalidArgument" | "AlreadyExists" | "DefinitionConflic
   "InvalidEndError" | "Timeout" | "RemoteError" | "Conflict" | "TransactionClosed" | "UnsupportedTransactionMode" |
   "DelayedStoreFailed" | "NotSupported" | "QuotaExceeded" | "StorageUnavailable" | "StorageLost" | "StorageCorrupt" |
   "UpgradeBlocked" | "VersionTooNew" | "LoadFailed" | "Closed" | "Terminated";
+export const ERROR_QUEUE = "error";
+export const LEASE_MS = 150000;
+export const RESERVED_HEADERS = ["FailedQ", "TimeOfFailure", "ProcessingEndpoint", "Retries"];
+export const RESERVED_HEADER_PREFIX = "ExceptionInfo.";
