@@ -3,6 +3,7 @@ import { type ReplayAdapter, type ReplaySettings, requestSettings, toHeaders } f
 import type { OfflineFetchOptions } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
 import { invalid, safely, withName } from "../util/errors.js";
+import { isNetworkError } from "../util/network-error.js";
 import { FORMS, type FormsHook } from "../util/forms-hook.js";
 import {
   asText,
@@ -86,10 +87,7 @@ export interface FormsAdapter extends ReplayAdapter {
 
 /** Each browser has its own words for a network error, and none of them means anything to a user. */
 export function failureText(cause: unknown): string {
-  const text = withName(cause);
-  return /^TypeError: (Failed to fetch|NetworkError|Load failed|fetch failed)/.test(text)
-    ? "The request got no answer"
-    : text;
+  return isNetworkError(cause) ? "The request got no answer" : withName(cause);
 }
 
 export function readSettings(name: string, given: unknown, globalFetch: typeof fetch): Settings {

@@ -1,6 +1,7 @@
 // One download of the wasm. It ends however the network fails, and tells such a failure from one that a retry can't fix.
 import { unlessAborted } from "../util/abort.js";
-import { safely, withName } from "../util/errors.js";
+import { safely } from "../util/errors.js";
+import { isNetworkError } from "../util/network-error.js";
 import { isOffline } from "../util/retry-later.js";
 import { nextTurn } from "../util/turns.js";
 import { deleteSavedBytes, saveBytes, savedBytes } from "./saved-download.js";
@@ -9,8 +10,6 @@ import { deleteSavedBytes, saveBytes, savedBytes } from "./saved-download.js";
 export const STALL = 30_000;
 /** The end of that time has a timer of its own, so that a page that was frozen first reads what has arrived meanwhile. */
 const LAST_CHANCE = 1_000;
-/** How `fetch` rejects in Chromium, Firefox, WebKit and Node. */
-const FETCH_FAILED = /^TypeError: (Failed to fetch|NetworkError|Load failed|fetch failed)/;
 /** "\0asm", version 1. */
 const PREAMBLE = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
 
@@ -62,11 +61,7 @@ export class Download {
   }
 
   /** Waits for the headers. The application's promise may also reject for reasons of its own. */
-  async response<T>(
-    promise: PromiseLike<T>,
-    isNetwork = (cause: unknown): boolean => FETCH_FAILED.test(withName(cause)),
-    url?: string,
-  ): Promise<T> {
+  async response<T>(promise: PromiseLike<T>, isNetwork = isNetworkError, url?: string): Promise<T> {
     // `fetch` rejects alike for a policy and for a lost network. Only this event tells them apart.
     let isBlocked = false;
     const onViolation = ({ disposition, effectiveDirective, blockedURI }: SecurityPolicyViolationEvent): void => {
