@@ -93,13 +93,14 @@ export class RecordCache {
   readonly read: () => Promise<Listed[]> = coalesced(async (): Promise<Listed[]> => {
     const added = [...this.#unlisted.keys()];
     this.#reading ??= new Set();
-    for (;;) {
+    let isComplete = false;
+    while (!isComplete) {
       await this.#database.transact("readonly", (stores) => this.#readChanges(stores));
       if (this.#database.isDeleted) this.#entries.clear();
       const ended = await this.#leases.check([...this.#entries.values()].map(({ record }) => record));
       // A tab releases its lock after its last write, which this read may have missed.
       for (const { id } of ended) this.#outdated.add(id);
-      if (ended.length === 0) break;
+      isComplete = ended.length === 0;
     }
     this.#reading = undefined;
     for (const id of added) this.#unlisted.delete(id);

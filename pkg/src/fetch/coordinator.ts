@@ -10,7 +10,7 @@ import { POLL } from "./cache.js";
 import { EarlyAttempts } from "./early.js";
 import { EngineLoader } from "./engine-loader.js";
 import type { Host, OpenEngine, Row } from "./host.js";
-import { isFailed, isLeased, isRelayed, type Listed, type RequestRecord } from "./record.js";
+import { awaitsEngine, isFailed, isLeased, isRelayed, type Listed, type RequestRecord } from "./record.js";
 import type { Settings } from "./settings.js";
 import { RequestStore } from "./store.js";
 import { type Found, Unsent } from "./unsent.js";
@@ -97,9 +97,12 @@ export class Coordinator implements Host {
   async #read(): Promise<Found> {
     const { store, loader, early } = this;
     const records = await store.list();
-    let { engine, error } = loader;
+    const { engine } = loader;
+    let { error } = loader;
     // The download would compete with attempts that have just begun.
     if (!early.start(records) && records.some(early.needsEngine)) loader.loadIfDue();
+    // If it fails, so does the next read, which reports that.
+    if (store.cache.hasDone || records.some(awaitsEngine)) engine?.handOver().catch(() => {});
     this.pending = await engine?.reconcile(records).catch((failure: unknown): undefined => {
       error = failure;
     });

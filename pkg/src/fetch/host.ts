@@ -35,10 +35,9 @@ export interface Host {
 
 export interface Engine {
   readonly broker: Broker;
-  /**
-   * Begins to move queued requests, and the outcomes of early attempts, into the broker.
-   * Returns the pending messages, and updates the relayed ones of `records` from them.
-   */
+  /** Moves queued requests, and the outcomes of early attempts, into the broker. */
+  handOver(): Promise<void>;
+  /** Returns the pending messages, and updates the relayed ones of `records` from them. */
   reconcile(records: Listed[]): Promise<Row[]>;
   /** Why a request could not be moved, if so. */
   problemOf(id: string): string | undefined;

@@ -32,6 +32,12 @@ interface Place {
   release(): void;
 }
 
+/** Calls `listener` if the page is left before `over` aborts, or has been left already. */
+function onLeave({ left }: Write, over: AbortSignal, listener: () => void): void {
+  if (left.aborted) listener();
+  else left.addEventListener("abort", listener, { signal: over });
+}
+
 export class Intake {
   readonly #host: Host;
   /** By key, resolves when the last call has its place in the store. Reading a large body takes longer than reading a small one. */
@@ -79,9 +85,7 @@ export class Intake {
       this.#admit(write);
       write.form = settings.forms?.begin(write, over.signal);
       const storing = this.#store(write, captured, place, over.signal).finally(place.release);
-      const leave = (): void => this.#leave(write, captured, over.signal);
-      if (left.aborted) leave();
-      else left.addEventListener("abort", leave, { signal: over.signal });
+      onLeave(write, over.signal, () => this.#leave(write, captured, over.signal));
       await storing.then(
         (stored) => (typeof stored === "function" ? respond(stored()) : runCall(this.#host, write, stored, respond)),
         async (error: unknown) =>

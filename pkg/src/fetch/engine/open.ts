@@ -7,7 +7,7 @@ import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../uti
 import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
-import { awaitsEngine, isFailed, isRelayed, isSelected, KEEP_OUTCOMES } from "../record.js";
+import { isFailed, isRelayed, isSelected, KEEP_OUTCOMES } from "../record.js";
 import { adopt, isRequest } from "./adopt.js";
 import { HandOver } from "./hand-over.js";
 import { moveOutcomes } from "./outcomes.js";
@@ -67,10 +67,9 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
 
   return {
     broker,
+    handOver: handOver.run,
     problemOf: (id): string | undefined => handOver.problems.get(id)?.text,
     async reconcile(records): Promise<Row[]> {
-      // If it fails, so does the next read, which reports that.
-      if (store.cache.hasDone || records.some(awaitsEngine)) handOver.run().catch(() => {});
       const ids = new Set(records.map(({ id }) => id));
       const rows = await pending();
       waiting = new Set(
