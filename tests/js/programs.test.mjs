@@ -66,3 +66,18 @@ test("if the user has another version of wasm-bindgen, ours is installed into a 
   assert.equal(status, 0);
   assert.ok(readFileSync(join(home, "call"), "utf8").includes(`--root ${home}/pocket-broker wasm-bindgen-cli`));
 });
+
+test("Cargo's error about a tool's lock file is shown only if the install fails without it too", (t) => {
+  const install = (secondStatus) => {
+    const home = folderWith(t, {
+      "bin/cargo": `case "$*" in *--locked) echo LOCK-ERROR >&2; exit 101 ;; esac; exit ${secondStatus}`,
+      "bin/wasm-bindgen": "echo wasm-bindgen 0.2.1",
+    });
+    const { status, stderr } = spawnSync(join(ROOT, ".ci/tools"), ["wasm-bindgen"], {
+      env: { ...process.env, CARGO_HOME: home },
+    });
+    return { status, showsError: stderr.includes("LOCK-ERROR") };
+  };
+  assert.deepEqual(install(0), { status: 0, showsError: false });
+  assert.deepEqual(install(101), { status: 1, showsError: true });
+});
