@@ -1,5 +1,6 @@
 /** Group commit: calls made together share storage transactions, fail alone, and resolve only when it is on disk. */
 import { inPage } from "../fixtures/harness.mjs";
+import { onlyInTestAll } from "../support/quick.mjs";
 
 inPage("ten thousand sends that nobody awaits need at most a hundred storage transactions", async (h) => {
   const broker = await h.openShop();
@@ -14,7 +15,7 @@ inPage("ten thousand sends that nobody awaits need at most a hundred storage tra
   const rows = await broker.select("kitchen").toArray();
   h.equal(rows.map((row) => row.body.n), Array.from({ length: 10_000 }, (_, n) => n));
   h.equal(rows.map((row) => row.messageId), ids);
-}, { timeout: 120_000 });
+}, { timeout: 120_000, skip: onlyInTestAll });
 
 inPage("sends over many conversations, receives and ends share transactions too", async (h) => {
   const broker = await h.openShop();

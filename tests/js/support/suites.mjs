@@ -103,7 +103,6 @@ const SLOW = [
   "leaks",
   "live-list-property",
   "live-list-requests",
-  "pages",
   "pending-tabs",
   "quota-entries",
   "quota-staging",
@@ -113,11 +112,9 @@ const SLOW = [
   "replay-pending",
   "replay-progress",
   "replay-unseen",
-  "two-brokers",
   "unheard",
   // The native suite or a simulation has their rules.
   "clock-jumps",
-  "commit",
   "delayed-far",
   "deliver",
   "events",
@@ -182,6 +179,12 @@ const SLOW = [
   "docs-tus",
   "zones",
   "service-worker",
+  "fetch-parity",
+  "fetch-worker",
+  "forms-receipts",
+  // Add-ons that no guarantee of the broker depends on.
+  "react",
+  "unsent-element",
   // These measure real time.
   "bench-page",
   "bench-remote",
