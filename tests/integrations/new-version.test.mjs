@@ -1,4 +1,4 @@
-// docs/recipes/new-version.md, with two versions of an app in two tabs of one origin.
+// "When your own code changes" in docs/upgrading.md, with two versions of an app in two tabs of one origin.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { join } from "node:path";
