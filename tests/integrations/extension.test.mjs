@@ -1,4 +1,4 @@
-// docs/recipes/extension.md, as an unpacked Manifest V3 extension in Chromium.
+// "Browser extensions" in docs/bundlers.md, as an unpacked Manifest V3 extension in Chromium.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { cp, mkdtemp, readFile, writeFile } from "node:fs/promises";
