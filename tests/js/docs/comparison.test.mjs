@@ -1,4 +1,4 @@
-/** The tables of docs/comparison.md, cell by cell, against the real libraries at the versions that the page names. */
+/** The tables of docs/comparison.md and the sizes in docs/performance.md, cell by cell, against the real libraries at the named versions. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
@@ -17,8 +17,8 @@ const OUTBOX = "/pkg/dist/library.js";
 const GARBLED = "HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n";
 
 /** The cells of the table below a heading, without its header. */
-function table(heading) {
-  const section = read("docs/comparison.md").split(/^## /m).find((text) => text.startsWith(heading));
+function table(heading, page = "docs/comparison.md") {
+  const section = read(page).split(/^#+ /m).find((text) => text.startsWith(heading));
   const rows = section.match(/^\| .*/gm).slice(1).map((row) => row.replaceAll("`", "").slice(2, -2).split(" | "));
   assert.ok(rows.length > 0, heading);
   return rows;
@@ -76,13 +76,27 @@ function ownSize(row) {
   return Number(sizeReport.split("\n").map((line) => line.split(/ +/)).find(([name]) => name === row)[2]);
 }
 
-for (const [name, version, imported, size] of table("Size")) {
-  test(`${name} is version ${version} and weighs ${size}`, async () => {
-    const own = { "pocket-broker/fetch": "fetch", "pocket-broker": "engine" }[name];
-    const folder = own ? "pkg" : `tests/js/node_modules/${name}`;
+for (const [name, version] of table("Versions")) {
+  test(`${name} is version ${version}`, () => {
+    const folder = name === "pocket-broker" ? "pkg" : `tests/js/node_modules/${name}`;
     assert.equal(JSON.parse(read(`${folder}/package.json`)).version, version);
-    const kib = own ? ownSize(own) : gzipSync(await bundle(`export { ${imported} } from "${name}";`, { minify: true }), { level: 9 }).length / 1024;
+  });
+}
+
+for (const [download, size] of table("Size", "docs/performance.md")) {
+  const entry = /pocket-broker\/(\w+)/.exec(download)?.[1] ?? "engine";
+  test(`${entry} weighs ${size} KiB`, () => {
+    const kib = ownSize(entry);
     // The size of the WebAssembly depends on the toolchain.
-    assert.ok(Math.abs(kib - Number.parseInt(size, 10)) < (own === "engine" ? kib / 100 : 1), `${kib} KiB`);
+    const tolerance = ["engine", "inline"].includes(entry) ? kib / 100 : 1;
+    assert.ok(Math.abs(kib - Number(size)) < tolerance, `${kib} KiB`);
+  });
+}
+
+for (const [name, imported, size] of table("Other libraries", "docs/performance.md")) {
+  test(`${name} weighs ${size} KiB`, async () => {
+    const script = await bundle(`export { ${imported} } from "${name}";`, { minify: true });
+    const kib = gzipSync(script, { level: 9 }).length / 1024;
+    assert.ok(Math.abs(kib - Number(size)) < 1, `${kib} KiB`);
   });
 }
