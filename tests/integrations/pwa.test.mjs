@@ -1,4 +1,4 @@
-// The app of docs/recipes/vite-plugin-pwa.md, with the plugin's default build and registration.
+// An app with vite-plugin-pwa and its own broker (docs/service-worker.md), with the plugin's default build and registration.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";
