@@ -2,7 +2,7 @@ import type { OfflineFetchOptions } from "./fetch.js";
 
 /** Options of `forms`. A relative URL resolves against the form's page. */
 export interface FormsOptions {
-  /** The URL of the sign-in page. A form that leads there waits for its user. Default: a path such as /login or /users/sign_in. */
+  /** The URL of the sign-in page. A form that leads there waits for its user. Without this option, a redirect to a path such as /login fails the form. */
   signIn?: string | URL | null | undefined;
   /** A queued form is sent only while its page has this value in `<meta name="pocket-broker-user">`. Default: no check. */
   user?: string | number | null | undefined;
