@@ -7,14 +7,15 @@ export const ROOT = fileURLToPath(new URL("..", import.meta.url));
 export const CONTENT = join(ROOT, "site/content");
 export const OUTPUT = join(ROOT, "site/dist");
 
+const INDEX = "docs/README.md";
+
 const read = (path) => readFileSync(join(ROOT, path), "utf8");
 
-/** The README's table of pages, which is also the site's navigation: `[{ text, items: [{ text, link }] }]`. */
+/** The index's table of pages, which is also the site's navigation: `[{ text, items: [{ text, link }] }]`. */
 export function navigation() {
-  const [, section] = read("README.md").split("\n## Documentation\n");
-  return [...section.matchAll(/^\| (.+?) \| (\[.*) \|$/gm)].map(([, text, links]) => ({
+  return [...read(INDEX).matchAll(/^\| (.+?) \| (\[.*) \|$/gm)].map(([, text, links]) => ({
     text,
-    items: [...links.matchAll(/\[(.+?)\]\((.+?)\)/g)].map(([, title, path]) => ({ text: title, link: `/${path}` })),
+    items: [...links.matchAll(/\[(.+?)\]\((.+?)\)/g)].map(([, title, path]) => ({ text: title, link: join("/docs", path) })),
   }));
 }
 
@@ -29,9 +30,9 @@ function publishSource(path) {
 
 /** Copies the pages. Throws if one is missing from the navigation or links to a file that does not exist. */
 export function copyPages() {
-  const pages = ["README.md", ...navigation().flatMap(({ items }) => items.map(({ link }) => link.slice(1)))];
+  const pages = ["README.md", INDEX, ...navigation().flatMap(({ items }) => items.map(({ link }) => link.slice(1)))];
   const unlisted = readdirSync(join(ROOT, "docs"), { recursive: true }).filter((name) => name.endsWith(".md") && !pages.includes(`docs/${name}`));
-  if (unlisted.length > 0) throw new Error(`Add to the table of pages in README.md: ${unlisted.join(", ")}`);
+  if (unlisted.length > 0) throw new Error(`Add to the table of pages in ${INDEX}: ${unlisted.join(", ")}`);
   cpSync(join(ROOT, "docs"), join(CONTENT, "docs"), { recursive: true });
   cpSync(join(ROOT, "www/icon.svg"), join(CONTENT, "public/icon.svg"));
   for (const page of pages) {

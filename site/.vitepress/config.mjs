@@ -36,7 +36,7 @@ export default defineConfig({
     outline: [2, 3],
     nav: [{ text: "Guide", link: "/", activeMatch: "^/($|docs/)" }, typescript, rust],
     sidebar: {
-      "/": [{ text: "Start", items: [{ text: "Quick start", link: "/" }] }, ...guide],
+      "/": [{ text: "Start", items: [{ text: "Quick start", link: "/" }, { text: "All pages", link: "/docs/README" }] }, ...guide],
       "/api/": [
         { text: "Entry points", items: ENTRIES.map(({ name }) => ({ text: name, link: `/api/${name}/` })) },
         { text: "Main interfaces", items: interfaces.map((name) => ({ text: name, link: `/api/pocket-broker/interfaces/${name}` })) },
