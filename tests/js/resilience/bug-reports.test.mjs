@@ -294,7 +294,7 @@ test("no entry has a top-level await or imports a .wasm file, and the inline and
     // Only Vite is led to vite.js and fetch-vite.js, whose `?url` imports the file's address, not the module.
     const imported = [...code.matchAll(/(?:require|import)\("[^"]*(\.wasm[^"]*)/g)].map(([, end]) => end);
     assert.deepEqual(imported, ["vite.js", "fetch-vite.js"].includes(file) ? [".wasm?url"] : [], file);
-    assert.equal(warnings.some(({ id }) => id === "empty-import-meta"), ["index.js", "fetch.js", "fetch-vite.js"].includes(file), file);
+    assert.equal(warnings.some(({ id }) => id === "empty-import-meta"), ["index.js", "fetch.js", "fetch-vite.js", "site.js"].includes(file), file);
   }
 });
 
