@@ -8,7 +8,7 @@ import { BrokerError, invalid, isBrokerError, reading, rethrow } from "./util/er
 import { swapInstanceId } from "./util/eviction.js";
 import { itemsWith, removeItem } from "./util/local-storage.js";
 import { fetchDatabase, journalPrefix } from "./util/fetch-hooks.js";
-import { receiptDatabase } from "./util/forms-hook.js";
+import { notesPrefix, receiptDatabase } from "./util/forms-hook.js";
 import { outboxDatabase } from "./util/staged.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
@@ -92,7 +92,7 @@ export async function deleteBroker(name: string): Promise<void> {
   const glue = await load(undefined);
   // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
   swapInstanceId(name);
-  for (const key of itemsWith(journalPrefix(name))) removeItem(key);
+  for (const key of [...itemsWith(journalPrefix(name)), ...itemsWith(notesPrefix(name))]) removeItem(key);
   // All requests go out at once: a later `openBroker` must not come between them, and a tab that dies must not leave old messages for the next broker.
   const sources = [outboxDatabase(name), fetchDatabase(name), receiptDatabase(name)].map((database) => glue.deleteBroker(database));
   for (const deleted of await Promise.allSettled([glue.deleteBroker(name), ...sources])) if (deleted.status === "rejected") rethrow(deleted.reason);

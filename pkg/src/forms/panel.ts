@@ -1,5 +1,5 @@
 // Gives `<pocket-unsent>` the receipts and the notes of its user.
-import { FORMS, MISSED_FORMS, type Receipt } from "../util/forms-hook.js";
+import { FORMS, MISSED_FORMS, notesPrefix, type Receipt } from "../util/forms-hook.js";
 import type { Entry, MustKeep, Note, OpenPanel } from "../util/panel-hook.js";
 import { readMap, writeMap } from "../util/stored-map.js";
 import { pageOf, typeOf } from "./fields.js";
@@ -11,7 +11,7 @@ const LAG = 60_000;
 const MOST_COMPARED = 20;
 
 export function panelFor(queue: string, user = ""): OpenPanel {
-  const key = `pocket-broker:notes:${queue}:${user}`;
+  const key = notesPrefix(queue) + user;
   takeNotes(key);
   return (offline, onChange, signal) => {
     const receipts = offline[FORMS]?.receipts;

@@ -159,8 +159,12 @@ test("a receipt", async (t) => {
     assert.deepEqual([state, mayBeApplied, site.writes.length], ["failed", true, 3]);
   });
 
-  await t.test("is deleted with its broker", async () => {
+  await t.test("is deleted with its broker, as is the heading of its page", async () => {
+    const [own, other] = ["site", "site%3Aann"].map((broker) => `pocket-broker:notes:${broker}:ann`);
+    for (const key of [own, other]) await page.evaluate((key) => localStorage.setItem(key, "[]"), key);
     await page.evaluate('offline.close().then(() => PocketBroker.deleteBroker("site"))');
+    const keys = await page.evaluate("Object.keys(localStorage)");
+    assert.deepEqual([keys.includes(own), keys.includes(other)], [false, true]);
     assert.deepEqual(await site.receipts(), []);
   });
 });
