@@ -181,6 +181,29 @@ withPages(
     ),
 );
 
+withPages("the requests that 3c102d24 cancelled are not sent, and get their outcomes", 1, async ([page]) =>
+  page.run(
+    withFetch(async (h, f, pb, saved) => {
+      const { restore } = await import("/fixtures/database.mjs");
+      const { database, tried, untried, kept, at } = await pb.decodeBody(JSON.parse(saved));
+      const shift = at + 3_600_000 - Date.now();
+      h.patch(Date, "now", (now) => () => now() + shift);
+      const name = h.name();
+      await restore(database, `pocket-broker:fetch:${name}`);
+      const sent = [];
+      const fetch = async (_, { body, headers }) => new Response(sent.push([body, headers.get("Idempotency-Key")]));
+      const { offline } = f.open({ name, fetch });
+      const broker = await offline.broker();
+      h.equal([await offline.flush({ timeout: Infinity }), sent], [0, [["kept", kept]]]);
+      for (const id of [tried, untried]) {
+        const { state, mayBeApplied } = await broker.outcome("requests", id);
+        h.equal([state, mayBeApplied], ["cancelled", id === tried]);
+      }
+    }),
+    await fixtureOf(page, "fetch-3-cancelled"),
+  ),
+);
+
 const saveJudged = withFetch(async (_, f, pb) => {
   const { dump } = await import("/fixtures/database.mjs");
   const { offline, direct, next, shows } = f.open({ name: "saved", ...f.NO_ENGINE, maxServerFailures: 1 });
