@@ -48,7 +48,7 @@ export const MISSED_FORMS: unique symbol = /* @__PURE__ */ Symbol.for("pocket-br
 export const receiptDatabase = (broker: string): string => `pocket-broker:receipts:${broker}`;
 
 /** How the keys of its forms' notes in localStorage begin. The user's id follows. */
-export const notesPrefix = (broker: string): string => `pocket-broker:notes:${encodeURIComponent(broker)}:`;
+export const notesPrefix = (broker: string): string => `pocket-broker:notes:${JSON.stringify(broker)}:`;
 
 export type CallInit = RequestInit & { [SUBMITTED]?: Submitted };
 

@@ -160,7 +160,7 @@ test("a receipt", async (t) => {
   });
 
   await t.test("is deleted with its broker, as is the heading of its page", async () => {
-    const [own, other] = ["site", "site%3Aann"].map((broker) => `pocket-broker:notes:${broker}:ann`);
+    const [own, other] = ["site", "site:ann"].map((broker) => `pocket-broker:notes:"${broker}":ann`);
     for (const key of [own, other]) await page.evaluate((key) => localStorage.setItem(key, "[]"), key);
     await page.evaluate('offline.close().then(() => PocketBroker.deleteBroker("site"))');
     const keys = await page.evaluate("Object.keys(localStorage)");
