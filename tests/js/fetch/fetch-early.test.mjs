@@ -94,6 +94,8 @@ check("another page gets the outcomes of late and early attempts, and repeats no
   for (const body of "abc") ids.push(f.idOf(await first.post(body)));
   for (const status of [201, 204, 422]) (await first.next()).answer(status, { ETag: '"1"' });
   await first.shows(([row]) => /422/.test(row.lastError));
+  // Both are in one page here, so the second would share a load that has yet to fail.
+  await first.offline.broker().catch(() => {});
   await first.offline.close();
 
   const { offline, requests, shows } = f.open({ name: first.name });
