@@ -61,6 +61,7 @@ const fetchEntry = (source, api) => ({
   entryPoints: [`src/entries/${source}.ts`], external: ["./fetch-core.js", "./fetch-engine.js", "*?url"], plugins: api && [apiFrom(api)], minify: false,
 });
 
+const { version } = JSON.parse(readFileSync("package.json", "utf8"));
 const wasm = gzipSync(readFileSync("wasm/pocket_broker_bg.wasm"), { level: 9 }).toString("base64");
 const wasmHash = { WASM_SHA256: `"${createHash("sha256").update(readFileSync("wasm/pocket_broker_bg.wasm")).digest("base64")}"` };
 
@@ -106,6 +107,7 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   logLevel: "warning",
   metafile: true,
   ...options,
+  define: { PACKAGE_VERSION: JSON.stringify(version), ...options.define },
   plugins: [trapGuard, optionalWellFormed, ...options.plugins ?? []],
 })));
 

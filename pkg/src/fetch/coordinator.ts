@@ -6,6 +6,7 @@ import { safely, shown } from "../util/errors.js";
 import { SYNC_TAG } from "../util/fetch-hooks.js";
 import { sleep } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
+import { VERSION } from "../util/version.js";
 import { POLL } from "./cache.js";
 import { EarlyAttempts } from "./early.js";
 import { EngineLoader } from "./engine-loader.js";
@@ -34,6 +35,7 @@ function awaitInterruption({ isTrusted, persisted }: PageTransitionEvent): void 
 }
 
 export class Coordinator implements Host {
+  readonly version: string = VERSION;
   readonly store: RequestStore;
   readonly unsent: Unsent;
   readonly loader: EngineLoader;

@@ -12,6 +12,8 @@ export type Row = PendingMessage<StoredRequest>;
 
 /** The state of one offline fetch. */
 export interface Host {
+  /** The package's version. The rest of this interface may differ between versions. */
+  readonly version: string;
   readonly name: string;
   /** The latest. Creating the same name again replaces them. */
   readonly settings: Settings;

@@ -181,3 +181,24 @@ check("an outcome for which the broker has no room is stored when it has", async
   await timers.advance(6_000);
   h.equal((await outcomes.first()).messageId, id);
 });
+
+check("the engine refuses a fetch entry of another version, whose request says so and is kept", async (h, f) => {
+  const { create } = await import("/pkg/dist/fetch-core.js");
+  const { openEngine } = await import("/pkg/dist/fetch-engine.js");
+  const name = h.name();
+  const options = { match: "/", fetch: async () => new Response(null, { status: 503 }), onResponse() {} };
+  const old = create(name, options, (host) => openEngine(Object.assign(host, { version: undefined })));
+  let rows;
+  old.unsent.subscribe((list) => {
+    rows = list;
+  });
+  await old.fetch("/api/notes", { method: "POST", body: "a" });
+  const { code, details, message } = await old.broker().catch((error) => error);
+  h.equal([code, details], ["LoadFailed", { needsReload: true }]);
+  await h.until(() => rows?.[0]?.lastError?.includes(message));
+  await old.close();
+
+  const { offline, next, requests } = f.open({ name });
+  (await next()).answer(201);
+  h.equal([await offline.flush(), requests.map(({ body }) => body)], [0, ["a"]]);
+});

@@ -1,11 +1,12 @@
 // Opens the broker of an offline fetch, and starts sending.
 import { MOST_AT_ONCE } from "../../http/gates.js";
-import { init, openBroker } from "../../index.js";
+import { BrokerError, init, openBroker } from "../../index.js";
 import type { StoredRequest } from "../../types/http.js";
 import { coalesced } from "../../util/coalesce.js";
 import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../util/fetch-hooks.js";
 import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
+import { VERSION } from "../../util/version.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
 import { isFailed, isRelayed, isSelected, KEEP_OUTCOMES } from "../record.js";
 import { adopt, isRequest } from "./adopt.js";
@@ -15,6 +16,11 @@ import { reconcile } from "./reconcile.js";
 import { sender } from "./sender.js";
 
 export async function openEngine(host: Host, wasm: string | URL | undefined = host.settings.wasm): Promise<Engine> {
+  // A tab that was opened before a deployment can get the new script from the old URL.
+  if (host.version !== VERSION) {
+    const text = `The engine's script is from pocket-broker ${VERSION}, but this page runs another version. Reload the page.`;
+    throw new BrokerError("LoadFailed", text, { details: { needsReload: true } });
+  }
   const { name, store, closed } = host;
   await init(wasm);
   const definitions = { queues: { [QUEUE]: { keepOutcomes: KEEP_OUTCOMES } } };
