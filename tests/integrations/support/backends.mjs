@@ -138,8 +138,8 @@ async function startClient({ link, page }, entry, server, match) {
       await until((all) => all.every(({ state }) => state === "failed"));
       return rows();
     },
-    /** Waits until a request is to be retried for that reason. */
+    /** Waits until a request is to be retried for that reason. Without the engine, its state is "ready". */
     retrying: (reason) =>
-      until(`(rows) => rows.some(({ state, lastError }) => state === "retrying" && ${reason}.test(lastError))`),
+      until(`(rows) => rows.some(({ state, lastError }) => state !== "failed" && ${reason}.test(lastError))`),
   };
 }
