@@ -283,7 +283,7 @@ format: ## rewrite the Rust and JavaScript files as the lints want them
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml
 	tests/js/node_modules/.bin/biome format --write
 
-size: build ## what a page downloads: the outbox entry and the engine, with gzip and Brotli, against their limits
+size: build ## what a page downloads: the entries and the engine, with gzip and Brotli, against their limits
 	@node .ci/size.mjs
 
 clean: ## remove everything that was built
