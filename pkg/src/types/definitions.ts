@@ -57,7 +57,10 @@ export interface QueueOptions {
     /** None that was enqueued or sent more than this many milliseconds ago. */
     maxAge?: number;
   };
-  /** Default true: five consecutive rollbacks switch the queue off. */
+  /**
+   * Default true: five consecutive rollbacks switch the queue off, and a message gets at most twenty attempts in a row
+   * that are cut off with their tab.
+   */
   poisonMessageHandling?: boolean;
   /** Default false. true: every END archives, as if called with `archive: true`. */
   archive?: boolean;
