@@ -56,12 +56,20 @@ fn check(seed: u64, is_told: bool) {
 
 #[test]
 fn the_same_seed_gives_the_same_network_run() {
-    for seed in [1, 2] {
+    // A change to the engine moves a seed's faults, so no fixed seed is sure to give a busy run.
+    let mut busy_runs = 0;
+    for seed in 1..=8 {
         let [first, second] = [(); 2].map(|()| run(seed, 3, None, false).expect("the model agrees"));
         assert_eq!(first, second);
         let Summary { calls, lost, repeated, whole, received, .. } = first;
-        assert!(calls > 50 && lost > 10 && repeated > 10 && whole > 5 && received > 50, "{second:?}");
+        if calls > 50 && lost > 10 && repeated > 10 && whole > 5 && received > 50 {
+            busy_runs += 1;
+        }
+        if busy_runs == 2 {
+            return;
+        }
     }
+    panic!("only {busy_runs} of the runs had enough messages and faults to show a difference");
 }
 
 /// Whether what is broken on purpose is noticed, as this, within some seeds.
