@@ -63,7 +63,7 @@ rest-app: build ## build and serve examples/rest-app on json-server (PORT=8083; 
 test: ## the quick suite, which CI runs, with the time of each step and a count at the end
 	@.ci/test
 
-test-all: ## each rule once, in under two hours: the parts that have not yet passed on this commit, or PART=name
+test-all: ## each rule once, with a budget of two hours: the parts that have not yet passed on this commit, or PART=name
 	@.ci/test-all $(PART)
 
 soak: ## long runs of seeds, and the tests in every browser and context, for a night: in parts, like test-all
