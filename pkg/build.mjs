@@ -5,7 +5,6 @@ import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 import { thirdPartyLicenses } from "./licenses.mjs";
-import { shrink } from "./shrink.mjs";
 
 /** The oldest browsers of docs/browsers.md. tests/js/docs/old-browsers.test.mjs compares the two. */
 const TARGET = ["chrome100", "firefox97", "safari15.4"];
@@ -110,11 +109,6 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   define: { PACKAGE_VERSION: JSON.stringify(version), ...options.define },
   plugins: [trapGuard, optionalWellFormed, ...options.plugins ?? []],
 })));
-
-// Every page downloads these files.
-for (const file of ["dist/shared.js", "dist/outbox.js", "dist/fetch-core.js", "dist/forms.js", "dist/unsent.js"]) {
-  writeFileSync(file, await shrink(readFileSync(file, "utf8")));
-}
 
 // No export condition is Vite's alone, but only Vite reads the field `jsnext` of a folder's package.json.
 for (const [prefix, main] of [["", "index"], ["fetch-", "fetch"]]) {

@@ -2,7 +2,7 @@
 // It only names each function after its place. `wasm-opt --reorder-functions-by-name` then moves them.
 //   node pkg/order-wasm.mjs FILE     changes FILE, which must have no names yet
 import { appendFileSync, readFileSync } from "node:fs";
-import { similarityOrders } from "./similarity.mjs";
+import { similarityOrder } from "./similarity.mjs";
 
 /** Found by trial. */
 const TUNING = { window: 22_000, lengthExponent: 0.91 };
@@ -35,7 +35,7 @@ const wasm = readFileSync(file);
 const imported = WebAssembly.Module.imports(new WebAssembly.Module(wasm)).filter(
   ({ kind }) => kind === "function",
 ).length;
-const [order] = similarityOrders(bodiesOf(wasm), PIECE, [TUNING]);
+const order = similarityOrder(bodiesOf(wasm), PIECE, TUNING);
 const names = [];
 for (const [place, index] of order.entries()) {
   names[index] = [...leb128(imported + index), ...withSize(Buffer.from(`f${String(place).padStart(6, "0")}`))];

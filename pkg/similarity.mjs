@@ -42,11 +42,7 @@ function slide({ pieces }, step) {
 
 /** The next function is always the one that repeats most of the window. */
 function order(functions, { window, lengthExponent }) {
-  for (const entry of functions) {
-    entry.weight = (entry.distinct + 1) ** -lengthExponent;
-    entry.score = 0;
-    for (const piece of entry.pieces) piece.inWindow = 0;
-  }
+  for (const entry of functions) entry.weight = (entry.distinct + 1) ** -lengthExponent;
   const [left, placed] = [new Set(functions), []];
   for (let oldest = 0, size = 0; left.size > 0; ) {
     let best;
@@ -65,10 +61,9 @@ function order(functions, { window, lengthExponent }) {
 /**
  * @param {string[]} bodies the code of each function
  * @param {number} pieceLength functions are compared by their pieces of this many bytes
- * @param {Tuning[]} tunings
- * @returns {number[][]} for each tuning, the indexes of `bodies` in their new order
+ * @param {Tuning} tuning
+ * @returns {number[]} the indexes of `bodies` in their new order
  */
-export function similarityOrders(bodies, pieceLength, tunings) {
-  const functions = compare(bodies, pieceLength);
-  return tunings.map((tuning) => order(functions, tuning).map(({ index }) => index));
+export function similarityOrder(bodies, pieceLength, tuning) {
+  return order(compare(bodies, pieceLength), tuning).map(({ index }) => index);
 }

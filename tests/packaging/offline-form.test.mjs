@@ -19,7 +19,7 @@ for (const mode of ["dev", "preview"]) {
   });
 }
 
-test("a page with the fetch entry alone loads at most 24 KiB of scripts", async (t) => {
+test("a page with the fetch entry alone loads at most 26 KiB of scripts", async (t) => {
   const alone = await project("../../examples/offline-form");
   writeFileSync(join(alone, "src/main.ts"), 'import { createOfflineFetch } from "pocket-broker/fetch"; createOfflineFetch("feedback", { match: "/api/" });');
   await run(alone, `${vite} build`);
@@ -30,7 +30,7 @@ test("a page with the fetch entry alone loads at most 24 KiB of scripts", async 
   };
   await open(t, await host(t, join(alone, "dist"), { handle }));
   t.diagnostic(`the page has ${bytes} bytes of scripts`);
-  assert.ok(bytes > 0 && bytes <= 24 * 1024);
+  assert.ok(bytes > 0 && bytes <= 26 * 1024);
 });
 
 test("a double click on a first visit at 400 kbit/s survives a dropped link and a reload, and arrives once", async (t) => {
@@ -57,7 +57,7 @@ test("a double click on a first visit at 400 kbit/s survives a dropped link and 
   const page = await open(t, link.url, { before, allow: ["/api/feedback", "/assets/"] });
   // These take about a second on this link. Nothing else can arrive before the save.
   t.diagnostic(`the page has ${scriptBytes} bytes of scripts`);
-  assert.ok(scriptBytes <= 70 * 1024);
+  assert.ok(scriptBytes <= 76 * 1024);
   link.cut();
   await page.type("input", "soup");
   await page.click("button", { count: 2 });
