@@ -1,18 +1,19 @@
 // Runs the conformance suite in one browser, headless, in each kind of context:
 //   node .ci/browser.mjs chromium|firefox|webkit [CONTEXT…]        FILTER=text runs the tests whose names hold the text
-// With QUICK=1 the suite is the short one, tests/conformance/short.rs.
+// With QUICK=1 the suite is the short one, tests/conformance/short.rs. STORE=sqlite picks that store of Chromium.
 // wasm-bindgen-test-runner starts the driver, the driver the browser (webdriver.json). Around it this script adds: an X server for
 // WebKit and the settings of its compilers, a limit on the start and a second try of a start that failed (never of a test), the end
 // of every process that a run left behind, and the rule that a run without a single test has failed.
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
-import { access, constants, mkdtemp, readdir, readFile, rm } from "node:fs/promises";
+import { access, constants, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { isQuick } from "../tests/js/support/quick.mjs";
 import { scratchRoot } from "../tests/js/support/scratch.mjs";
+import { flagOf, store } from "../tests/js/support/stores.mjs";
 import { WEBKIT_SETTINGS } from "../tests/js/support/webkit-settings.mjs";
 
 const CONTEXTS = ["window", "dedicated_worker", "shared_worker", "service_worker"];
@@ -137,8 +138,8 @@ async function startDisplay() {
 /** The runner's arguments for each run in a context. In WebKit, one run of both stores would not fit TEST_LIMIT. */
 function filtersOf(context) {
   if (process.env.FILTER) return [[process.env.FILTER]];
-  // The memory store uses nothing that differs between a window and a worker.
-  if (context !== "window") return [["--skip", "::memory"]];
+  // The memory store uses nothing that differs between a window and a worker, or between Chromium's stores.
+  if (context !== "window" || store === "sqlite") return [["--skip", "::memory"]];
   return isQuick ? [[]] : [["--skip", "::memory"], ["::memory"]];
 }
 
@@ -206,6 +207,16 @@ async function suite(context, args, environment) {
   }
 }
 
+/** Writes a copy of the driver's settings that picks Chromium's store, and returns its path. */
+async function settingsWithStore() {
+  const settings = JSON.parse(await readFile(process.env.WASM_BINDGEN_TEST_WEBDRIVER_JSON ?? join(root, "webdriver.json"), "utf8"));
+  settings["goog:chromeOptions"].args.push(flagOf(store));
+  const folder = await mkdtemp(join(scratchRoot(), "pocket-broker-"));
+  folders.add(folder);
+  await writeFile(join(folder, "webdriver.json"), JSON.stringify(settings));
+  return join(folder, "webdriver.json");
+}
+
 async function main() {
   const file = await compile();
   const [variable, driver] = DRIVERS[browser];
@@ -222,6 +233,7 @@ async function main() {
     delete environment[`${other}_REMOTE`];
   }
   environment[variable] = await find(driver);
+  if (browser === "chromium") environment.WASM_BINDGEN_TEST_WEBDRIVER_JSON = await settingsWithStore();
   let display;
   if (browser === "webkit") {
     display = await startDisplay();
@@ -243,7 +255,7 @@ async function main() {
   };
   await Promise.all(Array.from({ length: SIDE_BY_SIDE }, work));
   if (display) await endSession(display.pid);
-  for (const { context, passed, failed } of summary) console.log(`${browser} ${context}: ${passed} passed, ${failed} failed`);
+  for (const { context, passed, failed } of summary) console.log(`${browser} ${context}${browser === "chromium" && store === "sqlite" ? "_sqlite" : ""}: ${passed} passed, ${failed} failed`);
   return summary.every(({ failed }) => failed === 0);
 }
 

@@ -2,6 +2,7 @@
 // them, npm never does.
 import puppeteer from "puppeteer-core";
 import { requireProgram } from "./programs.mjs";
+import { flagOf, store as storeOfRun } from "./stores.mjs";
 import { launchWebKit } from "./webkit.mjs";
 
 // Node 20 can spin for ever while it frees its handles after the last test. An explicit exit, after all other listeners, skips that.
@@ -39,10 +40,10 @@ export const NAMES = [...Object.keys(BROWSERS), "webkit"];
  * Starts a headless browser with a profile of its own, which goes when the browser closes.
  * @param {"chromium" | "firefox" | "webkit"} name webkit's browser has the few methods of puppeteer's that webkit.mjs gives it
  * @param {import("puppeteer-core").LaunchOptions} [options] over ours; `args` are added to ours. With `userDataDir` the profile stays.
- *   Webkit takes only `webkit`, the options of `launchWebKit`, which the others ignore.
+ *   Webkit takes only `webkit`, the options of `launchWebKit`, which the others ignore. Only Chromium heeds `store`: see stores.mjs.
  * @returns {Promise<import("puppeteer-core").Browser>}
  */
-export async function launch(name, { args = [], webkit, ...options } = {}) {
+export async function launch(name, { args = [], webkit, store = storeOfRun, ...options } = {}) {
   if (!NAMES.includes(name)) throw new Error(`unknown browser ${name}: one of ${NAMES.join(", ")}`);
   const known = BROWSERS[name];
   if (known === undefined && args.length + Object.keys(options).length > 0) throw new Error(`${name} takes no options but its own`);
@@ -58,7 +59,7 @@ export async function launch(name, { args = [], webkit, ...options } = {}) {
         ...known,
         ...options,
         extraPrefsFirefox: { ...FIREFOX_PREFS, ...options.extraPrefsFirefox },
-        args: [...known.args, ...args],
+        args: [...known.args, ...(name === "chromium" ? [flagOf(store)] : []), ...args],
       });
     } catch (error) {
       // A container, and Ubuntu for a downloaded Chrome, forbid what the sandbox needs. The tests open only their own pages.

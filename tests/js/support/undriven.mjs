@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import puppeteer from "puppeteer-core";
 import { requireProgram } from "./programs.mjs";
+import { flagOf, store } from "./stores.mjs";
 
 /** @typedef {{ ended: Promise<string>, close: () => void }} Undriven `ended` gives the exit status and the last output */
 
@@ -55,6 +56,7 @@ const PREPARE = {
       userDataDir: profile,
       args: [
         ...(hasSandbox ? [] : ["--no-sandbox"]),
+        flagOf(store),
         "--disable-gpu",
         "--disable-component-update",
         "--no-proxy-server",

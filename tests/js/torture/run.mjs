@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { NAMES } from "../support/browsers.mjs";
 import { scratchRoot } from "../support/scratch.mjs";
+import { store, suiteName } from "../support/stores.mjs";
 import { Torture } from "./torture.mjs";
 
 const kills = Number(process.argv[2]);
@@ -38,7 +39,8 @@ function checkTheAudit(ledger, state) {
 }
 
 for (const browser of browsers) {
-  test(`after kills at random moments, every accepted message is where it belongs (${browser})`, async () => {
+  const suite = suiteName(browser, store);
+  test(`after kills at random moments, every accepted message is where it belongs (${suite})`, async () => {
     const folder = await mkdtemp(join(scratchRoot(), "pocket-broker-torture-"));
     const torture = new Torture(browser, folder);
     const { ledger } = torture;
@@ -51,13 +53,13 @@ for (const browser of browsers) {
     } catch (error) {
       // No seed could repeat the timing of a kill, so the evidence is kept instead.
       await writeFile(join(folder, "ledger.json"), JSON.stringify({ jobs: ledger.jobs, state }));
-      console.log(`The profile and the ledger are in ${folder}\ntorture ${browser}: 0 passed, 1 failed`);
+      console.log(`The profile and the ledger are in ${folder}\ntorture ${suite}: 0 passed, 1 failed`);
       throw error;
     }
     await rm(folder, { recursive: true, maxRetries: 10 });
     const jobs = ["accepted", "rejected", "unknown"].map((outcome) => `${ledger.count(outcome)} ${outcome}`).join(", ");
     const relayed = state.messages.filter(({ place }) => place === "application").length;
     console.log(`${browser}: jobs: ${jobs}; ${state.messages.length} messages audited, ${relayed} of them relayed; ${state.repeats} requests repeated`);
-    console.log(`torture ${browser}: 1 passed, 0 failed`);
+    console.log(`torture ${suite}: 1 passed, 0 failed`);
   });
 }
