@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gloo_timers::future::TimeoutFuture;
+use js_sys::{Array, Map, Object, Set};
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::*;
 use web_sys::EventTarget;
@@ -28,6 +29,15 @@ pub(crate) fn cast<'a, T: JsCast>(value: &'a JsValue, tag: &str) -> Option<&'a T
 
 fn has_tag(value: &JsValue, tag: &str) -> bool {
     value.is_object() && js_sys::Reflect::get(value, &js_sys::Symbol::to_string_tag()).is_ok_and(|own| own == tag)
+}
+
+/// The values directly inside an object. Those of a Map are its entries.
+pub(crate) fn parts(object: &JsValue) -> Array {
+    if object.is_instance_of::<Map>() || object.is_instance_of::<Set>() {
+        Array::from(object)
+    } else {
+        Object::values(object.unchecked_ref::<Object>())
+    }
 }
 
 /// Listens until it is dropped.

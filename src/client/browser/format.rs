@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use js_sys::{Array, ArrayBuffer, JsString, Map, Object, Reflect, Set, Symbol};
+use js_sys::{Array, ArrayBuffer, JsString, Map, Reflect, Symbol};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_wasm_bindgen::Deserializer;
@@ -11,6 +11,7 @@ use web_sys::Blob;
 
 use super::serializer::Plain;
 use crate::base::Value;
+use crate::base::browser::parts;
 use crate::client::format_rules::{LIST_AS_MAP, NOT_ITERABLE, WORD, deeper, describe};
 
 type Error = serde_path_to_error::Error<serde_wasm_bindgen::Error>;
@@ -89,13 +90,5 @@ fn size(value: &JsValue, depth: u32) -> Result<f64, String> {
         bytes("size")
     } else {
         parts(value).iter().map(|part| Ok(WORD + size(&part, depth)?)).sum()
-    }
-}
-
-fn parts(object: &JsValue) -> Array {
-    if object.is_instance_of::<Map>() || object.is_instance_of::<Set>() {
-        Array::from(object)
-    } else {
-        Object::values(object.unchecked_ref::<Object>())
     }
 }

@@ -18,6 +18,7 @@ mod error;
 mod keys;
 mod lost;
 mod open;
+mod own_blobs;
 mod request;
 mod session;
 mod stall;

@@ -16,6 +16,7 @@ use super::super::{Change, Direction, Key, Mode, ORDER_INDEX, Range, Session, So
 use super::connection::Connection;
 use super::error::{from_exception, from_idb, is_over};
 use super::lost::Read;
+use super::own_blobs::OwnBlobs;
 use super::request::Answer;
 use super::sys::Readable;
 use super::transaction::{Completion, Running};
@@ -34,6 +35,7 @@ pub(super) struct IndexedDbSession {
     expects_commit: Cell<bool>,
     /// The write that nothing follows, where the commit has to be asked for after its success.
     last_write: RefCell<Option<IdbRequest>>,
+    own_blobs: RefCell<OwnBlobs>,
 }
 
 impl IndexedDbSession {
@@ -56,6 +58,7 @@ impl IndexedDbSession {
             wrote: Cell::new(false),
             expects_commit: Cell::new(false),
             last_write: RefCell::default(),
+            own_blobs: RefCell::default(),
         })
     }
 
@@ -125,7 +128,61 @@ impl IndexedDbSession {
         request
     }
 
-    fn request_write(&self, change: Change) -> Result<IdbRequest> {
+    /// Asks for the commit, and resolves with its outcome.
+    pub(super) fn finish(mut self) -> LocalBoxFuture<'static, Result<()>> {
+        if let Some(error) = self.running.failure() {
+            return future::ready(Err(error)).boxed_local();
+        }
+        let records = self.own_blobs.get_mut().restore();
+        if let Err(error) = self.issue_all(&records) {
+            return future::ready(Err(error)).boxed_local();
+        }
+        self.running.set_committing();
+        let outcome = self.outcome.take().filter(|_| self.wrote.get());
+        match self.last_write.take() {
+            Some(request) => self.connection.requests.commit_after(request, &self.running),
+            None => self.running.commit(),
+        }
+        async move {
+            // Dropping it would stop following the transaction.
+            let session = self;
+            match outcome {
+                Some(outcome) => {
+                    let outcome = outcome.await.unwrap_or_else(|_| Err(outcome_unknown()));
+                    outcome.inspect_err(|_| session.connection.note_failure(&session.running))
+                }
+                // Nothing was written, so nothing can go wrong; and some engines never complete an empty transaction.
+                None => Ok(()),
+            }
+        }
+        .boxed_local()
+    }
+
+    /// Issues a write. A failure also keeps the transaction from committing.
+    fn issue(&self, change: &Change) -> Result<()> {
+        match self.request_write(change) {
+            Ok(request) => {
+                if self.connection.commits_late {
+                    self.last_write.replace(Some(request));
+                }
+                Ok(())
+            }
+            Err(error) => {
+                self.running.fail(error);
+                // If the transaction has aborted, its cause says more than the refusal.
+                self.running.failure().map_or(Ok(()), Err)
+            }
+        }
+    }
+
+    fn issue_all(&self, changes: &[Change]) -> Result<()> {
+        for change in changes {
+            self.issue(change)?;
+        }
+        Ok(())
+    }
+
+    fn request_write(&self, change: &Change) -> Result<IdbRequest> {
         let store = self.store(change.store())?;
         if !self.wrote.replace(true) {
             // The work may still have to check what an earlier read finds.
@@ -137,9 +194,9 @@ impl IndexedDbSession {
             }
         }
         match change {
-            Change::Put(_, key, value) => store.put(&value.0, Some(&keys::to_js(&key))).map(Into::into),
-            Change::Delete(_, key) => store.delete(keys::to_js(&key)).map(Into::into),
-            Change::DeleteRange(_, range) => match keys::query(&range)? {
+            Change::Put(_, key, value) => store.put(&value.0, Some(&keys::to_js(key))).map(Into::into),
+            Change::Delete(_, key) => store.delete(keys::to_js(key)).map(Into::into),
+            Change::DeleteRange(_, range) => match keys::query(range)? {
                 Some(query) => store.delete(query).map(Into::into),
                 None => store.clear().map(Into::into),
             },
@@ -150,7 +207,13 @@ impl IndexedDbSession {
 
 impl Session for IndexedDbSession {
     fn get<'a>(&'a self, store: StoreName, key: &Key) -> LocalBoxFuture<'a, Result<Option<Value>>> {
-        let read = Read(store.into(), Range::between(key.clone(), key.clone()), None, Direction::Forward);
+        let range = Range::only(key);
+        let own = self.own_blobs.borrow_mut().get(store, key);
+        if let Some(value) = own {
+            // The count is answered in its turn, and fails if the write has failed.
+            return self.count(store.into(), &range).map(move |count| count.and(value.copy().map(Some))).boxed_local();
+        }
+        let read = Read(store.into(), range, None, Direction::Forward);
         self.read(Some(read), || {
             let request = self.store(store)?.get(keys::to_js(key)).map_err(from_idb)?;
             let understand = |value: JsValue| Ok((!value.is_undefined()).then_some(Value(value)));
@@ -168,7 +231,11 @@ impl Session for IndexedDbSession {
         if is_nothing(range, limit) {
             return future::ready(Ok(Vec::new())).boxed_local();
         }
-        self.read(Some(Read(source, range.clone(), limit, direction)), || {
+        let stand_ins = self.own_blobs.borrow_mut().hide(source, range);
+        if let Err(error) = self.issue_all(&stand_ins) {
+            return future::ready(Err(error)).boxed_local();
+        }
+        let read = self.read(Some(Read(source, range.clone(), limit, direction)), || {
             let (rows, query) = self.rows(source, range)?;
             let understand: fn(JsValue) -> Result<Vec<Value>>;
             let answer = match (direction, limit) {
@@ -193,7 +260,8 @@ impl Session for IndexedDbSession {
                 },
             };
             Ok((answer, understand))
-        })
+        });
+        read.map(|values| self.own_blobs.borrow().reveal(values?)).boxed_local()
     }
 
     fn get_keys<'a>(
@@ -227,48 +295,17 @@ impl Session for IndexedDbSession {
         if matches!(&change, Change::DeleteRange(_, range) if range.is_empty()) {
             return Ok(());
         }
-        match self.request_write(change) {
-            Ok(request) => {
-                if self.connection.commits_late {
-                    self.last_write.replace(Some(request));
-                }
-                Ok(())
-            }
-            Err(error) => {
-                self.running.fail(error);
-                // If the transaction has aborted, its cause says more than the refusal.
-                self.running.failure().map_or(Ok(()), Err)
-            }
-        }
+        self.issue(&change)?;
+        self.own_blobs.borrow_mut().note(change);
+        Ok(())
     }
 
     fn expect_commit(&self) {
         self.expects_commit.set(true);
     }
 
-    fn commit(mut self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {
-        if let Some(error) = self.running.failure() {
-            return future::ready(Err(error)).boxed_local();
-        }
-        self.running.set_committing();
-        let outcome = self.outcome.take().filter(|_| self.wrote.get());
-        match self.last_write.take() {
-            Some(request) => self.connection.requests.commit_after(request, &self.running),
-            None => self.running.commit(),
-        }
-        async move {
-            // Dropping it would stop following the transaction.
-            let session = self;
-            match outcome {
-                Some(outcome) => {
-                    let outcome = outcome.await.unwrap_or_else(|_| Err(outcome_unknown()));
-                    outcome.inspect_err(|_| session.connection.note_failure(&session.running))
-                }
-                // Nothing was written, so nothing can go wrong; and some engines never complete an empty transaction.
-                None => Ok(()),
-            }
-        }
-        .boxed_local()
+    fn commit(self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {
+        self.finish()
     }
 
     fn abort(mut self: Box<Self>) -> LocalBoxFuture<'static, ()> {

@@ -1,6 +1,7 @@
 //! What only a real IndexedDB can do: exceptions, aborts, lost connections, other tabs.
 
 mod opening;
+mod own_blobs;
 
 use std::rc::Rc;
 
