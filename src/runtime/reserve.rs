@@ -16,7 +16,7 @@ use crate::verbs::Verb;
 
 /// They are released one at a time, because the origin's other writers may take what a commit leaves over.
 const BLOCKS: u32 = 4;
-/// Above 64 KiB, Chromium gives a value a file of its own, whose space is free as soon as it is deleted.
+/// Above 64 KiB, LevelDB gives a value a file of its own. Its space is then free as soon as it is deleted, as in SQLite.
 const BLOCK_BYTES: u32 = 131_072;
 /// The most compactions between two successful commits. Chromium often needs two.
 const COMPACTIONS: u32 = 4;

@@ -3,6 +3,7 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import { BrokerError, safely, shown, withName } from "../util/errors.js";
 import { resultOf, completion } from "../util/indexed-db.js";
 import { openDatabase } from "../util/opening.js";
+import { recount } from "../util/recount.js";
 import { within } from "../util/waiting.js";
 import type { Entry, RequestRecord } from "./record.js";
 
@@ -78,6 +79,7 @@ export class Database {
     mode: "readonly" | IDBTransactionDurability,
     work: (stores: Stores) => Promise<T>,
     bytes = 0,
+    isRepeat = false,
   ): Promise<T | undefined> {
     if (this.isDeleted) return undefined;
     let transaction: IDBTransaction | undefined;
@@ -105,6 +107,8 @@ export class Database {
       // The requests of an aborted transaction only say that it was aborted.
       const cause = transaction?.error ?? thrown;
       safely(() => transaction?.abort());
+      if (transaction && (await recount(transaction.db, cause)) && !isRepeat)
+        return this.transact(mode, work, bytes, true);
       this.disconnect();
       const [code, text] = ERRORS[shown(cause).name ?? ""] ?? [
         "StorageUnavailable",

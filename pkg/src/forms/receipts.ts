@@ -4,6 +4,7 @@ import { BrokerError } from "../util/errors.js";
 import { type Receipt, type Receipts, receiptDatabase } from "../util/forms-hook.js";
 import { completion, resultOf } from "../util/indexed-db.js";
 import { openDatabase } from "../util/opening.js";
+import { recount } from "../util/recount.js";
 import { fieldsOf, isSecret, isToken, pageOf, typeOf } from "./fields.js";
 import type { Html } from "./html.js";
 
@@ -61,14 +62,19 @@ async function transact<T>(name: string, work: (store: IDBObjectStore) => Promis
     throw new BrokerError("VersionTooNew", "The receipts belong to a newer version of pocket-broker. Reload the page.");
   });
   const store = database.transaction(STORE, "readwrite", { durability: "strict" }).objectStore(STORE);
-  // The connection lasts until the transaction has ended.
-  database.close();
   const run = async (): Promise<T> => {
     for (const old of await resultOf(store.index("filesUntil").getAll(IDBKeyRange.upperBound(Date.now()))))
       store.put(withoutFiles(old));
     return work(store);
   };
-  return (await Promise.all([run(), completion(store.transaction)]))[0];
+  try {
+    return (await Promise.all([run(), completion(store.transaction)]))[0];
+  } catch (cause) {
+    await recount(database, cause);
+    throw cause;
+  } finally {
+    database.close();
+  }
 }
 
 const keysOf = (store: IDBObjectStore, index: "id" | "user", value: string): Promise<IDBValidKey[]> =>

@@ -4,6 +4,7 @@ import type { Outbox, OutboxOptions } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
 import { BrokerError } from "../util/errors.js";
 import { openDatabase } from "../util/opening.js";
+import { recount } from "../util/recount.js";
 import { check, checkOptions, NAME } from "../util/rules.js";
 import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { notify } from "./notify.js";
@@ -78,7 +79,11 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
         opening ??= open();
         opening.then(issue).catch(reject);
       }
-    }).catch(refuse);
+    }).catch(async (cause: unknown): Promise<never> => {
+      // The write is not repeated, because the caller may have changed the body or stored a later message.
+      await recount(database, cause);
+      refuse(cause);
+    });
   };
 
   return {

@@ -1,8 +1,9 @@
 //! Makes the browser give back the space of deleted and overwritten records.
 //!
-//! Chromium keeps all databases of an origin in one LevelDB, whose log counts toward the quota and grows with every
-//! commit. It compacts only after 4 MiB of writes, which a full quota prevents, or when a database is deleted. The first
-//! deletion turns the log into a table, and the second merges the tables. Empty databases can be created without room.
+//! Chromium's SQLite store frees that space at the commit. Its older store has one LevelDB for each origin, whose log
+//! counts toward the quota and grows with every commit. It compacts only after 4 MiB of writes, which a full quota
+//! prevents, or when a database is deleted. The first deletion turns the log into a table, and the second merges the
+//! tables. Empty databases can be created without room.
 
 use std::time::Duration;
 

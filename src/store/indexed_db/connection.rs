@@ -43,6 +43,8 @@ pub(super) struct Connection {
     pub(super) losses: Losses,
     /// The browser has aborted a transaction for the quota since the last compaction.
     pub(super) was_full: Cell<bool>,
+    /// The last commit was refused by a wrong count of the usage, and its work runs again.
+    pub(super) is_repeating: Cell<bool>,
     /// Whether a commit has to be asked for from a success handler.
     pub(super) commits_late: bool,
     /// See [`Requests::add_sentinel`].
@@ -104,6 +106,7 @@ impl Connection {
             watchdog: Watchdog::default(),
             losses: Losses::default(),
             was_full: Cell::new(false),
+            is_repeating: Cell::new(false),
             commits_late: sys::commits_late(),
             needs_sentinel: sys::is_firefox(),
             arguments: TransactionArguments::new(options.durability),

@@ -19,6 +19,7 @@ mod keys;
 mod lost;
 mod open;
 mod own_blobs;
+mod recount;
 mod request;
 mod session;
 mod stall;

@@ -305,7 +305,9 @@ impl Session for IndexedDbSession {
     }
 
     fn commit(self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {
-        self.finish()
+        let (connection, wrote) = (Rc::clone(&self.connection), self.wrote.get());
+        let outcome = self.finish();
+        if wrote { async move { connection.recounted(outcome.await).await }.boxed_local() } else { outcome }
     }
 
     fn abort(mut self: Box<Self>) -> LocalBoxFuture<'static, ()> {
