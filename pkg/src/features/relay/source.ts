@@ -35,6 +35,8 @@ export interface Position {
 const TIMEOUT = 30_000;
 /** Milliseconds for which the application's writes wait for the copy of a large body to begin. */
 const QUOTA_CHECK = 500;
+/** A read counts for at most so many of them. Chromium's SQLite store answers none while it makes room for the copy. */
+const LONGEST_READ = 20;
 /** How many records are read at a time while none of them is a staged one. */
 const FOREIGN_PAGE = 128;
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
@@ -217,13 +219,17 @@ export class Source {
     let written: Promise<T> | undefined;
     await this.#transact("readonly", async (store): Promise<void> => {
       await resultOf(store.count(0));
-      let end = performance.now() + QUOTA_CHECK;
+      let left = QUOTA_CHECK;
       const stop = (): void => {
-        end = 0;
+        left = 0;
       };
       written ??= write();
       written.then(stop, stop);
-      while (performance.now() < end) await resultOf(store.count(0));
+      while (left > 0) {
+        const began = performance.now();
+        await resultOf(store.count(0));
+        left -= Math.min(performance.now() - began, LONGEST_READ);
+      }
     }).catch((error: unknown): void => {
       if (written === undefined) throw error;
     });
