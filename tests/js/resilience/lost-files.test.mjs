@@ -1,4 +1,4 @@
-/** Chromium keeps a value above 64 KiB in a file of its own. These tests delete or empty such files in the browser's profile. */
+/** On LevelDB, Chromium keeps a value above 64 KiB in a file of its own. These tests delete or empty such files in the browser's profile. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import { withStaging } from "../fixtures/staging-tests.mjs";
 
 const profile = mkdtempSync(join(tmpdir(), "pocket-broker-lost-files-"));
 process.once("exit", () => rmSync(profile, { recursive: true, force: true }));
-if (browserName === "chromium") launchWith({ userDataDir: profile });
+if (browserName === "chromium") launchWith({ userDataDir: profile, store: "leveldb" });
 
 /** Runs in the page. `large` makes a body that Chromium can't compress, and `names` shortens such bodies again. */
 function prepare(h) {
