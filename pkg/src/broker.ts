@@ -29,7 +29,7 @@ import { relayOnce } from "./features/relay/pass.js";
 import { relaySource, RunningRelay } from "./features/relay/relay.js";
 import { REPORT, Reporter, type Report } from "./features/report.js";
 import { Routes, type GivenRoute } from "./features/routes.js";
-import type { CloseReason, Notice, RawBroker } from "./wasm/raw.js";
+import type { CloseReason, Notice, OwnValidation, RawBroker } from "./wasm/raw.js";
 import { release } from "./wasm/release.js";
 import { request } from "./features/request.js";
 import { cancelTime } from "./util/staged.js";
@@ -40,7 +40,7 @@ import { allMade, nextTurn } from "./util/turns.js";
 import { outsideAngular } from "./util/zones.js";
 import type { Activation, ActivationOptions, Handler } from "./types/activation.js";
 import type { Broker, Transaction, Views } from "./types/broker.js";
-import type { Definitions, QueueOptions, ServiceChange, StandardSchemaV1 } from "./types/definitions.js";
+import type { Definitions, QueueOptions, ServiceChange } from "./types/definitions.js";
 import type { DelayedMessages } from "./types/delayed.js";
 import type { Delivery, Route } from "./types/transmission.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, Rows } from "./types/messages.js";
@@ -141,13 +141,14 @@ export class PocketBroker extends Target implements Broker {
     await openRaw(this.#core).define(raw).catch(rethrowOf(this.#core));
     for (const [queue, changes] of raw.queues ?? []) if (this.#errorQueues.includes(queue)) warnOfLimits(this.name, queue, changes);
     this.#routes.servicesChanged();
-    for (const [messageType, validator] of validators) this.#core.validators.set(messageType, validator);
+    for (const [key, own] of validators) this.#core.validators.set(key, own);
+    for (const [queue] of raw.queues ?? []) if (!this.#core.validators.has(bodyKey(queue))) this.#core.validators.set(bodyKey(queue), "unset");
     return this;
   }
 
   async alterQueue(name: string, options: QueueOptions): Promise<void> {
-    let body: StandardSchemaV1 | undefined;
-    const [queue, changes] = reading(() => [text(name, "name"), queueOptions(options, "options", (schema) => { body = schema; })] as const);
+    let body: OwnValidation | undefined;
+    const [queue, changes] = reading(() => [text(name, "name"), queueOptions(options, "options", (own) => { body = own; })] as const);
     await this.#inTurn((raw) => raw.alterQueue(queue, changes));
     if (this.#errorQueues.includes(queue)) warnOfLimits(this.name, queue, changes);
     if (body !== undefined) this.#core.validators.set(bodyKey(queue), body);

@@ -24,7 +24,8 @@ use crate::model::{Catalog, DEFAULT, Definitions, QueueOptions, SentBy, ServiceO
 /// The options of a [`Service`]. They are stored, and one that is not given keeps its stored value.
 ///
 /// # Errors
-/// `DefinitionConflict` if a stored contract differs. A contract may gain message types, but not lose or change one.
+/// `DefinitionConflict` if a stored contract has another sender for a message type. Stored contracts and message types
+/// that the builder leaves out stay.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
 pub struct ServiceBuilder<T> {
@@ -87,10 +88,7 @@ impl<T> ServiceBuilder<T> {
         let known = catalog.services.get(&*self.name);
         let queue = known.and_then(|known| catalog.queue_by_number(known.queue));
         let queue = queue.map_or_else(|| self.name.clone(), |queue| queue.name.to_string());
-        let mut accepted: Vec<String> = match known {
-            Some(known) => known.contracts.iter().map(ToString::to_string).collect(),
-            None => vec![DEFAULT.into()],
-        };
+        let mut accepted = Vec::from_iter(known.is_none().then(|| DEFAULT.to_owned()));
         let mut message_types = Vec::new();
         for (contract, types) in &self.contracts {
             if !accepted.contains(contract) {

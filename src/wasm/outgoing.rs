@@ -98,9 +98,11 @@ pub(super) fn enqueue(
         message.headers.clone_from(&headers);
     }
     let ids = ids(&messages);
+    // If the context has defined the queue itself, another release's change to the stored validation must not fail the call.
+    let is_own = Value(options.clone()).field("hasOwnValidation").boolean() == Some(true);
     let (options, pending, after) = enqueue_options(options)?;
     let enqueue = Enqueue::new(queue.into(), messages, (options, pending), after);
-    Ok((Verb::Enqueue(Enqueue { validated_by: Some(core.catalog()), ..enqueue }), ids))
+    Ok((Verb::Enqueue(Enqueue { validated_by: (!is_own).then(|| core.catalog()), ..enqueue }), ids))
 }
 
 #[derive(Default, Deserialize)]

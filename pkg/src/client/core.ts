@@ -4,9 +4,8 @@ import { BrokerError, fromRaw } from "../util/errors.js";
 import type { AttemptResult } from "../util/attempts.js";
 import type { Hints } from "./hints.js";
 import type { Line } from "./line.js";
-import type { CloseReason, RawBroker, RawOpenOptions } from "../wasm/raw.js";
+import type { CloseReason, OwnValidation, RawBroker, RawOpenOptions } from "../wasm/raw.js";
 import { terminated } from "../wasm/trap.js";
-import type { StandardSchemaV1 } from "../types/definitions.js";
 
 /** What a Broker, its transactions and its conversations share. */
 export interface Core {
@@ -22,8 +21,8 @@ export interface Core {
   readonly line: Line;
   /** The same for `deliver`. */
   readonly incoming: Line;
-  /** The validators that this context was given while the database is open in it, by message type, and of queues (`bodyKey`). */
-  readonly validators: Map<string, StandardSchemaV1>;
+  /** The validations that this context was given while the database is open in it, by message type, and of queues (`bodyKey`). */
+  readonly validators: Map<string, OwnValidation>;
   readonly hints: Hints;
   /** By message id, the results of requests that could not be stored. The next attempt stores them instead of sending again. */
   readonly unstored: Map<string, AttemptResult>;

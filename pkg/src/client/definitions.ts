@@ -1,7 +1,7 @@
 // The user's definitions, as the lists that the wasm side takes.
 import { describe, flag, items, member, milliseconds, oneOf, options, plain, text, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
-import type { RawDefinitions, RawPriority, RawQueueOptions, RawService, RawServiceChange, RawValidation } from "../wasm/raw.js";
+import type { OwnValidation, RawDefinitions, RawPriority, RawQueueOptions, RawService, RawServiceChange, RawValidation } from "../wasm/raw.js";
 import type { Consistent } from "../types/consistent.js";
 import type { Definitions, StandardSchemaV1 } from "../types/definitions.js";
 import { bodyKey, markedValidation } from "./validation.js";
@@ -13,22 +13,22 @@ export function defineBroker<const D extends Definitions>(definitions: Consisten
 
 export interface Normalised {
   readonly raw: RawDefinitions;
-  /** Message type, or the key of a queue → its validator. */
-  readonly validators: ReadonlyMap<string, StandardSchemaV1>;
+  /** Message type, or the key of a queue → its validation. */
+  readonly validators: ReadonlyMap<string, OwnValidation>;
 }
 
 const WORDS = { none: "N", empty: "E", json: "J" } as const;
 const ON_OFF = ["on", "off"] as const;
 
 export function normalise(value: unknown): Normalised {
-  const validators = new Map<string, StandardSchemaV1>();
+  const validators = new Map<string, OwnValidation>();
   plain(value, "definitions");
   const sections = options(value, "definitions", {
     messageTypes: named((validation, path, name): RawValidation => {
-      return validationLetter(validation, path, (schema) => validators.set(name, schema));
+      return validationLetter(validation, path, (own) => validators.set(name, own));
     }),
     contracts: named(named((sentBy, path) => oneOf(sentBy, path, ["initiator", "target", "any"] as const))),
-    queues: named((queue, path, name) => queueOptions(queue, path, (schema) => validators.set(bodyKey(name), schema))),
+    queues: named((queue, path, name) => queueOptions(queue, path, (own) => validators.set(bodyKey(name), own))),
     services: named(serviceOptions),
     priorities: named(priorityRule),
   });
@@ -47,7 +47,13 @@ function named<T>(read: (value: unknown, path: string, name: string) => T): (val
   };
 }
 
-function validationLetter(value: unknown, path: string, found: (schema: StandardSchemaV1) => void): RawValidation {
+function validationLetter(value: unknown, path: string, found: (own: OwnValidation) => void): RawValidation {
+  const own = ownValidation(value, path);
+  found(own);
+  return typeof own === "string" ? own : "S";
+}
+
+function ownValidation(value: unknown, path: string): Exclude<OwnValidation, "unset"> {
   if (typeof value === "string" && Object.hasOwn(WORDS, value)) return WORDS[value as keyof typeof WORDS];
   // A validator may be a function with properties, as arktype's are.
   const standard = value !== null && (typeof value === "object" || typeof value === "function") ? (value as Partial<StandardSchemaV1>)["~standard"] : undefined;
@@ -56,13 +62,11 @@ function validationLetter(value: unknown, path: string, found: (schema: Standard
     throw invalid(path, `must be "none", "empty", "json" or a Standard Schema validator, not ${given}`);
   }
   const marked = markedValidation(value as StandardSchemaV1);
-  if (marked === "none" || marked === "json") return WORDS[marked];
-  found(value as StandardSchemaV1);
-  return "S";
+  return marked === "none" || marked === "json" ? WORDS[marked] : value as StandardSchemaV1;
 }
 
-/** The options of `definitions.queues` and of `alterQueue`. `found` gets the validator of `body`, if it is one. */
-export function queueOptions(value: unknown, path: string, found: (schema: StandardSchemaV1) => void): RawQueueOptions {
+/** The options of `definitions.queues` and of `alterQueue`. `found` gets the validation of `body`, if that is given. */
+export function queueOptions(value: unknown, path: string, found: (own: OwnValidation) => void): RawQueueOptions {
   if (value === undefined) throw invalid(path, "must be an object of options, not undefined");
   const { retention, ...rest } = options(value, path, {
     status: (status, at) => oneOf(status, at, ON_OFF),

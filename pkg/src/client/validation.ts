@@ -79,8 +79,12 @@ interface Whose { messageType?: string; queue?: string }
 type Check = (body: unknown, name: string) => void;
 
 /** What a body has to pass; undefined when that is nothing. */
-function checkOf(core: Core, whose: Whose, validation: RawValidation | undefined): Check | undefined {
-  if (validation === "N" || validation === undefined) return undefined;
+function checkOf(core: Core, whose: Whose, stored: RawValidation | undefined): Check | undefined {
+  if (stored === undefined) return undefined;
+  const own = core.validators.get(whose.messageType ?? bodyKey(whose.queue ?? ""));
+  // Another release of the application may have stored its validation since, and its validator is not here.
+  const validation = own !== "unset" ? own ?? stored : stored === "S" ? "N" : stored;
+  if (validation === "N") return undefined;
   if (validation === "E") {
     return (body, name) => {
       if (body !== undefined) throw failed(whose, `is "empty", so \`${name}\` must be undefined, not ${describe(body)}`);
@@ -92,12 +96,11 @@ function checkOf(core: Core, whose: Whose, validation: RawValidation | undefined
       if (found !== undefined) throw failed(whose, `is "json", but \`${found.path}\` ${found.problem}, which JSON does not keep`, { path: found.path });
     };
   }
-  const schema = core.validators.get(whose.messageType ?? bodyKey(whose.queue ?? ""));
   return (body, name) => {
-    if (schema === undefined) {
+    if (validation === "S") {
       throw failed(whose, "has a validator that was not given here: pass the definitions with it to openBroker or define, in each window or worker that sends", { missing: true });
     }
-    check(schema, whose, body, name);
+    check(validation, whose, body, name);
   };
 }
 

@@ -12,7 +12,7 @@ import type { Batch, RawBroker, RawTransaction, RawVerbs } from "../wasm/raw.js"
 import { conversationHandle, groupOrHandle } from "./refs.js";
 import type { Message } from "../types/messages.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions, Verbs } from "../types/verbs.js";
-import { validate } from "./validation.js";
+import { bodyKey, validate } from "./validation.js";
 import type { ViewCalls } from "./views.js";
 
 /** Whom the verbs go to: the broker, or a transaction that is open; a promise while that is being settled. Throws when there is nobody any more. */
@@ -119,7 +119,8 @@ export class VerbCalls implements Verbs {
     const late = validate(this.#route.core, "queue", given.map(() => queue), given, bodies, name);
     const task = (raw: RawVerbs): Promise<Uint8Array> => {
       late?.check();
-      return raw.enqueue(queue, ...columnsOf(bodies), headers, options, signal);
+      const hasOwnValidation = this.#route.core.validators.has(bodyKey(queue));
+      return raw.enqueue(queue, ...columnsOf(bodies), headers, { ...options, hasOwnValidation }, signal);
     };
     return this.#route.line.run(target, task, together([late?.ready, ...bodies.map(({ ready }) => ready)]))
       .then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));

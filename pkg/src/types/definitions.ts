@@ -6,7 +6,7 @@
 export interface Definitions {
   /** Name → what a body must be. Built in: "DEFAULT" ("none"). */
   messageTypes?: Record<string, Validation>;
-  /** Name → message type → who sends it. At least one entry is the initiator's. Built in: "DEFAULT" (message type DEFAULT, by any). May grow, never change. */
+  /** Name → message type → who sends it. At least one entry is the initiator's. Built in: "DEFAULT" (message type DEFAULT, by any). Stored entries that are left out stay; another sender is a conflict. */
   contracts?: Record<string, Record<string, SentBy>>;
   /** Name → options. Built in: "error". Each queue has an implicit service of its own name with the DEFAULT contract. */
   queues?: Record<string, QueueOptions>;
@@ -23,7 +23,7 @@ export type Carried<D> = { [K in keyof D]: D[K] };
 export interface ServiceOptions {
   /** Where messages to the service go: one of these definitions, or one that is there already. */
   queue: string;
-  /** Default: none: it refuses every dialog that others begin with it. */
+  /** Default: none: it refuses every dialog that others begin with it. Stored contracts that are left out stay. */
   contracts?: readonly string[];
   /**
    * For TypeScript only, neither stored nor enforced: the contracts that the service begins dialogs with. Narrows the type of
@@ -40,6 +40,9 @@ export type SentBy = "initiator" | "target" | "any";
  * that Standard Schema v1 validator (zod, valibot, arktype…) accepts. A validator only checks, at the call: its output is
  * ignored. It is code and isn't stored: give it in each window or worker that sends; the brokers of one database share it there
  * while one of them is open. One that answers with a promise is refused.
+ *
+ * A window or worker checks bodies by its own definitions, and by the stored validation where it has given none. A later release may
+ * give another validation, except that a message type can't change to or from "empty".
  */
 export type Validation = "none" | "empty" | "json" | StandardSchemaV1;
 

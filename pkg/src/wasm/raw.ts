@@ -152,6 +152,9 @@ export type News =
   | { kind: "cancelled" | "opened" };
 export type CloseReason = BrokerEvents["close"]["reason"];
 
+/** What a context's own definitions say of a body. "unset": they have the queue, without `body`. */
+export type OwnValidation = StandardSchemaV1 | Exclude<Rust.Validation, "S"> | "unset";
+
 /** The verbs, of the broker and of a transaction alike. */
 export interface RawVerbs {
   free(): void;
@@ -165,8 +168,8 @@ export interface RawVerbs {
   ): Promise<Uint8Array>;
   /** Columns, as of `sendMany`; headers for all. With a `dedupeId` that is there already it gives the id of the message that has it. */
   enqueue(
-    queue: string, bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: Headers | undefined, options: RawEnqueue,
-    signal: AbortSignal | undefined,
+    queue: string, bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: Headers | undefined,
+    options: RawEnqueue & { hasOwnValidation: boolean }, signal: AbortSignal | undefined,
   ): Promise<Uint8Array>;
   /** With `conversation` the queue may be "": then it is the conversation's own. */
   receive(queue: string, options: Rust.ReceiveOptions, signal: AbortSignal | undefined): Promise<Batch[]>;
@@ -234,7 +237,7 @@ export interface RawBroker extends RawVerbs {
   readonly codecSample: unknown;
   canStoreBlobs(): Promise<boolean>;
   /** One for all brokers over the connection; the wasm side never looks into it. */
-  readonly validators: Map<string, StandardSchemaV1>;
+  readonly validators: Map<string, OwnValidation>;
   validationOf(messageType: string): Rust.Validation | undefined;
   /** What `enqueue` takes. */
   bodyOf(queue: string): Rust.Validation | undefined;

@@ -1,4 +1,5 @@
-//! `define`: adds new definitions, and checks that existing ones do not conflict.
+//! `define`: merges definitions into the stored ones. What they leave out stays, so that an older release of an
+//! application can open the database of a newer one.
 
 use std::rc::Rc;
 
@@ -71,11 +72,12 @@ impl Defining {
         }
         match self.catalog.message_types.get(name) {
             Some(known) if known.validation == validation => Ok(()),
-            Some(known) => {
+            // Each context checks bodies by its own definitions. Only whether there is a body must not change.
+            Some(known) if name == DEFAULT || [known.validation, validation].contains(&Validation::Empty) => {
                 let difference = format!("its validation is {}, not {}", known.validation.words(), validation.words());
                 Err(conflict("message type", name, &difference))
             }
-            None => {
+            _ => {
                 let message_type = MessageType { validation };
                 self.put(Kind::MessageType, name, message_type.record(name));
                 self.catalog.message_types.insert(name.into(), message_type);
@@ -109,33 +111,21 @@ impl Defining {
                 .with("argument", "contracts")
                 .with("contract", name));
         }
-        let entries: Vec<(Rc<str>, SentBy)> =
-            entries.iter().map(|(message_type, sent_by)| (message_type.as_str().into(), *sent_by)).collect();
-        if let Some(known) = self.catalog.contracts.get(name) {
-            for (message_type, sent_by) in &known.entries {
-                match entries.iter().find(|(other, _)| other == message_type) {
-                    Some((_, other)) if other == sent_by => {}
-                    Some(_) => {
-                        return Err(conflict(
-                            "contract",
-                            name,
-                            &format!("\"{message_type}\" is sent by \"{}\"", sent_by.name()),
-                        ));
-                    }
-                    None => {
-                        return Err(conflict(
-                            "contract",
-                            name,
-                            &format!("it has \"{message_type}\", which these definitions leave out"),
-                        ));
-                    }
+        let mut contract = self.catalog.contracts.get(name).cloned().unwrap_or(Contract { entries: Vec::new() });
+        let stored = contract.entries.len();
+        for (message_type, sent_by) in entries {
+            match contract.entries.iter().find(|(other, _)| **other == **message_type) {
+                Some((_, known)) if known == sent_by => {}
+                Some((_, known)) => {
+                    let difference = format!("\"{message_type}\" is sent by \"{}\"", known.name());
+                    return Err(conflict("contract", name, &difference));
                 }
-            }
-            if known.entries.len() == entries.len() {
-                return Ok(());
+                None => contract.entries.push((message_type.as_str().into(), *sent_by)),
             }
         }
-        let contract = Contract { entries };
+        if contract.entries.len() == stored {
+            return Ok(());
+        }
         self.put(Kind::Contract, name, contract.record(name));
         self.catalog.contracts.insert(name.into(), contract);
         Ok(())
@@ -187,7 +177,7 @@ impl Defining {
                 .into());
             }
         };
-        let mut contracts: Vec<Rc<str>> = options.contracts.iter().map(|contract| contract.as_str().into()).collect();
+        let contracts: Vec<Rc<str>> = options.contracts.iter().map(|contract| contract.as_str().into()).collect();
         let Some(known) = self.catalog.services.get(name).cloned() else {
             let number = work.claim(Number::Service, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?;
             self.put_service(ServiceDefinition { name: name.into(), number, queue, contracts, implicit: false });
@@ -197,20 +187,14 @@ impl Defining {
             let on = self.catalog.queue_by_number(known.queue).map_or("?", |queue| &queue.name);
             return Err(conflict("service", name, &format!("it is on the queue \"{on}\"")).into());
         }
-        // A queue's own service always accepts the default contract.
-        if self.catalog.queues.contains_key(name) && !contracts.iter().any(|contract| &**contract == DEFAULT) {
-            contracts.insert(0, DEFAULT.into());
+        let mut service = ServiceDefinition { implicit: false, ..known.clone() };
+        for contract in contracts {
+            if !service.contracts.contains(&contract) {
+                service.contracts.push(contract);
+            }
         }
-        if let Some(missing) = known.contracts.iter().find(|contract| !contracts.contains(contract)) {
-            return Err(conflict(
-                "service",
-                name,
-                &format!("it accepts the contract \"{missing}\", which these definitions leave out"),
-            )
-            .into());
-        }
-        if known.contracts.len() != contracts.len() || known.implicit {
-            self.put_service(ServiceDefinition { contracts, implicit: false, ..known });
+        if service != known {
+            self.put_service(service);
         }
         Ok(())
     }
@@ -356,7 +340,7 @@ pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions, l
 fn conflict(what: &'static str, name: &str, difference: &str) -> Error {
     Error::new(
         ErrorCode::DefinitionConflict,
-        format!("The {what} \"{name}\" exists and is defined differently: {difference}. Definitions may grow but not change: keep what is there, or use another name."),
+        format!("The {what} \"{name}\" exists and is defined differently: {difference}. Keep what is stored, or use another name."),
     )
     .with("kind", what)
     .with("name", name)

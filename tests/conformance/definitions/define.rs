@@ -19,6 +19,8 @@ mount! {
     d30_system_types_cannot_be_defined,
     d33_repeating_the_same_definitions_writes_nothing,
     d33_a_contract_may_gain_message_types_and_a_service_contracts,
+    d33_what_an_older_release_leaves_out_stays,
+    d33_the_validation_of_a_message_type_with_a_body_may_change,
     d33_a_definition_that_contradicts_the_stored_one_is_refused,
     d33_only_options_that_are_given_are_set,
     d33_a_queues_own_service_can_be_extended,
@@ -198,10 +200,33 @@ async fn d33_a_contract_may_gain_message_types_and_a_service_contracts(shop: &Sh
     assert_eq!(shop.state(&begun.handle).await, "CO");
 }
 
+async fn d33_what_an_older_release_leaves_out_stays(shop: &Shop) {
+    let older = shop.another_tab().await;
+    shop.faults.reset_counts();
+    older.define(contracts("Ordering", &[("Order", SentBy::Initiator)])).await.expect("a message type is left out");
+    older.define(services("Kitchen", "kitchen", &[])).await.expect("a contract is left out");
+    assert_eq!(shop.faults.writes(), 0);
+
+    // A release may also add one thing and leave out another.
+    older.define(types("Extra", Validation::None)).await.expect("a new type");
+    older.define(contracts("Ordering", &[("Extra", SentBy::Initiator)])).await.expect("another message type");
+    older.define(services("Kitchen", "kitchen", &["DEFAULT"])).await.expect("another contract");
+    let dialog = shop.order("m1").await;
+    shop.send(&dialog.initiator, "Extra", "m2").await;
+    assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Extra 1 m2"]);
+}
+
+async fn d33_the_validation_of_a_message_type_with_a_body_may_change(shop: &Shop) {
+    for validation in [Validation::Json, Validation::Schema, Validation::Json, Validation::None, Validation::Schema] {
+        shop.broker.define(types("Order", validation)).await.expect("it may change");
+        assert_eq!(shop.another_tab().await.validation_of("Order"), Some(validation));
+    }
+}
+
 async fn d33_a_definition_that_contradicts_the_stored_one_is_refused(shop: &Shop) {
-    conflict(shop, types("Order", Validation::Json)).await;
+    conflict(shop, types("Order", Validation::Empty)).await;
     conflict(shop, types("Sealed", Validation::None)).await;
-    let error = conflict(shop, contracts("Ordering", &[("Order", SentBy::Initiator)])).await;
+    let error = conflict(shop, contracts("Ordering", &[("Confirm", SentBy::Initiator)])).await;
     assert!(error.to_string().contains("Confirm"), "the difference is named: {error}");
     conflict(
         shop,
@@ -211,10 +236,9 @@ async fn d33_a_definition_that_contradicts_the_stored_one_is_refused(shop: &Shop
         ),
     )
     .await;
-    conflict(shop, contracts("DEFAULT", &[("Order", SentBy::Any)])).await;
+    conflict(shop, contracts("DEFAULT", &[("DEFAULT", SentBy::Initiator)])).await;
     conflict(shop, types("DEFAULT", Validation::Json)).await;
     conflict(shop, services("Kitchen", "counter", &["Ordering"])).await;
-    conflict(shop, services("Kitchen", "kitchen", &[])).await;
     conflict(shop, queues("Kitchen", QueueOptions::default())).await;
 }
 

@@ -116,14 +116,12 @@ inPage("system message types can neither be defined nor put into a contract", as
   }
 });
 
-inPage("definitions may grow, never change: DefinitionConflict names the difference (D33)", async (h) => {
+inPage("definitions may grow, and not contradict: DefinitionConflict names the difference (D33)", async (h) => {
   const broker = await h.openShop();
   await broker.define({ messageTypes: { Extra: "none" }, contracts: { Ordering: { Order: "initiator", Cancel: "initiator", Confirm: "target", Note: "any", Extra: "target" }, Second: { Extra: "any" } },
     services: { Kitchen: { queue: "kitchen", contracts: ["Ordering", "Second"] } } });
   const conflicts = {
-    Cancel: { contracts: { Ordering: { Order: "initiator", Confirm: "target", Note: "any", Extra: "target" } } },
     Confirm: { contracts: { Ordering: { Order: "initiator", Cancel: "initiator", Confirm: "any", Note: "any", Extra: "target" } } },
-    Second: { services: { Kitchen: { queue: "kitchen", contracts: ["Ordering"] } } },
     Kitchen: { services: { Kitchen: { queue: "counter", contracts: ["Ordering", "Second"] } } },
     counter: { services: { counter: { queue: "kitchen" } } },
   };
