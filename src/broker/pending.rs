@@ -48,8 +48,8 @@ impl Broker {
     ) -> Result<Page<PendingMessage>> {
         filter.check()?;
         self.check_open()?;
-        let listed = list_pending(&self.core, queue, state).await?;
-        // Another page would list the custom store again.
+        // Only the first page asks the custom store, so that a store that hangs is waited for once.
+        let listed = if position.is_none() { list_pending(&self.core, queue, state).await? } else { Vec::new() };
         let extent = if listed.is_empty() { extent } else { Extent::All };
         self.query_pending(PendingQuery { listed, ..PendingQuery::new(queue, filter, state) }, position, extent).await
     }

@@ -20,6 +20,7 @@ use crate::model::{self, DelayedFilter, DelayedMessageStore, Fetched, Transactio
 /// the names that it needs.
 ///
 /// The broker keeps a message until `store` has succeeded, and repeats calls that fail or take over 60 seconds.
+/// [`Queue::pending`](super::Queue::pending) and [`Queue::cancel`](super::Queue::cancel) wait 8 seconds for `list`.
 pub trait DelayedStore: 'static {
     /// What a call fails with.
     type Error: Display;

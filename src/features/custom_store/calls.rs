@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use futures_util::future::{Either, LocalBoxFuture, maybe_done, select};
+use num_traits::ToPrimitive;
 
 use crate::base::{Error, ErrorCode, Result};
 use crate::runtime::core::Core;
@@ -13,24 +14,34 @@ use crate::verbs::{Answer, Verb};
 use crate::work::Purpose;
 
 /// The timeout of a call, in milliseconds of real time.
-const LIMIT: f64 = 60_000.0;
+pub(super) const LIMIT: f64 = 60_000.0;
 
 /// A call that keeps its own answer, so that the code that waits for it is compiled once.
 type Call<'a> = &'a mut (dyn Future<Output = ()> + Unpin);
 
 /// Awaits a call. Abandons it when the last broker closes or the page is suspended.
 pub(crate) async fn ask<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'static, Result<T>>) -> Result<T> {
+    ask_within(core, method, LIMIT, call).await
+}
+
+/// [`ask`] with another timeout.
+pub(super) async fn ask_within<T>(
+    core: &Rc<Core>,
+    method: &str,
+    limit: f64,
+    call: LocalBoxFuture<'static, Result<T>>,
+) -> Result<T> {
     let mut call = maybe_done(call);
-    until_closed(core, method, &mut call).await?;
+    until_closed(core, method, limit, &mut call).await?;
     Pin::new(&mut call).take_output().unwrap_or_else(|| Err(Error::closed()))
 }
 
-async fn until_closed(core: &Rc<Core>, method: &str, call: Call<'_>) -> Result<()> {
+async fn until_closed(core: &Rc<Core>, method: &str, limit: f64, call: Call<'_>) -> Result<()> {
     if core.store_poller.calls.is_closed.get() {
         return Err(Error::closed());
     }
     let closed = core.store_poller.calls.closing.listen();
-    match select(closed, Box::pin(limited(core, method, call))).await {
+    match select(closed, Box::pin(limited(core, method, limit, call))).await {
         Either::Left(_) => Err(Error::closed()),
         Either::Right((answered, _)) => answered,
     }
@@ -47,17 +58,19 @@ pub(crate) async fn ask_to_the_end<T>(
     }
     let _lasting = Lasting::new(&core.store_poller.calls);
     let mut call = maybe_done(call);
-    limited(core, method, &mut call).await?;
+    limited(core, method, LIMIT, &mut call).await?;
     Pin::new(&mut call).take_output().unwrap_or_else(|| Err(Error::closed()))
 }
 
-async fn limited(core: &Rc<Core>, method: &str, call: Call<'_>) -> Result<()> {
-    match select(call, core.host.pulse.timer.sleep(LIMIT)).await {
+async fn limited(core: &Rc<Core>, method: &str, limit: f64, call: Call<'_>) -> Result<()> {
+    match select(call, core.host.pulse.timer.sleep(limit)).await {
         Either::Left(_) => Ok(()),
         Either::Right(_) => {
-            let text =
-                format!("The delayed message store has not answered `{method}` for 60 s. Nothing is lost by that.");
-            Err(Error::new(ErrorCode::DelayedStoreFailed, text).with("method", method).with("timeout", LIMIT))
+            let seconds = (limit / 1_000.0).to_u32().unwrap_or_default();
+            let text = format!(
+                "The delayed message store has not answered `{method}` for {seconds} s. Nothing is lost by that."
+            );
+            Err(Error::new(ErrorCode::DelayedStoreFailed, text).with("method", method).with("timeout", limit))
         }
     }
 }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::calls::ask;
+use super::calls::{LIMIT, ask, ask_within};
 use crate::base::{Decoded, Result, Value, sort};
 use crate::features::views::{Extent, QueryResult, View, query_database};
 use crate::model::message::count;
@@ -15,6 +15,9 @@ use crate::runtime::core::Core;
 use crate::store::{Direction, Key, Mode, StoreName};
 use crate::verbs::errors::store_lacks;
 use crate::work::bodies::read_body;
+
+/// Milliseconds that `pending` and `cancel` wait for the store. They can often answer without it, and a user is waiting.
+const PATIENCE: f64 = 8_000.0;
 
 /// Answers a view of delayed messages. `None`: the database alone answers this view. The handoff may have rows even
 /// without a custom store, if the broker was opened with one before.
@@ -42,7 +45,7 @@ pub(crate) async fn query_delayed(
         _ => store.is_some_and(|store| store.can_select()) && backlog.may_have_leftovers(core),
     };
     let source = if needs_list {
-        let listed = list(core, &filter).await?;
+        let listed = list(core, &filter, LIMIT).await?;
         &View::Delayed(filter, listed)
     } else {
         view
@@ -75,8 +78,10 @@ async fn selected(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
     filter: &DelayedFilter,
+    timeout: f64,
 ) -> Result<Vec<DelayedMessage>> {
-    let mut all = ask(core, "select", store.select(filter)).await?.ok_or_else(|| store_lacks("select"))?;
+    let mut all =
+        ask_within(core, "select", timeout, store.select(filter)).await?.ok_or_else(|| store_lacks("select"))?;
     all.retain(|message| !core.store_poller.is_lingering(&message.message_id));
     Ok(all)
 }
@@ -87,7 +92,7 @@ pub(crate) async fn find(
     store: &Rc<dyn DelayedMessageStore>,
     id: &str,
 ) -> Result<Option<DelayedMessage>> {
-    let all = selected(core, store, &DelayedFilter::default()).await?;
+    let all = selected(core, store, &DelayedFilter::default(), LIMIT).await?;
     Ok(all.into_iter().find(|message| message.message_id.eq_ignore_ascii_case(id)))
 }
 
@@ -96,7 +101,7 @@ pub(crate) async fn list_for(core: &Rc<Core>, queue: &str) -> Result<Vec<Delayed
     if core.host.delayed_store.is_none() {
         return Ok(Vec::new());
     }
-    list(core, &of_queue(queue)).await
+    list(core, &of_queue(queue), PATIENCE).await
 }
 
 /// A queue's messages that the store has yet to accept.
@@ -110,10 +115,10 @@ fn of_queue(queue: &str) -> DelayedFilter {
 
 /// The messages in the handoff and the custom store, earliest first. Reads the handoff first, so that a message that the
 /// forwarder moves meanwhile is not missed. The caller drops those with a tombstone, and then applies the limit.
-async fn list(core: &Rc<Core>, filter: &DelayedFilter) -> Result<Vec<DelayedMessage>> {
+async fn list(core: &Rc<Core>, filter: &DelayedFilter, timeout: f64) -> Result<Vec<DelayedMessage>> {
     let Backlog { handoff, mut wanted, .. } = read_backlog(core, Some(filter)).await?;
     let Some(store) = &core.host.delayed_store else { return Ok(wanted) };
-    let mut all = selected(core, store, &DelayedFilter { limit: None, ..filter.clone() }).await?;
+    let mut all = selected(core, store, &DelayedFilter { limit: None, ..filter.clone() }, timeout).await?;
     // The store's copy of a message in the handoff may still have its old time.
     let is_in_handoff = |id: Uuid| handoff.iter().any(|delayed| delayed.id == id);
     all.retain(|message| is_wanted(filter, message) && !Uuid::try_parse(&message.message_id).is_ok_and(is_in_handoff));

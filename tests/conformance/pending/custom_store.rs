@@ -1,5 +1,8 @@
 //! Pending messages in a custom delayed message store.
 
+use std::pin::pin;
+
+use futures_util::future::{Either, maybe_done, select};
 use pocket_broker::clock::Clock;
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Fault, Operation};
@@ -14,6 +17,8 @@ mount! {
     messages_in_the_store_and_the_handoff_are_listed_and_cancelled,
     a_queue_with_nothing_in_a_failing_store_is_listed_and_the_failure_reported,
     a_queue_with_a_message_in_a_failing_store_is_not_listed_without_it,
+    pending_and_cancel_take_a_store_that_hangs_for_a_failing_one_within_10_s,
+    only_the_first_page_of_pending_asks_the_store,
     replace_needs_no_answer_from_the_store,
     messages_of_another_sender_are_listed_and_cancelled,
     a_message_from_a_custom_store_keeps_its_time_to_live,
@@ -96,6 +101,45 @@ async fn a_queue_with_a_message_in_a_failing_store_is_not_listed_without_it(shop
         assert!(shop.notices().iter().any(|notice| notice.delayed), "live lists are read again");
         tab.close().await;
     }
+}
+
+async fn within_10_s<T>(shop: &Shop, call: impl Future<Output = T>) -> T {
+    let time_passes = async {
+        settle().await;
+        shop.pulse().advance(10_000.0);
+        settle().await;
+    };
+    let (mut call, time_passes) = (pin!(maybe_done(call)), pin!(time_passes));
+    if let Either::Left(((), rest)) = select(&mut call, time_passes).await {
+        rest.await;
+    }
+    call.take_output().expect("it has answered")
+}
+
+async fn pending_and_cancel_take_a_store_that_hangs_for_a_failing_one_within_10_s(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    store.always("select", Trouble::Hangs);
+    enqueue(shop, &tab, "a1", keyed("a")).await;
+    assert_eq!(within_10_s(shop, tab.pending(QUEUE, &all(), None, Extent::All)).await.expect("a list").rows.len(), 1);
+    within_10_s(shop, tab.pending_changes(QUEUE, &all(), None, &[])).await.expect("a live list works too");
+    assert_eq!(within_10_s(shop, cancel(&tab, &key("a"))).await, 1);
+    refused(within_10_s(shop, tab.cancel_pending(QUEUE, &key("a"))).await, ErrorCode::DelayedStoreFailed);
+    enqueue(shop, &tab, "b1", delayed("b", 1e6)).await;
+    refused(within_10_s(shop, tab.pending(QUEUE, &all(), None, Extent::All)).await, ErrorCode::DelayedStoreFailed);
+    tab.close().await;
+}
+
+async fn only_the_first_page_of_pending_asks_the_store(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    shop.enqueue_many(QUEUE, 0..2_000, keyed("a")).await;
+    let first = tab.pending(QUEUE, &all(), None, Extent::Page).await.expect("a page");
+    let next = first.next.expect("there is another page");
+    store.always("select", Trouble::Hangs);
+    let second = tab.pending(QUEUE, &all(), Some(&next), Extent::Page).await.expect("another page");
+    assert!(!second.rows.is_empty());
+    tab.close().await;
 }
 
 async fn replace_needs_no_answer_from_the_store(shop: &Shop) {
