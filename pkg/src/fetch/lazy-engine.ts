@@ -2,6 +2,7 @@
 import { isServiceWorker } from "../http/own-attempts.js";
 import { BrokerError } from "../util/errors.js";
 import { WORKER_ENGINE } from "../util/fetch-hooks.js";
+import { VERSION } from "../util/version.js";
 import { within } from "../util/waiting.js";
 import type { Engine, OpenEngine } from "./host.js";
 
@@ -10,6 +11,7 @@ const STALLED = 30_000;
 
 interface Script {
   openEngine: OpenEngine;
+  VERSION?: string;
 }
 
 export interface EngineFiles {
@@ -30,9 +32,12 @@ export function lazyEngine(files: EngineFiles): OpenEngine {
     const importing = tries === 0 ? files.importChunk() : files.importSpare(separator + tries);
     tries += 1;
     downloads += 1;
-    const { openEngine } = await importing.finally((): void => {
-      downloads -= 1;
-    });
+    const { openEngine } = await importing
+      // Under a fixed URL, the browser may have cached another version's script.
+      .then((script) => (script.VERSION === VERSION ? script : files.importSpare(`?${VERSION}-${tries}`)))
+      .finally((): void => {
+        downloads -= 1;
+      });
     open ??= openEngine;
   };
   return async (host): Promise<Engine> => {

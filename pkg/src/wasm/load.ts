@@ -22,6 +22,9 @@ const NETWORK_PROBLEMS: Record<NetworkFailure, string> = {
   stalled: `the download has stalled: nothing arrived for ${STALL / 1_000} s`,
 };
 
+/** Not a revalidation, because npm gives the files of every version the same date. */
+const RELOAD: RequestInit = { cache: "reload" };
+
 const glue: Glue = { default: instantiate, RawBroker, deleteBroker, onPanic };
 let loading: Promise<Glue> | undefined;
 /** Set by the entry point before it calls anything that loads. */
@@ -34,7 +37,8 @@ export function wasmIsAt(source: () => WasmSource): void {
 
 /**
  * Loads the wasm ahead of time; otherwise the first `openBroker` does. Once a load has started, further calls share it and ignore their
- * argument. After a failure, the next call tries again. A download that gets no byte for 30 s fails.
+ * argument. After a failure, the next call tries again. If a URL gives a wrong file, it is fetched once more past the browser's cache.
+ * A download that gets no byte for 30 s fails.
  *
  * Errors: LoadFailed, InvalidArgument.
  *
@@ -61,14 +65,21 @@ function isSource(source: unknown): source is WasmSource {
   return ArrayBuffer.isView(source) || ["URL", "Response", "Promise", "ArrayBuffer", "SharedArrayBuffer", "WebAssembly.Module"].includes(tagOf(source)) || typeof (source as { then?: unknown }).then === "function";
 }
 
-async function start(source: WasmSource | undefined): Promise<Glue> {
+/** `request` is for a download from a URL. */
+async function start(source: WasmSource | undefined, request: RequestInit = {}): Promise<Glue> {
   let from = source === undefined ? "the package" : "what was given as `wasm`";
+  let mayBeCached = false;
   const download = new Download();
   try {
     let given: unknown = source ?? locate();
     if (typeof given === "string" || tagOf(given as object) === "URL") {
       from = String(given);
-      given = readInNode(from) ?? await fromResponse(await download.fetch(from), from, download, () => download.fetch(from, { cache: "reload" }));
+      given = readInNode(from);
+      if (given === undefined) {
+        const response = await download.fetch(from, request);
+        mayBeCached = request !== RELOAD;
+        given = await fromResponse(response, from, download, () => download.fetch(from, RELOAD));
+      }
     } else if (typeof (given as PromiseLike<unknown>).then === "function") {
       given = await download.response(given as PromiseLike<unknown>);
     } else if (source === undefined && tagOf(given) === "Response") {
@@ -87,6 +98,9 @@ async function start(source: WasmSource | undefined): Promise<Glue> {
   } catch (cause) {
     download.abort();
     if (download.failure !== undefined) throw downloadFailed(from, download.failure, cause, download);
+    // The browser may have cached another version's file, or the answer of a server that had none yet.
+    const isWrongFile = isOwn(cause) ? cause.details["reason"] === undefined : adviceFor(cause) === REPLACE_IT;
+    if (mayBeCached && isWrongFile) return start(source, RELOAD);
     throw isOwn(cause) ? cause : failed(from, withName(cause).replace(/\.$/, ""), cause);
   }
 }
