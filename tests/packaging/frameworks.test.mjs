@@ -18,6 +18,11 @@ const dist = join(folder, "dist");
 
 test("the app has no top-level await", () => assert.doesNotMatch(built.stdout, /Top-level await/));
 
+test("rendered on a server, the components leave no listener and open no broker", LIMIT, async () => {
+  const { stdout, stderr } = await run(folder, "node render.js");
+  assert.deepEqual([JSON.parse(stdout), stderr], [{ react: 0, svelte: 0, vue: 0 }, ""]);
+});
+
 async function openBuilt(t, framework) {
   const page = await open(t, `${await host(t, dist)}?${framework}`);
   await shows(page, "0 unsent");
