@@ -40,6 +40,8 @@ WASM_PASSES := -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
+VERSIONS := node tests/js/support/programs.mjs --versions
+
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -139,26 +141,30 @@ fuzz: ## cargo-fuzz on rows, envelopes and verbs, TIME=60 seconds each (ONLY=row
 		$(FUZZ) $$target $(INPUT) -- -max_total_time=$(or $(TIME),60) -timeout=20 -max_len=512 -len_control=0; \
 	done
 
-test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (QUICK=1, CONTEXT=window and FILTER=text narrow it down)
+test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (QUICK=1, CONTEXT=window and FILTER=text narrow it down; STORE=sqlite picks that store of Chromium)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools node wasm-target wasm-bindgen $(or $(BROWSER),chromium)-driver
+	@$(VERSIONS)
 	node .ci/browser.mjs $(or $(BROWSER),chromium) $(CONTEXT)
 
-test-js: build ## the packed package in those of Chromium, Firefox and WebKit that are installed, or in BROWSER (QUICK=1, REPEATS=0, FILES=name and SHARD=1/3 narrow it down)
+test-js: build ## the packed package in those of Chromium, Firefox and WebKit that are installed, or in BROWSER (QUICK=1, REPEATS=0, FILES=name, STORE=sqlite and SHARD=1/3 narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js $(or $(BROWSER),browser) --optional nats $(if $(BROWSER),,chromium firefox webkit)
+	@$(VERSIONS)
 	node tests/js/support/run.mjs $(BROWSER)
 
-torture: build ## kill renderers and browsers under load, then audit: KILLS=200 times in each browser, or in BROWSER
+torture: build ## kill renderers and browsers under load, then audit: KILLS=200 times in each browser, or in BROWSER (STORE=sqlite picks that store of Chromium)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js wasm-target wasm-bindgen $(or $(BROWSER),chromium firefox webkit)
 	cargo build --profile optimized --example audit --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --out-dir target/audit $(TARGET)/$(WASM32)/optimized/examples/audit.wasm
+	@$(VERSIONS)
 	node --test-reporter=spec tests/js/torture/run.mjs $(or $(KILLS),200) $(or $(BROWSER),chromium firefox webkit)
 
 test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit (SCENARIO=pattern and FAULT=text narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js $(or $(BROWSER),chromium)
+	@$(VERSIONS)
 	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/resilience/fault-matrix*.test.mjs
 
 NODE_TEST := node --test --test-concurrency=2 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
@@ -169,16 +175,19 @@ PACKAGING_TESTS := $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/p
 LEPTOS_TOOLS := $(if $(filter %/leptos.test.mjs,$(wildcard $(PACKAGING_TESTS))),wasm-pack chromium-driver)
 test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES="name …" narrows it down)
 	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen $(LEPTOS_TOOLS)
+	@$(VERSIONS)
 	$(NODE_TEST) $(PACKAGING_TESTS)
 
 test-integrations: build ## the tarball with real frameworks, plugins and servers, in Chromium (FILES="name …" narrows it down)
 	@.ci/tools npm-js npm-packaging npm-integrations python rails laravel minio chromium
+	@$(VERSIONS)
 	SUITE=integrations $(NODE_TEST) $(if $(FILES),$(FILES:%=tests/integrations/*%*.test.mjs),tests/integrations/*.test.mjs)
 
 # Cargo would take the released tests for today's if they shared a folder. The example is too short a run to repay optimization.
 .PHONY: test-released
 test-released: build ## each release's examples, Rust tests, type tests, names and saved databases, against today's package and crate
 	@.ci/tools npm-js npm-packaging npm-integrations python chromium wasm-target wasm-bindgen
+	@$(VERSIONS)
 	CARGO_TARGET_DIR="$(abspath $(TARGET))/released-build" CARGO_PROFILE_OPTIMIZED_OPT_LEVEL=0 .ci/released $(NODE_TEST)
 
 publish-check: build ## check what would go to npm and crates.io; uploads nothing
@@ -212,6 +221,7 @@ docs: site ## build and serve the documentation (PORT=8081; PORT=0 picks a free 
 
 test-site: site ## the built documentation in Chromium: axe-core in light and dark, and the search (ALL=1: every TypeDoc page)
 	@.ci/tools npm-js chromium
+	@$(VERSIONS)
 	node --test --test-reporter=spec site/site.test.mjs
 
 bench: build ## speed, as ratios to Dexie, to bare IndexedDB or to less of the same

@@ -1,4 +1,6 @@
 // Finds the browsers and servers that the tests start. `node programs.mjs NAME` exits with 0 if NAME is installed.
+// `node programs.mjs --versions` prints the versions of the installed browsers.
+import { spawnSync } from "node:child_process";
 import { accessSync, constants, statSync } from "node:fs";
 import { machine } from "node:os";
 import { delimiter, resolve } from "node:path";
@@ -75,9 +77,18 @@ export function requireProgram(name) {
 /** The browser for tests that need only one. */
 export const mainBrowser = () => (!findProgram("chromium") && findProgram("firefox") ? "firefox" : "chromium");
 
+function versionOf(name) {
+  // The MiniBrowser needs a display even for its version.
+  const [program, ...args] =
+    name === "webkit" ? ["dpkg-query", "--show", "webkit2gtk-driver"] : [findProgram(name), "--version"];
+  const version = spawnSync(program, args, { encoding: "utf8" }).stdout?.match(/\d+\.[\w.]+/)?.[0];
+  return `${name} ${version ?? "of an unknown version"}`;
+}
+
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   try {
-    process.exitCode = findProgram(process.argv[2]) ? 0 : 1;
+    if (process.argv[2] !== "--versions") process.exitCode = findProgram(process.argv[2]) ? 0 : 1;
+    else console.log(`browsers: ${["chromium", "firefox", "webkit"].filter(findProgram).map(versionOf).join(", ")}`);
   } catch (error) {
     console.error(error.message);
     process.exitCode = 2;

@@ -1,5 +1,6 @@
 // Runs tests/js/**/*.test.mjs against the packed package, once per browser: node tests/js/support/run.mjs chromium firefox
 // Each test file finds the browser's name in BROWSER. FILES=name picks test files by a part of their name, and QUICK=1 the quick suite.
+// STORE=sqlite or leveldb runs every file on that store of Chromium, and none on the other.
 // SHARD=1/3 runs every third file, from the first. Without arguments it uses the installed browsers, and names what it left out.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -27,7 +28,7 @@ const SIDE_BY_SIDE = 2;
 /** Runs one file, prints its output in one piece, and adds its counts to its suite's. */
 async function run(suite, name, packed, shared) {
   const began = Date.now();
-  const own = { BROWSER: suite.browser, SHARED_BROWSER: await shared.lend(suite.browser), PACKED: packed, LOCKS: suite.locks };
+  const own = { BROWSER: suite.browser, SHARED_BROWSER: await shared.lend(suite.browser, suite.store), PACKED: packed, LOCKS: suite.locks, STORE: suite.store };
   const node = spawn(
     process.execPath,
     ["--test", "--test-timeout=900000", "--test-reporter=spec", join(folder, name)],

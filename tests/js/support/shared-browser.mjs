@@ -13,13 +13,13 @@ export class SharedBrowser {
   #running;
 
   /** The value of SHARED_BROWSER for a file that runs in `name`. WebKit is not shared, because its driver has no way to reconnect. */
-  async lend(name) {
-    if (this.#running?.name !== name) await this.close();
+  async lend(name, store) {
+    if (this.#running?.name !== name || this.#running.store !== store) await this.close();
     if (name === "webkit") return "";
     if (!this.#running) {
       const folder = await mkdtemp(join(scratchRoot(), "pocket-broker-shared-"));
-      const browser = await launch(name, { userDataDir: join(folder, "profile") });
-      this.#running = { name, folder, endpoint: browser.wsEndpoint(), child: browser.process() };
+      const browser = await launch(name, { store, userDataDir: join(folder, "profile") });
+      this.#running = { name, store, folder, endpoint: browser.wsEndpoint(), child: browser.process() };
       // Firefox allows one session at a time.
       await browser.disconnect();
     }

@@ -5,6 +5,7 @@ import { basename, join } from "node:path";
 import { ROOT } from "./paths.mjs";
 import { mainBrowser } from "./programs.mjs";
 import { isQuick } from "./quick.mjs";
+import { store, suiteName } from "./stores.mjs";
 
 /** The files that run in Chromium and Firefox but not in WebKit. */
 const NOT_IN_WEBKIT = [
@@ -38,14 +39,17 @@ const NOT_IN_WEBKIT = [
   "tabs-page",
 ];
 
-/** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. Other libraries are compared there, too. */
+/** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. The others test Chromium's stores, or compare libraries. */
 const IN_CHROMIUM_ALONE = [
   "accessibility",
   "bench-page",
   "bench-remote",
   "comparison",
+  "damaged-sqlite",
   "fetch-sync",
   "live-list-requests",
+  "lost-files",
+  "quota-count",
   "throttling",
 ];
 
@@ -104,6 +108,7 @@ const SLOW = [
   "live-list-property",
   "live-list-requests",
   "pending-tabs",
+  "quota-count",
   "quota-entries",
   "quota-staging",
   "quota-steps",
@@ -143,6 +148,7 @@ const SLOW = [
   "bug-reports",
   "cached-opening",
   "corrupt",
+  "damaged-sqlite",
   "eviction",
   "kill-findings",
   "lost-files",
@@ -241,6 +247,7 @@ const BROWSERS_DIFFER = [
   "quota-staging",
   "schemas",
   "stage",
+  "stored-blobs",
   "transaction",
   "values",
   // How pages, workers and their locks begin and end.
@@ -264,12 +271,40 @@ const BROWSERS_DIFFER = [
   "replay",
   "replay-once",
   "site-forms",
+  "stale-files",
   "wasm-download",
   "wasm-resume",
 ];
 
 /** What `make test-all` runs without Web Locks, in the main browser. The native suite repeats every rule with leases. */
 const LEASES_DIFFER = [...QUICK_WITHOUT_LOCKS, "activation", "pending-tabs", "transmitters"];
+
+/** What the quick suite repeats on Chromium's SQLite store: Blobs and commits. */
+const QUICK_ON_SQLITE = ["blobs", "closing-tab", "commit", "stored-blobs"];
+
+/** What the other suites repeat there: also the rest of storage, the quota and kills. */
+const STORES_DIFFER = [
+  ...QUICK_ON_SQLITE,
+  "cached-opening",
+  "crash",
+  "damaged-sqlite",
+  "eviction",
+  "kill-findings",
+  "large-files",
+  "lost-connection",
+  "quota",
+  "quota-count",
+  "quota-entries",
+  "quota-recovery",
+  "quota-staging",
+  "quota-steps",
+  "schemas",
+  "unanswered",
+  "values",
+];
+
+/** These damage the files of one store. */
+const ONLY_ON = { "lost-files": "leveldb", "damaged-sqlite": "sqlite" };
 
 /** The files that start nats-server. */
 const WITH_NATS = ["docs-nats", "nats", "nats-conversations", "nats-full", "nats-limits", "nats-server", "zones"];
@@ -313,11 +348,14 @@ const runsWithoutLocks = (browser, name) =>
     ? WITHOUT_LOCKS.includes(name)
     : browser === main && (isQuick ? QUICK_WITHOUT_LOCKS : LEASES_DIFFER).includes(name);
 
+const runsOnSqlite = (browser, name) =>
+  browser === "chromium" && !process.env.STORE && (isQuick ? QUICK_ON_SQLITE : STORES_DIFFER).includes(name);
+
 /**
  * The suites to run, without empty ones. Throws if there is none, or if a list above names a file that does not exist.
  * @param {string[]} browsers
  * @param {string} filter a part of the names of the files to run, or a file's path
- * @returns {{name: string, browser: string, locks: "" | "none", files: string[]}[]} `files` are paths from tests/js
+ * @returns {{name: string, browser: string, store: string, locks: "" | "none", files: string[]}[]} `files` are paths from tests/js
  */
 export function suitesFor(browsers, filter) {
   const lost = [
@@ -329,6 +367,7 @@ export function suitesFor(browsers, filter) {
     SLOW,
     BROWSERS_DIFFER,
     LEASES_DIFFER,
+    STORES_DIFFER,
   ]
     .flat()
     .filter((name) => !all.includes(name));
@@ -341,15 +380,16 @@ export function suitesFor(browsers, filter) {
   const suites = browsers
     .flatMap((browser) => {
       const names = chosen.filter((name) => runsIn(browser, name));
-      const suite = (name, locks, some) => ({ name, browser, locks, files: some.map((each) => pathByName.get(each)) });
-      return [
-        suite(browser, "", names),
-        suite(
-          `${browser}_without_locks`,
-          "none",
-          names.filter((name) => runsWithoutLocks(browser, name)),
-        ),
-      ];
+      const suite = (store, locks, runs) => ({
+        name: suiteName(browser, store) + (locks ? "_without_locks" : ""),
+        browser,
+        store,
+        locks,
+        files: names
+          .filter((name) => runs(browser, name) && (ONLY_ON[name] ?? store) === store)
+          .map((name) => pathByName.get(name)),
+      });
+      return [suite(store, "", () => true), suite(store, "none", runsWithoutLocks), suite("sqlite", "", runsOnSqlite)];
     })
     .filter(({ files }) => files.length > 0);
   if (suites.length > 0) return suites;
