@@ -8,7 +8,8 @@ import { test } from "node:test";
 import { proxyTo } from "../js/fixtures/tcp-proxy.mjs";
 import { openPage } from "../js/support/browsers.mjs";
 import { ROOT } from "../js/support/paths.mjs";
-import { open } from "../packaging/support/browser.mjs";
+import { STORES } from "../js/support/stores.mjs";
+import { open, openOn } from "../packaging/support/browser.mjs";
 import { newDatabase } from "./support/inspections-database.mjs";
 import { add, addPhoto, click, holdAnswer, itemOf, shows, signIn } from "./support/inspections-page.mjs";
 import { project, run, start } from "./support/project.mjs";
@@ -37,13 +38,14 @@ const digest = (bytes) => createHash("sha256").update(bytes).digest("hex");
 /**
  * Starts the example with an empty database behind a network that can be cut, and signs in.
  * @param {import("node:test").TestContext} t
+ * @param {typeof open} [opening]
  */
-async function begin(t) {
+async function begin(t, opening = open) {
   const database = newDatabase(folder);
   const server = await start(t, folder, `env PORT=0 PYTHON=python ${database.env} ${scripts.start}`);
   const network = await proxyTo(server.url);
   t.after(network.close);
-  const page = await open(t, network.url, {
+  const page = await opening(t, network.url, {
     allow,
     before: (loading) => loading.setViewport({ width: 390, height: 844 }),
   });
@@ -225,6 +227,25 @@ test("every record arrives once and in order, after a day on which everything go
   const [response] = await Promise.all([page.waitForNavigation(), click(page, "a[href^='/api/']")]);
   assert.equal((await response.json())[0].site, SITE, "the service worker leaves /api to the server");
 });
+
+for (const store of STORES) {
+  test(`a photo that was queued offline arrives whole on Chromium's ${store} store`, async (t) => {
+    const { page, network, sql } = await begin(t, (...args) => openOn(store, ...args));
+    network.cut();
+    await add(page, "Depot");
+    await add(page, "Crack", "Depot");
+    const photo = await addPhoto(page, "Crack", { folder, name: "crack.png", side: 800 });
+    assert.ok(photo.length > 2 ** 20, "a body of this size is stored as a Blob");
+    // Only the engine knows this reason, so the photo is in its database.
+    await page.waitForSelector("::-p-text(Will be sent after its finding)");
+    await page.setOfflineMode(true);
+    await network.restore();
+    await page.setOfflineMode(false);
+    await shows(page, all(SENT, "Depot", "Crack", "crack.png"));
+    const [[hex]] = await sql("select content from inspections_photo");
+    assert.equal(digest(Buffer.from(hex, "hex")), digest(photo));
+  });
+}
 
 test("a session that stays expired for hours fails nothing, and sign-in ends the back-off", async (t) => {
   const { page, expireSessions, inspections } = await begin(t);

@@ -23,6 +23,13 @@ export async function open(t, url, options) {
   return openPage(context, url, options);
 }
 
+/** Like `open`, but in a Chromium of its own with that store, because a private window has no choice of store. */
+export async function openOn(store, t, url, options) {
+  const browser = await launch("chromium", { store });
+  t.after(() => browser.close());
+  return openPage(browser, url, options);
+}
+
 /** Waits for the page to fill its `<output>`. An error on the page fails the test, and explains a timeout. */
 export async function outputOf(page) {
   const output = await page.waitForSelector("output:not(:empty)", { timeout: 60_000 }).finally(page.check);
