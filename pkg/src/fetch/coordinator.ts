@@ -142,7 +142,11 @@ export class Coordinator implements Host {
           .catch(() => {});
       }
       const isIdle = (await loader.engine?.idle()) ?? true;
-      if (isIdle && !isBusy) return this.refresh();
+      if (isIdle && !isBusy) {
+        // This begins the requests that the engine has just refused.
+        await this.refresh();
+        if (!early.isRunning) return;
+      }
       this.refreshSoon();
       await changed;
     }

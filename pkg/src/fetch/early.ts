@@ -1,4 +1,5 @@
 // Early attempts: until the engine is ready, the page sends the oldest queued request of each key under a lease.
+// After that, it sends only those for which the engine has no room.
 import { MOST_AT_ONCE } from "../http/gates.js";
 import { timeLimit } from "../http/settings.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
@@ -50,8 +51,11 @@ export class EarlyAttempts {
     return this.#running.size > 0;
   }
 
+  /** Whether the engine is missing, or does not take the request. */
+  readonly lacksEngine = ({ key }: Listed): boolean => this.#loader.engine?.hasRefused(key) ?? true;
+
   canSend(record: Listed): boolean {
-    return isSendable(record) && !isForEngine(this.#host.settings);
+    return isSendable(record) && this.lacksEngine(record) && !isForEngine(this.#host.settings);
   }
 
   /** Whether no early attempt will send the request soon. */
@@ -68,7 +72,7 @@ export class EarlyAttempts {
     if (this.#toEnd === "pauses")
       this.#endedPauses = new Set(records.filter(({ retryAfter }) => retryAfter).map(lastAttemptOf));
     this.#toEnd = undefined;
-    if (this.#loader.engine || isForEngine(settings) || closed.aborted || left.aborted) return false;
+    if (isForEngine(settings) || closed.aborted || left.aborted) return false;
     const due = performance.now() < this.#resumeAt ? [] : this.#due(records);
     for (const record of due) void this.#run(record);
     return due.length > 0;
@@ -81,7 +85,7 @@ export class EarlyAttempts {
     // While a request was failed, a later one of its lane may have begun.
     for (const { lane } of records.filter(isLeased)) if (firstOfLane.get(lane)?.failure) firstOfLane.delete(lane);
     const free = [...firstOfLane.values()].filter(
-      (record) => isSendable(record) && !this.#running.has(record.id) && !paused.has(originOf(record)),
+      (record) => this.canSend(record) && !this.#running.has(record.id) && !paused.has(originOf(record)),
     );
     // A failed attempt counts toward the limit during its wait, so an outage costs few requests however many keys there are.
     const taken = this.#running.size + free.filter((record) => record.tries && this.#isWaiting(record)).length;

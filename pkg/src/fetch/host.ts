@@ -43,6 +43,8 @@ export interface Engine {
   reconcile(records: Listed[]): Promise<Row[]>;
   /** Why a request could not be moved, if so. */
   problemOf(id: string): string | undefined;
+  /** Whether a request of this key could not be moved. The later ones are then not offered. */
+  hasRefused(key: string | null): boolean;
   /** Waits until this page has nothing to send, and returns whether that is so for every tab. */
   idle(): Promise<boolean>;
   /** Makes the waiting requests go now. `keepsPauses`: not those for which a server has asked to wait. */

@@ -13,16 +13,21 @@ export async function retry(host: Coordinator, filter: PendingFilter): Promise<n
   const matching = (await store.list()).filter((record) => isSelected(record, filter));
   const selected = matching.filter(hasState);
   await resetFailures(host, selected);
-  if (loader.engine) return loader.engine.retry(filter);
+  const { engine } = loader;
+  if (engine && !selected.some(early.lacksEngine)) return engine.retry(filter);
 
-  const revived = await revive(host, selected.filter(isFailed));
+  // An offered request can't be revived, so an offer that is under way has to end first.
+  await engine?.handOver();
+  const revived = await revive(host, selected.filter(isFailed).filter(early.lacksEngine));
   const waiting = selected.filter((record) => record.triedAt && early.canSend(record));
   if (waiting.length > 0) early.endWaits(true);
   await host.refresh();
   const count = revived.size + waiting.length;
   // Only the engine knows the state of a request that it has.
   const needsEngine =
-    matching.some(isRelayed) || selected.some((record) => !revived.has(record.id) && early.needsEngine(record));
+    engine ||
+    matching.some(isRelayed) ||
+    selected.some((record) => !revived.has(record.id) && early.needsEngine(record));
   return needsEngine ? count + (await (await loader.load()).retry(filter)) : count;
 }
 

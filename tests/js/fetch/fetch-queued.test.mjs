@@ -171,9 +171,51 @@ check("a large body arrives whole, also where Blobs can't be stored", async (h, 
   }
 });
 
-check("a body for which the broker has no room waits alone, says why, and can be cancelled", async (h, f) => {
+check("a body for which the broker has no room is sent without it, in order, and can be retried", async (h, f) => {
+  const { name, offline, direct, post, next, shows } = f.open();
+  await offline.broker();
+  const video = "video".repeat(10_000);
+  f.fillStorage((store, value) => store.transaction.db.name === name && JSON.stringify(value).includes(video));
+  const id = f.idOf(await direct(video));
+  await post("note");
+  const flushed = offline.flush();
+  const refused = await next();
+  refused.answer(400);
+  const note = await next();
+  note.answer(201);
+  h.equal([refused.body === video, note.body, await flushed], [true, "note", 1]);
+  await shows((rows) => rows.length === 1 && rows[0].state === "failed");
+  h.equal(await offline.retry({}), 1);
+  (await next()).answer(201);
+  h.equal(await offline.flush(), 0);
+  h.equal((await (await offline.broker()).outcome("requests", id)).result.status, 201);
+});
+
+check("a request that another tab hands over during its early attempt is not sent twice", async (h, f) => {
+  const { name, offline, requests, direct, next } = f.open();
+  const broker = await offline.broker();
+  const free = f.fillStorage(
+    (store, value) => store.transaction.db.name === name && /video/.test(JSON.stringify(value)),
+  );
+  const messageId = f.idOf(await direct("video"));
+  const early = await next();
+  free();
+  // The other tab's offer began before this tab withdrew its own.
+  const hook = broker[Symbol.for("pocket-broker.fetch")];
+  const [{ body }] = offline.unsent.getSnapshot();
+  const staged = { format: 1, messageId, stagedAt: Date.now(), queue: "requests", options: { key: null }, body };
+  await hook.relay((await hook.lastBatch()).revision, [{ key: 1, staged }]);
+  await h.until(
+    async () => (await broker.pending("requests").toArray())[0]?.state === "retrying",
+    "the engine to leave the request",
+  );
+  early.answer(201);
+  h.equal([await offline.flush(), requests.length], [0, 2]);
+});
+
+check("with onResponse, such a body waits alone, says why, and can be cancelled", async (h, f) => {
   let key = 0;
-  const { name, offline, direct, next, shows } = f.open({ key: () => key++ });
+  const { name, offline, direct, next, shows } = f.open({ key: () => key++, onResponse() {} });
   await offline.broker();
   f.fillStorage((store, value) => store.transaction.db.name === name && JSON.stringify(value).includes("video"));
   await direct("video".repeat(10_000));
@@ -185,7 +227,7 @@ check("a body for which the broker has no room waits alone, says why, and can be
 
 check("a small request that the broker refuses does not hold up the others of its batch", async (h, f) => {
   let [key, refused] = [0, /video|note/];
-  const { name, offline, direct, next, shows } = f.open({ key: () => key++ });
+  const { name, offline, direct, next, shows } = f.open({ key: () => key++, onResponse() {} });
   await offline.broker();
   f.fillStorage((store, value) => store.transaction.db.name === name && refused.test(JSON.stringify(value)));
   await direct("video");

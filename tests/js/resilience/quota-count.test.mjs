@@ -56,3 +56,15 @@ withNewQuota(
     await shows((rows) => rows.length === 1);
   }),
 );
+
+withNewQuota(
+  "offline.fetch sends a video of which the engine can't store a second copy",
+  withFetch(async (h, f) => {
+    const { offline, direct, next } = f.open();
+    await offline.broker();
+    h.ok(f.isQueued(await direct(h.state.video())));
+    const flushed = offline.flush();
+    (await next()).answer(201);
+    h.equal(await flushed, 0);
+  }),
+);

@@ -1,13 +1,14 @@
 // Moves queued requests into the broker, exactly once, by the checkpoint that `src/verbs/relay.rs` explains.
 // A batch is offered here, committed there, then confirmed here. Nothing sends its requests in between, so a tab without the engine can cancel them.
+// If the broker has no room for a request, the offer is withdrawn, and early attempts send it.
 import { LOST, readFailure } from "../../features/relay/lost.js";
 import type { Broker } from "../../types/broker.js";
 import { coalesced } from "../../util/coalesce.js";
-import { shown } from "../../util/errors.js";
+import { isBrokerError, shown } from "../../util/errors.js";
 import type { FetchHook, LastBatch, Offer } from "../../util/fetch-hooks.js";
 import { resultOf } from "../../util/indexed-db.js";
 import type { Staged } from "../../util/staged.js";
-import { queuedMark } from "../database.js";
+import { marksOf, queuedMark } from "../database.js";
 import { type Host, QUEUE, type Row } from "../host.js";
 import { isFailed, isLeased, LARGE_BODY, type Listed, pauseLeft, type RequestRecord, sizeOf } from "../record.js";
 import { moveOutcomes } from "./outcomes.js";
@@ -18,7 +19,7 @@ const RETRY = 5_000;
 
 export class HandOver {
   /** By id. `until` is by `performance.now()`. */
-  readonly problems: Map<string, { text: string; until: number }> = new Map();
+  readonly problems: Map<string, { key: string | null; text: string; until: number }> = new Map();
   readonly #host: Host;
   readonly #broker: Broker;
   readonly #hook: FetchHook;
@@ -47,7 +48,7 @@ export class HandOver {
       last ??= records.at(-1)?.order ?? 0;
       const batch = nextBatch(records, failed, last).slice(0, limit);
       if (batch.length === 0) break;
-      await this.#relay(revision, batch).catch((error: unknown): void => {
+      await this.#relay(revision, batch).catch(async (error: unknown): Promise<void> => {
         // One request may be the cause, so each gets a try of its own.
         if (batch.length > 1) {
           limit = 1;
@@ -57,10 +58,12 @@ export class HandOver {
           text: `The engine can't take it yet. ${shown(error).message}`,
           until: performance.now() + RETRY,
         };
-        for (const { id } of batch) {
+        for (const { id, key } of batch) {
           failed.add(id);
-          this.problems.set(id, problem);
+          this.problems.set(id, { ...problem, key });
         }
+        // If this fails, it is repeated after the next offer.
+        if (isBrokerError(error, "QuotaExceeded")) await this.#withdraw(batch).catch(() => {});
       });
     }
     for (const id of this.problems.keys()) if (!failed.has(id)) this.problems.delete(id);
@@ -89,6 +92,15 @@ export class HandOver {
     await this.#confirm(await this.#hook.relay(revision, entries));
   }
 
+  /** Another tab's offer may still commit. `#confirm` then removes this mark too, and `sender` waits for an early attempt's end. */
+  async #withdraw(batch: Listed[]): Promise<void> {
+    await this.#host.store.edit(
+      "relaxed",
+      batch,
+      ({ record, stage }, { unrelayed }) => stage === "offered" && unrelayed.put(null, queuedMark(record.id)),
+    );
+  }
+
   async #staged(record: RequestRecord): Promise<Staged> {
     const headers = record.mayBeApplied ? { ...record.failure, HttpAttempted: "true" } : record.failure;
     const options = { key: record.key, ...(headers && { headers }) };
@@ -111,7 +123,7 @@ export class HandOver {
     if (revision === this.#revision) return;
     const gone = new Set(
       await this.#host.store.write("strict", ids, async ({ requests, unrelayed }): Promise<string[]> => {
-        for (const id of ids) unrelayed.delete(id);
+        for (const id of ids) unrelayed.delete(marksOf(id));
         const counts = await Promise.all(ids.map((id) => resultOf(requests.index("id").count(id))));
         return ids.filter((_, index) => counts[index] === 0);
       }),

@@ -75,6 +75,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
     broker,
     handOver: handOver.run,
     problemOf: (id): string | undefined => handOver.problems.get(id)?.text,
+    hasRefused: (key): boolean => [...handOver.problems.values()].some((problem) => problem.key === key),
     async reconcile(records): Promise<Row[]> {
       const ids = new Set(records.map(({ id }) => id));
       const rows = await pending();

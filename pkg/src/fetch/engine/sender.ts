@@ -33,14 +33,15 @@ export function sender(
   /** Why a message must not be sent now, if so. Usually that needs no read. */
   const obstacleTo = async (id: string): Promise<string | undefined> => {
     if (!store.cache.isCurrent(id)) await store.list();
-    const record = store.cache.get(id);
-    // A message that the application has enqueued on the broker itself may have no record yet, and is sent.
-    if (record?.phase !== "relayed") {
+    if (store.cache.get(id)?.phase !== "relayed") {
       await handOver.confirmLast();
       await store.list();
-      if (store.cache.get(id) !== undefined) return undefined;
-      return (await pending()).some(({ messageId }) => messageId === id) ? undefined : "It was cancelled.";
     }
+    const record = store.cache.get(id);
+    // A message that the application has enqueued on the broker itself may have no record yet, and is sent.
+    if (record === undefined)
+      return (await pending()).some(({ messageId }) => messageId === id) ? undefined : "It was cancelled.";
+    if (!store.leases.hasEnded(record)) return "A tab is sending it without the engine.";
     if (record.failure === undefined) return undefined;
     // While it was failed, later calls of its key did not wait for it.
     if (isFailed(record)) await change(store, new Map([[id, retried(record)]]));
