@@ -25,7 +25,8 @@ function createStore({ result }: IDBOpenDBRequest): void {
 
 function refuse(cause: unknown): never {
   const code = CODES[(cause as Error | null)?.name as string] ?? "StorageUnavailable";
-  throw new BrokerError(code, `The outbox failed: ${cause}`, { cause, retryable: code === "StorageUnavailable" });
+  const why = code === "QuotaExceeded" ? "the browser gives this site no more space. Free some, and try again." : cause;
+  throw new BrokerError(code, `The outbox failed: ${why}`, { cause, retryable: code === "StorageUnavailable" });
 }
 
 /**
