@@ -8,7 +8,8 @@ import { refuseClone } from "./client/conversation.js";
 import { closedError, openRaw, rethrowOf, type Core } from "./client/core.js";
 import { DelayedCalls } from "./client/delayed.js";
 import { deliver } from "./features/deliver.js";
-import { normalise, queueOptions, serviceChange } from "./client/definitions.js";
+import { normalise, queueOptions, remember, serviceChange } from "./client/definitions.js";
+import { OwnContracts } from "./client/own-contracts.js";
 import { warnOfLimits } from "./client/error-queue-limits.js";
 import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading, safely } from "./util/errors.js";
@@ -93,7 +94,7 @@ export class PocketBroker extends Target implements Broker {
         progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
         cancelled: () => queueMicrotask(() => { for (const unit of this.#open) unit.checkReceived(); }),
       }),
-      unstored: new Map(),
+      unstored: new Map(), contracts: new OwnContracts(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
@@ -137,12 +138,11 @@ export class PocketBroker extends Target implements Broker {
   }
 
   async define(definitions: Definitions): Promise<Broker> {
-    const { raw, validators } = reading(() => normalise(definitions));
-    await openRaw(this.#core).define(raw).catch(rethrowOf(this.#core));
-    for (const [queue, changes] of raw.queues ?? []) if (this.#errorQueues.includes(queue)) warnOfLimits(this.name, queue, changes);
+    const normalised = reading(() => normalise(definitions));
+    await openRaw(this.#core).define(normalised.raw).catch(rethrowOf(this.#core));
+    for (const [queue, changes] of normalised.raw.queues ?? []) if (this.#errorQueues.includes(queue)) warnOfLimits(this.name, queue, changes);
     this.#routes.servicesChanged();
-    for (const [key, own] of validators) this.#core.validators.set(key, own);
-    for (const [queue] of raw.queues ?? []) if (!this.#core.validators.has(bodyKey(queue))) this.#core.validators.set(bodyKey(queue), "unset");
+    remember(this.#core, normalised);
     return this;
   }
 
@@ -162,6 +162,7 @@ export class PocketBroker extends Target implements Broker {
   async alterService(name: string, change: ServiceChange): Promise<void> {
     const [service, changes] = reading(() => [text(name, "name"), serviceChange(change, "change")] as const);
     await this.#inTurn((raw) => raw.alterService(service, changes));
+    this.#core.contracts.accept(service, changes.addContracts);
     this.#routes.servicesChanged();
   }
 

@@ -40,6 +40,7 @@ mod handler;
 mod id;
 mod message;
 mod outcome;
+mod own_contracts;
 mod pending;
 #[cfg_attr(target_arch = "wasm32", path = "browser/mod.rs")]
 #[cfg_attr(not(target_arch = "wasm32"), path = "native/mod.rs")]

@@ -169,7 +169,7 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
 
     /// Prepares a worker with options.
     pub fn worker(&self) -> WorkerBuilder<T> {
-        WorkerBuilder::new(&self.connection, &self.name, message::read_body)
+        WorkerBuilder::new(&self.connection, &self.name, Rc::default(), message::read_body)
     }
 
     /// The messages that are not done: first those in the error queue, then those in the queue, then the delayed ones.

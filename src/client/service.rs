@@ -13,6 +13,7 @@ use super::error::Result;
 use super::handler::HandlerError;
 use super::id::ConversationHandle;
 use super::message::{DialogEvent, Message, Row, read_event};
+use super::own_contracts::OwnContracts;
 use super::queue::Queue;
 use super::receive::Receive;
 use super::scope::Scope;
@@ -65,6 +66,9 @@ impl<T> ServiceBuilder<T> {
 
     /// Defines a contract, which says which end may send which message type, and lets the service accept dialogs on it.
     /// A new service also accepts the contract "DEFAULT", on which both ends send the message type "DEFAULT".
+    ///
+    /// If another release has added a type, the service's workers leave messages of that type waiting, with the rest of
+    /// their conversations. They log that once, and offer each message again every minute.
     pub fn contract<'a>(mut self, name: impl Into<String>, types: impl IntoIterator<Item = (&'a str, SentBy)>) -> Self {
         self.contracts.push((name.into(), types.into_iter().map(|(name, sender)| (name.into(), sender)).collect()));
         self
@@ -75,12 +79,13 @@ impl<T> ServiceBuilder<T> {
         // An empty `define` reads what other contexts have defined.
         connection.run(async |broker| broker.define(Definitions::default()).await).await?;
         let QueueOptions { max_age, max_rows, .. } = self.options;
+        let contracts = Rc::new(OwnContracts::new(self.contracts.clone()));
         let (queue, definitions) = self.definitions(&connection.core.catalog());
         connection.run(async |broker| broker.define(definitions).await).await?;
         let queue = Queue::new(&connection, queue.into());
         queue.warn_of_limit("retain_for", max_age);
         queue.warn_of_limit("retain_at_most", max_rows);
-        Ok(Service { name, queue })
+        Ok(Service { name, queue, contracts })
     }
 
     /// The service's queue, and definitions that only add to `catalog`.
@@ -133,6 +138,7 @@ impl<T> ServiceBuilder<T> {
 pub struct Service<T> {
     name: Rc<str>,
     queue: Queue<T>,
+    contracts: Rc<OwnContracts>,
 }
 
 impl<T> Service<T> {
@@ -178,7 +184,8 @@ impl<T: DeserializeOwned + 'static> Service<T> {
 
     /// Prepares a worker with options.
     pub fn worker(&self) -> WorkerBuilder<DialogEvent<T>> {
-        WorkerBuilder::new(&self.queue.connection, &self.queue.name, |row| read_event(row).map(Some))
+        let Queue { connection, name, .. } = &self.queue;
+        WorkerBuilder::new(connection, name, Rc::clone(&self.contracts), |row| read_event(row).map(Some))
     }
 }
 
@@ -192,7 +199,7 @@ impl Transaction {
 
 impl<T> Clone for Service<T> {
     fn clone(&self) -> Self {
-        Self { name: Rc::clone(&self.name), queue: self.queue.clone() }
+        Self { name: Rc::clone(&self.name), queue: self.queue.clone(), contracts: Rc::clone(&self.contracts) }
     }
 }
 

@@ -8,7 +8,7 @@ mount! {
     retention_keeps_both_directions_until_the_end,
     retention_has_bounds,
     a_contract_limits_what_each_end_sends,
-    an_older_release_opens_and_keeps_the_messages_that_it_cannot_read,
+    an_older_release_opens_and_leaves_the_message_types_that_it_lacks,
     timers_and_the_lifetime_arrive_as_events,
     a_handler_sets_a_timer_and_ends_with_an_error,
     the_worker_of_a_queue_ends_a_dialog_that_its_peer_has_ended,
@@ -74,27 +74,28 @@ async fn a_contract_limits_what_each_end_sends(shop: Shop) -> Result<()> {
     Ok(())
 }
 
-async fn an_older_release_opens_and_keeps_the_messages_that_it_cannot_read(shop: Shop) -> Result<()> {
+async fn an_older_release_opens_and_leaves_the_message_types_that_it_lacks(shop: Shop) -> Result<()> {
     let (order, cancel) = (("Order", SentBy::Initiator), ("Cancel", SentBy::Initiator));
     let newer = shop.client.service::<String>("Kitchen").contract("Ordering", [order, cancel]).await?;
     let dialog = shop.client.service::<String>("Counter").await?.begin_dialog("Kitchen").contract("Ordering").await?;
+    dialog.send("soup").message_type("Order").await?;
     dialog.send("too late").message_type("Cancel").await?;
-    dialog.send(&1).message_type("Order").await?;
+    dialog.end().await?;
 
-    let older = shop.client.service::<u32>("Kitchen").contract("Ordering", [order]).await?;
-    let handled = Log::default();
-    let log = handled.writer();
-    let worker = older.activate_with(async move |message, _tx| {
-        log(message.body);
-        Ok(())
-    });
-    shop.clock.advance(secs(1)).await;
-    drop(worker);
-    assert_eq!(handled.take(), [DialogEvent::Message(1)]);
-
-    assert_eq!(newer.queue().retry_now(PendingState::Failed).await?, 1);
-    assert_eq!(newer.receive().await?.unwrap().body, DialogEvent::Message("too late".into()));
-    dialog.send("again").message_type("Cancel").await?;
+    let older = shop.client.service::<String>("Kitchen").contract("Ordering", [order]).await?;
+    let said = |text: &str| DialogEvent::Message(text.to_owned());
+    for (release, expected) in [(older, vec![said("soup")]), (newer, vec![said("too late"), Ended])] {
+        let handled = Log::default();
+        let log = handled.writer();
+        let _worker = release.worker().activate_across_keys(10, async move |messages, _tx| {
+            for message in messages {
+                log(message.body);
+            }
+            Ok(())
+        });
+        shop.clock.advance(secs(90)).await;
+        assert_eq!(handled.take(), expected);
+    }
     Ok(())
 }
 

@@ -4,6 +4,7 @@ import { invalid } from "../util/errors.js";
 import type { OwnValidation, RawDefinitions, RawPriority, RawQueueOptions, RawService, RawServiceChange, RawValidation } from "../wasm/raw.js";
 import type { Consistent } from "../types/consistent.js";
 import type { Definitions, StandardSchemaV1 } from "../types/definitions.js";
+import type { Core } from "./core.js";
 import { bodyKey, markedValidation } from "./validation.js";
 
 /** Returns its argument: checks definitions that stand in a file of their own and keeps their literal types. */
@@ -15,6 +16,13 @@ export interface Normalised {
   readonly raw: RawDefinitions;
   /** Message type, or the key of a queue → its validation. */
   readonly validators: ReadonlyMap<string, OwnValidation>;
+}
+
+/** Keeps what a context's own definitions say, because another release of the application may store other ones. */
+export function remember(core: Core, { raw, validators }: Normalised): void {
+  core.contracts.add(raw);
+  for (const [key, own] of validators) core.validators.set(key, own);
+  for (const [queue] of raw.queues) if (!core.validators.has(bodyKey(queue))) core.validators.set(bodyKey(queue), "unset");
 }
 
 const WORDS = { none: "N", empty: "E", json: "J" } as const;

@@ -15,6 +15,7 @@ import type { Backlog } from "./backlog.js";
 import { failureOf, resultOfThrown, thrown, UnrecoverableError, type Work } from "./handlers.js";
 import type { PoolEvent } from "./pool-state.js";
 import { Results } from "./results.js";
+import { refusalOf } from "./unknown-types.js";
 
 /** From so many rollbacks of one message on there is a pause before the next attempt. */
 const POISON = 5;
@@ -176,6 +177,8 @@ export class Handling {
       settings: { handlerTimeout },
     } = this.#pool;
     if (this.damaged.has(unit)) return resultOfThrown(this.damaged.get(unit));
+    const refusal = refusalOf(core, rows);
+    if (refusal !== undefined) return resultOfThrown(refusal);
     if (this.attemptsLeft(unit) === 0) return resultOfThrown(new UnrecoverableError(UNFINISHED));
     const timers = isAnnounced ? [] : [setTimeout(() => core.hints.running(queue), NOTICEABLE)];
     const contenders = [unit.stopped, work.run([...rows], unit.facade, attempt, results)];

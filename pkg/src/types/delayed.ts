@@ -128,7 +128,7 @@ export interface DelayedMessageStore {
   release?(message: DelayedMessage, signal: AbortSignal): Promise<void>;
   /**
    * For `broker.delayed.select`, which rejects with NotSupported without it: the messages in the order in which they are due, of equal times those stored first, held or
-   * not. `pending` and `cancel` call it too, and abort it after 8 s. What is absent in the filter matches any: `destination` exactly this one, `before` only times before this instant, `limit` at most so many. It must
+   * not. `pending` and `cancel` call it too, and abort it after 8 s instead of 60. What is absent in the filter matches any: `destination` exactly this one, `before` only times before this instant, `limit` at most so many. It must
    * not wait for a hold, and holds nothing.
    */
   select?(filter: {

@@ -14,6 +14,7 @@ use super::connection::Connection;
 use super::error::Result;
 use super::handler::{HandlerError, HandlerOutput};
 use super::message::{Message, Read};
+use super::own_contracts::OwnContracts;
 use super::platform;
 use super::time::millis;
 use super::transaction::Transaction;
@@ -47,15 +48,21 @@ pub enum Finally {
 pub struct WorkerBuilder<T> {
     connection: Rc<Connection>,
     queue: Rc<str>,
+    contracts: Rc<OwnContracts>,
     read: Read<T>,
     options: Options,
 }
 
 impl<T: 'static> WorkerBuilder<T> {
-    pub(super) fn new(connection: &Rc<Connection>, queue: &Rc<str>, read: Read<T>) -> Self {
+    pub(super) fn new(
+        connection: &Rc<Connection>,
+        queue: &Rc<str>,
+        contracts: Rc<OwnContracts>,
+        read: Read<T>,
+    ) -> Self {
         let options =
             Options { top: None, max_readers: 1, timeout: f64::INFINITY, policy: Default::default(), holds: false };
-        Self { connection: Rc::clone(connection), queue: Rc::clone(queue), read, options }
+        Self { connection: Rc::clone(connection), queue: Rc::clone(queue), contracts, read, options }
     }
 
     /// How many calls of the handler may run at once, each for other keys or conversations. The default and the minimum is 1.
@@ -144,11 +151,12 @@ impl<T: 'static> WorkerBuilder<T> {
         self,
         handler: impl AsyncFn(Vec<Message<T>>, &Transaction) -> Result<Result<Body>, HandlerError> + 'static,
     ) -> Worker {
-        let (handler, read) = (Rc::new(handler), self.read);
+        let (handler, contracts, read) = (Rc::new(handler), self.contracts, self.read);
         // Without its types, so that the loop is compiled once.
         let handler: Handler = Box::new(move |rows, tx| {
-            let handler = Rc::clone(&handler);
+            let (handler, checked) = (Rc::clone(&handler), contracts.check(rows));
             Box::pin(async move {
+                checked?;
                 let mut messages = Vec::new();
                 for row in rows {
                     match read(&row.stored).map_err(HandlerError::unreadable)? {

@@ -1,6 +1,6 @@
 /** Releases of one application open the same database, in any order and side by side. SEED=17 repeats a seed. */
 import assert from "node:assert/strict";
-import { withPages } from "../fixtures/harness.mjs";
+import { inPage, withPages } from "../fixtures/harness.mjs";
 import { Chance } from "../simulation/chance.mjs";
 import { isQuick } from "../support/quick.mjs";
 
@@ -42,7 +42,8 @@ async function deploy(h, _, [name, { types, contracts, body }]) {
 async function send(h, _, { id, kind, type, contract }) {
   const { broker } = h.state;
   const body = { id, ...(kind === "dated" && { at: new Date() }), ...(kind === "bad" && { isBad: true }) };
-  const sent = type ? (await h.dialog(broker, { contract })).send(type, body) : broker.enqueue("jobs", body);
+  const dialog = type && (await h.dialog(broker, { contract }));
+  const sent = dialog ? dialog.send(type, body).then(() => dialog.end()) : broker.enqueue("jobs", body);
   return sent.then(
     () => "sent",
     ({ code }) => code,
@@ -50,15 +51,49 @@ async function send(h, _, { id, kind, type, contract }) {
 }
 
 /** Gives the ids that it has handled. */
-async function handle(h) {
+async function handle(h, _, isByType) {
   const { broker, known } = h.state;
   const ids = [];
   const note = ({ body }) => void ids.push(body.id);
-  await broker.returnToSource();
-  await broker.drain("kitchen", Object.fromEntries(known.map((type) => [type, note])));
+  const ignoreOthers = (messages) => messages.filter((each) => known.includes(each.messageTypeName)).forEach(note);
+  const restore = h.patch(console, "error", () => () => {});
+  await broker.retryNow("kitchen");
+  await broker.drain("kitchen", isByType ? Object.fromEntries(known.map((type) => [type, note])) : ignoreOthers);
   await broker.drain("jobs", { DEFAULT: note });
+  restore();
   return ids;
 }
+
+inPage(
+  "a message of a type that this release lacks waits, holds up only its conversation, and is logged",
+  async (h) => {
+    const name = h.name();
+    const open = (...types) => {
+      const each = (value) => Object.fromEntries(types.map((type) => [type, value]));
+      const services = { Counter: { queue: "counter" }, Kitchen: { queue: "kitchen", contracts: ["Ordering"] } };
+      const [messageTypes, contracts] = [each("json"), { Ordering: each("initiator") }];
+      return h.open({ definitions: { messageTypes, contracts, queues: { counter: {}, kitchen: {} }, services } }, name);
+    };
+    const newer = await open("Order", "Cancel");
+    const older = await open("Order");
+    const first = await h.dialog(newer);
+    for (const [index, type] of ["Order", "Cancel", "Order"].entries()) await first.send(type, index);
+    await (await h.dialog(newer)).send("Order", 3);
+    const logs = [];
+    h.patch(console, "error", () => (_, error) => logs.push(error.message));
+    const bodiesFor = async (broker) => {
+      const bodies = [];
+      await broker.drain("kitchen", (messages) => bodies.push(...messages.map(({ body }) => body)), {
+        acrossKeys: true,
+      });
+      return bodies;
+    };
+    h.equal((await bodiesFor(older)).sort(), [0, 3]);
+    h.equal(logs, ['This release does not define the message type "Cancel" in the contract "Ordering".']);
+    await newer.retryNow("kitchen");
+    h.equal(await bodiesFor(newer), [1, 2]);
+  },
+);
 
 for (const seed of SEEDS) {
   withPages(`each release opens, sends what it allows, and loses no message (seed ${seed})`, 3, async (pages) => {
@@ -75,7 +110,7 @@ for (const seed of SEEDS) {
         running.set(page, chance.pick(releases));
         await page.step(deploy, [name, running.get(page)]);
       } else if (chance.odds(1 / 6)) {
-        handled.push(...(await page.step(handle)));
+        handled.push(...(await page.step(handle, chance.odds(1 / 2))));
       } else {
         const type = chance.pick([null, ...Object.keys(release.types)]);
         const message = {
@@ -93,9 +128,9 @@ for (const seed of SEEDS) {
     const [last] = pages;
     await last.step(deploy, [
       name,
-      { types: { Order: "none", Cancel: "none", Note: "none" }, contracts: ["Ordering"] },
+      { types: { Order: "none", Cancel: "none", Note: "none" }, contracts: ["Ordering", "Billing"] },
     ]);
-    handled.push(...(await last.step(handle)));
+    handled.push(...(await last.step(handle, true)));
     assert.deepEqual(
       handled.sort((one, other) => one - other),
       sent,
