@@ -28,26 +28,30 @@ inPage("the first Blobs of a broker reach its handler whole", async (h) => {
   h.equal(texts, ["one", "two"]);
 });
 
-inPage("the Blob after an empty File that a failed commit has written and read is whole", async (h) => {
-  const broker = await h.openShop({ kitchen: { retention: { maxRows: 1 } } });
-  await broker.enqueue("counter", new Blob(["first"]));
-  // A form has such a File for each file input that is left empty.
-  for (const body of [new File([], ""), { text: "x".repeat(70_000), photo: new File([], "") }]) {
-    const restore = h.patch(
-      IDBTransaction.prototype,
-      "commit",
-      (commit) =>
-        function () {
-          return this.mode === "readwrite" ? this.abort() : commit.call(this);
-        },
-    );
-    const calls = [broker.enqueue("kitchen", body), broker.receive("kitchen")];
-    await Promise.all(calls.map((call) => h.rejects(call, { code: "StorageLost" })));
-    restore();
-    await broker.enqueue("kitchen", new Blob(["next"]));
-    h.equal(await Promise.all((await broker.receive("kitchen")).map((message) => message.body.text())), ["next"]);
-  }
-});
+inPage(
+  "the Blob after an empty File that a failed commit has written and read is whole",
+  async (h) => {
+    const broker = await h.openShop({ kitchen: { retention: { maxRows: 1 } } });
+    await broker.enqueue("counter", new Blob(["first"]));
+    // A form has such a File for each file input that is left empty.
+    for (const body of [new File([], ""), { text: "x".repeat(70_000), photo: new File([], "") }]) {
+      const restore = h.patch(
+        IDBTransaction.prototype,
+        "commit",
+        (commit) =>
+          function () {
+            return this.mode === "readwrite" ? this.abort() : commit.call(this);
+          },
+      );
+      const calls = [broker.enqueue("kitchen", body), broker.receive("kitchen")];
+      await Promise.all(calls.map((call) => h.rejects(call, { code: "StorageLost" })));
+      restore();
+      await broker.enqueue("kitchen", new Blob(["next"]));
+      h.equal(await Promise.all((await broker.receive("kitchen")).map((message) => message.body.text())), ["next"]);
+    }
+  },
+  { skip: browserName === "webkit" && "its two calls do not share a commit there" },
+);
 
 inPage("Blobs that one commit enqueues and receives are whole, and so are their retained copies", async (h) => {
   const broker = await h.openShop({ counter: { retention: { maxRows: 10 } }, kitchen: { retention: true } });

@@ -24,6 +24,8 @@ const NOT_IN_WEBKIT = [
   "unsent-element",
   "unsent-input",
   "unsent-list",
+  // Under its driver, it has no HTTP cache.
+  "stale-files",
   // Its MiniBrowser can't be given a small quota.
   "quota-entries",
   "quota-recovery",
