@@ -282,7 +282,7 @@ const BROWSERS_DIFFER = [
 const LEASES_DIFFER = [...QUICK_WITHOUT_LOCKS, "activation", "pending-tabs", "transmitters"];
 
 /** What the quick suite repeats on Chromium's SQLite store: Blobs and commits. */
-const QUICK_ON_SQLITE = ["blobs", "closing-tab", "commit", "stored-blobs"];
+const QUICK_ON_SQLITE = ["blobs", "commit", "stored-blobs"];
 
 /** What the other suites repeat there: also the rest of storage, the quota and kills. */
 const STORES_DIFFER = [
