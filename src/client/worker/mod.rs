@@ -151,12 +151,14 @@ impl<T: 'static> WorkerBuilder<T> {
         self,
         handler: impl AsyncFn(Vec<Message<T>>, &Transaction) -> Result<Result<Body>, HandlerError> + 'static,
     ) -> Worker {
-        let (handler, contracts, read) = (Rc::new(handler), self.contracts, self.read);
+        let handler = Rc::new(handler);
+        let Self { connection, queue, contracts, read, options } = self;
         // Without its types, so that the loop is compiled once.
         let handler: Handler = Box::new(move |rows, tx| {
-            let (handler, checked) = (Rc::clone(&handler), contracts.check(rows));
+            let handler = Rc::clone(&handler);
+            let contracts = Rc::clone(&contracts);
             Box::pin(async move {
-                checked?;
+                contracts.check(rows)?;
                 let mut messages = Vec::new();
                 for row in rows {
                     match read(&row.stored).map_err(HandlerError::unreadable)? {
@@ -172,7 +174,7 @@ impl<T: 'static> WorkerBuilder<T> {
             })
         });
         let control = Rc::<Control>::default();
-        let readers = Readers::new(self.connection, self.queue, self.options, handler, Rc::clone(&control));
+        let readers = Readers::new(connection, queue, options, handler, Rc::clone(&control));
         platform::start(readers.run().boxed_local());
         Worker(Rc::new(AbortOnDrop(control)))
     }

@@ -305,9 +305,12 @@ impl Session for IndexedDbSession {
     }
 
     fn commit(self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {
-        let (connection, wrote) = (Rc::clone(&self.connection), self.wrote.get());
+        if !self.wrote.get() {
+            return self.finish();
+        }
+        let connection = Rc::clone(&self.connection);
         let outcome = self.finish();
-        if wrote { async move { connection.recounted(outcome.await).await }.boxed_local() } else { outcome }
+        async move { connection.recounted(outcome.await).await }.boxed_local()
     }
 
     fn abort(mut self: Box<Self>) -> LocalBoxFuture<'static, ()> {
