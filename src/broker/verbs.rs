@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::Broker;
 use crate::base::{Body, Instant, Result};
 use crate::features::custom_store::api::{cancel_in_store, recall, withdraw};
-use crate::model::{Delay, Dependency, OutgoingMessage, Rows};
+use crate::model::{Delay, Dependency, OutgoingMessage, RowFilter, Rows};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, unexpected};
 use crate::runtime::transaction::Transaction;
@@ -20,7 +20,7 @@ use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::receive::Span;
 use crate::verbs::{
     Answer, BeginDialog, BeginTimer, Cancel, ConversationInfo, Destination, End, EndOptions, EndResult, Enqueue,
-    EnqueueOptions, Move, PendingOptions, ReceiveOptions, Reschedule, Send, TimerOptions, Verb,
+    EnqueueOptions, Move, PendingOptions, ReceiveOptions, Reschedule, Retained, Send, TimerOptions, Verb,
 };
 
 /// Implements the shared verbs for `$owner`. With `$cancelled`, `send` and `receive` take a last parameter of that name.
@@ -286,6 +286,16 @@ impl Transaction {
         }
         let Some(withdraw) = withdraw(&self.core, id).await? else { return Ok(false) };
         found_in_custom_store(self.call(withdraw, None).await?)
+    }
+
+    /// The rows of status 0 and 3 of `filter.conversation` or `filter.group`, as a commit at this moment would leave them,
+    /// before the queue's retention limits apply. It takes no lock, and ignores `filter.limit`.
+    ///
+    /// # Errors
+    /// `InvalidArgument`, also if the queue has no retention; the error that a commit would meet.
+    pub async fn retained(&self, filter: &RowFilter) -> Result<Vec<Rows>> {
+        let answer = self.call(Call::Verb(Verb::Retained(Retained::of(filter.clone()))), None).await?;
+        extract!(answer, Answer::Received(rows, _) => rows)
     }
 
     /// `GET CONVERSATION GROUP`: locks the next free group of a queue that has something to receive, until the

@@ -54,8 +54,7 @@ impl<T> Conversation<T> {
     /// This end's waiting messages, oldest first. With [`retention`](super::ServiceBuilder::retention), also those that it
     /// has received and sent.
     ///
-    /// It shows only what is committed. In a handler, the message is still waiting, and replies on `tx` are missing. For
-    /// an audit, end [`with_archive`](EndConversation::with_archive).
+    /// It shows only what is committed. In a handler, use [`Transaction::retained`].
     pub async fn select(&self) -> Result<Vec<Row>> {
         select(&self.queue, Some(self.handle)).await
     }

@@ -66,6 +66,7 @@ pub(super) fn with_rust_names(text: &str) -> String {
         ("with deleteBroker", "with `Client::delete`"),
         ("with retryNow,", "with `retry_now`,"),
         ("`ordered: false`", "`unordered`"),
+        ("`retention: true`", "`retention(true)`"),
         ("`dedupeId`", "`dedupe_id`"),
         ("`dedupeWindow`", "`window`"),
         ("`deliverAt`", "`deliver_at`"),

@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::base::ErrorCode;
 use crate::client::error::ClientError;
 use crate::client::time::millis;
-use crate::model::{Failure, FailureKind, Thrown};
+use crate::model::{Failure, FailureKind, Finally, Recoverability, Thrown};
 
 /// Longer texts of errors are cut, as in the npm package.
 const LONGEST_TEXT: usize = 16_384;
@@ -82,6 +82,26 @@ impl HandlerError {
             stack: "".into(),
             endpoint: Rc::clone(broker),
         }
+    }
+}
+
+/// What a worker does with its handler's errors.
+#[derive(Debug)]
+pub(super) struct RetryPolicy {
+    pub(super) broker: Rc<str>,
+    pub(super) queue: Rc<str>,
+    pub(super) recoverability: Recoverability,
+    pub(super) holds: bool,
+}
+
+impl RetryPolicy {
+    /// The failure to count, its policy, and whether the message is put on hold after its last attempt.
+    pub(super) fn terms(&self, message_id: Rc<str>, error: &HandlerError) -> (Failure, Recoverability, bool) {
+        let mut recoverability = self.recoverability.clone();
+        if error.kind == FailureKind::Unrecoverable {
+            recoverability.finally = Finally::ErrorQueue;
+        }
+        (error.failure(message_id, &self.queue, &self.broker), recoverability, self.holds && !error.is_unreadable)
     }
 }
 

@@ -6,10 +6,12 @@ use std::time::SystemTime;
 
 use super::connection::{Connection, in_task};
 use super::error::Result;
-use super::handler::HandlerError;
+use super::handler::{HandlerError, RetryPolicy};
 use super::id::MessageId;
 use super::scope::Scope;
 use super::time::instant;
+use crate::base::Error;
+use crate::model::Report;
 use crate::runtime::transaction;
 
 /// Changes that are committed together or not at all. Dropping it rolls it back. It keeps no IndexedDB transaction open,
@@ -33,13 +35,25 @@ use crate::runtime::transaction;
 pub struct Transaction {
     connection: Rc<Connection>,
     pub(super) engine: Rc<transaction::Transaction>,
-    /// The worker adds these to the commit, because it knows the retry policy.
+    /// That of the worker that has begun it.
+    pub(super) policy: Option<Rc<RetryPolicy>>,
     pub(super) failures: RefCell<Vec<(MessageId, HandlerError)>>,
 }
 
 impl Transaction {
     pub(super) fn begin(connection: &Rc<Connection>) -> Result<Self> {
-        Ok(Self { connection: Rc::clone(connection), engine: connection.begin()?, failures: RefCell::default() })
+        let engine = connection.begin()?;
+        Ok(Self { connection: Rc::clone(connection), engine, policy: None, failures: RefCell::default() })
+    }
+
+    /// Tells the engine of the messages that the handler has failed so far.
+    pub(super) fn pass_failures(&self) -> Result<(), Error> {
+        let Some(policy) = &self.policy else { return Ok(()) };
+        for (id, error) in self.failures.borrow().iter() {
+            let (failure, recoverability, holds) = policy.terms(id.text(), error);
+            self.engine.fail_message(failure, recoverability, Report::default(), holds)?;
+        }
+        Ok(())
     }
 
     /// [`Client::reschedule`](super::Client::reschedule) in this transaction.

@@ -153,6 +153,14 @@ pub(crate) fn any_member(work: &mut Work<'_>, group: &str) -> VerbResult<Option<
     problem.map_or(Ok(None), |problem| Err(problem.into()))
 }
 
+/// Any member of the group that `name` stands for: its id, or the handle of a conversation in it.
+pub(crate) fn named_member(work: &mut Work<'_>, name: &str) -> VerbResult<Option<(Box<Conversation>, Role)>> {
+    match work.find(name)? {
+        Some(member) => Ok(Some(member)),
+        None => any_member(work, &name.to_ascii_lowercase()),
+    }
+}
+
 /// Checks the id of a new group. Refuses the own group of a target that does not exist yet, which must start alone in it.
 pub(crate) fn check_new(work: &mut Work<'_>, group: &str) -> VerbResult<()> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group && own.side.role == Role::Target) else {

@@ -268,7 +268,13 @@ fn missing_body(work: &mut Work<'_>, run: &Run, from: usize, to: usize) -> VerbR
 }
 
 /// Fills in the large bodies of rows `from` to `to` of a run.
-fn put_large_bodies(work: &mut Work<'_>, run: &Run, from: usize, to: usize, mut rows: Rows) -> VerbResult<Rows> {
+pub(crate) fn put_large_bodies(
+    work: &mut Work<'_>,
+    run: &Run,
+    from: usize,
+    to: usize,
+    mut rows: Rows,
+) -> VerbResult<Rows> {
     let mut is_missing = false;
     for index in run.large_between(from, to) {
         let key = run.body_key(index);

@@ -91,6 +91,13 @@ pub(super) fn activation_is_off(queue: &str) -> Error {
     about_queue(ErrorCode::QueueDisabled, text, queue).with("activation", false)
 }
 
+pub(super) fn no_retention(queue: &str) -> Error {
+    let text = format!(
+        "The queue \"{queue}\" keeps no sent or received messages, so `retained` has nothing to list. Define it with `retention: true`."
+    );
+    Error::new(ErrorCode::InvalidArgument, text).with("argument", "retention").with("queue", queue)
+}
+
 pub(super) fn cannot_retain(queue: &str) -> Error {
     let text = format!(
         "The queue \"{queue}\" of the sending service is off and has retention on, so the sent message can't be kept. Switch the queue on with alterQueue."

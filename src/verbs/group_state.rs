@@ -57,10 +57,7 @@ impl GroupState<'_> {
     }
 
     fn locked(&self, work: &mut Work<'_>) -> VerbResult<(Rc<str>, Box<Conversation>, Role)> {
-        let member = match work.find(self.0)? {
-            Some(member) => Some(member),
-            None => membership::any_member(work, &self.0.to_ascii_lowercase())?,
-        };
+        let member = membership::named_member(work, self.0)?;
         let Some((conversation, role)) = member else { return work.reject(errors::group_not_found(self.0)) };
         let group = conversation.group(role);
         work.lock(&group)?;

@@ -7,7 +7,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
 use super::broker::set_next_task;
-use super::error::{promise, to_js};
+use super::error::{checked, promise, to_js};
 use super::output::{self, RawRecovered};
 use super::{history, input, signal};
 use crate::base::{ErrorCode, Result};
@@ -15,8 +15,8 @@ use crate::model::record::float;
 use crate::model::{Failure, Recoverability, Report, Rows};
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
-use crate::verbs::{Answer, Verb};
-use crate::web::convert::{read, write};
+use crate::verbs::{Answer, Retained, Verb};
+use crate::web::convert::{read, read_or_default, write};
 
 /// A transaction.
 #[wasm_bindgen]
@@ -98,6 +98,11 @@ impl RawTransaction {
     #[wasm_bindgen(js_name = getConversationGroup)]
     pub fn get_conversation_group(&self, queue: String, timeout: Option<f64>, signal: Option<AbortSignal>) -> Promise {
         self.call(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout)), signal, JsValue::UNDEFINED)
+    }
+
+    /// The retained rows that it would leave.
+    pub fn retained(&self, filter: JsValue) -> Promise {
+        checked(|| Ok(self.verb(Verb::Retained(Retained::of(read_or_default(&filter, "filter")?)))))
     }
 
     /// The first RECEIVE of an activation's transaction, called right after the `commit` of the reader's previous one.

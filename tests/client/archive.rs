@@ -5,6 +5,8 @@ use crate::support::*;
 mount! {
     the_archive_has_what_the_ending_transaction_received_and_sent,
     a_failed_attempt_archives_nothing,
+    a_handler_undoes_its_steps_from_the_retained_messages,
+    a_message_that_its_handler_has_failed_is_not_retained,
     the_archive_is_read_by_service_or_conversation_and_purged_by_time,
 }
 
@@ -80,5 +82,51 @@ async fn the_archive_is_read_by_service_or_conversation_and_purged_by_time(shop:
     let left = shop.client.archive().await?;
     let origins = Vec::from_iter(left.iter().map(|row| (row.archived_from(), row.archived_at())));
     assert_eq!(origins, [(Some("Counter"), Some(now)); 6]);
+    Ok(())
+}
+
+async fn a_handler_undoes_its_steps_from_the_retained_messages(shop: Shop) -> Result<()> {
+    let kitchen = shop.client.service::<String>("Kitchen").retention(true).await?;
+    let _worker = kitchen.activate_with(async |message, tx| {
+        let DialogEvent::Message(dish) = message.body else { return Ok(()) };
+        tx.send(message.conversation, &format!("cook {dish}")).await?;
+        if dish == "tea" {
+            for row in tx.retained(message.conversation).reverse().await? {
+                if row.status() == RowStatus::RetainedSent
+                    && let DialogEvent::Message(step) = row.message::<String>()?.body
+                {
+                    tx.send(message.conversation, &format!("undo {step}")).await?;
+                }
+            }
+        }
+        Ok(())
+    });
+    let dialog = ask(&shop, "soup").await?;
+    dialog.send("tea").await?;
+    shop.clock.advance(secs(1)).await;
+    let record = ["soup", "cook soup", "tea", "cook tea", "undo cook tea", "undo cook soup"];
+    assert_eq!(texts(kitchen.select().await?), record);
+
+    let tx = shop.client.begin()?;
+    assert_eq!(texts(tx.retained(&dialog).whole_group().message_type("DEFAULT").await?), ["soup", "tea"]);
+    assert!(tx.retained(&dialog).message_type("Other").await?.is_empty());
+    let plain = shop.client.service::<String>("Bar").await?.begin_dialog("Kitchen").await?;
+    assert_has(tx.retained(&plain).await.unwrap_err(), "`retention(true)`");
+    Ok(())
+}
+
+async fn a_message_that_its_handler_has_failed_is_not_retained(shop: Shop) -> Result<()> {
+    let kitchen = shop.client.service::<String>("Kitchen").retention(true).await?;
+    let seen = Log::default();
+    let log = seen.writer();
+    let _worker = kitchen.activate_with(async move |message, tx| {
+        if message.attempts == 0 {
+            tx.fail(message.id, "busy")?;
+        }
+        log(texts(tx.retained(message.conversation).await?));
+        Ok(())
+    });
+    ask(&shop, "soup").await?;
+    assert_eq!(seen.take(), [vec![], vec!["soup"]]);
     Ok(())
 }

@@ -18,6 +18,7 @@ mod move_conversation;
 pub(crate) mod poller;
 mod receive;
 mod restart;
+mod retained;
 mod retention;
 mod retention_bounds;
 mod reuse;

@@ -1,7 +1,7 @@
 import { describe, flag, instant, items, keyText, number, oneOf, options, text, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawArchiveFilter, RawDelayedFilter, RawEndpointFilter, RawFailedFilter, RawFilter, RawOutcomeFilter, RawPendingFilter } from "../wasm/raw.js";
-import { conversationHandle } from "./refs.js";
+import { conversationHandle, groupOrHandle } from "./refs.js";
 
 const STATES = ["SO", "SI", "CO", "DI", "DO", "ER", "CD"] as const;
 const PENDING_STATES = ["ready", "delayed", "retrying", "failed"] as const;
@@ -29,6 +29,10 @@ const ROW = {
 
 export function rowFilter(value: unknown): RawFilter {
   return options(value, "filter", ROW);
+}
+
+export function retainedFilter(value: unknown): RawFilter {
+  return options(value, "filter", { conversation: conversationHandle, group: groupOrHandle, messageType: text, reverse: flag });
 }
 
 export function archiveFilter(value: unknown): RawArchiveFilter {

@@ -3,7 +3,7 @@ import { refuseClone } from "./conversation.js";
 import { DelayedCalls } from "./delayed.js";
 import type { Transaction, Views } from "../types/broker.js";
 import type { DelayedMessages } from "../types/delayed.js";
-import type { BrokerStats, ConversationEndpoint, ConversationGroup, Message, QueueInfo, RowFilter, Rows } from "../types/messages.js";
+import type { BrokerStats, ConversationEndpoint, ConversationGroup, Message, QueueInfo, RetainedFilter, RowFilter, Rows } from "../types/messages.js";
 import type { Outcome, OutcomeFilter } from "../types/outcomes.js";
 import type { PendingFilter, PendingMessage, Progress } from "../types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
@@ -56,6 +56,7 @@ export class TransactionFacade implements Transaction {
     });
   }
   getConversationGroup(queue: string, options?: Parameters<Transaction["getConversationGroup"]>[1]): Promise<GroupId | null> { return this.#verbs.getConversationGroup(queue, options); }
+  retained<B = any>(filter: RetainedFilter): Rows<Message<B>> { return this.#verbs.retained<B>(filter); }
   beginConversationTimer(conversation: ConversationRef, timeout: number | null, options?: TimerOptions): Promise<void> { return this.#verbs.beginConversationTimer(conversation, timeout, options); }
   moveConversation(conversation: ConversationRef, to: GroupRef): Promise<void> { return this.#verbs.moveConversation(conversation, to); }
   endConversation(conversation: ConversationRef, options?: EndOptions): Promise<EndResult> { return this.#verbs.endConversation(conversation, options); }

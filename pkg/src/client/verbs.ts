@@ -5,12 +5,13 @@ import { receiveAlone, receiveIn } from "./codec-receive.js";
 import { BegunConversation } from "./conversation.js";
 import { reasonOf, rethrowOf, type Core } from "./core.js";
 import { invalid, isOwn, refuse } from "../util/errors.js";
+import { retainedFilter } from "./filters.js";
 import { together, type Line } from "./line.js";
 import { expand, idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
 import type { Batch, RawBroker, RawTransaction, RawVerbs } from "../wasm/raw.js";
 import { conversationHandle, groupOrHandle } from "./refs.js";
-import type { Message } from "../types/messages.js";
+import type { Message, Rows } from "../types/messages.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions, Verbs } from "../types/verbs.js";
 import { bodyKey, validate } from "./validation.js";
 import type { ViewCalls } from "./views.js";
@@ -138,6 +139,15 @@ export class VerbCalls implements Verbs {
       if (signal?.aborted) return Promise.reject(signal.reason);
       return this.#issue((raw) => (raw as RawTransaction).getConversationGroup(name, timeout, signal)).then((group) => group, (error) => { throw reasonOf(this.#route.core, error, signal); });
     });
+  }
+
+  /** In a transaction only. It is read now, in its place among the calls. */
+  retained<B = any>(filter: unknown): Rows<Message<B>> {
+    const batches = this.#call(() => {
+      const given = retainedFilter(filter);
+      return this.#issue((raw) => (raw as RawTransaction).retained(given)).catch(rethrowOf(this.#route.core));
+    });
+    return this.#route.views.snapshot(batches);
   }
 
   /** From the conversation's own queue. */

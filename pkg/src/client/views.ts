@@ -56,6 +56,16 @@ export class ViewCalls implements Omit<Views, "delayed"> {
       async (batches) => expand(await this.#decodedBatches(batches)));
   }
 
+  /** Rows that are being read already. Each walk gets bodies of its own. */
+  snapshot(batches: Promise<Batch[]>): Rows<Message> {
+    // An error shows when the rows are asked for.
+    batches.catch(() => {});
+    return new RowPages(async () => {
+      const rows = await expand(await this.#decodedBatches(await batches));
+      return { rows: rows.map((row) => copyAt(row, "body")), next: null };
+    });
+  }
+
   pending(queue: string, filter?: unknown): Rows<PendingMessage<any>> {
     let checked: [string, RawPendingFilter] | undefined;
     const check = (): [string, RawPendingFilter] => {

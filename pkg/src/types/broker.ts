@@ -4,12 +4,12 @@ import type { Carried, Definitions, QueueOptions, ServiceChange } from "./defini
 import type { DelayedDeliverySettings, DelayedMessages } from "./delayed.js";
 import type { BrokerEvents } from "./events.js";
 import type { Activation, ActivationOptions, HandlerOf } from "./activation.js";
-import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./messages.js";
+import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RetainedFilter, RowFilter, Rows, TransmissionRow } from "./messages.js";
 import type { Initiates, NamesOf } from "./names.js";
 import type { Relay, RelaySource } from "./outbox.js";
 import type { Outcome, OutcomeFilter } from "./outcomes.js";
 import type { PendingFilter, PendingMessage, Progress } from "./pending.js";
-import type { Inferred, Received, Reply, Selected } from "./receiving.js";
+import type { Inferred, Received, Reply, Retained, Selected } from "./receiving.js";
 import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
 import type { Delivery, Route } from "./transmission.js";
 import type { Conversation, ConversationRef, GroupId, Instant, MessageId, Verbs } from "./verbs.js";
@@ -71,7 +71,7 @@ export interface Clock {
 export interface Views<D extends Definitions = any> {
   /** For TypeScript only; absent at run time. */
   readonly "~definitions"?: Carried<D>;
-  /** SELECT: every status, in queuing order. Iterating reads pages of 256 rows or 4 MiB, each a snapshot; no row comes twice. Errors: QueueNotFound. */
+  /** SELECT: every status, in queuing order, as committed; in a transaction see `retained`. Iterating reads pages of 256 rows or 4 MiB, each a snapshot; no row comes twice. Errors: QueueNotFound. */
   select<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
     queue: Q, filter?: RowFilter,
   ): Rows<Selected<D, Q, B>>;
@@ -153,6 +153,13 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
     /** Ends the waiting. */
     signal?: AbortSignal;
   }): Promise<GroupId | null>;
+  /**
+   * What a conversation or group has received (status 0) and sent (status 3), in queuing order, as if this transaction had committed at the time of the call.
+   * Later calls don't change the result. A row that this transaction has sent gets its final time and numbers in the commit, which also applies the queue's
+   * retention limits. It reads all rows of the conversation or group at once, and takes no lock. A conversation that this side has ended has no rows.
+   * Errors: InvalidArgument if the queue has no `retention`; TransactionClosed.
+   */
+  retained<B = Inferred<D>>(filter: RetainedFilter): Rows<Retained<D, B>>;
   /** Aborted when it can no longer commit: its own signal, a failure of `work`, `close`, a lost lock, a cancelled message, a page that is put away or frozen. Hand it to fetch. */
   readonly signal: AbortSignal;
   /**

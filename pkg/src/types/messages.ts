@@ -1,5 +1,5 @@
 import type { Key, Reason } from "./pending.js";
-import type { ConversationRef, GroupId, Handle, Instant, MessageId } from "./verbs.js";
+import type { ConversationRef, GroupId, GroupRef, Handle, Instant, MessageId } from "./verbs.js";
 
 /** The message types of the broker itself. They can't be sent or defined. */
 export const SystemMessage = {
@@ -93,6 +93,19 @@ export interface RowFilter {
   /** Newest first: the walk of a compensation. Default false. */
   reverse?: boolean;
 }
+
+/** Whose retained rows: those of one endpoint, or of a whole group. */
+export type RetainedFilter = ({
+  /** Of this endpoint. */
+  conversation: ConversationRef;
+  /** Not with `conversation`. */
+  group?: never;
+} | {
+  /** Of this group: its id, or a conversation in it. */
+  group: GroupRef;
+  /** Not with `group`. */
+  conversation?: never;
+}) & Pick<RowFilter, "messageType" | "reverse">;
 
 /** Which messages of the error queue. All of it is optional; together they narrow. */
 export interface FailedFilter {

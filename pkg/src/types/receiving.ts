@@ -20,6 +20,13 @@ export type Received<D, Q, B = Inferred<D>> = IsUntyped<D> extends true ? Messag
 export type Selected<D, Q, B = Inferred<D>> =
   IsUntyped<D> extends true ? Message<B> : UnlessNamed<B, Arriving<D, Q> | Copies<SentFrom<D, EndpointsOn<D, Q>>>>;
 
+/** A row of `tx.retained`: one of any queue that is defined with `retention`. */
+export type Retained<D, B = Inferred<D>> = Selected<D, [Retaining<D>] extends [never] ? "error" : Retaining<D>, B>;
+
+type Retaining<D> = D extends { queues: infer Queues }
+  ? { [Q in keyof Queues]: Queues[Q] extends { retention: true | object } ? Q : never }[keyof Queues]
+  : never;
+
 /** A message received on one conversation. */
 export type ReceivedOn<S, R, B> = IsAny<R> extends true ? Message<B> : UnlessNamed<B, MessagesOf<R, S> | SystemMessages<S>>;
 

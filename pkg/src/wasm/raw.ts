@@ -194,6 +194,7 @@ export interface RawTransaction extends RawVerbs {
   reserve(failed: RawTransaction): void;
   /** The first messages of a reserved batch that are still ready. */
   receivePart(reservation: RawTransaction, queue: string, top: number): Promise<Batch[]>;
+  retained(filter: RawFilter): Promise<Batch[]>;
   /** Rolls back before a handler has got the messages. */
   putBack(): void;
   /** It stays open if the storage is too full for its result. `toleratesUnfinished`: attempts that never ended do not switch the queue off. */

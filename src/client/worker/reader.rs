@@ -10,14 +10,14 @@ use futures_util::{FutureExt, StreamExt, stream};
 use crate::base::{Body, Error, ErrorCode, doubled};
 use crate::client::connection::{Connection, RECHECK};
 use crate::client::error::{ClientError, Result};
-use crate::client::handler::{HandlerError, catch_panic};
+use crate::client::handler::{HandlerError, RetryPolicy, catch_panic};
 use crate::client::message::Row;
 use crate::client::platform;
 use crate::client::signals::{Latch, Resumed, unless};
 use crate::client::transaction::Transaction;
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::{Assessment, Failure, FailureKind, Finally, Next, Recoverability, Report, Rows};
+use crate::model::{Assessment, FailureKind, Finally, Next, Recoverability, Report, Rows};
 use crate::rules::resume::Resume;
 use crate::verbs::ReceiveOptions;
 
@@ -92,6 +92,7 @@ pub(super) struct Readers {
     connection: Rc<Connection>,
     queue: Rc<str>,
     options: Options,
+    policy: Rc<RetryPolicy>,
     handler: Handler,
     control: Rc<Control>,
     /// Errors of the storage since the last successful write.
@@ -106,7 +107,13 @@ impl Readers {
         handler: Handler,
         control: Rc<Control>,
     ) -> Self {
-        Self { connection, queue, options, handler, control, errors: Cell::new(0) }
+        let policy = Rc::new(RetryPolicy {
+            broker: Rc::clone(&connection.core.host.name),
+            queue: Rc::clone(&queue),
+            recoverability: options.policy.clone(),
+            holds: options.holds,
+        });
+        Self { connection, queue, options, policy, handler, control, errors: Cell::new(0) }
     }
 
     pub(super) async fn run(self) {
@@ -132,7 +139,8 @@ impl Readers {
     }
 
     fn begin(&self) -> Option<Transaction> {
-        let tx = Transaction::begin(&self.connection).ok().filter(|_| !self.control.stopping.is_set())?;
+        let mut tx = Transaction::begin(&self.connection).ok().filter(|_| !self.control.stopping.is_set())?;
+        tx.policy = Some(Rc::clone(&self.policy));
         tx.engine.tolerate_unfinished();
         tx.engine.stay_open_when_full();
         Some(tx)
@@ -278,10 +286,7 @@ impl Readers {
             // The work is done, so it must not be repeated for the sake of its result.
             Err(error) => self.connection.signals.report(error),
         }
-        for (id, error) in tx.failures.borrow().iter() {
-            let (failure, policy, holds) = self.terms(id.text(), error);
-            tx.engine.fail_message(failure, policy, Report::default(), holds)?;
-        }
+        tx.pass_failures()?;
         let successor = async {
             if self.options.top.is_some() {
                 return None;
@@ -301,20 +306,10 @@ impl Readers {
         let Some(message) = messages.first().filter(|_| is_later || messages.len() == 1 || tx.engine.is_lost()) else {
             return Ok(Ending::FailedBatch);
         };
-        let (failure, policy, holds) = self.terms(Rc::clone(&message.stored.message_id), error);
+        let (failure, policy, holds) = self.policy.terms(Rc::clone(&message.stored.message_id), error);
         let count = async || tx.engine.count_failure(failure.clone(), policy.clone(), Report::default(), holds).await;
         let recovered = self.store(tx, count).await?.filter(|_| !is_later);
         Ok(recovered.map_or(Ending::Deferred, |recovered| Ending::Failed(recovered.next)))
-    }
-
-    /// The failure to count, its policy, and whether the message is put on hold after its last attempt.
-    fn terms(&self, message_id: Rc<str>, error: &HandlerError) -> (Failure, Recoverability, bool) {
-        let mut policy = self.options.policy.clone();
-        if error.kind == FailureKind::Unrecoverable {
-            policy.finally = Finally::ErrorQueue;
-        }
-        let failure = error.failure(message_id, &self.queue, &self.connection.core.host.name);
-        (failure, policy, self.options.holds && !error.is_unreadable)
     }
 
     /// While the disk is full, the transaction keeps its message and only the write is repeated, so no handler runs twice.

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use super::verdicts::check_failures;
 use super::{Phase, Transaction};
 use crate::base::{Error, ErrorCode, Result};
 use crate::model::history::HTTP_STATUS;
@@ -22,13 +23,11 @@ impl Transaction {
     /// unknown.
     pub async fn commit(&self) -> Result<()> {
         let state = self.borrow_state().await?;
-        let verbs = match self.with_verdicts(&state.done) {
-            Ok(verbs) => verbs,
-            Err(error) => {
-                self.return_state(state);
-                return Err(error);
-            }
-        };
+        let verbs = self.with_failures(&state.done);
+        if let Err(error) = check_failures(&verbs) {
+            self.return_state(state);
+            return Err(error);
+        }
         self.phase.set(Phase::Committing);
         let outcome = if verbs.is_empty() {
             Ok(())

@@ -225,8 +225,12 @@ impl Transaction {
     /// Dry-runs a verb and, if it changes anything, keeps it for the commit.
     pub(crate) async fn call(&self, call: Call, cancelled: Option<Cancelled>) -> Result<Answer> {
         self.check_open()?;
-        let verb = Rc::new(call.verb(&self.core).await?);
+        let mut verb = call.verb(&self.core).await?;
         let mut state = self.borrow_state().await?;
+        if let Verb::Retained(retained) = &mut verb {
+            retained.earlier = self.with_failures(&state.done);
+        }
+        let verb = Rc::new(verb);
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
@@ -320,18 +324,23 @@ impl Transaction {
         let mode = if marks { Mode::Relaxed } else { Mode::ReadOnly };
         let mut begun = None;
         let is_of_delayed = matches!(**verb, Verb::Cancel(_) | Verb::Reschedule(_) | Verb::Custom(_));
-        let scope: &[StoreName] = if is_of_delayed { &StoreName::ALL } else { &VIEWED };
+        // This verb repeats the earlier ones as their commit would, so it must not see their dry runs.
+        let is_replay = matches!(**verb, Verb::Retained(_));
+        let purpose = if is_replay { Purpose::CommitOf(self.number) } else { Purpose::DryRun(self.number) };
+        let changes = if is_replay { &mut ChangeSet::default() } else { changes };
+        let scope: &[StoreName] = if is_of_delayed || is_replay { &StoreName::ALL } else { &VIEWED };
         let attempt = transact(&*self.core.host.store, scope, mode, async |tx| {
             self.core.check_database(tx).await?;
             let mut reads = ReadSet::default();
-            if let Some(queue) = verb.unfiltered_queue(&self.core) {
+            if is_replay {
+                verb.prefetch(&self.core, &mut reads);
+            } else if let Some(queue) = verb.unfiltered_queue(&self.core) {
                 reads.want_queue(queue);
                 if let Some(entry) = self.core.heads.predict(queue) {
                     reads.want_stored(entry.side.conversation);
                 }
             }
             let mut driver = Driver { call, ..Driver::new(&self.core, tx, &mut reads, changes) };
-            let purpose = Purpose::DryRun(self.number);
             let answer = match driver.run(purpose, |work| verb.run(work)).await {
                 Err(Interrupt::StaleCatalog) => {
                     driver.read_definitions().await?;

@@ -101,27 +101,37 @@ impl Transaction {
     }
 
     /// The verbs to commit. If messages have failed, their verdicts take the place of the first receive.
-    pub(super) fn with_verdicts(&self, done: &[Rc<Verb>]) -> Result<Vec<Rc<Verb>>> {
-        let (mut verbs, received) = (done.to_vec(), self.first_receive.borrow());
+    pub(super) fn with_failures(&self, done: &[Rc<Verb>]) -> Vec<Rc<Verb>> {
+        let mut verbs = done.to_vec();
+        let received = self.first_receive.borrow();
         let has_failures = received.items.iter().any(|item| item.failure.is_some());
-        let Some(first) = verbs.iter_mut().find(|verb| has_failures && matches!(***verb, Verb::Consume(..))) else {
-            return Ok(verbs);
-        };
-        let (attempts, marks) = self.attempts.current();
-        let verdicts =
-            Verdicts { items: received.items.clone(), attempts, marks, counted: Rc::clone(&received.counted) };
-        let mut further = Vec::new();
-        for verb in done.iter().filter(|verb| !Rc::ptr_eq(verb, first)) {
-            verb.consumes(&mut further);
+        if let Some(first) = verbs.iter_mut().find(|verb| has_failures && matches!(***verb, Verb::Consume(..))) {
+            let (attempts, marks) = self.attempts.current();
+            let verdicts =
+                Verdicts { items: received.items.clone(), attempts, marks, counted: Rc::clone(&received.counted) };
+            *first = Rc::new(Verb::Verdicts(verdicts, Rc::clone(&self.results)));
+            // The handler may have changed the bodies of the messages that stay.
+            self.core.runs.clear();
         }
-        let loses_retry = |verb: &Rc<Verb>| matches!(&**verb, Verb::End(end) if verdicts.has_retry_in(&end.handle));
-        if done.len() > 1 && (verdicts.may_repeat_handled_row(&further) || done.iter().any(loses_retry)) {
-            let problem = "can't fail alone, because the transaction ends its conversation or has later messages of it";
-            return Err(Error::invalid_argument("message", problem));
-        }
-        // The handler may have changed the bodies of the messages that stay.
-        self.core.runs.clear();
-        *first = Rc::new(Verb::Verdicts(verdicts, Rc::clone(&self.results)));
-        Ok(verbs)
+        verbs
     }
+}
+
+/// Refuses a commit whose other verbs would be repeated with a failed message, or would discard its retry.
+pub(super) fn check_failures(verbs: &[Rc<Verb>]) -> Result<()> {
+    let verdicts = verbs.iter().find_map(|verb| match &**verb {
+        Verb::Verdicts(verdicts, _) => Some(verdicts),
+        _ => None,
+    });
+    let Some(verdicts) = verdicts.filter(|_| verbs.len() > 1) else { return Ok(()) };
+    let mut further = Vec::new();
+    for verb in verbs {
+        verb.consumes(&mut further);
+    }
+    let loses_retry = |verb: &Rc<Verb>| matches!(&**verb, Verb::End(end) if verdicts.has_retry_in(&end.handle));
+    if verdicts.may_repeat_handled_row(&further) || verbs.iter().any(loses_retry) {
+        let problem = "can't fail alone, because the transaction ends its conversation or has later messages of it";
+        return Err(Error::invalid_argument("message", problem));
+    }
+    Ok(())
 }

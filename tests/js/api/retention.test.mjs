@@ -259,3 +259,38 @@ inPage("bounds: the oldest retained rows of the queue go, by number and by age",
   h.equal([await broker.count("jobs"), await broker.conversations().toArray()], [0, []]);
   await h.rejects(broker.alterQueue("jobs", { retention: { maxRows: -1 } }), { code: "InvalidArgument" });
 });
+
+inPage("tx.retained is the record at the time of the call, with bodies of its own", async (h) => {
+  const codec = {
+    id: "json",
+    encode: async (body) => new TextEncoder().encode(JSON.stringify(body)),
+    decode: async (bytes) => JSON.parse(new TextDecoder().decode(bytes)),
+  };
+  for (const options of [{}, { codec }]) {
+    const broker = await h.openShop({ kitchen: { retention: true } }, options);
+    const counter = await h.dialog(broker);
+    const large = "x".repeat(70_000);
+    await counter.send("Order", { dish: "soup" });
+    await broker.transaction(async (tx) => {
+      const [order] = await tx.receive("kitchen");
+      order.body.dish = "changed";
+      void tx.send(order, "Confirm", { dish: "soup", large });
+      const record = tx.retained({ conversation: order, reverse: true });
+      await tx.send(order, "Confirm", { dish: "later" });
+      for await (const row of record) {
+        await tx.send(order, "Confirm", { dish: `undo ${row.status}` });
+        row.body.dish = "changed";
+      }
+      h.equal((await record.toArray()).map((row) => [row.status, row.body]), [[3, { dish: "soup", large }], [0, { dish: "soup" }]]);
+      h.equal((await tx.retained({ group: order.conversationGroupId, messageType: "Order" }).first()).messageId, order.messageId);
+    });
+    h.equal((await broker.select("kitchen").toArray()).map((row) => row.body.dish), ["soup", "soup", "later", "undo 3", "undo 0"]);
+
+    await broker.transaction(async (tx) => {
+      tx.retained({ conversation: "never read, so its error is no unhandled rejection" });
+      for (const filter of [{ conversation: counter }, {}, undefined, { conversation: counter, status: 0 }]) {
+        h.equal(await tx.retained(filter).first().catch((error) => error.code), "InvalidArgument");
+      }
+    });
+  }
+});

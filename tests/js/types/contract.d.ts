@@ -164,6 +164,7 @@ export interface Views {
 
 export interface Transaction extends Verbs, Views {
   getConversationGroup(queue: string, options?: { timeout?: number; signal?: AbortSignal }): Promise<GroupId | null>;
+  retained<B = any>(filter: ({ conversation: ConversationRef; group?: never } | { group: GroupRef; conversation?: never }) & { messageType?: string; reverse?: boolean }): Rows<Message<B>>;
 
   readonly signal: AbortSignal;
   progress(progress: Progress): void;

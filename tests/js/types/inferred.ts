@@ -143,3 +143,12 @@ handleSync(() => openBroker("shop", { definitions: shop }), {
   recoverability: { finally: "hold" },
 });
 registerBackgroundSync({}, broker, { queues: ["mail"] });
+
+// ── the record in a transaction ──
+
+await broker.transaction(async (tx) => {
+  const rows = await tx.retained({ group: dialog, reverse: true }).toArray();
+  is<Equal<(typeof rows)[number], Selected<Shop, "counter">>>();
+  // @ts-expect-error It needs a conversation or a group.
+  tx.retained({ reverse: true });
+});

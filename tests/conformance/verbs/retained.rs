@@ -1,0 +1,197 @@
+//! `retained`: the record of a conversation or group inside a transaction.
+
+use std::rc::Rc;
+
+use pocket_broker::body::Body;
+use pocket_broker::definitions::Status;
+use pocket_broker::error::{ErrorCode, Result};
+use pocket_broker::{
+    BeginDialog, Delay, Destination, EndOptions, Extent, Failure, FailureKind, Message, ReceiveOptions, Recoverability,
+    Report, RowFilter, Rows, Thrown, Transaction,
+};
+
+use super::super::support::chance::{Chance, rounds};
+use super::super::support::shop::{
+    Shop, archived, begin, cleanup, dialog_of, keyed, named, receive, refused, send, show_all, top_of, with_error,
+};
+
+mount! {
+    it_has_the_message_in_hand_and_the_reply_which_select_lacks,
+    it_equals_what_select_and_the_archive_have_after_the_commit,
+    it_refuses_a_queue_without_retention_and_what_is_no_handle,
+    a_message_that_the_handler_has_failed_is_not_in_it,
+    it_reads_nothing_of_other_conversations,
+}
+
+fn of(handle: &Rc<str>) -> RowFilter {
+    RowFilter { conversation: Some(Rc::clone(handle)), ..RowFilter::default() }
+}
+
+fn of_group(group: &Rc<str>) -> RowFilter {
+    RowFilter { group: Some(Rc::clone(group)), ..RowFilter::default() }
+}
+
+async fn shown(transaction: &Transaction, filter: RowFilter) -> Vec<String> {
+    show_all(&transaction.retained(&filter).await.expect("the queue retains"))
+}
+
+fn messages(rows: &[Rows]) -> Vec<Message> {
+    rows.iter().flat_map(Rows::messages).collect()
+}
+
+async fn it_has_the_message_in_hand_and_the_reply_which_select_lacks(shop: &Shop) {
+    shop.retain("kitchen", true).await;
+    let dialog = shop.order("soup").await;
+    shop.send(&dialog.initiator, "Order", "tea").await;
+    let transaction = begin(shop);
+    transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
+    send(shop, &transaction, &dialog.target, "Confirm", "ok").await.expect("it may be sent");
+
+    assert_eq!(shown(&transaction, of(&dialog.target)).await, ["0 Order 0 soup", "3 Confirm 0 ok"]);
+    assert_eq!(shop.rows("kitchen").await, ["1 Order 0 soup", "1 Order 1 tea"]);
+    transaction.rollback();
+    assert_eq!(shown(&begin(shop), of(&dialog.target)).await, [""; 0]);
+    refused(transaction.retained(&of(&dialog.target)).await, ErrorCode::TransactionClosed);
+}
+
+/// One call on a queue that has both ends of each dialog. Many are refused, which must leave no trace.
+async fn random_call(
+    shop: &Shop,
+    tx: &Transaction,
+    chance: &mut Chance,
+    handles: &[Rc<str>],
+) -> Result<Option<Rc<str>>> {
+    let handle = chance.pick(handles).unwrap_or_default();
+    let size = if chance.one_in(4) { 70_000.0 } else { 64.0 };
+    let body = Body { size, ..Body::small(chance.next().to_string().as_str().into()) };
+    let message = shop.message_of(if chance.one_in(3) { "Order" } else { "Note" }, body);
+    match chance.below(16) {
+        0 | 1 => {
+            let related_conversation = chance.pick(handles).filter(|_| chance.one_in(2)).map(|other| other.to_string());
+            let begun = tx.begin_dialog(BeginDialog { related_conversation, ..dialog_of("Front", "Back") }).await?;
+            return Ok(Some(begun.handle));
+        }
+        2..=6 => tx.send(vec![handle], vec![message]).await?,
+        7..=9 => drop(tx.receive("house", if chance.one_in(2) { top_of(1) } else { ReceiveOptions::default() }).await?),
+        10 => tx.begin_conversation_timer(&handle, Some(0.0), named("t", None)).await?,
+        11 => drop(tx.send_later(vec![handle], vec![message], Delay::After(0.0)).await?),
+        12 => {
+            tx.move_conversation(&handle, Destination::Conversation(chance.pick(handles).unwrap_or_default())).await?
+        }
+        13 => tx.enqueue("house", vec![shop.message_of("DEFAULT", message.body)], keyed("k")).await?,
+        14 => {
+            let options = if chance.one_in(2) { with_error(1.0, "no") } else { EndOptions::default() };
+            tx.end_conversation(&handle, options).await?;
+        }
+        _ => {}
+    }
+    Ok(None)
+}
+
+async fn it_equals_what_select_and_the_archive_have_after_the_commit(shop: &Shop) {
+    shop.retain("house", true).await;
+    let mut chance = Chance::new(1);
+    let mut compared = 0;
+    for round in 0..rounds(1_500) {
+        let mut before = shop.endpoints(Default::default()).await;
+        before.retain(|endpoint| &*endpoint.service != "error");
+        let mut handles: Vec<_> = before.iter().map(|endpoint| Rc::clone(&endpoint.conversation_handle)).collect();
+        let transaction = begin(shop);
+        for _ in 0..chance.below(10) {
+            let begun = random_call(shop, &transaction, &mut chance, &handles).await;
+            handles.extend(begun.ok().flatten());
+        }
+
+        let reverse = chance.one_in(2);
+        let message_type = chance.one_in(4).then(|| Rc::from("Note"));
+        let groups = before.iter().map(|endpoint| of_group(&endpoint.conversation_group_id));
+        let mut expected = Vec::new();
+        for filter in handles.iter().map(of).chain(groups) {
+            let filter = RowFilter { reverse, message_type: message_type.clone(), ..filter };
+            expected.push((messages(&transaction.retained(&filter).await.expect("it exists")), filter));
+        }
+        let ended = chance.pick(&handles).filter(|_| chance.one_in(3));
+        let is_archived = match &ended {
+            Some(handle) => transaction.end_conversation(handle, archived()).await.is_ok(),
+            None => false,
+        };
+        transaction.commit().await.expect("nothing has interfered");
+
+        for (rows, filter) in expected {
+            let filter = RowFilter { status: Some(vec![0.0, 3.0]), ..filter };
+            if !is_archived {
+                assert_eq!(rows, shop.messages("house", filter).await, "round {round}");
+            } else if filter.conversation == ended {
+                let archive = shop.broker.archive(&filter, None, Extent::All).await.expect("the archive is readable");
+                // The archive numbers new rows without those of other conversations.
+                let unordered = |rows: &[Message]| {
+                    Vec::from_iter(rows.iter().map(|row| Message { queuing_order: 0, ..row.clone() }))
+                };
+                assert_eq!(unordered(&rows), unordered(&messages(&archive.rows)), "round {round}");
+            } else {
+                continue;
+            }
+            compared += rows.len();
+        }
+        shop.pass(1.0).await;
+        for endpoint in shop.endpoints(Default::default()).await.iter().rev().skip(8) {
+            // It may have gone with its peer.
+            let _ = shop.broker.end_conversation(&endpoint.conversation_handle, cleanup()).await;
+        }
+        if chance.one_in(20) {
+            shop.switch("house", Status::Off).await;
+            shop.switch("house", Status::On).await;
+        }
+    }
+    assert!(compared > 300, "only {compared} rows were compared");
+}
+
+async fn it_refuses_a_queue_without_retention_and_what_is_no_handle(shop: &Shop) {
+    let dialog = shop.order("soup").await;
+    let transaction = begin(shop);
+    let error = refused(transaction.retained(&of(&dialog.target)).await, ErrorCode::InvalidArgument);
+    assert!(error.to_string().contains("\"kitchen\"") && error.to_string().contains("`retention: true`"), "{error}");
+    refused(transaction.retained(&of(&dialog.id)).await, ErrorCode::InvalidArgument);
+    refused(transaction.retained(&of_group(&"kitchen".into())).await, ErrorCode::InvalidArgument);
+    refused(transaction.retained(&RowFilter::default()).await, ErrorCode::InvalidArgument);
+
+    let other_tab = shop.another_tab().await;
+    let retention = pocket_broker::definitions::QueueOptions { retention: Some(true), ..Default::default() };
+    other_tab.alter_queue("kitchen", retention).await.expect("the queue exists");
+    receive(&transaction, "kitchen").await;
+    assert_eq!(shown(&transaction, of_group(&dialog.target)).await, ["0 Order 0 soup"]);
+    other_tab.close().await;
+}
+
+async fn a_message_that_the_handler_has_failed_is_not_in_it(shop: &Shop) {
+    shop.retain("kitchen", true).await;
+    let dialog = shop.order("soup").await;
+    shop.send(&dialog.initiator, "Order", "tea").await;
+    let transaction = begin(shop);
+    let received = messages(&transaction.receive("kitchen", ReceiveOptions::default()).await.expect("it is on"));
+    let failure = Failure {
+        kind: FailureKind::Ordinary,
+        error: Thrown { name: "Error".into(), message: "no tea".into(), code: None },
+        message_id: Rc::clone(&received[1].message_id),
+        queue: "kitchen".into(),
+        stack: "".into(),
+        endpoint: "".into(),
+    };
+    transaction.fail_message(failure, Recoverability::default(), Report::default(), false).expect("it is in the batch");
+
+    assert_eq!(shown(&transaction, of(&dialog.target)).await, ["0 Order 0 soup"]);
+    transaction.commit().await.expect("nothing has interfered");
+    assert_eq!(shop.rows("kitchen").await, ["0 Order 0 soup", "1 Order 1 tea"]);
+    assert_eq!(transaction.counted_failures().len(), 1);
+}
+
+async fn it_reads_nothing_of_other_conversations(shop: &Shop) {
+    shop.retain("counter", true).await;
+    let dialog = shop.order("soup").await;
+    let cost = async |filter| shop.records_read(shown(&begin(shop), filter)).await;
+    let alone = [cost(of(&dialog.initiator)).await, cost(of_group(&dialog.initiator)).await];
+    for _ in 0..50 {
+        shop.order("tea").await;
+    }
+    assert_eq!([cost(of(&dialog.initiator)).await, cost(of_group(&dialog.initiator)).await], alone);
+}
