@@ -74,7 +74,7 @@ function wireCounter(broker) {
     end: async (handle, id) => log(`The counter ended conversation ${id}${ended(await shop.end(broker, handle, { archive: archiveCopy() }))}. Its messages are deleted; the kitchen keeps its own.`),
     undo: async (handle, id) => {
       const { steps, ...result } = await shop.undoOrders(broker, handle, archiveCopy());
-      log(`The counter undid conversation ${id}, newest message first, and ended it with an error${ended(result)}.`, { steps: steps.length > 0 ? steps : ["nothing to undo: retention was off"] });
+      log(`The counter undid conversation ${id}, newest message first, and ended it with an error${ended(result)}.`, { steps: steps.length > 0 ? steps : ["nothing to undo without retention"] });
     },
   });
 }

@@ -52,7 +52,11 @@ export function receiveAnswer(broker) {
 export function undoOrders(broker, handle, archive) {
   return broker.transaction(async (tx) => {
     const steps = [];
-    for (const row of await tx.select(COUNTER.queue, { conversation: handle, reverse: true }).toArray()) steps.push(undoing(row));
+    // The page can switch retention off, and `retained` then rejects.
+    const counter = (await tx.queues()).find(({ name }) => name === COUNTER.queue);
+    if (counter?.isRetentionEnabled) {
+      for await (const row of tx.retained({ conversation: handle, reverse: true })) steps.push(undoing(row));
+    }
     const ended = await tx.endConversation(handle, { error: TAKEN_BACK, archive });
     return { steps, ...ended };
   });

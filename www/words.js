@@ -1,6 +1,6 @@
 // @ts-check
 // Messages, states and errors in words. Whatever a message says is only ever returned as text.
-import { isBrokerError, SystemMessage } from "./broker.js";
+import { isBrokerError, MessageStatus, SystemMessage } from "./broker.js";
 import { CONFIRMATION, ORDER, READY } from "./names.js";
 
 /** @typedef {import("./broker.js").Message} Message */
@@ -53,8 +53,7 @@ const shortened = (text) => text.length > 120 ? `${text.slice(0, 119)}…` : tex
 /** What undoing this row means. @param {Message} row */
 export function undoing(row) {
   const name = `${typeName(row.messageTypeName)} #${row.messageSequenceNumber}`;
-  if (row.status === 1) return `${name}: never received, nothing to undo`;
-  if (row.messageTypeName === ORDER) return `${name}: ${portions(row.body)} off the bill`;
+  if (row.status === MessageStatus.RetainedSent) return `${name}: ${portions(row.body)} off the bill`;
   if (row.messageTypeName === CONFIRMATION) return `${name}: ${portions(row.body)} no longer expected`;
   if (row.messageTypeName === READY) return `${name}: the dish goes back`;
   return `${name}: nothing to undo`;

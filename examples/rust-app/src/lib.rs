@@ -30,7 +30,7 @@ pub async fn cook() -> Result<(), JsError> {
             DialogEvent::Message(_) => tx.begin_timer(&dialog, "cooked", Duration::from_secs(1)).await?,
             DialogEvent::Timer(_) => {
                 // Retention has kept the order, even if the page was reloaded meanwhile.
-                for row in dialog.select().await? {
+                for row in tx.retained(&dialog).await? {
                     if let DialogEvent::Message(dish) = row.message::<String>()?.body {
                         tx.send(&dialog, &format!("Your {dish} is ready")).await?;
                     }
