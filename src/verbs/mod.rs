@@ -8,6 +8,7 @@
 //! it sees the earlier verbs of its batch. This folder must not await, and must not use `runtime` or any layer above it.
 
 pub(crate) mod alter;
+mod answer;
 pub(crate) mod begin_dialog;
 pub(crate) mod change_delayed;
 pub(crate) mod custom_store;
@@ -36,6 +37,7 @@ pub(crate) mod timer;
 pub(crate) mod transmit;
 mod wait;
 
+pub(crate) use answer::Answer;
 pub(crate) use begin_dialog::{BeginDialog, Begun, ConversationInfo};
 pub(crate) use change_delayed::{Cancel, Reschedule};
 pub(crate) use deliver::Deliver;
@@ -59,8 +61,7 @@ use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Result};
 use crate::model::{
-    Definitions, Dependency, Finally, Limits, Loss, MessageRef, OutcomeState, QueueOptions, Recovered, Rows,
-    ServiceChange,
+    Definitions, Dependency, Finally, Limits, Loss, MessageRef, OutcomeState, QueueOptions, ServiceChange,
 };
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
@@ -70,21 +71,20 @@ use crate::rules::pauses::BeginPause;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
 use crate::rules::removal::Marks;
-use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
+use crate::rules::repair::{RecordAddress, repair};
 use crate::rules::resume::Resume;
 use crate::rules::turn::SetWaiting;
 use crate::rules::verdicts::Verdicts;
 use crate::rules::{change_log, finish, outcomes, replaced};
 use crate::store::StoreName;
-use crate::verbs::custom_store::{Step, StepResult};
+use crate::verbs::custom_store::Step;
 use crate::verbs::enqueue::Enqueued;
 use crate::verbs::get_conversation_group::get_conversation_group;
 use crate::verbs::group_state::GroupState;
 use crate::verbs::pending::ChangePending;
 use crate::verbs::receive::{Received, Span, check_timeout, receive};
 use crate::verbs::receive_next::ReceiveNext;
-use crate::verbs::redrive::Redriven;
-use crate::verbs::relay::{Relay, RelayAnswer, Staged};
+use crate::verbs::relay::{Relay, Staged};
 use crate::work::{Interrupt, VerbResult, Work};
 
 /// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
@@ -150,39 +150,6 @@ pub(crate) enum Verb {
 
 /// What a transaction has made of its messages, sorted by their ids.
 pub(crate) type Results = Rc<RefCell<Vec<(Uuid, Body)>>>;
-
-/// A verb's result.
-#[derive(Debug)]
-pub(crate) enum Answer {
-    Done,
-    /// The id of the earlier message with the same dedupe key.
-    Duplicate(Uuid),
-    /// The ids of messages that are delayed.
-    Delayed(Vec<Uuid>),
-    /// Whether the delayed message was found.
-    Was(bool),
-    Conversation(ConversationInfo),
-    /// An open dialog that `reuse` found. Nothing has changed.
-    Reused(ConversationInfo),
-    /// Rows, and the steps that consume them.
-    Received(Vec<Rows>, Vec<Consume>),
-    Ended(EndResult),
-    /// The move with its destination resolved.
-    Moved(Move),
-    GroupState(Option<Body>, Option<StateRead>),
-    Group(Option<Rc<str>>),
-    Count(u64),
-    Polled(Polled),
-    Custom(StepResult),
-    Transmission(transmit::StepResult),
-    Recovered(Recovered),
-    Redriven(Redriven),
-    Relayed(RelayAnswer),
-    Delivered(Delivery),
-    RepairOutcome(RepairOutcome),
-    /// The verb goes on as this one, after a flush in the same storage transaction.
-    More(Rc<Verb>),
-}
 
 impl Verb {
     /// Validates the arguments, without reading anything.
