@@ -10,7 +10,7 @@ import { DelayedCalls } from "./client/delayed.js";
 import { deliver } from "./features/deliver.js";
 import { normalise, queueOptions, remember, serviceChange } from "./client/definitions.js";
 import { OwnContracts } from "./client/own-contracts.js";
-import { warnOfLimits } from "./client/error-queue-limits.js";
+import { logWarning, warnOfLimits, warnOfUnset } from "./client/warnings.js";
 import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading, safely } from "./util/errors.js";
 import { onResume } from "./util/resume.js";
@@ -86,6 +86,7 @@ export class PocketBroker extends Target implements Broker {
     this.#errorQueues = errorQueues;
     this.instanceId = raw.instanceId;
     raw.setNextTask(nextTurn);
+    raw.onWarning(logWarning);
     raw.setStagingClock(cancelTime);
     const core: Core = {
       name, raw, ...settings, line: this.#line, incoming: new Line(),
@@ -140,7 +141,7 @@ export class PocketBroker extends Target implements Broker {
   async define(definitions: Definitions): Promise<Broker> {
     const normalised = reading(() => normalise(definitions));
     await openRaw(this.#core).define(normalised.raw).catch(rethrowOf(this.#core));
-    for (const [queue, changes] of normalised.raw.queues ?? []) if (this.#errorQueues.includes(queue)) warnOfLimits(this.name, queue, changes);
+    for (const [queue, changes] of normalised.raw.queues ?? []) if (this.#errorQueues.includes(queue)) warnOfLimits(this.#core.raw, queue, changes);
     this.#routes.servicesChanged();
     remember(this.#core, normalised);
     return this;
@@ -150,7 +151,7 @@ export class PocketBroker extends Target implements Broker {
     let body: OwnValidation | undefined;
     const [queue, changes] = reading(() => [text(name, "name"), queueOptions(options, "options", (own) => { body = own; })] as const);
     await this.#inTurn((raw) => raw.alterQueue(queue, changes));
-    if (this.#errorQueues.includes(queue)) warnOfLimits(this.name, queue, changes);
+    if (this.#errorQueues.includes(queue)) warnOfLimits(this.#core.raw, queue, changes);
     if (body !== undefined) this.#core.validators.set(bodyKey(queue), body);
   }
 
@@ -216,11 +217,13 @@ export class PocketBroker extends Target implements Broker {
 
   async returnToSource(filter?: FailedFilter): Promise<number> {
     const which = reading(() => redriveFilter(filter));
+    warnOfUnset(openRaw(this.#core), "returnToSource", filter, which);
     return this.#inTurn((raw) => raw.unbury(which, false));
   }
 
   async discardFailed(filter: FailedFilter): Promise<number> {
     const which = reading(() => discardFilter(filter));
+    warnOfUnset(openRaw(this.#core), "discardFailed", filter, which);
     return this.#inTurn((raw) => raw.unbury(which, true));
   }
 

@@ -272,6 +272,7 @@ impl Broker {
         self.remove_routes();
         if !self.core.is_open() {
             self.core.store_poller.close();
+            self.core.unrouted.closing.notify();
             self.core.locks.takeovers.clear();
         }
         for number in self.listeners.take() {

@@ -30,6 +30,7 @@ impl Broker {
         self.core.poller.wake.notify();
         self.core.store_poller.close();
         self.core.transmission.close();
+        self.core.unrouted.closing.notify();
     }
 
     /// Reports that another context committed work that is due at a time.
@@ -55,6 +56,12 @@ impl Broker {
     /// Publishes a critical error, one that no message caused, to the open brokers of all contexts.
     pub fn warn(&self, source: &str, error: Thrown) {
         self.core.warn(source, error);
+    }
+
+    /// Calls `log` with the first warning of each kind about a mistake that fails no call. It must not call the broker.
+    /// Only the first call for a database in this context has an effect.
+    pub fn on_warning(&self, log: impl Fn(&str) + 'static) {
+        self.core.warnings.log.get_or_init(|| Box::new(log));
     }
 
     /// Calls `lost` when the database is gone: with `true` if it may have been deleted while the page was suspended,

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use super::connection::{Connection, in_task};
 use super::delayed::DelayedDelivery;
 use super::delayed_store::{Adapter, DelayedStore};
-use super::error::{ClientError, Result};
+use super::error::{ClientError, Result, with_rust_names};
 use super::handle::Client;
 use super::platform;
 use super::settings::Settings;
@@ -107,6 +107,11 @@ impl ClientBuilder {
         }));
         let open = async move { Ok(Connection { broker: platform::open(settings, &signals).await?, signals }) };
         let client = Client { connection: Rc::new(in_task(open).await?) };
+        client.connection.on_warning(|text| {
+            let line = format!("pocket-broker: {}", with_rust_names(text));
+            // An application may have replaced the console, and its code must not run inside a commit.
+            platform::spawn(async move { platform::log(&line) }.boxed_local());
+        });
         if let Some(clock) = clock {
             clock.attach(&client.connection);
         }

@@ -13,6 +13,7 @@ use super::error::{ClientError, Result};
 use super::id::{ConversationHandle, MessageId};
 use super::time::system_time;
 use crate::base::{ErrorCode, Instant};
+use crate::model::conversation::endpoint::LastError;
 use crate::model::message::system;
 use crate::model::{FailedAt, Rows, Status, rows};
 
@@ -128,13 +129,12 @@ impl Row {
 pub(super) type Read<T> = fn(&rows::Message) -> Result<Option<T>>;
 
 pub(super) fn read_event<T: DeserializeOwned>(row: &rows::Message) -> Result<DialogEvent<T>> {
-    let text = |field| row.body.field(field).text().unwrap_or_default();
     Ok(match &*row.message_type_name {
         system::END_DIALOG => DialogEvent::Ended,
-        system::DIALOG_TIMER => DialogEvent::Timer(text("name")),
+        system::DIALOG_TIMER => DialogEvent::Timer(row.body.field("name").text().unwrap_or_default()),
         system::ERROR => {
-            let code = row.body.field("code").number().and_then(|code| code.to_i64()).unwrap_or_default();
-            DialogEvent::Error { code, description: text("description") }
+            let LastError { code, description } = LastError::of(&row.body);
+            DialogEvent::Error { code, description }
         }
         _ => DialogEvent::Message(decode(&row.body, row.packing.to_u32().unwrap_or_default())?),
     })

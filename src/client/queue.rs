@@ -17,7 +17,6 @@ use super::id::MessageId;
 use super::message::{self, Message};
 use super::outcome::{self, Outcome};
 use super::pending::{Filter, PendingMessage, is_error_queue};
-use super::platform;
 use super::scope::Scope;
 use super::time::millis;
 use super::transaction::Transaction;
@@ -99,10 +98,11 @@ impl<T> Queue<T> {
     pub(super) fn warn_of_limit(&self, option: &str, limit: Option<f64>) {
         let Self { connection, name, .. } = self;
         let is_ignored = limit.is_some_and(f64::is_finite) && is_error_queue(connection, name);
-        if is_ignored && !connection.signals.has_warned_of_limit.replace(true) {
-            platform::log(&format!(
-                "pocket-broker: `{option}` on the error queue \"{name}\" removes no failed message. Delete them with `Queue::cancel`."
-            ));
+        if is_ignored {
+            let text = format!(
+                "`{option}` on the error queue \"{name}\" removes no failed message. Delete them with `Queue::cancel`."
+            );
+            connection.core.warnings.once("limit", &text);
         }
     }
 

@@ -47,18 +47,12 @@ pub(super) async fn unless<T>(interruption: impl Future, work: impl Future<Outpu
 pub(super) struct Signals {
     pub(super) changes: QueueNotifier,
     pub(super) closed: Latch,
-    pub(super) has_warned_of_limit: Cell<bool>,
     on_error: Box<dyn Fn(ClientError)>,
 }
 
 impl Signals {
     pub(super) fn new(on_error: impl Fn(ClientError) + 'static) -> Self {
-        Self {
-            changes: QueueNotifier::default(),
-            closed: Latch::default(),
-            has_warned_of_limit: Cell::new(false),
-            on_error: Box::new(on_error),
-        }
+        Self { changes: QueueNotifier::default(), closed: Latch::default(), on_error: Box::new(on_error) }
     }
 
     /// A commit has changed these queues. It does not say which queue a changed delayed message is for.

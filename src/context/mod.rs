@@ -11,6 +11,7 @@ pub(crate) mod locks;
 pub(crate) mod route;
 pub(crate) mod route_claims;
 pub(crate) mod stamp_ages;
+pub(crate) mod warnings;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -24,6 +25,7 @@ use crate::context::lease::Leases;
 use crate::context::locks::Sharing;
 use crate::context::route::Transmission;
 use crate::context::stamp_ages::StampAges;
+use crate::context::warnings::Warnings;
 use crate::model::Catalog;
 
 /// The state of one database in one tab or worker. Verbs read it through their unit of work.
@@ -47,6 +49,7 @@ pub(crate) struct Context {
     /// Tells the other contexts of a resume, for the sake of their running attempts.
     pub(crate) announce_resume: OnceCell<Box<dyn Fn()>>,
     pub(crate) transmission: Transmission,
+    pub(crate) warnings: Warnings,
     /// An unreadable record that a verb skipped. The runtime repairs it after the call.
     pub(crate) passed_over: RefCell<Option<Error>>,
     catalog: RefCell<Rc<Catalog>>,
@@ -78,6 +81,7 @@ impl Context {
             staging_clock: OnceCell::new(),
             announce_resume: OnceCell::new(),
             transmission: Transmission::default(),
+            warnings: Warnings::default(),
             passed_over: RefCell::default(),
             catalog: RefCell::new(Rc::new(catalog)),
             conversations: Cell::new((0, 0)),

@@ -148,6 +148,8 @@ pub(crate) struct Transmission {
     routes: RefCell<Vec<Rc<Route>>>,
     /// The roles whose leaders have not answered a ping, with the time of the first unanswered one.
     pub(crate) silent: RefCell<Vec<(Rc<str>, Instant)>>,
+    /// The services for which another context has said that it has a route: see `runtime::unrouted`.
+    pub(crate) elsewhere: RefCell<Vec<Rc<str>>>,
 }
 
 impl Transmission {

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 
 use crate::base::{Body, Role, Value};
+use crate::model::conversation::endpoint::LastError;
 use crate::model::message::{count, system};
 use crate::model::{Class, Conversation, Expiry, Held, NEVER, Row, State, System, SystemRow};
 use crate::rules::remote::closed;
@@ -160,6 +161,9 @@ fn arrive_system(
     let held = !queue.enqueue_enabled;
     let number = side.next_system;
     side.next_system += 1;
+    if kind == System::Error {
+        side.error = Some(Rc::new(LastError::of(&row.body.value.value())));
+    }
     side.system.push(SystemRow { kind, number, held, own, timer: None });
     if held {
         work.changes.notification.transmission = true;

@@ -12,6 +12,7 @@ use crate::model::{
     Class, Conversation, Due, DueKind, EndpointRecord, FIRST_QUEUE, OutgoingEntry, Row, Run, State, ready_index,
 };
 use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
+use crate::rules::mistakes::CONTRACT_NOT_ACCEPTED;
 use crate::rules::repair::quarantine;
 use crate::rules::run_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, clock_skew, retention, sweep};
@@ -92,7 +93,7 @@ fn refuse(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> V
         "The service \"{}\" does not accept the contract \"{}\".",
         conversation.target_service, conversation.contract
     );
-    arrival::fail(work, conversation, role, -8409, &description)
+    arrival::fail(work, conversation, role, CONTRACT_NOT_ACCEPTED, &description)
 }
 
 fn fail_peer_gone(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {

@@ -26,6 +26,7 @@ pub(crate) mod lane_rows;
 pub(crate) mod local_delivery;
 pub(crate) mod membership;
 pub(crate) mod message_reader;
+pub(crate) mod mistakes;
 pub(crate) mod outcomes;
 pub(crate) mod pauses;
 pub(crate) mod placeholder;

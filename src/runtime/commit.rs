@@ -229,6 +229,7 @@ impl Core {
                     }
                     let later = self.commits.next_task.get().map(|_| changes.notification.split_off_states());
                     self.announce(&changes.notification);
+                    self.watch_unrouted(&changes);
                     self.speculation.keep(&changes);
                     self.heads.apply(changes.index_changes);
                     crate::runtime::sweeper::after_commit(self);

@@ -19,6 +19,7 @@ use crate::runtime::reserve::Reserve;
 use crate::runtime::speculation::Speculation;
 use crate::runtime::store_poller::StorePoller;
 use crate::runtime::transaction::Transaction;
+use crate::runtime::unrouted::Unrouted;
 use crate::runtime::wait_for::QueueNotifier;
 use crate::store::{Key, Mode, StoreName, Tx, transact};
 
@@ -44,6 +45,7 @@ pub(crate) struct Core {
     pub(super) reserve: Reserve,
     pub(crate) speculation: Speculation,
     pub(crate) poller: Poller,
+    pub(crate) unrouted: Unrouted,
     /// The poller of a custom delayed message store.
     pub(crate) store_poller: StorePoller,
     /// How many brokers are open.
@@ -94,6 +96,7 @@ impl Core {
             reserve: Reserve::default(),
             speculation: Speculation::default(),
             poller: Poller::default(),
+            unrouted: Unrouted::default(),
             store_poller: StorePoller::default(),
             brokers: Cell::new(0),
             closed: Cell::new(false),

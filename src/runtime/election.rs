@@ -187,6 +187,7 @@ impl Core {
 
     /// Handles an election message from another context.
     pub(crate) fn on_election_message(self: &Rc<Self>, notification: &ElectionMessage) {
+        self.on_routed_message(notification);
         if notification.kind == RoleKind::Pong {
             self.end_silence(&notification.role);
         }

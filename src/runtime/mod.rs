@@ -24,4 +24,5 @@ pub(crate) mod sweeper;
 pub(crate) mod takeover;
 pub(crate) mod transaction;
 pub(crate) mod transmit;
+mod unrouted;
 pub(crate) mod wait_for;

@@ -33,6 +33,7 @@ pub(crate) enum Answer {
     Moved(Move),
     GroupState(Option<Body>, Option<StateRead>),
     Group(Option<Rc<str>>),
+    Text(Option<Rc<str>>),
     Count(u64),
     Polled(Polled),
     Custom(StepResult),

@@ -12,6 +12,7 @@ use crate::rules::delayed::change::find;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::finish;
+use crate::rules::mistakes;
 use crate::store::{Change, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::errors;
@@ -93,6 +94,7 @@ impl Reschedule {
 
     /// Returns whether the message was found.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+        mistakes::check_delay(work, "to", Delay::At(self.to));
         let Some(found) = find(work, &self.id)? else {
             return if handoff::is_in_store(work, &self.id)? {
                 is_handed_over(work, &self.id)

@@ -12,7 +12,7 @@ use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
 use crate::rules::local_delivery::drop_outgoing;
 use crate::rules::remote::closed;
 use crate::rules::send::{append_last_word, change_state};
-use crate::rules::{archive, arrival, finish, poison, recoverability, reuse, sweep};
+use crate::rules::{archive, arrival, finish, mistakes, poison, recoverability, reuse, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::verbs::errors;
@@ -97,7 +97,8 @@ impl End {
             return work.reject(errors::may_not_end(&conversation, role, side.state));
         }
 
-        let archived = self.archive(work, &conversation, role, side.service)?;
+        let archived = self.archive(work, &conversation, role, &side)?;
+        mistakes::check_unread_error(work, conversation.service(role), &side);
         if conversation.lane.is_some() {
             if cleanup {
                 finish::discarded(work, &conversation)?;
@@ -113,10 +114,20 @@ impl End {
     }
 
     /// Copies the endpoint's rows to the archive, if the call or the queue asks for that. Returns how many.
-    fn archive(&self, work: &mut Work<'_>, conversation: &Conversation, role: Role, service: u32) -> VerbResult<u64> {
-        let queue = work.queue_of(service)?;
+    fn archive(
+        &self,
+        work: &mut Work<'_>,
+        conversation: &Conversation,
+        role: Role,
+        side: &EndpointRecord,
+    ) -> VerbResult<u64> {
+        let queue = work.queue_of(side.service)?;
         if !self.options.archive.unwrap_or(queue.archive) {
             return Ok(0);
+        }
+        // Rows may be left from before retention was switched off.
+        if !queue.retention && side.kept + side.copies == 0 {
+            mistakes::archive_without_retention(work, &queue.name);
         }
         let keeps_unread = conversation.lane.is_some() && !self.options.cleanup;
         let scope = if keeps_unread { archive::Scope::Received } else { archive::Scope::All };

@@ -40,8 +40,13 @@ pub(super) fn send_on_lane(conversation: &Conversation, role: Role, state: State
 }
 
 fn wrong_state(verb: &str, conversation: &Conversation, role: Role, state: State, advice: &str) -> Error {
-    let (handle, letters, meaning) = (conversation.handle(role), state.letters(), state.meaning());
-    let text = format!("{verb} is not allowed on the conversation {handle} in state {letters} ({meaning}). {advice}");
+    let handle = conversation.handle(role);
+    let cause = match conversation.side(role).and_then(|side| side.error.as_deref()) {
+        Some(error) if state == State::Error => format!(", after {error}"),
+        _ => format!(" ({}).", state.meaning()),
+    };
+    let text =
+        format!("{verb} is not allowed on the conversation {handle} in state {}{cause} {advice}", state.letters());
     invalid_state(text, verb, state, &handle)
 }
 

@@ -35,6 +35,7 @@ pub(crate) mod retained;
 pub(crate) mod send;
 pub(crate) mod timer;
 pub(crate) mod transmit;
+mod unrouted;
 mod wait;
 
 pub(crate) use answer::Answer;
@@ -127,6 +128,8 @@ pub(crate) enum Verb {
     Custom(Step),
     /// A step of transmission to remote brokers.
     Transmit(transmit::Step),
+    /// Changes nothing. Says why the messages of the endpoint with this handle have no route, if they have none.
+    WhyUnrouted(Rc<str>),
     /// Counts a transaction's attempt on these endpoints, for poison detection, and clears its marks on lanes.
     Attempts(Vec<EndpointId>, Marks, Attempt),
     /// Applies the retry policy after a handler has failed.
@@ -250,6 +253,7 @@ impl Verb {
             Self::ShortenWaits(scan) => poll::shorten_waits(work, scan),
             Self::Custom(step) => step.run(work).map(Answer::Custom),
             Self::Transmit(step) => step.run(work).map(Answer::Transmission),
+            Self::WhyUnrouted(handle) => unrouted::explain(work, handle).map(Answer::Text),
             Self::Attempts(sides, marks, attempt) => {
                 for side in sides {
                     poison::count(work, *side, *attempt)?;

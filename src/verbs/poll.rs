@@ -257,6 +257,8 @@ fn end_lifetime(work: &mut Work<'_>, due: &Due) -> VerbResult<u64> {
         return Ok(0);
     }
     conversation.lifetime = Some((due.at, None));
+    let description =
+        format!("The conversation's lifetime of {} ms has ended.", (due.at - conversation.created_at).round());
     let mut moved = 0;
     for role in [Role::Initiator, Role::Target] {
         let state = conversation.side(role).map(|side| side.state);
@@ -275,7 +277,7 @@ fn end_lifetime(work: &mut Work<'_>, due: &Due) -> VerbResult<u64> {
         if state.is_none_or(|state| matches!(state, State::DisconnectedOutbound | State::Error | State::Closed)) {
             continue;
         }
-        arrival::fail_anew(work, &mut conversation, role, -8489, "The lifetime of the conversation is over.")?;
+        arrival::fail_anew(work, &mut conversation, role, -8489, &description)?;
         // ER at once, even if the Error is held because the queue is off: nothing may be sent after the lifetime.
         change_state(work, &mut conversation, role, State::Error)?;
         moved += 1;

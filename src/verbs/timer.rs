@@ -4,9 +4,11 @@ use std::rc::Rc;
 
 use crate::base::{Body, EndpointId, Error, Instant, Result};
 use crate::context::host::Host;
+use crate::model::Delay;
 use crate::model::countdown::Countdown;
 use crate::model::{Conversation, Due, MAX_NAME, Timer};
 use crate::rules::delayed::schedule::check_lifetime;
+use crate::rules::mistakes;
 use crate::rules::{clock_skew, removal};
 use crate::verbs::errors;
 use crate::work::{VerbResult, Work};
@@ -78,6 +80,7 @@ impl BeginTimer {
         if !state.may_have_timer() {
             return work.reject(errors::may_not_have_timer(&conversation, role, state));
         }
+        mistakes::check_delay(work, "timeout", Delay::After(self.timeout));
         // The clock may have been set back since the call.
         let at = self.at.map(|at| at.min(work.now + self.timeout));
         if let Some(at) = at {

@@ -31,6 +31,7 @@ mod transaction;
 mod transmit;
 mod transport;
 mod verbs;
+mod warnings;
 
 pub use crate::web::browser_broker::BrowserBroker;
 pub use broker::{RawBroker, delete_broker};

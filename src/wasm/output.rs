@@ -29,7 +29,7 @@ pub(super) fn answer(answer: Answer, done: JsValue) -> Result<JsValue> {
             let state = state.unwrap_or_else(Body::none);
             write(&RawGroupState { value: (&state.value).into(), packing: state.packing })
         }
-        Answer::Group(group) => write(&group),
+        Answer::Group(text) | Answer::Text(text) => write(&text),
         Answer::Count(count) => write(&count),
         Answer::Polled(polled) => write(&polled.moved),
         Answer::Recovered(recovered) => write(&RawRecovered::from(&recovered)),

@@ -91,3 +91,41 @@ fn a_panic_in_a_batch_fails_only_its_message() -> Result<()> {
         Ok(())
     })
 }
+
+/// Runs again in a process of its own, to read what is logged.
+#[test]
+fn mistakes_are_logged_once_with_the_names_of_rust() -> Result<()> {
+    if std::env::var_os("MAKE_MISTAKES").is_some() {
+        return block_on(make_mistakes());
+    }
+    let mut again = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = again.arg("mistakes_are_logged").env("MAKE_MISTAKES", "1").output().unwrap();
+    let logged = String::from_utf8(output.stderr).unwrap();
+    let expected = [
+        "`deliver_at` is 60000 ms after 1970",
+        "`retention(true)`",
+        "Error 7: no soup. No handler took that Error",
+        "Did you mean \"Counter\"? Correct the name, or define the service with `Client::service`.",
+    ];
+    assert_eq!(logged.lines().count(), expected.len(), "{logged}");
+    for (line, part) in logged.lines().zip(expected) {
+        assert_has(line, part);
+    }
+    Ok(())
+}
+
+async fn make_mistakes() -> Result<()> {
+    let shop = Shop::open().await;
+    let counter = shop.client.service::<u32>("Counter").await?;
+    let _worker = shop.orders.activate(async |_| {});
+    for _ in 0..2 {
+        shop.orders.enqueue(&1).deliver_at(std::time::UNIX_EPOCH + secs(60)).await?;
+        let dialog = counter.begin_dialog("orders").await?;
+        dialog.send(&1).await?;
+        dialog.end().with_error(7, "no soup").with_archive().await?;
+        shop.clock.advance(secs(1)).await;
+    }
+    counter.begin_dialog("Countre").await?.send(&1).await?;
+    shop.clock.advance(secs(3)).await;
+    Ok(())
+}

@@ -15,6 +15,7 @@ import { keepZone, outsideAngular } from "../util/zones.js";
 import { thrown, workOf, type Work } from "./handlers.js";
 import { INITIAL, transition, type PoolEvent } from "./pool-state.js";
 import { Readers } from "./readers.js";
+import type { Message } from "../types/messages.js";
 import type { UnitOfWork } from "../client/transaction.js";
 import type { Activation, ActivationOptions } from "../types/activation.js";
 import type { Views } from "../types/broker.js";
@@ -253,7 +254,12 @@ export function activate(
   isDrain: boolean,
 ): ReaderPool {
   return reading(() => {
-    const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given, handler)] as const;
+    const unhandled = ({ serviceName, body }: Message): void => openRaw(owner.core).warnOfError(serviceName, body);
+    const [name, work, settings] = [
+      text(queue, "queue"),
+      workOf(handler, unhandled),
+      activationSettings(given, handler),
+    ] as const;
     openRaw(owner.core);
     const run = keepZone(work.run);
     return outsideAngular(() => new ReaderPool(owner, name, { ...work, run }, settings, isDrain));

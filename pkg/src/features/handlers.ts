@@ -72,8 +72,9 @@ export interface Work {
   run(messages: Message[], tx: Transaction, context: Attempt, results: Results | undefined): Promise<HandlerResult>;
 }
 
-export function workOf(handler: unknown): Work {
-  const handle = functionOf(handler);
+/** `unhandled` is called with each Error whose conversation is ended without a function of the application's. */
+export function workOf(handler: unknown, unhandled: (error: Message) => void): Work {
+  const handle = functionOf(handler, unhandled);
   const sender = senderOf(handler);
   const run: Work["run"] = async (messages, tx, context, results) => {
     if (sender === undefined) {
@@ -82,7 +83,9 @@ export function workOf(handler: unknown): Work {
       return { kind: "done" };
     }
     const keep = results?.expect(messages);
-    const result = await sender(messages[0] as Message, tx, context);
+    const [message] = messages as [Message];
+    const result = await sender(message, tx, context);
+    if (message.messageTypeName === SystemMessage.Error) unhandled(message);
     keep?.(results?.replayed.values().next().value);
     return result;
   };
@@ -106,7 +109,7 @@ function refuseUncalled(result: unknown): void {
 type Handle = (messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts) => Promise<void>;
 
 /** One function, whatever the application gave. */
-function functionOf(handler: unknown): Handle {
+function functionOf(handler: unknown, unhandled: (error: Message) => void): Handle {
   if (typeof handler === "function") return (messages, tx, results) => call(handler as () => unknown, messages, tx, results?.expect(messages));
   if (typeof handler !== "object" || handler === null || !isPlain(handler)) {
     throw invalid("handler", `must be a function, or an object with one for each message type, not ${describe(handler)}`);
@@ -115,10 +118,10 @@ function functionOf(handler: unknown): Handle {
   for (const [messageType, handle] of own) {
     if (typeof handle !== "function") throw invalid(`handler[${JSON.stringify(messageType)}]`, `must be a function, not ${describe(handle)}`);
   }
-  return (messages, tx, results, verdicts) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results, verdicts);
+  return (messages, tx, results, verdicts) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results, verdicts, unhandled);
 }
 
-async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts): Promise<void> {
+async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts, unhandled: (error: Message) => void): Promise<void> {
   const ended = new Set<string>();
   for (const message of messages) {
     if (verdicts.unfinished.has(message.messageId)) {
@@ -131,6 +134,7 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
     else if (type === SystemMessage.EndDialog || type === SystemMessage.Error) {
       ended.add(handle);
       await tx.endConversation(handle);
+      if (type === SystemMessage.Error) unhandled(message);
     } else if (!ended.has(handle)) {
       throw new UnrecoverableError(`There is no handler for the message type ${JSON.stringify(type)}. Give one to activate, or a function for all.`);
     }

@@ -1,7 +1,7 @@
 // `request`: a dialog for one question and its answer.
 import { abortSignal, milliseconds, plain } from "../util/check.js";
 import { isCodecError } from "../body/codec.js";
-import type { Core } from "../client/core.js";
+import { openRaw, type Core } from "../client/core.js";
 import { BrokerError, isLoss, reading } from "../util/errors.js";
 import { transact, type UnitOfWork } from "../client/transaction.js";
 import type { Transaction } from "../types/broker.js";
@@ -50,8 +50,11 @@ export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown
     throw error;
   }
   if (answer === undefined) {
+    // If the storage fails, the END reports that.
+    const cause = await openRaw(core).whyUnrouted(conversation.handle).catch(() => undefined);
     await conversation.end();
-    throw new BrokerError("Timeout", `The service ${JSON.stringify(conversation.farService)} has not answered within ${timeout} ms. The dialog was ended; ask again, or give a longer \`timeout\`.`,
+    const advice = cause == null ? "The dialog was ended; ask again, or give a longer `timeout`." : `The request was never sent, and its dialog was ended. ${cause}`;
+    throw new BrokerError("Timeout", `The service ${JSON.stringify(conversation.farService)} has not answered within ${timeout} ms. ${advice}`,
       { retryable: true, details: { service: conversation.farService, timeout } });
   }
   const { messageTypeName } = answer;

@@ -7,8 +7,8 @@ import type { Inferred, Received, SystemMessages } from "./receiving.js";
 
 /**
  * Handles messages within a transaction, which commits when it has resolved. One function for everything, or one for each message type: then EndDialog
- * and Error without one are answered with END, and other types without one fail at once. With `keepOutcomes`, what a function resolves with is the
- * `result` of each message that it was called with.
+ * and Error without one are answered with END, an Error also with a warning, and other types without one fail at once. With `keepOutcomes`, what a
+ * function resolves with is the `result` of each message that it was called with.
  */
 export type Handler<B = any> = ((messages: Message<B>[], tx: Transaction) => unknown) | {
   readonly [messageType: string]: (message: Message<B>, tx: Transaction) => unknown;

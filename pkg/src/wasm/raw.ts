@@ -307,6 +307,13 @@ export interface RawBroker extends RawVerbs {
   isTransmittable(): Promise<boolean>;
   /** Something goes wrong that is no message's fault: every open broker of the origin hears of it. */
   warn(source: BrokerEvents["critical-error"]["source"], name: string, message: string, code: string | undefined): void;
+  onWarning(log: (text: string) => void): void;
+  /** Logs the first warning of each kind. */
+  warnOnce(kind: string, text: string): void;
+  /** Logs that a conversation of a service was ended without a handler for its Error. */
+  warnOfError(service: string, body: unknown): void;
+  /** A text, if the endpoint's messages wait because there is no route for them. */
+  whyUnrouted(handle: string): Promise<string | null | undefined>;
   begin(): RawTransaction;
   close(): Promise<void>;
 }

@@ -19,7 +19,10 @@ use super::platform;
 use super::time::millis;
 use super::transaction::Transaction;
 use crate::base::Body;
-use crate::model;
+use crate::model::conversation::endpoint::LastError;
+use crate::model::message::system;
+use crate::model::{self, rows};
+use crate::rules::mistakes;
 use crate::runtime::call::Call;
 use crate::verbs::{End, EndOptions, Verb};
 
@@ -163,11 +166,7 @@ impl<T: 'static> WorkerBuilder<T> {
                 for row in rows {
                     match read(&row.stored).map_err(HandlerError::unreadable)? {
                         Some(body) => messages.push(Message::new(row, body)),
-                        None => {
-                            let handle = Rc::clone(&row.stored.conversation_handle);
-                            let end = End { handle, options: EndOptions::default() };
-                            tx.scope().call(Call::Verb(Verb::End(end))).await?;
-                        }
+                        None => end_unhandled(tx, &row.stored).await?,
                     }
                 }
                 handler(messages, tx).await
@@ -178,6 +177,17 @@ impl<T: 'static> WorkerBuilder<T> {
         platform::start(readers.run().boxed_local());
         Worker(Rc::new(AbortOnDrop(control)))
     }
+}
+
+/// Ends the conversation of an EndDialog or Error that the handler can't take.
+async fn end_unhandled(tx: &Transaction, row: &rows::Message) -> Result<()> {
+    let scope = tx.scope();
+    let end = End { handle: Rc::clone(&row.conversation_handle), options: EndOptions::default() };
+    scope.call(Call::Verb(Verb::End(end))).await?;
+    if *row.message_type_name == *system::ERROR {
+        mistakes::unhandled_error(&scope.connection.core, &row.service_name, &LastError::of(&row.body));
+    }
+    Ok(())
 }
 
 /// Handles the messages of a queue in the background. Several tabs may run one for the same queue: each message goes to

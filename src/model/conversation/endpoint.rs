@@ -2,12 +2,16 @@
 //!
 //! Retention copies and rewrites nothing: the endpoint lists the intervals of row numbers that are kept.
 
+use std::fmt;
 use std::rc::Rc;
+
+use num_traits::ToPrimitive;
 
 use super::attempted::Attempted;
 use super::links::Links;
 use super::reorder::Ahead;
 use super::{Held, Interval, Outgoing, State, System, SystemRow, Timer};
+use crate::base::Value;
 use crate::model::attempts::{AttemptCounts, Retry};
 use crate::model::expiry::Expiry;
 use crate::model::message::{Class, Run};
@@ -66,6 +70,35 @@ pub(crate) struct EndpointRecord {
     /// In a lane: set while an unread row may have a time to live.
     pub(crate) expiry: Option<Expiry>,
     pub(crate) links: Option<Links>,
+    /// For error texts, also after the Error's row is gone. Builds up to 0.4.0 do not store it.
+    pub(crate) error: Option<Rc<LastError>>,
+}
+
+/// The body of an Error that an endpoint has got.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct LastError {
+    pub(crate) code: i64,
+    pub(crate) description: String,
+}
+
+impl LastError {
+    pub(crate) fn of(body: &Value) -> Self {
+        let code = body.field("code").number().and_then(|code| code.to_i64()).unwrap_or_default();
+        Self { code, description: body.field("description").text().unwrap_or_default() }
+    }
+
+    pub(crate) fn body(&self) -> Value {
+        let code = Value::from(self.code.to_f64().unwrap_or_default());
+        Value::object(vec![("code", code), ("description", Value::from(&*self.description))])
+    }
+}
+
+/// It ends a sentence.
+impl fmt::Display for LastError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let stop = if self.description.ends_with(['.', '!', '?']) { "" } else { "." };
+        write!(f, "the Error {}: {}{stop}", self.code, self.description)
+    }
 }
 
 impl EndpointRecord {
@@ -105,6 +138,7 @@ impl EndpointRecord {
             gaps: Vec::new(),
             expiry: None,
             links: None,
+            error: None,
         }
     }
 

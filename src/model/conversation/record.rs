@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::attempted::Attempted;
-use super::endpoint::EndpointRecord;
+use super::endpoint::{EndpointRecord, LastError};
 use super::links::Links;
 use super::reorder::Ahead;
 use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
@@ -192,7 +192,7 @@ impl EndpointRecord {
         // Trailing fields are left out while they have their defaults.
         let has_attempts =
             self.retry.is_some() || self.attempt_counts.was_begun || self.attempted != Attempted::default();
-        let needs_attempts = has_attempts || self.links.is_some();
+        let needs_attempts = has_attempts || self.links.is_some() || self.error.is_some();
         let needs_removals = !self.gaps.is_empty() || self.expiry.is_some() || needs_attempts;
         let is_ahead = self.ahead != Ahead::default();
         if self.delayed > 0 || is_ahead || needs_removals {
@@ -207,7 +207,12 @@ impl EndpointRecord {
         if needs_attempts {
             side.push(self.attempted.record());
         }
-        side.extend(self.links.as_ref().map(Links::record));
+        match &self.error {
+            Some(error) => {
+                side.extend([self.links.as_ref().map_or_else(Value::undefined, Links::record), error.body()])
+            }
+            None => side.extend(self.links.as_ref().map(Links::record)),
+        }
         Value::list(side)
     }
 }
@@ -274,6 +279,8 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
         side.attempted = Attempted::read(&attempted)?;
     }
     side.links = Links::read(&fields.any())?;
+    let error = fields.any();
+    side.error = (!error.is_undefined()).then(|| Rc::new(LastError::of(&error)));
     Ok(Some(side))
 }
 

@@ -8,7 +8,7 @@ use crate::model::countdown::Countdown;
 use crate::model::delayed::Place;
 use crate::model::dependency::Node;
 use crate::model::message::count;
-use crate::model::{Delayed, FailedAt, Lane, Row, State, Thrown, To, due};
+use crate::model::{Delayed, EndpointRecord, FailedAt, Lane, Row, State, Thrown, To, due};
 use crate::rules::dependencies::{arrival, nodes};
 use crate::rules::repair::NO_BODY;
 use crate::rules::send::send;
@@ -54,7 +54,7 @@ fn on_conversation(work: &mut Work<'_>, handle: &Rc<str>, run: &[Delayed]) -> Ve
     let Some(side) = conversation.side(role).cloned() else { return Ok(0) };
     let own = work.queue_of(side.service)?;
     if !side.state.may_send() {
-        return fail(work, run, &ended_too_soon(handle, side.state));
+        return fail(work, run, &ended_too_soon(handle, &side));
     }
     if own.retention && !own.enqueue_enabled {
         // SEND would be refused, because the queue cannot store the copy. Retry until the queue is on again.
@@ -142,10 +142,11 @@ fn no_queue(code: ErrorCode, queue: &str) -> Error {
     Error::new(code, text)
 }
 
-fn ended_too_soon(handle: &str, state: State) -> Error {
-    let ended = if state == State::Error { "has failed" } else { "was ended" };
+fn ended_too_soon(handle: &str, side: &EndpointRecord) -> Error {
+    let ended = if side.state == State::Error { "has failed" } else { "was ended" };
+    let cause = side.error.as_ref().map(|error| format!(" It got {error}")).unwrap_or_default();
     let text = format!(
-        "The conversation {handle} {ended} before the delayed message was due, so it could not be sent on it. Send what it says on another one."
+        "The conversation {handle} {ended} before the delayed message was due, so it could not be sent on it.{cause} Send what it says on another one."
     );
     Error::new(ErrorCode::InvalidState, text).numbered(8429)
 }

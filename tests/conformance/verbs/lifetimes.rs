@@ -9,6 +9,7 @@ use super::super::support::detail;
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, to_kitchen};
 
 mount! {
+    a_refused_send_names_the_error_even_after_it_was_received,
     b67_retained_rows_stay_when_the_lifetime_expires,
     b85_both_sides_get_an_error_and_sends_are_refused,
     b85_a_dialog_that_was_never_used_expires,
@@ -138,4 +139,22 @@ async fn ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime(shop: &Sho
     assert_eq!(shop.records_in(StoreName::Due).await, 1);
     shop.end(&dialog.initiator).await;
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
+}
+
+async fn a_refused_send_names_the_error_even_after_it_was_received(shop: &Shop) {
+    let short = BeginDialog { lifetime: Some(60.0), ..to_kitchen() };
+    let expired = shop.broker.begin_dialog(short).await.expect("it can be begun").handle;
+    shop.pass(60.0).await;
+    let failed = shop.order("m1").await;
+    shop.fail(&failed.target).await;
+    for (handle, cause) in [
+        (expired, "state ER, after the Error -8489: The conversation's lifetime of 60 ms has ended. Receive"),
+        (failed.initiator, "state ER, after the Error 42: no more bread. Receive"),
+    ] {
+        for _ in 0..2 {
+            let error = refused(shop.try_send(&handle, "Order", "m2").await, ErrorCode::InvalidState);
+            assert!(error.to_string().contains(cause), "{error}");
+            shop.receive_from("counter", &handle).await;
+        }
+    }
 }

@@ -1,0 +1,61 @@
+//! Calls that are valid, but almost never do what was meant. They go ahead, with a warning that names the fix.
+
+use crate::base::Instant;
+use crate::context::Context;
+use crate::model::conversation::endpoint::{EndpointRecord, LastError};
+use crate::model::{Delay, System};
+use crate::work::Work;
+
+/// The code of the Error for a contract that the target service does not accept.
+pub(crate) const CONTRACT_NOT_ACCEPTED: i32 = -8409;
+
+/// September 2001. A clock before this is a test's, whose times may be of any size.
+const REAL_TIMES: Instant = 1e12;
+const YEAR: f64 = 365.0 * 86_400_000.0;
+
+/// `name` is the argument that has given the delay.
+pub(crate) fn check_delay(work: &Work<'_>, name: &str, delay: Delay) {
+    let (kind, text) = match delay {
+        _ if work.now < REAL_TIMES => return,
+        // Smaller numbers, such as 0, are a usual way to say "now".
+        Delay::At(at) if (1e3..1e11).contains(&at) => (
+            "instant",
+            format!(
+                "`{name}` is {at} ms after 1970, so the message is due at once. Give epoch milliseconds, not seconds. For a duration, use `delay`."
+            ),
+        ),
+        Delay::After(wait) if (wait - work.now).abs() < YEAR => (
+            "duration",
+            format!(
+                "`{name}` is {wait} ms, which is decades. Give the milliseconds to wait, not the time to wait for."
+            ),
+        ),
+        _ => return,
+    };
+    work.context.warnings.once(kind, &text);
+}
+
+pub(crate) fn archive_without_retention(work: &Work<'_>, queue: &str) {
+    let text = format!(
+        "The queue \"{queue}\" has no retention, so its archive gets no sent or received message. Define it with `retention: true`."
+    );
+    work.context.warnings.once("archive", &text);
+}
+
+/// For an endpoint that ENDs. An application may ignore other Errors, but this one means that nothing has arrived.
+pub(crate) fn check_unread_error(work: &Work<'_>, service: &str, side: &EndpointRecord) {
+    // Only the commit knows whether the transaction has received it.
+    let is_unread = !work.is_dry_run() && side.system.iter().any(|row| row.kind == System::Error);
+    if let Some(error) = side.error.as_deref().filter(|error| is_unread && error.code == CONTRACT_NOT_ACCEPTED.into()) {
+        unhandled_error(work.context, service, error);
+    }
+}
+
+/// Says that a conversation was ended although the application has not seen its Error.
+pub(crate) fn unhandled_error(context: &Context, service: &str, error: &LastError) {
+    let fix = if error.code == CONTRACT_NOT_ACCEPTED.into() { " Add it to that service's `contracts`." } else { "" };
+    let text = format!(
+        "A conversation of \"{service}\" has failed with {error}{fix} No handler took that Error, and the conversation was ended with its timers and retained messages. To compensate, handle `SystemMessage.Error`."
+    );
+    context.warnings.once(&format!("error {}", error.code), &text);
+}

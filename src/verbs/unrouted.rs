@@ -1,0 +1,35 @@
+//! Explains messages that wait because their service is not defined and has no route.
+
+use std::rc::Rc;
+
+use crate::rules::local_delivery::is_local;
+use crate::work::{VerbResult, Work};
+
+/// The cause and the fix, or `None` if the endpoint has no such messages.
+pub(super) fn explain(work: &mut Work<'_>, handle: &str) -> VerbResult<Option<Rc<str>>> {
+    let Some((conversation, role)) = work.find(handle)? else { return Ok(None) };
+    let service = conversation.service(role.other());
+    let outgoing = conversation.side(role).and_then(|side| side.outgoing.as_ref());
+    let transmission = &work.context.transmission;
+    let is_routed = transmission.leads_to(service) || transmission.elsewhere.borrow().contains(service);
+    if is_routed || outgoing.is_none_or(|outgoing| outgoing.handed > 0) || is_local(work, &conversation)? {
+        return Ok(None);
+    }
+    let routes = work.context.transmission.routes();
+    let known = work.catalog.services.keys().chain(routes.iter().map(|route| &route.name));
+    let guess = nearest(service, known).map(|name| format!(" Did you mean \"{name}\"?")).unwrap_or_default();
+    let is_remote = conversation.far_broker.is_some() || work.catalog.services.contains_key(service);
+    let problem = if is_remote { "is in another broker" } else { "is not defined" };
+    let text = format!(
+        "The service \"{service}\" {problem}, and no open tab or worker has a route to it.{guess} Correct the name, define the service, or add a route with `broker.route`."
+    );
+    Ok(Some(text.into()))
+}
+
+/// The name that is the fewest edits away, if those change at most a third of `wrong`.
+fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a Rc<str>>) -> Option<&'a Rc<str>> {
+    let lower = wrong.to_ascii_lowercase();
+    let distance = |name: &str| strsim::osa_distance(&lower, &name.to_ascii_lowercase());
+    let best = names.filter(|name| ***name != *wrong).min_by_key(|name| distance(name));
+    best.filter(|name| distance(name) * 3 <= wrong.len())
+}
