@@ -28,17 +28,16 @@ impl DelayedDelivery {
         Self(DelayedSettings { mode, ..self.0 })
     }
 
-    /// How often a failed dispatch is retried before the message moves to the error queue. The default is 0.
+    /// How often a due message whose queue is missing is retried before it moves to the error queue. The default is 0. The
+    /// pause starts at a second, and doubles up to a minute.
     ///
-    /// It counts one kind of failure: a [`DelayedStore`](super::DelayedStore) has returned a due message, and the broker's
-    /// own database fails to commit its delivery, as on a full disk. If the move to the error queue fails too, the message
-    /// stays in the store and is tried again.
+    /// With a [`DelayedStore`](super::DelayedStore), it also counts a delivery that the broker's own database fails to
+    /// commit, as on a full disk. If the move to the error queue fails too, the message stays in the store.
     ///
     /// It does not apply to:
-    /// - A failing method of the store. Delivery repeats such a call without limit.
-    /// - A message that is unreadable, or whose queue is gone or conversation has ended. It moves to the error queue at once.
+    /// - A failing method of the store, or a failed commit of the built-in store. Both are repeated without limit.
+    /// - A message that is unreadable, or whose conversation has ended. It moves to the error queue at once.
     /// - A failing handler. [`WorkerBuilder`](super::WorkerBuilder) sets those retries.
-    /// - The built-in store.
     pub fn number_of_retries(self, retries: u32) -> Self {
         Self(DelayedSettings { number_of_retries: retries.into(), ..self.0 })
     }

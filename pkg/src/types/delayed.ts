@@ -157,7 +157,10 @@ export interface DelayedDeliverySettings {
   store?: DelayedMessageStore;
   /** Default "transaction-scope", which the built-in store always gives; with a store of your own "sends-atomic-with-receive", and the other is refused. */
   transactionMode?: TransactionMode;
-  /** A whole number from 0 on: after so many more attempts a message that can't be delivered goes to the error queue. The built-in store retries a failed commit without limit. Default 0. */
+  /**
+   * A whole number from 0 on: a due message whose queue is missing is tried so many more times, and then goes to the error queue. The pause starts at 1 s and
+   * doubles up to 60 s. With a custom store a failed commit counts too, which the built-in store retries without limit. Default 0.
+   */
   numberOfRetries?: number;
   /** For how many milliseconds storing delayed messages may fail before `critical-error` reports it. Default 30 000. */
   timeToTriggerStoreCircuitBreaker?: number;

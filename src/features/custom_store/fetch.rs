@@ -8,7 +8,8 @@ use super::back_off::{back_off, pause};
 use super::calls::{ask, ask_to_the_end, commit_step};
 use super::round::Round;
 use crate::base::{Error, ErrorCode, Instant, Map, Result};
-use crate::model::{DelayedMessage, DelayedMessageStore, Fetched};
+use crate::model::{Delayed, DelayedMessage, DelayedMessageStore, Fetched};
+use crate::rules::delayed::dispatch::no_queue;
 use crate::rules::delayed::tombstones::Removed;
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
@@ -42,7 +43,7 @@ pub(crate) async fn fetch_all(
             Err(error) => break Err(error),
         };
         // An empty fetch does not reset the breaker yet, because `next` may still fail.
-        let Some((incoming, message)) = read(fetched) else { break Ok(None) };
+        let Some((incoming, message)) = read(core, fetched) else { break Ok(None) };
         let is_early = matches!(incoming, Incoming::Message(_)) && message.time > at;
         if is_early {
             // A message is never delivered early, whatever the store says.
@@ -85,11 +86,14 @@ pub(crate) async fn fetch_all(
 }
 
 /// Converts a fetch result into the input of the dispatch, and the message to pass back to the store.
-fn read(fetched: Fetched) -> Option<(Incoming, DelayedMessage)> {
+fn read(core: &Core, fetched: Fetched) -> Option<(Incoming, DelayedMessage)> {
     Some(match fetched {
         Fetched::Nothing => return None,
         Fetched::Message(message) => match message.read() {
-            Ok(delayed) => (Incoming::Message(Rc::new(delayed)), message),
+            Ok(delayed) => {
+                let waits = failures(core, delayed.id, delayed.waits);
+                (Incoming::Message(Rc::new(Delayed { waits, ..delayed })), message)
+            }
             Err(problem) => {
                 let id = Uuid::try_parse(&message.message_id).ok();
                 (Incoming::Unreadable { raw: message.body.clone(), id, problem: problem.into() }, message)
@@ -191,6 +195,15 @@ async fn dispatch(
             let _ = ask_to_the_end(core, "incrementFailureCount", store.increment_failure_count(message, at)).await;
             return Ok(());
         }
+        StepResult::Arrived(Arrived::Retry) => {
+            let wait = back_off(core, attempt(core, id, message.number_of_retries) - 1);
+            let error = no_queue(ErrorCode::QueueNotFound, &message.destination);
+            // As with the built-in store, a retry is no failure of the poll.
+            return match postpone(core, store, message, wait, error).await {
+                Left::Waits(_) => Ok(()),
+                left => Err(left),
+            };
+        }
         _ => return Ok(()),
     };
     // The dispatch is committed, whatever `remove` returns.
@@ -237,15 +250,19 @@ fn note_lingering(core: &Core, id: Option<Uuid>, lingers: bool) {
     }
 }
 
-/// Counts an attempt and returns the total: one more than the store's count or this context's, whichever is higher.
+/// A message's failures: the store's count or this context's, whichever is higher.
+fn failures(core: &Core, id: Uuid, counted: u64) -> u64 {
+    core.store_poller.attempts.borrow().get(&id).map_or(counted, |known| counted.max(*known))
+}
+
+/// Counts a failed attempt, and returns the total.
 fn attempt(core: &Core, id: Option<Uuid>, counted: u64) -> u64 {
-    let mut attempts = core.store_poller.attempts.borrow_mut();
     let Some(id) = id else { return counted + 1 };
+    let attempt = failures(core, id, counted) + 1;
+    let mut attempts = core.store_poller.attempts.borrow_mut();
     if attempts.len() >= COUNTED {
         attempts.clear();
     }
-    let known = attempts.get(&id).copied().unwrap_or_default();
-    let attempt = known.max(counted) + 1;
     attempts.insert(id, attempt);
     attempt
 }

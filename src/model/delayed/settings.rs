@@ -17,7 +17,7 @@ pub struct DelayedSettings {
     /// Whether dispatched messages are remembered, to prevent a second delivery.
     #[serde(rename = "transactionMode")]
     pub mode: TransactionMode,
-    /// How often a dispatch that has failed is tried again, before the message goes to the error queue. Default 0.
+    /// How often a dispatch that has failed, as for a missing queue, is tried again, before the message goes to the error queue. Default 0.
     pub number_of_retries: u64,
     /// For how many milliseconds storing may keep failing before it is reported. Default 30 000.
     #[serde(rename = "timeToTriggerStoreCircuitBreaker")]

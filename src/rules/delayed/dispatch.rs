@@ -15,7 +15,7 @@ use crate::rules::send::send;
 use crate::rules::{clock_skew, error_queue};
 use crate::work::{Interrupt, VerbResult, Work, for_all};
 
-/// The first and the longest back-off, in milliseconds, of a message whose sender's queue is off.
+/// The first and the longest back-off, in milliseconds, of a message whose queue is missing, or whose sender's is off.
 const WAIT: f64 = 1_000.0;
 pub(crate) const LONGEST_WAIT: f64 = 60_000.0;
 
@@ -27,12 +27,42 @@ pub(crate) fn dispatch(work: &mut Work<'_>, run: &[Delayed]) -> VerbResult<u64> 
             leave(work, to.side(), count(run.len())).map_err(|interrupt| interrupt.about(handle))?;
             on_conversation(work, handle, run)
         }
-        To::Lane { queue, .. } => match work.look_up(|catalog| catalog.queue(queue)) {
-            Ok(_) => into_lane(work, to, run),
-            Err(Interrupt::Failed(error)) => fail(work, run, &no_queue(error.code(), queue)),
-            Err(interrupt) => Err(interrupt),
+        To::Lane { queue, .. } => match missing_queue(work, queue)? {
+            None => into_lane(work, to, run),
+            Some(error) => retry_or_fail(work, run, &error).map(|()| 0),
         },
     }
+}
+
+/// The error for a destination queue that is not there.
+fn missing_queue(work: &mut Work<'_>, queue: &str) -> VerbResult<Option<Error>> {
+    match work.look_up(|catalog| catalog.queue(queue)) {
+        Ok(_) => Ok(None),
+        Err(Interrupt::Failed(error)) => Ok(Some(no_queue(error.code(), queue))),
+        Err(interrupt) => Err(interrupt),
+    }
+}
+
+fn retry_or_fail(work: &mut Work<'_>, run: &[Delayed], error: &Error) -> VerbResult<()> {
+    for delayed in run {
+        if has_retries_left(work, delayed) {
+            postpone(work, delayed)?;
+        } else {
+            fail_one(work, delayed, error, delayed.waits + 1)?;
+        }
+    }
+    Ok(())
+}
+
+/// Only a missing queue postpones an enqueued message, so its waits are its failures.
+fn has_retries_left(work: &Work<'_>, delayed: &Delayed) -> bool {
+    delayed.waits < work.context.host.delayed.number_of_retries
+}
+
+/// Whether [`dispatch`] would retry the message because its queue is missing.
+pub(crate) fn needs_retry(work: &mut Work<'_>, delayed: &Delayed) -> VerbResult<bool> {
+    let Some((queue, _)) = delayed.to.queue_and_key() else { return Ok(false) };
+    Ok(has_retries_left(work, delayed) && missing_queue(work, queue)?.is_some())
 }
 
 /// Lowers an endpoint's count of pending delayed messages.
@@ -135,7 +165,7 @@ pub(crate) fn fail(work: &mut Work<'_>, run: &[Delayed], error: &Error) -> VerbR
     Ok(0)
 }
 
-fn no_queue(code: ErrorCode, queue: &str) -> Error {
+pub(crate) fn no_queue(code: ErrorCode, queue: &str) -> Error {
     let text = format!(
         "There is no queue \"{queue}\" for the delayed message: it was dropped, or never was. Define it and return the message."
     );

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Error, Instant};
 use crate::model::{Delayed, TransactionMode};
-use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave};
+use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave, needs_retry};
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, remember};
 use crate::rules::lane;
@@ -51,6 +51,8 @@ pub(crate) enum Arrived {
     Moved,
     /// It is not due until this time. The store has an earlier one, because a dispatch failed while the clock was set back.
     Early(Instant),
+    /// Its queue is missing. The store is to count a failure, and to give it again later.
+    Retry,
     /// It was fetched too long ago, or before the page was suspended: another instance may have it by now.
     Stale,
 }
@@ -78,6 +80,9 @@ impl Arrive {
         }
         if let Some(answer) = self.not_due(&delayed, name.as_ref(), work.now) {
             return Ok(answer);
+        }
+        if self.refused.is_none() && needs_retry(work, &delayed)? {
+            return Ok(Arrived::Retry);
         }
         if let ControlFlow::Break(answer) = claim(work, &delayed, name.as_ref())? {
             return Ok(answer);
