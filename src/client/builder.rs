@@ -26,6 +26,7 @@ use crate::store::Durability;
 #[must_use = "call `open`"]
 pub struct ClientBuilder {
     settings: Settings,
+    has_dispatch_time: bool,
     clock: Option<TestClock>,
     on_error: Rc<dyn Fn(ClientError)>,
 }
@@ -35,6 +36,7 @@ impl Client {
     pub fn builder(name: impl Into<String>) -> ClientBuilder {
         ClientBuilder {
             settings: Settings { name: name.into(), lock_timeout: LOCK_TIMEOUT, ..Settings::default() },
+            has_dispatch_time: false,
             clock: None,
             on_error: Rc::new(|error| platform::log(&format!("pocket-broker: {error}"))),
         }
@@ -70,7 +72,8 @@ impl ClientBuilder {
 
     /// The settings of delayed delivery.
     pub fn delayed_delivery(mut self, settings: DelayedDelivery) -> Self {
-        self.settings.delayed = settings.0;
+        self.settings.delayed = settings.settings;
+        self.has_dispatch_time = settings.has_dispatch_time;
         self
     }
 
@@ -94,7 +97,7 @@ impl ClientBuilder {
     /// - `InvalidArgument` if it is encrypted, or is open in this tab with other options.
     /// - `NotSupported` outside a browser, unless it is [`in_memory`](Self::in_memory).
     pub async fn open(self) -> Result<Client> {
-        let Self { mut settings, clock, on_error } = self;
+        let Self { mut settings, has_dispatch_time, clock, on_error } = self;
         if settings.name.is_empty() {
             return Err(Error::invalid_argument("name", "is empty. Give the broker's database a name").into());
         }
@@ -107,6 +110,9 @@ impl ClientBuilder {
         }));
         let open = async move { Ok(Connection { broker: platform::open(settings, &signals).await?, signals }) };
         let client = Client { connection: Rc::new(in_task(open).await?) };
+        if has_dispatch_time {
+            client.connection.core.poller.has_dispatch_time.set(true);
+        }
         client.connection.on_warning(|text| {
             let line = format!("pocket-broker: {}", with_rust_names(text));
             // An application may have replaced the console, and its code must not run inside a commit.

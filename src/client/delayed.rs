@@ -15,7 +15,10 @@ use crate::model::{self, DelayedSettings, TransactionMode};
 /// [`on_critical_error`](super::ClientBuilder::on_critical_error), and the broker keeps trying.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use]
-pub struct DelayedDelivery(pub(super) DelayedSettings);
+pub struct DelayedDelivery {
+    pub(super) settings: DelayedSettings,
+    pub(super) has_dispatch_time: bool,
+}
 
 impl DelayedDelivery {
     /// The default settings.
@@ -25,7 +28,7 @@ impl DelayedDelivery {
 
     /// How atomic it is to dispatch a message and remove it from the store. The default prevents a second delivery.
     pub fn transaction_mode(self, mode: TransactionMode) -> Self {
-        Self(DelayedSettings { mode, ..self.0 })
+        Self { settings: DelayedSettings { mode, ..self.settings }, ..self }
     }
 
     /// How often a due message whose queue is missing is retried before it moves to the error queue. The default is 0. The
@@ -39,34 +42,34 @@ impl DelayedDelivery {
     /// - A message that is unreadable, or whose conversation has ended. It moves to the error queue at once.
     /// - A failing handler. [`WorkerBuilder`](super::WorkerBuilder) sets those retries.
     pub fn number_of_retries(self, retries: u32) -> Self {
-        Self(DelayedSettings { number_of_retries: retries.into(), ..self.0 })
+        Self { settings: DelayedSettings { number_of_retries: retries.into(), ..self.settings }, ..self }
     }
 
     /// How long storing may keep failing before that is reported. The default is 30 seconds.
     pub fn time_to_trigger_store_circuit_breaker(self, time: Duration) -> Self {
-        Self(DelayedSettings { store_breaker: millis(time), ..self.0 })
+        Self { settings: DelayedSettings { store_breaker: millis(time), ..self.settings }, ..self }
     }
 
     /// How long fetching due messages may keep failing before that is reported. The default is 30 seconds.
     pub fn time_to_trigger_fetch_circuit_breaker(self, time: Duration) -> Self {
-        Self(DelayedSettings { fetch_breaker: millis(time), ..self.0 })
+        Self { settings: DelayedSettings { fetch_breaker: millis(time), ..self.settings }, ..self }
     }
 
-    /// How long dispatching may keep failing before that is reported. The default is 30 seconds. While it has that value,
+    /// How long dispatching may keep failing before that is reported. The default is 30 seconds. Unless you call this,
     /// the fetch breaker reports the failed dispatches of the built-in store.
     pub fn time_to_trigger_dispatch_circuit_breaker(self, time: Duration) -> Self {
-        Self(DelayedSettings { dispatch_breaker: millis(time), ..self.0 })
+        Self { settings: DelayedSettings { dispatch_breaker: millis(time), ..self.settings }, has_dispatch_time: true }
     }
 
     /// How often per second, averaged over 30 seconds, recording a failure may fail before that is reported. The default is 1.
     /// Only a [`DelayedStore`](super::DelayedStore) records failures.
     pub fn maximum_recovery_failures_per_second(self, failures: u32) -> Self {
-        Self(DelayedSettings { recovery_failures: failures.into(), ..self.0 })
+        Self { settings: DelayedSettings { recovery_failures: failures.into(), ..self.settings }, ..self }
     }
 
     /// The queue for failed messages, including those of handlers. It is defined if it is missing. The default is "error".
     pub fn error_queue(self, name: impl AsRef<str>) -> Self {
-        Self(DelayedSettings { error_queue: name.as_ref().into(), ..self.0 })
+        Self { settings: DelayedSettings { error_queue: name.as_ref().into(), ..self.settings }, ..self }
     }
 }
 

@@ -42,6 +42,8 @@ pub(crate) struct Poller {
     /// Wakes the poller when `next` has changed.
     pub(crate) wake: Notifier,
     pub(crate) breakers: Breakers,
+    /// The application has given the dispatch breaker a time. Otherwise the fetch breaker covers the dispatch too.
+    pub(crate) has_dispatch_time: Cell<bool>,
     /// Storing has failed again since its breaker was armed. A single failure is only its caller's concern.
     store_keeps_failing: Cell<bool>,
 }
@@ -236,7 +238,8 @@ fn is_row_error(error: &Error) -> bool {
 /// Records a failed poll. Returns the pause before the next one, which comes by the time that the breaker triggers.
 async fn report_failure(core: &Rc<Core>, error: &Error) -> f64 {
     let breakers = &core.poller.breakers;
-    let operation = if core.host.delayed.has_own_dispatch_time() && can_fetch(core).await {
+    let has_dispatch_time = core.poller.has_dispatch_time.get() || core.host.delayed.has_own_dispatch_time();
+    let operation = if has_dispatch_time && can_fetch(core).await {
         breakers.fetch.success();
         Operation::Dispatch
     } else {

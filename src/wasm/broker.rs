@@ -70,6 +70,9 @@ impl RawBroker {
             let (settings, given) = (read_or_default::<Settings>(&options, "options")?, given(&options)?);
             let callbacks = Callbacks { on_notification, on_close, size_limit: size_limit(&options) };
             let member = registry::join(&name, &settings, given, callbacks).await?;
+            if !Value(options).field("delayed").field("timeToTriggerDispatchCircuitBreaker").is_undefined() {
+                member.core.poller.has_dispatch_time.set(true);
+            }
             Ok(Self { member }.into())
         })
     }

@@ -166,7 +166,7 @@ export interface DelayedDeliverySettings {
   timeToTriggerStoreCircuitBreaker?: number;
   /** For how many milliseconds what is due may fail before `critical-error` tells it; meanwhile it is tried every second, afterwards every ten. Default 30 000. */
   timeToTriggerFetchCircuitBreaker?: number;
-  /** The same of delivering what was fetched, and of `remove` afterwards; each message of a custom store waits for itself. Default 30 000. At that value, the fetch breaker reports the built-in store's failed deliveries. */
+  /** The same of delivering what was fetched, and of `remove` afterwards; each message of a custom store waits for itself. Default 30 000. Unless it is given, the fetch breaker reports the built-in store's failed deliveries. */
   timeToTriggerDispatchCircuitBreaker?: number;
   /** A whole number from 1 on: how often a second, on average over 30 s, `incrementFailureCount` may fail before `critical-error` tells it. The built-in store has no use for it. Default 1. */
   maximumRecoveryFailuresPerSecond?: number;

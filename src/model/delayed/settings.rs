@@ -36,7 +36,7 @@ pub struct DelayedSettings {
 }
 
 impl DelayedSettings {
-    /// Unless it has, the fetch breaker also covers the built-in store's dispatch, which is in the same commit.
+    /// These settings can't say whether a value was given that equals the default. The poller knows that.
     pub(crate) fn has_own_dispatch_time(&self) -> bool {
         self.dispatch_breaker.total_cmp(&TIME_TO_TRIGGER).is_ne()
     }

@@ -202,3 +202,25 @@ inPage("l08: visibilitychange, pageshow, online and resume each poll at once", a
     h.equal(h.bodies(await broker.receive("kitchen")), [type]);
   }
 });
+
+inPage("a dispatch breaker that is given its default time counts as set", async (h) => {
+  const { testClock } = await import("pocket-broker/testing");
+  let isFull = false;
+  h.patch(IDBObjectStore.prototype, "put", (put) => function (...given) {
+    if (isFull) throw new DOMException("No room", "QuotaExceededError");
+    return put.apply(this, given);
+  });
+  for (const [delayedDelivery, source] of [[{}, "fetch"], [{ timeToTriggerDispatchCircuitBreaker: 30_000 }, "dispatch"]]) {
+    const clock = testClock();
+    const broker = await h.openShop({}, { clock, delayedDelivery });
+    const critical = h.collect(broker, "critical-error");
+    await broker.enqueue("kitchen", "soup", { delay: 10 });
+    isFull = true;
+    await h.until(async () => {
+      await clock.advance(10_000).catch(() => {});
+      return critical.length > 0;
+    });
+    isFull = false;
+    h.equal(critical[0].source, source);
+  }
+});
