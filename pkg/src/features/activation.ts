@@ -19,7 +19,6 @@ import type { Message } from "../types/messages.js";
 import type { UnitOfWork } from "../client/transaction.js";
 import type { Activation, ActivationOptions } from "../types/activation.js";
 import type { Views } from "../types/broker.js";
-import type { Message } from "../types/messages.js";
 
 /** A queue that is off is checked this often, because a notification can be lost. All times are in milliseconds. */
 const RECHECK = 15_000;
