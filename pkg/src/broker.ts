@@ -24,7 +24,7 @@ import { thrown } from "./features/handlers.js";
 import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
 import { deleteStagedBodies } from "./client/placeholders.js";
-import { brokerStats, stuck } from "./body/messages.js";
+import { brokerStats } from "./body/messages.js";
 import { OutcomeWaits } from "./features/outcome.js";
 import { relayOnce } from "./features/relay/pass.js";
 import { relaySource, RunningRelay } from "./features/relay/relay.js";
@@ -33,6 +33,8 @@ import { Routes, type GivenRoute } from "./features/routes.js";
 import type { CloseReason, Notice, OwnValidation, RawBroker } from "./wasm/raw.js";
 import { release } from "./wasm/release.js";
 import { request } from "./features/request.js";
+import { retryWith } from "./client/retry-with.js";
+import { watched } from "./features/watched.js";
 import { cancelTime } from "./util/staged.js";
 import { SYNC, type SyncHook } from "./util/sync-hook.js";
 import { transact, type UnitOfWork } from "./client/transaction.js";
@@ -209,10 +211,20 @@ export class PocketBroker extends Target implements Broker {
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
     const [name, which] = reading(() => [text(queue, "queue"), retryFilter(filter)] as const);
     const count = await this.#inTurn((raw) => raw.changePending(name, which, true));
-    // After the commit, or an activation could read the stored pauses again.
-    for (const activation of this.#owner.activations) if (activation.queue === name) activation.backlog.backoffs.retryNow();
-    resumeEverywhere(this.instanceId, name);
+    this.#endBackoff(name);
     return count;
+  }
+
+  async retryWith(queue: string, messageId: MessageId, body: unknown): Promise<boolean> {
+    const isRetried = await retryWith(this.#core, queue, messageId, body);
+    if (isRetried) this.#endBackoff(queue);
+    return isRetried;
+  }
+
+  /** Call it after the commit, or an activation could read the stored pauses again. */
+  #endBackoff(queue: string): void {
+    for (const activation of this.#owner.activations) if (activation.queue === queue) activation.backlog.backoffs.retryNow();
+    resumeEverywhere(this.instanceId, queue);
   }
 
   async returnToSource(filter?: FailedFilter): Promise<number> {
@@ -287,27 +299,14 @@ export class PocketBroker extends Target implements Broker {
   }
 
   /** For a test clock. */
-  watched(): Watched {
-    const core = this.#core;
-    const { activations } = this.#owner;
-    return {
-      next: async () => {
-        const probes = [...[...activations].map(({ backlog }) => backlog.dueIn), ...this.#routes.probes].filter((ms) => ms > 0).map((ms) => core.raw.now() + ms);
-        const next = Math.min(await core.raw.nextDue() ?? Infinity, ...probes);
-        return next === Infinity ? null : next;
-      },
-      poll: async () => core.raw.poll(),
-      idle: () => Promise.all([...activations].map((activation) => activation.idle().catch(() => {}))),
-      get isClosed() { return core.closed !== undefined; },
-    };
-  }
+  watched(): Watched { return watched(this.#owner, this.#routes); }
 
   /** For the entry for service workers. */
   get [SYNC](): SyncHook {
     const core = this.#core;
     return {
       resume: (queues = []) => this.#endWaits(queues),
-      isAllOnHold: (queue) => this.#isAllOnHold(queue),
+      isAllOnHold: (queue) => this.#views.isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
       relay: async (source) => relayOnce(core, relaySource(source, this.name)),
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
@@ -319,16 +318,6 @@ export class PocketBroker extends Target implements Broker {
 
   /** For the inspector. */
   [REPORT](): Promise<Report> { return this.#reporter.read(false); }
-
-  /** Whether every message of a queue is on hold, waits for its `after`, or is behind such a one. */
-  async #isAllOnHold(queue: string): Promise<boolean> {
-    const held = new Set<string>();
-    for await (const message of this.select(queue, { status: 1 })) {
-      if (stuck.has(message)) held.add(message.conversationHandle);
-      if (!held.has(message.conversationHandle)) return false;
-    }
-    return true;
-  }
 
   /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
   #endWaits(failedIn: readonly string[]): Promise<void> {

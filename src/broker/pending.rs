@@ -5,7 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::{Decoded, Result};
+use crate::base::{Body, Decoded, Error, ErrorCode, Result};
 use crate::context::locks::Sharing;
 use crate::features::custom_store::pending::list_pending;
 use crate::features::custom_store::views::list_for;
@@ -14,6 +14,7 @@ use crate::features::views::pending_changes::{PendingChanges, locked};
 use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::{PendingFilter, PendingMessage, PendingState};
 use crate::runtime::call::Call;
+use crate::verbs::pending::retry_with::RetryWith;
 use crate::verbs::pending::{Action, ChangePending, Target};
 use crate::verbs::{Answer, Verb};
 
@@ -191,6 +192,51 @@ impl Broker {
         self.change_pending(queue, filter, state, Action::Retry).await
     }
 
+    /// Gives a failed message another body and a new idempotency key, and retries it, in one commit. A message on hold keeps
+    /// its place. False: the queue has no such failed message. `queue` is a conversation's handle if the message could not
+    /// be sent on that. The caller validates the body.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `InvalidArgument`; `InvalidState` if the message can't leave the error queue.
+    pub async fn retry_with(&self, queue: &str, message_id: &str, body: Body) -> Result<bool> {
+        let filter = PendingFilter { key: None, message_id: Some(message_id.into()) };
+        self.retry_matching(queue, filter, body).await
+    }
+
+    /// [`retry_with`](Self::retry_with). If the filter has the message's key too, the search does not read the whole queue.
+    pub(crate) async fn retry_matching(&self, queue: &str, filter: PendingFilter, body: Body) -> Result<bool> {
+        let mut tried = None;
+        while let Some(found) = self.find_failed(queue, &filter).await?
+            && let Some(address) = found.address
+        {
+            if found.is_system {
+                return Err(Error::invalid_argument(
+                    "messageId",
+                    "is a timer, an end or an Error, whose body can't be changed",
+                ));
+            }
+            if tried == Some(address) && found.failed.is_some() {
+                return Err(cannot_return(&found.message_id));
+            }
+            // Only a message that no handler has had can move while it stays failed. Any other has failed anew.
+            if tried.replace(address).is_some_and(|before| before == address || found.attempts > 0) {
+                break;
+            }
+            let retry = RetryWith { queue: queue.into(), address, body: body.clone() };
+            if matches!(self.call(Call::Verb(Verb::RetryWith(retry)), None).await?, Answer::Was(true)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub(crate) async fn find_failed(&self, queue: &str, filter: &PendingFilter) -> Result<Option<PendingMessage>> {
+        filter.check()?;
+        let is_of_conversation = Decoded::parse(queue).is_some();
+        let query = PendingQuery { is_of_conversation, ..PendingQuery::new(queue, filter, Some(PendingState::Failed)) };
+        Ok(self.query_pending(query, None, Extent::All).await?.rows.pop())
+    }
+
     async fn change_pending(
         &self,
         queue: &str,
@@ -242,4 +288,11 @@ impl Broker {
     ) -> Result<Page<PendingMessage>> {
         extract!(self.see(&View::Pending(query), position, extent).await?, QueryResult::Pending(page) => page)
     }
+}
+
+fn cannot_return(message_id: &str) -> Error {
+    let text = format!(
+        "The message {message_id} stays in the error queue, unchanged: its conversation has ended, it is a damaged record, or a reader of the error queue has it. Send the new body as a new message."
+    );
+    Error::new(ErrorCode::InvalidState, text).with("messageId", message_id)
 }

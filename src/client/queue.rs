@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::body::encode;
 use super::cancel::cancel;
 use super::connection::Connection;
 use super::enqueue::Enqueue;
@@ -133,6 +134,23 @@ impl<T> Queue<T> {
     pub async fn retry_now(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
         self.connection.run(async move |broker| broker.retry_now_with(&name, &messages, state).await).await
+    }
+
+    /// Gives a failed message another body and retries it, in one commit. A message that is on hold keeps its place, and
+    /// those that wait for it go on waiting. Returns false if it is no longer failed, so of two calls one wins.
+    ///
+    /// It keeps its id, and gets a new value in the header `HttpRetryKey`. If a message has that header, give a server its
+    /// value as the idempotency key instead of the id.
+    ///
+    /// # Errors
+    /// `NotCloneable`; `InvalidState` if its conversation has ended.
+    pub async fn retry_with(&self, id: MessageId, body: &T) -> Result<bool>
+    where
+        T: Serialize,
+    {
+        let name = Rc::clone(&self.name);
+        let body = encode(body)?;
+        self.connection.run(async move |broker| broker.retry_with(&name, &id.text(), body).await).await
     }
 
     /// Waits until a message has ended, in any tab. `R` is what its handler returns in `Ok`. It also waits for an

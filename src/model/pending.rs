@@ -166,6 +166,8 @@ pub struct PendingMessage {
     pub(crate) failed: Option<Rc<FailedAt>>,
     /// It is an EndDialog, an Error or a DialogTimer.
     pub(crate) is_system: bool,
+    /// Of a conversation's message. An enqueued one has none.
+    pub(crate) message_type: Option<Rc<str>>,
 }
 
 /// The most ids in an [`Awaited`]. Without a limit, m dependents of n messages would make a list of m × n ids.
@@ -273,6 +275,7 @@ impl PendingMessage {
     pub(crate) fn of_rows(rows: &Rows, queue: &str) -> impl Iterator<Item = Self> {
         let failed = rows.failure_in(queue);
         let lane = failed.and_then(|failed| failed.lane.as_ref());
+        let is_enqueued = if failed.is_some() { lane.is_some() } else { rows.is_in_lane };
         rows.addresses().enumerate().map(move |(index, address)| {
             let message = rows.message(index);
             let (state, attempts, last_error) = match failed {
@@ -313,6 +316,7 @@ impl PendingMessage {
                 lifetime: Lifetime::Until(rows.expires.get(index).copied().unwrap_or(NEVER)),
                 failed: rows.failure().cloned(),
                 is_system: system::is_system(&message.message_type_name),
+                message_type: (!is_enqueued).then_some(message.message_type_name),
             }
         })
     }
@@ -357,6 +361,7 @@ impl PendingMessage {
             lifetime: Lifetime::Until(expires),
             failed: None,
             is_system: false,
+            message_type: None,
         }
     }
 }

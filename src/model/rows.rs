@@ -59,6 +59,7 @@ pub struct Rows {
     /// The retry state of the first row. Only an endpoint's first unread row has one.
     pub(crate) retry: Option<Box<Retry>>,
     is_blocked: bool,
+    pub(crate) is_in_lane: bool,
     /// Of rows that activation receives: what is known about earlier attempts.
     pub(crate) history: Option<Box<History>>,
     pub(crate) precedents: Option<Box<Precedents>>,
@@ -124,6 +125,7 @@ impl Rows {
             first,
             retry,
             is_blocked: owner.is_blocked,
+            is_in_lane: owner.lane.is_some(),
             types,
             validations,
             times: run.times.slice(from, to),

@@ -30,5 +30,9 @@ pub(crate) fn fill(work: &mut Work<'_>, mut node: Node, body: &Body, lived: f64)
     if node.hold.is_none() && node.waits.iter().all(|wait| wait.is_met && wait.rank == 0) {
         node.time_to_live = (node.time_to_live - lived).ceil();
     }
-    arrival::replace_body(work, &node, body)
+    let Some(place) = node.row() else { return Ok(false) };
+    arrival::rewrite(work, place, &|row, stored| {
+        row.body = body.clone();
+        *stored = Some(node.clone());
+    })
 }

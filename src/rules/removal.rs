@@ -1,5 +1,5 @@
-//! Removes unread rows: a lane's messages for `cancel`, `replace` and expiry, and the DialogTimer of a cancelled timer.
-//! They are neither retained nor counted as received.
+//! Removes unread rows: a lane's messages for `cancel`, `replace` and expiry, a row that `retryWith` stores anew, and the
+//! DialogTimer of a cancelled timer. They are neither retained nor counted as received.
 //!
 //! Removal never waits for a reader. A transaction marks the rows that it receives as *in flight*, in the storage
 //! transaction that reads them, so rows without a mark can go without the group's lock. A mark counts only while
@@ -118,7 +118,7 @@ pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, class: Class, from: u6
             side.attempt_counts = AttemptCounts { rollbacks: 0, unfinished: 0, ..counts };
         }
     }
-    let left = side.unread + side.held_count() + side.kept;
+    let left = side.unread + side.held_count() + side.kept + side.parked + side.next_send;
     // Each remaining run has at least one of the remaining rows.
     side.runs = side.runs.min(left);
     if left == 0 {

@@ -21,7 +21,7 @@ pub(crate) enum Answer {
     Duplicate(Uuid),
     /// The ids of messages that are delayed.
     Delayed(Vec<Uuid>),
-    /// Whether the delayed message was found.
+    /// Whether the delayed or failed message was found.
     Was(bool),
     Conversation(ConversationInfo),
     /// An open dialog that `reuse` found. Nothing has changed.

@@ -83,6 +83,7 @@ use crate::verbs::enqueue::Enqueued;
 use crate::verbs::get_conversation_group::get_conversation_group;
 use crate::verbs::group_state::GroupState;
 use crate::verbs::pending::ChangePending;
+use crate::verbs::pending::retry_with::RetryWith;
 use crate::verbs::receive::{Received, Span, check_timeout, receive};
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::relay::{Relay, Staged};
@@ -141,6 +142,7 @@ pub(crate) enum Verb {
     Redrive(Redrive),
     /// `cancel` or `retryNow`.
     Pending(ChangePending),
+    RetryWith(RetryWith),
     /// Expires the messages that a RECEIVE has met.
     Expire(Expire),
     /// Takes in an envelope from a remote broker.
@@ -268,6 +270,7 @@ impl Verb {
             Self::Resume(resume) => resume.run(work).map(|()| Answer::Done),
             Self::Redrive(redrive) => redrive.run(work).map(Answer::Redriven),
             Self::Pending(change) => change.run(work),
+            Self::RetryWith(retry) => retry.run(work).map(Answer::Was),
             Self::Expire(expire) => expire.run(work).map(|()| Answer::Done),
             Self::Deliver(deliver) => deliver.run(work).map(Answer::Delivered),
             Self::Repair(place) => repair(work, place).map(Answer::RepairOutcome),
@@ -322,7 +325,7 @@ impl Verb {
             Self::End(_) | Self::PurgeArchive(_) => false,
             // These use the object store `delayed`.
             Self::Poll(_) | Self::ShortenWaits(_) => false,
-            Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) | Self::Pending(_) => false,
+            Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) | Self::Pending(_) | Self::RetryWith(_) => false,
             // Records of `members` may point to a delayed message, which the repair then looks up.
             Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
@@ -361,7 +364,7 @@ impl Verb {
             Self::Custom(step) => step.size(),
             Self::Transmit(step) => step.size(),
             Self::Deliver(deliver) => deliver.size(),
-            Self::SetGroupState(_, body) => body.size,
+            Self::SetGroupState(_, body) | Self::RetryWith(RetryWith { body, .. }) => body.size,
             Self::All(verbs, _) => verbs.iter().map(|verb| verb.size()).sum(),
             _ => 0.0,
         }

@@ -167,7 +167,7 @@ pub(super) struct Candidate {
     number: u64,
     order: u64,
     failed: Rc<FailedAt>,
-    row: Row,
+    pub(super) row: Row,
     node: Option<Node>,
 }
 
@@ -195,7 +195,7 @@ impl Candidate {
         if replaced::end(work, &conversation)? {
             return Ok(false);
         }
-        let Some((mut target, role)) = source(work, &failed)? else {
+        let Some((target, role)) = source(work, &failed)? else {
             work.changes.notification.failed.push(failed.notification(text(row.id)));
             return Ok(false);
         };
@@ -212,18 +212,36 @@ impl Candidate {
                 dependencies::arrival::arrive(work, (&lane, &failed.queue), rows, nodes)?;
             }
             (false, _) => {
-                let returned = (Class::System, target.side(role).map_or(0, |side| side.next_system));
-                nodes::follow(work, node, &mut target, returned)?;
-                arrival::give_back(work, &mut target, role, row, failed.sequence)?;
-                if let Some(side) = target.side_mut(role)
-                    && failed.may_be_applied
-                {
-                    side.set_may_be_applied(returned);
-                }
-                work.save(target);
+                let returning =
+                    Returning { row, node, sequence: failed.sequence, may_be_applied: failed.may_be_applied };
+                returning.put_first(work, target, role)?;
             }
         }
         Ok(true)
+    }
+}
+
+/// A message on its way to the head of an endpoint.
+pub(super) struct Returning {
+    pub(super) row: Row,
+    pub(super) node: Option<Node>,
+    pub(super) sequence: u64,
+    pub(super) may_be_applied: bool,
+}
+
+impl Returning {
+    /// It goes before the rows in sequence, and behind those that have returned earlier.
+    pub(super) fn put_first(self, work: &mut Work<'_>, mut target: Box<Conversation>, role: Role) -> VerbResult<()> {
+        let returned = (Class::System, target.side(role).map_or(0, |side| side.next_system));
+        nodes::follow(work, self.node, &mut target, returned)?;
+        arrival::give_back(work, &mut target, role, self.row, self.sequence)?;
+        if let Some(side) = target.side_mut(role)
+            && self.may_be_applied
+        {
+            side.set_may_be_applied(returned);
+        }
+        work.save(target);
+        Ok(())
     }
 }
 

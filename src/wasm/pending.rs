@@ -1,4 +1,4 @@
-//! The methods of `RawBroker` that list pending messages.
+//! The methods of `RawBroker` that list and correct pending messages.
 
 use std::rc::Rc;
 
@@ -51,6 +51,26 @@ impl RawBroker {
             let ((filter, state), position) = (input::pending_filter(&filter)?, position(&token)?);
             let page = member.pending_with(&queue, &filter, state, position.as_deref(), extent).await?;
             write(&RawPage { rows: in_slices(page.rows, &member.core).await?, next: page.next })
+        })
+    }
+
+    /// Resolves to the key and the message type of a failed message, or to null.
+    #[wasm_bindgen(js_name = findFailed)]
+    pub fn find_failed(&self, queue: String, filter: JsValue) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let found = member.find_failed(&queue, &input::pending_filter(&filter)?.0).await?;
+            write(&found.map(|message| [message.key, message.message_type]))
+        })
+    }
+
+    /// Gives a failed message another body, and retries it.
+    #[wasm_bindgen(js_name = retryWith)]
+    pub fn retry_with(&self, queue: String, filter: JsValue, value: JsValue, packing: u32, size: f64) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let (filter, _) = input::pending_filter(&filter)?;
+            Ok(member.retry_matching(&queue, filter, input::body(value, packing, size)).await?.into())
         })
     }
 

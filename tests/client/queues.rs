@@ -9,6 +9,7 @@ mount! {
     a_duplicate_gives_the_first_id_until_its_window_ends,
     a_queue_keeps_its_limits_when_it_is_opened_without_them,
     cancel_and_retry_take_an_id_a_key_or_a_state,
+    a_failed_message_is_retried_with_another_body,
     outcomes_say_how_each_message_ended,
     a_watch_gives_each_change_once_and_ends_when_the_client_closes,
     a_transaction_commits_everything_or_nothing,
@@ -78,6 +79,15 @@ async fn cancel_and_retry_take_an_id_a_key_or_a_state(shop: Shop) -> Result<()> 
     assert_eq!(shop.orders.retry_now(Failed).await?, 1);
     assert_eq!(shop.states().await, [(2, Ready), (4, Ready)]);
     assert_eq!(shop.orders.cancel(Filter::all()).await?, 2);
+    Ok(())
+}
+
+async fn a_failed_message_is_retried_with_another_body(shop: Shop) -> Result<()> {
+    let id = shop.orders.enqueue(&1).time_to_live(secs(1)).await?;
+    shop.clock.advance(secs(1)).await;
+    assert!(shop.orders.retry_with(id, &2).await?);
+    assert!(!shop.orders.retry_with(id, &3).await?);
+    assert_eq!(shop.states().await, [(2, Ready)]);
     Ok(())
 }
 

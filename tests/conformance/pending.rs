@@ -20,6 +20,7 @@ mod races;
 mod relay;
 mod replace;
 mod replace_running;
+mod retry_with;
 mod round_trips;
 mod running;
 mod turn;

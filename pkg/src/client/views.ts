@@ -4,7 +4,7 @@ import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { reading, refuse, type BrokerError } from "../util/errors.js";
 import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, outcomeFilter, pendingFilter, rowFilter, transmissionFilter } from "./filters.js";
 import { AS_IS } from "../body/blobs.js";
-import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, outcomeRow, pendingMessage, transmissionRow } from "../body/messages.js";
+import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, outcomeRow, pendingMessage, stuck, transmissionRow } from "../body/messages.js";
 import type { Batch, Page, RawBroker, RawFailedFilter, RawOutcome, RawOutcomeFilter, RawPending, RawPendingFilter } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 import { applied, currentRow, type PendingList } from "./pending-list.js";
@@ -121,6 +121,16 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   delayed(filter?: unknown): Rows<DelayedMessage> {
     return this.#rows(() => delayedFilter(filter), (raw, given, token, all, one) => raw.delayed(one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
       async (rows) => (await this.#decoded(await withStagedBodies(this.#core, rows))).map(delayedMessage));
+  }
+
+  /** Whether every message of a queue is on hold, waits for its `after`, or is behind such a one. */
+  async isAllOnHold(queue: string): Promise<boolean> {
+    const held = new Set<string>();
+    for await (const message of this.select(queue, { status: 1 })) {
+      if (stuck.has(message)) held.add(message.conversationHandle);
+      if (!held.has(message.conversationHandle)) return false;
+    }
+    return true;
   }
 
   countDelayed(): Promise<number> {

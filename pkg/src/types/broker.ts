@@ -298,6 +298,14 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    */
   retryNow(queue: NamesOf<D>["queue"], filter?: PendingFilter): Promise<number>;
   /**
+   * Gives a "failed" message another body and retries it as `retryNow` does, in one commit. The body is validated as by `enqueue` or `send`. A message on hold
+   * keeps its place, and those that wait for it go on waiting. Resolves with false if the message is no longer failed, so of two calls one wins.
+   * It keeps its id, and gets a new value in the header `HttpRetryKey`, which `replay` and `httpTransport` send as its idempotency key.
+   * Errors: QueueNotFound, ValidationFailed, MessageTooLarge, NotCloneable; InvalidState if its conversation has ended.
+   * @param queue Where it has failed. For a row of `failed()`, that is its `failedQueue`.
+   */
+  retryWith<Q extends NamesOf<D>["queue"]>(queue: Q, messageId: MessageId, body: Received<D, Q>["body"]): Promise<boolean>;
+  /**
    * Moves messages from the error queue back to where they failed, ahead of the others there, under their old ids and numbers. Default: all. What was ENDed
    * or dropped meanwhile stays, with an event "message-failed"; so does what could not be read. Resolves with the number of messages moved.
    */

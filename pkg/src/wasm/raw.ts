@@ -259,6 +259,9 @@ export interface RawBroker extends RawVerbs {
   outcomeChanges(queue: string, key: string | undefined, since: number[] | null): Promise<RawOutcomeChanges>;
   /** `retry`: `retryNow`; otherwise `cancel`. */
   changePending(queue: string, filter: RawPendingFilter, retry: boolean): Promise<number>;
+  /** An enqueued message has no type. */
+  findFailed(queue: string, filter: RawPendingFilter): Promise<[key: string | null, messageType: string | null] | null>;
+  retryWith(queue: string, filter: RawPendingFilter, body: unknown, packing: number, size: number): Promise<boolean>;
   cancelRunning(queue: string, filter: RawPendingFilter): Promise<number>;
   /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */
   relay(

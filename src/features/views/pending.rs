@@ -31,11 +31,20 @@ pub(crate) struct PendingQuery {
     pub(crate) listed: Vec<DelayedMessage>,
     /// Only the messages at these places.
     pub(crate) only: Option<Vec<Changed>>,
+    /// `queue` is the handle of a conversation. Messages that could not be sent on it have failed there.
+    pub(crate) is_of_conversation: bool,
 }
 
 impl PendingQuery {
     pub(crate) fn new(queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Self {
-        Self { queue: queue.into(), filter: filter.clone(), state, listed: Vec::new(), only: None }
+        Self {
+            queue: queue.into(),
+            filter: filter.clone(),
+            state,
+            listed: Vec::new(),
+            only: None,
+            is_of_conversation: false,
+        }
     }
 
     /// One key is read directly, and a custom store changes without a log.
@@ -51,6 +60,7 @@ impl PendingQuery {
     fn needs(&self, part: u32) -> bool {
         match part {
             FAILED => PendingState::Failed.matches(self.state),
+            _ if self.is_of_conversation => false,
             DELAYED => PendingState::Delayed.matches(self.state),
             _ => self.state != Some(PendingState::Delayed),
         }
@@ -65,7 +75,9 @@ pub(crate) async fn pending(
     extent: Extent,
 ) -> VerbResult<Page<PendingMessage>> {
     let PendingQuery { queue, filter, .. } = query;
-    driver.look(|work| work.look_up(|catalog| catalog.queue(queue))).await?;
+    if !query.is_of_conversation {
+        driver.look(|work| work.look_up(|catalog| catalog.queue(queue))).await?;
+    }
     let (part, inner) = position.and_then(<[f64]>::split_first).unzip();
     let mut part = part.and_then(ToPrimitive::to_u32).unwrap_or(FAILED);
     let mut inner = inner.map(<[f64]>::to_vec);

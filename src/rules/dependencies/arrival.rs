@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::cycles::Search;
 use super::{nodes, release};
-use crate::base::Body;
+use crate::base::EndpointId;
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Location, Node};
 use crate::model::lane::ROLE;
@@ -18,6 +18,7 @@ struct Arriving {
     node: Option<Node>,
     /// Its state, if it was in this lane before.
     state: Option<LinkState>,
+    may_be_applied: bool,
 }
 
 impl Arriving {
@@ -42,7 +43,12 @@ pub(crate) fn arrive(
     let mut nodes = nodes.into_iter().peekable();
     let mut rows = rows
         .into_iter()
-        .map(|row| Arriving { node: nodes.next_if(|node| node.message.id == row.id), row, state: None })
+        .map(|row| Arriving {
+            node: nodes.next_if(|node| node.message.id == row.id),
+            row,
+            state: None,
+            may_be_applied: false,
+        })
         .peekable();
     while let Some(first) = rows.next() {
         let mut lane = match first.node {
@@ -64,16 +70,19 @@ pub(crate) fn arrive(
     Ok(())
 }
 
-/// Gives a blocked row another body and node. Runs never change, so it is appended again, with the rows behind it.
-/// False: it is not in its lane.
-pub(crate) fn replace_body(work: &mut Work<'_>, node: &Node, body: &Body) -> VerbResult<bool> {
-    let Some((id, number)) = node.row() else { return Ok(false) };
+/// Changes a row that no handler has now, and its node. Runs never change, so it is appended again, with the rows behind
+/// it. False: it is not in its lane.
+pub(crate) fn rewrite(
+    work: &mut Work<'_>,
+    (id, number): (EndpointId, u64),
+    change: &dyn Fn(&mut Row, &mut Option<Node>),
+) -> VerbResult<bool> {
     let Some(mut lane) = work.conversation(id.conversation)?.filter(|lane| !lane.has_failed()) else {
         return Ok(false);
     };
     let mut rows = take_rows(work, &mut lane, number)?;
     if let Some(first) = rows.first_mut() {
-        (first.row.body, first.node) = (body.clone(), Some(node.clone()));
+        change(&mut first.row, &mut first.node);
     }
     append_again(work, &mut lane, rows)?;
     work.save(lane);
@@ -91,7 +100,10 @@ fn append_again(work: &mut Work<'_>, lane: &mut Conversation, rows: Vec<Arriving
 }
 
 fn append(work: &mut Work<'_>, lane: &mut Conversation, arriving: Arriving) -> VerbResult<()> {
-    let Arriving { mut row, node, state } = arriving;
+    let Arriving { mut row, node, state, may_be_applied } = arriving;
+    if let Some(side) = lane.side_mut(ROLE).as_mut().filter(|_| may_be_applied) {
+        side.set_may_be_applied((Class::Received, side.next_expected));
+    }
     if let (id, Some(mut node), Some(side)) = (lane.id_of(ROLE), node, lane.side_mut(ROLE)) {
         let (number, links) = (side.next_expected, side.links.get_or_insert_default());
         match state {
@@ -129,12 +141,13 @@ fn first_dependent(work: &mut Work<'_>, lane: &Conversation, late: &Node) -> Ver
     Ok(None)
 }
 
-/// Removes the rows from a blocked one on, to append them again. No handler has had them, so they have no retry state.
+/// Removes the rows from a blocked or held one on, to append them again. The retry state of the first is dropped.
 fn take_rows(work: &mut Work<'_>, lane: &mut Box<Conversation>, from: u64) -> VerbResult<Vec<Arriving>> {
     let mut taken = Vec::new();
     for_all(lane_rows::copies(work, lane, from)?.into_iter(), &mut |(number, row)| {
         let state = lane.side(ROLE).and_then(|side| side.link_state(number));
-        nodes::of_row(work, lane, row.id).map(|node| taken.push(Arriving { row, node, state }))
+        let may_be_applied = lane.side(ROLE).is_some_and(|side| side.may_be_applied((Class::Received, number)));
+        nodes::of_row(work, lane, row.id).map(|node| taken.push(Arriving { row, node, state, may_be_applied }))
     })?;
     work.changes.drop_rows_from(lane.id_of(ROLE), from);
     removal::remove(work, lane.id_of(ROLE), Class::Received, from, u64::MAX)?;

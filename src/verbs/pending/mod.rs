@@ -5,6 +5,7 @@
 
 pub(crate) mod cancel;
 mod retry;
+pub(crate) mod retry_with;
 
 use std::rc::Rc;
 

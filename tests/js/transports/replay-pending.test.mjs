@@ -41,6 +41,26 @@ for (const last of ["hold", "error-queue"]) {
     },
     { last },
   );
+
+  forReplay(
+    `a corrected request gets a new key, even if it has its own and the old one may have been applied (${last})`,
+    async (h, _, t) => {
+      for (const headers of [{}, { "Idempotency-Key": "own" }]) {
+        const server = t.scriptedServer("drop", 422, 503, 200);
+        const { broker, clock } = await t.open();
+        const stored = (body) => t.toStoredRequest(new Request("/api/notes", { method: "POST", headers, body }));
+        const id = await broker.enqueue("requests", await stored("old"), { key: "a" });
+        broker.activate("requests", t.replay({ fetch: server.fetch }), { recoverability: { finally: t.data.last } });
+        await clock.advance(10 * t.MINUTE);
+        h.equal(await broker.retryWith("requests", id, await stored("new")), true);
+        await clock.advance(10 * t.MINUTE);
+        const keys = server.requests.map(({ key }) => key);
+        const sent = server.requests.map(({ key, body }) => `${body} ${keys.indexOf(key)}`);
+        h.equal(sent, ["old 0", "old 0", "new 2", "new 2"]);
+      }
+    },
+    { last },
+  );
 }
 
 forReplay(

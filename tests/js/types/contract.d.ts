@@ -199,6 +199,7 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
   outcome<R>(queue: string, messageId: MessageId, options?: { timeout?: number; signal?: AbortSignal }): Promise<Outcome<R>>;
   cancel(queue: string, filter: PendingFilter, options?: { running?: boolean }): Promise<number>;
   retryNow(queue: string, filter?: PendingFilter): Promise<number>;
+  retryWith(queue: string, messageId: MessageId, body: any): Promise<boolean>;
   returnToSource(filter?: FailedFilter): Promise<number>;
   discardFailed(filter: FailedFilter): Promise<number>;
   purgeArchive(before: Instant): Promise<number>;

@@ -1,0 +1,21 @@
+// What a test clock needs of a broker.
+import type { Watched } from "../util/clock-hook.js";
+import type { Owner } from "./activation.js";
+import type { Routes } from "./routes.js";
+
+export function watched({ core, activations }: Owner, routes: Routes): Watched {
+  return {
+    next: async (): Promise<number | null> => {
+      const probes = [...[...activations].map(({ backlog }) => backlog.dueIn), ...routes.probes]
+        .filter((ms) => ms > 0)
+        .map((ms) => core.raw.now() + ms);
+      const next = Math.min((await core.raw.nextDue()) ?? Infinity, ...probes);
+      return next === Infinity ? null : next;
+    },
+    poll: async (): Promise<number> => core.raw.poll(),
+    idle: (): Promise<unknown> => Promise.all([...activations].map((activation) => activation.idle().catch(() => {}))),
+    get isClosed(): boolean {
+      return core.closed !== undefined;
+    },
+  };
+}
