@@ -258,5 +258,31 @@ const pauses = ({ id, title, side }) =>
     },
   );
 
-export const LINES = JOBS.map(againstDexie);
+/** Counts in one round. A single one is too short for the browser's clock. */
+const COUNTS = 20;
+
+const counting = (size) => ({
+  id: `count-${size}`,
+  title: `count ${size} pending messages`,
+  against: "Dexie's count",
+  goal: 1,
+  floor: 0.5,
+  run(_, tell) {
+    const side = (kind, count) =>
+      lasting(kind, size, (outbox) => ({
+        async work() {
+          for (let n = 0; n < COUNTS; n += 1) check(await count(outbox), size, `the count of ${kind}`);
+        },
+      }));
+    const sides = {
+      [OURS]: side(OURS, (broker) => broker.pending("rows").count()),
+      Dexie: side("Dexie", OUTBOXES.Dexie.count),
+    };
+    return closing(Object.values(sides), () =>
+      race({ rounds: 5, warmUp: 1, operations: COUNTS, sides, rivals: ["Dexie"] }, tell),
+    );
+  },
+});
+
+export const LINES = [...JOBS.map(againstDexie), counting(DAY), counting(LARGE)];
 export const LARGE_LINES = [...JOBS.map(againstFewer), ...JOBS.map(pauses)];

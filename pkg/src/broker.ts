@@ -46,10 +46,10 @@ import type { Broker, Transaction, Views } from "./types/broker.js";
 import type { Definitions, QueueOptions, ServiceChange } from "./types/definitions.js";
 import type { DelayedMessages } from "./types/delayed.js";
 import type { Delivery, Route } from "./types/transmission.js";
-import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, Rows } from "./types/messages.js";
+import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, PendingRows, Rows } from "./types/messages.js";
 import type { Relay, RelaySource } from "./types/outbox.js";
 import type { Outcome, OutcomeFilter } from "./types/outcomes.js";
-import type { PendingFilter, PendingMessage } from "./types/pending.js";
+import type { PendingFilter } from "./types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
 import { bodyKey } from "./client/validation.js";
 import { VerbCalls } from "./client/verbs.js";
@@ -374,7 +374,7 @@ export class PocketBroker extends Target implements Broker {
 
   select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>> { return this.#views.select<B>(queue, filter); }
   count(queue: string, filter?: RowFilter): Promise<number> { return this.#views.count(queue, filter); }
-  pending(queue: string, filter?: PendingFilter): Rows<PendingMessage<any>> { return this.#views.pending(queue, filter); }
+  pending(queue: string, filter?: PendingFilter): PendingRows<any> { return this.#views.pending(queue, filter); }
   outcomes<R>(queue: string, filter?: OutcomeFilter): Rows<Outcome<R>> { return this.#views.outcomes<R>(queue, filter); }
   queues(): Promise<QueueInfo[]> { return this.#views.queues(); }
   conversation(conversation: ConversationRef): ReturnType<Views["conversation"]> { return this.#views.conversation(conversation); }

@@ -28,7 +28,7 @@ export type { BodyCodec, Broker, Clock, OpenOptions, Transaction, Views, WasmSou
 export type { BrokerEvents } from "./types/events.js";
 export type { DelayedDeliverySettings, DelayedFilter, DelayedMessage, DelayedMessages, DelayedMessageStore, TransactionMode } from "./types/delayed.js";
 export type { Definitions, PriorityRule, QueueOptions, SentBy, ServiceChange, ServiceOptions, StandardSchemaV1, Validation } from "./types/definitions.js";
-export type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RetainedFilter, RowFilter, Rows, TransmissionRow } from "./types/messages.js";
+export type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RetainedFilter, RowFilter, PendingRows, Rows, TransmissionRow } from "./types/messages.js";
 export type { NamesOf } from "./types/names.js";
 export type { Relay, RelaySource } from "./types/outbox.js";
 export type { Outcome, OutcomeFilter } from "./types/outcomes.js";

@@ -12,6 +12,7 @@ use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
 use crate::features::views::pending_changes::{PendingChanges, locked};
 use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::model::message::count;
 use crate::model::{PendingFilter, PendingMessage, PendingState};
 use crate::runtime::call::Call;
 use crate::verbs::pending::retry_with::RetryWith;
@@ -53,6 +54,23 @@ impl Broker {
         let listed = if position.is_none() { list_pending(&self.core, queue, state).await? } else { Vec::new() };
         let extent = if listed.is_empty() { extent } else { Extent::All };
         self.query_pending(PendingQuery { listed, ..PendingQuery::new(queue, filter, state) }, position, extent).await
+    }
+
+    /// The length of the list of [`pending_with`](Self::pending_with). Without a filter, a state and a custom delayed
+    /// message store, it reads counters and no message.
+    ///
+    /// # Errors
+    /// As `pending`.
+    pub async fn count_pending(&self, queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Result<u64> {
+        let is_whole = filter.key.is_none() && filter.message_id.is_none() && state.is_none();
+        if is_whole
+            && self.core.host.delayed_store.is_none()
+            && let QueryResult::CountIfKnown(Some(known)) =
+                self.see(&View::CountPending(queue.into()), None, Extent::All).await?
+        {
+            return Ok(known);
+        }
+        Ok(count(self.pending_with(queue, filter, state, None, Extent::All).await?.rows.len()))
     }
 
     /// What has changed in the list of [`pending_with`](Self::pending_with). `since` is the

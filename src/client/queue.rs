@@ -206,6 +206,13 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
         Ok(filter.listed(&all.await?.rows).map(PendingMessage::read).collect())
     }
 
+    /// How many messages are not done. It reads counters and no message. Unlike [`pending`](Self::pending), it includes a
+    /// conversation's unread timers, end and error. To count by a filter, use [`pending_matching`](Self::pending_matching).
+    pub async fn pending_count(&self) -> Result<u64> {
+        let name = Rc::clone(&self.name);
+        self.connection.run(async move |broker| broker.count_pending(&name, &Filter::all().messages, None).await).await
+    }
+
     /// A stream of the [`pending`](Self::pending) messages: the current list, and a new one after each change in any tab.
     pub fn watch(&self) -> Watch<T> {
         self.watch_matching(Filter::all())

@@ -65,6 +65,8 @@ pub(crate) use reason::Reason;
 pub(crate) use record::{Fields, Read, Unreadable};
 pub(crate) use row_filter::{RowFilter, RowQuery};
 pub(crate) use rows::{Owner, RowAddress, Rows};
+#[cfg(feature = "audit")]
+pub(crate) use sequences::DelayedCounts;
 pub(crate) use sequences::{CONVERSATIONS, Number, Numbers};
 pub(crate) use stats::{Counts, Tally};
 pub(crate) use transmission::Services;

@@ -1,6 +1,9 @@
 //! Sequences: the counters from which unique numbers are claimed.
 
+use std::rc::Rc;
+
 use crate::base::{Instant, Result, Value};
+use crate::model::record::{self, Fields, Read};
 use crate::store::{Key, StoreName};
 
 /// Conversation numbers are claimed in blocks of this size. The unused rest of a block is never reused.
@@ -19,7 +22,7 @@ pub(crate) enum Number {
 
 /// The next number of each sequence: a record of `meta`. It also counts the delayed messages, because storing one
 /// claims a stamp and so writes this record anyway.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Numbers {
     next: [u64; 5],
     /// How many messages are delayed.
@@ -32,11 +35,62 @@ pub(crate) struct Numbers {
     pub(crate) outcomes_stamp: u64,
     /// Some queue may have a change log.
     pub(crate) has_logs: bool,
+    /// `None`: unknown until no message is delayed, because an older version or a repair has written this record.
+    pub(crate) delayed_by_queue: Option<DelayedCounts>,
+}
+
+/// How many enqueued messages the built-in delayed store has for each queue. No count is 0.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct DelayedCounts(Rc<Vec<(Rc<str>, u64)>>);
+
+impl DelayedCounts {
+    pub(crate) fn of(&self, queue: &str) -> u64 {
+        self.0.iter().find(|(name, _)| **name == *queue).map_or(0, |(_, count)| *count)
+    }
+
+    pub(crate) fn change(&mut self, queue: &Rc<str>, by: i64) {
+        let count = self.of(queue).saturating_add_signed(by);
+        let counts = Rc::make_mut(&mut self.0);
+        counts.retain(|(name, _)| name != queue);
+        if count > 0 {
+            counts.push((Rc::clone(queue), count));
+        }
+    }
+
+    #[cfg(feature = "audit")]
+    pub(crate) fn total(&self) -> u64 {
+        self.0.iter().map(|(_, count)| count).sum()
+    }
+
+    fn read(list: &Value) -> Read<Self> {
+        let mut fields = Fields::part(list)?;
+        let mut counts = Vec::new();
+        while let Some(queue) = fields.optional_text()? {
+            counts.push((queue, fields.number()?));
+        }
+        Ok(Self(Rc::new(counts)))
+    }
+
+    fn record(&self) -> Value {
+        let mut list = Vec::new();
+        for (queue, count) in self.0.iter() {
+            list.extend([Value::from(&**queue), record::value(*count)]);
+        }
+        Value::list(list)
+    }
 }
 
 impl Default for Numbers {
     fn default() -> Self {
-        Self { next: [1; 5], delayed: 0, waited: f64::MIN, delayed_nodes: 0, outcomes_stamp: 0, has_logs: false }
+        Self {
+            next: [1; 5],
+            delayed: 0,
+            waited: f64::MIN,
+            delayed_nodes: 0,
+            outcomes_stamp: 0,
+            has_logs: false,
+            delayed_by_queue: None,
+        }
     }
 }
 
@@ -54,8 +108,8 @@ impl Numbers {
         let mut numbers = Self::default();
         let mut read = || {
             // The record is created with the database.
-            let record = record.ok_or(crate::model::record::Unreadable::Field("it is missing"))?;
-            let mut fields = crate::model::record::Fields::open(record)?;
+            let record = record.ok_or(record::Unreadable::Field("it is missing"))?;
+            let mut fields = Fields::open(record)?;
             for number in &mut numbers.next {
                 *number = fields.optional_number()?.unwrap_or(1);
             }
@@ -64,24 +118,30 @@ impl Numbers {
             numbers.delayed_nodes = fields.optional_number()?.unwrap_or(0);
             numbers.outcomes_stamp = fields.optional_number()?.unwrap_or(0);
             numbers.has_logs = fields.flag()?;
+            let stored = DelayedCounts::read(&fields.any()).ok();
+            numbers.delayed_by_queue = if numbers.delayed == 0 { Some(DelayedCounts::default()) } else { stored };
             Ok(())
         };
-        read().map_err(|problem: crate::model::record::Unreadable| problem.at(StoreName::Meta, &Self::key()))?;
+        read().map_err(|problem: record::Unreadable| problem.at(StoreName::Meta, &Self::key()))?;
         Ok(numbers)
     }
 
     pub(crate) fn record(&self) -> Value {
         let mut record = vec![Value::from(1u32)];
-        record.extend(self.next.map(crate::model::record::value));
-        record.push(crate::model::record::value(self.delayed));
+        record.extend(self.next.map(record::value));
+        record.push(record::value(self.delayed));
         record.push(Value::from(self.waited));
-        record.extend(crate::model::record::values(&[self.delayed_nodes, self.outcomes_stamp]));
-        record.extend(self.has_logs.then(|| Value::from(true)));
+        record.extend(record::values(&[self.delayed_nodes, self.outcomes_stamp]));
+        match self.delayed_by_queue.as_ref().filter(|_| self.delayed > 0) {
+            Some(counts) => record.extend([Value::from(self.has_logs), counts.record()]),
+            None => record.extend(self.has_logs.then(|| Value::from(true))),
+        }
         Value::list(record)
     }
 
-    pub(crate) fn next_stamp(mut self) -> u64 {
-        self.claim(Number::Stamp, 0)
+    pub(crate) fn next_stamp(&self) -> u64 {
+        let [.., stamp] = self.next;
+        stamp
     }
 
     pub(crate) fn claim(&mut self, number: Number, count: u64) -> u64 {

@@ -43,7 +43,7 @@ pub(crate) fn note_delayed(work: &mut Work<'_>, delayed: &Delayed) {
 
 pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     // Changes of delayed messages have read this record, and often no queue's.
-    if work.changes.numbers.is_some_and(|numbers| !numbers.has_logs) {
+    if work.changes.numbers.as_ref().is_some_and(|numbers| !numbers.has_logs) {
         return Ok(());
     }
     let mut all = [work.changes.logged.clone(), changed_conversations(work)].concat();

@@ -111,7 +111,7 @@ impl Scan {
             let Some(to) = run.messages.last().and_then(|last| self.shortened(work, last.place, last.countdown)) else {
                 continue;
             };
-            runs::delete(work, &run);
+            runs::delete(work, &run)?;
             bytes += run.messages.iter().map(|delayed| delayed.body.size).sum::<f64>();
             grown.extend(run.messages.into_iter().map(|delayed| (delayed, to)));
             if bytes > BYTES {

@@ -224,7 +224,7 @@ impl Core {
                 Ok((results, mut changes, catalog)) => {
                     self.keep_catalog(catalog);
                     self.keep_block(changes.block);
-                    if let Some(numbers) = changes.numbers {
+                    if let Some(numbers) = &changes.numbers {
                         self.stamp_ages.note(numbers.next_stamp(), &*self.host.clock);
                     }
                     let later = self.commits.next_task.get().map(|_| changes.notification.split_off_states());

@@ -40,7 +40,7 @@ impl Records {
                 self.queues.insert(*number, stored.clone());
             }
         }
-        Self { numbers: changes.numbers, ..self }
+        Self { numbers: changes.numbers.clone(), ..self }
     }
 
     /// Makes `reads`, and returns whether the store has exactly these records. Must be polled before the first write.
@@ -100,7 +100,7 @@ impl Speculation {
             records.numbers = Some(cached.numbers?);
         }
         self.spare.set(cached.conversations);
-        changes.numbers = records.numbers;
+        changes.numbers.clone_from(&records.numbers);
         for (number, conversation) in records.conversations.iter() {
             changes.conversations.insert(*number, Cached::read(Some(conversation.clone())));
         }

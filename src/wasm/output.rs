@@ -65,6 +65,7 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
         QueryResult::TransmissionQueue(queue) => page(queue, RawTransmissionRow::from),
         QueryResult::Transmittable(is_transmittable) => write(is_transmittable),
         QueryResult::Delayed(messages) => page(messages, RawDelayed::from),
+        QueryResult::CountIfKnown(count) => write(&count.map(float)),
         QueryResult::Next(next) => write(next),
     }
 }

@@ -54,6 +54,16 @@ impl RawBroker {
         })
     }
 
+    /// Their number.
+    #[wasm_bindgen(js_name = countPending)]
+    pub fn count_pending(&self, queue: String, filter: JsValue) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let (filter, state) = input::pending_filter(&filter)?;
+            Ok(float(member.count_pending(&queue, &filter, state).await?).into())
+        })
+    }
+
     /// Resolves to the key and the message type of a failed message, or to null.
     #[wasm_bindgen(js_name = findFailed)]
     pub fn find_failed(&self, queue: String, filter: JsValue) -> Promise {

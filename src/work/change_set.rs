@@ -214,7 +214,7 @@ impl ChangeSet {
             outcomes: self.outcomes.len(),
             logged: self.logged.len(),
             effects: self.effects,
-            numbers: self.numbers,
+            numbers: self.numbers.clone(),
             block: self.block,
             pending: self.pending.len(),
             ended: self.ended.len(),
@@ -264,7 +264,7 @@ impl ChangeSet {
             }
         }
         self.effects = mark.effects;
-        self.numbers = mark.numbers;
+        self.numbers.clone_from(&mark.numbers);
         self.block = mark.block;
         self.pending.truncate(mark.pending);
         self.ended.truncate(mark.ended);

@@ -92,18 +92,18 @@ impl Work<'_> {
     }
 
     fn save_numbers(&mut self, numbers: Numbers) {
-        self.changes.numbers = Some(numbers);
         self.write(Change::Put(StoreName::Meta, Numbers::key(), numbers.record()));
+        self.changes.numbers = Some(numbers);
     }
 
     /// The [`Numbers`] record, with this unit of work's changes.
     pub(crate) fn numbers(&mut self) -> VerbResult<Numbers> {
-        if let Some(numbers) = self.changes.numbers {
-            return Ok(numbers);
+        if let Some(numbers) = &self.changes.numbers {
+            return Ok(numbers.clone());
         }
         let record = self.get(StoreName::Meta, Numbers::key())?;
         let numbers = Numbers::read(record.as_ref())?;
-        self.changes.numbers = Some(numbers);
+        self.changes.numbers = Some(numbers.clone());
         Ok(numbers)
     }
 }

@@ -73,6 +73,7 @@ async fn cancel_and_retry_take_an_id_a_key_or_a_state(shop: Shop) -> Result<()> 
     shop.orders.enqueue(&3).key("a").delay(secs(60)).await?;
     shop.orders.enqueue(&4).key("b").time_to_live(secs(1)).await?;
     shop.clock.advance(secs(1)).await;
+    assert_eq!(shop.orders.pending_count().await?, 4);
     assert_eq!(shop.orders.cancel(first).await?, 1);
     assert_eq!(shop.orders.cancel(Filter::key("a").state(Delayed)).await?, 1);
     assert_eq!(shop.orders.retry_now(Filter::key("a")).await?, 0);

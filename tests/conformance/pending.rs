@@ -7,6 +7,7 @@ mod batches;
 mod cancel;
 mod clock_ahead;
 mod costs;
+mod count;
 mod custom_store;
 mod damage;
 mod expiry;
@@ -121,7 +122,14 @@ async fn list(broker: &Broker, filter: &PendingFilter) -> Vec<PendingMessage> {
 /// The pending messages, each as "body state".
 async fn states(broker: &Broker, filter: &PendingFilter) -> Vec<String> {
     let show = |message: &PendingMessage| format!("{} {}", show_body(&message.body), message.state.name());
-    list(broker, filter).await.iter().map(show).collect()
+    let states: Vec<String> = list(broker, filter).await.iter().map(show).collect();
+    assert_eq!(count(broker, filter).await, states.len(), "the count of {states:?}");
+    states
+}
+
+async fn count(broker: &Broker, filter: &PendingFilter) -> usize {
+    let count = broker.count_pending(QUEUE, filter, None).await.expect("it can be counted");
+    count.try_into().expect("it is small")
 }
 
 async fn cancel(broker: &Broker, filter: &PendingFilter) -> u64 {

@@ -3,9 +3,9 @@ import { refuseClone } from "./conversation.js";
 import { DelayedCalls } from "./delayed.js";
 import type { Transaction, Views } from "../types/broker.js";
 import type { DelayedMessages } from "../types/delayed.js";
-import type { BrokerStats, ConversationEndpoint, ConversationGroup, Message, QueueInfo, RetainedFilter, RowFilter, Rows } from "../types/messages.js";
+import type { BrokerStats, ConversationEndpoint, ConversationGroup, Message, QueueInfo, RetainedFilter, RowFilter, PendingRows, Rows } from "../types/messages.js";
 import type { Outcome, OutcomeFilter } from "../types/outcomes.js";
-import type { PendingFilter, PendingMessage, Progress } from "../types/pending.js";
+import type { PendingFilter, Progress } from "../types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
 import type { Received } from "./progress.js";
 import type { VerbCalls } from "./verbs.js";
@@ -65,7 +65,7 @@ export class TransactionFacade implements Transaction {
 
   select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>> { return this.#views.select<B>(queue, filter); }
   count(queue: string, filter?: RowFilter): Promise<number> { return this.#views.count(queue, filter); }
-  pending(queue: string, filter?: PendingFilter): Rows<PendingMessage<any>> { return this.#views.pending(queue, filter); }
+  pending(queue: string, filter?: PendingFilter): PendingRows<any> { return this.#views.pending(queue, filter); }
   outcomes<R>(queue: string, filter?: OutcomeFilter): Rows<Outcome<R>> { return this.#views.outcomes<R>(queue, filter); }
   queues(): Promise<QueueInfo[]> { return this.#views.queues(); }
   conversation(conversation: ConversationRef): ReturnType<Views["conversation"]> { return this.#conversations.conversation(conversation); }

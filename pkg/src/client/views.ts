@@ -17,7 +17,7 @@ import { inSlices } from "../util/turns.js";
 import { wasAttempted } from "../util/attempts.js";
 import type { Views } from "../types/broker.js";
 import type { DelayedMessage } from "../types/delayed.js";
-import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedMessage, Message, QueueInfo, Rows } from "../types/messages.js";
+import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedMessage, Message, PendingRows, QueueInfo, Rows } from "../types/messages.js";
 import type { Outcome } from "../types/outcomes.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { ConversationRef } from "../types/verbs.js";
@@ -66,7 +66,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     });
   }
 
-  pending(queue: string, filter?: unknown): Rows<PendingMessage<any>> {
+  pending(queue: string, filter?: unknown): PendingRows<any> {
     let checked: [string, RawPendingFilter] | undefined;
     const check = (): [string, RawPendingFilter] => {
       checked = [text(queue, "queue"), pendingFilter(filter)];
@@ -75,7 +75,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     const rows = this.#rows(check, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
       (page) => inSlices(page, async (slice) => this.#explained(queue, await this.#decodedPending(slice))));
     if (checked !== undefined) listReaders.set(rows, this.#pendingReader(...checked));
-    return rows;
+    return Object.assign(rows, { count: () => this.#ask((raw) => raw.countPending(...(checked ?? check()))) });
   }
 
   outcomes<R>(queue: string, filter?: unknown): Rows<Outcome<R>> {

@@ -2,7 +2,7 @@
 // After a commit, a list of pending messages or outcomes is brought up to date instead of being read again.
 import { listReaders } from "../client/rows.js";
 import type { Views } from "../types/broker.js";
-import type { Rows } from "../types/messages.js";
+import type { PendingRows, Rows } from "../types/messages.js";
 import { copied } from "../util/copy.js";
 import { safely } from "../util/errors.js";
 
@@ -13,16 +13,7 @@ export class Answers {
   readonly lists = new Map<string, unknown>();
 }
 
-const LISTS = [
-  "select",
-  "pending",
-  "outcomes",
-  "conversations",
-  "transmissionQueue",
-  "archive",
-  "groups",
-  "failed",
-] as const;
+const LISTS = ["select", "outcomes", "conversations", "transmissionQueue", "archive", "groups", "failed"] as const;
 const VALUES = ["count", "queues", "stats"] as const;
 
 /** Arguments that JSON can't write are never found again. Of a conversation or a message, only the handle counts. */
@@ -73,6 +64,11 @@ export function remembering(views: Views, answers: Answers, earlier: Answers, is
         (...given: unknown[]) => answer(keyOf([name, ...given]), () => ask<Promise<unknown>>(name, given)),
       ]),
     ),
+    pending: (...given: unknown[]) => {
+      const key = keyOf(["pending", ...given]);
+      const rows = ask<PendingRows>("pending", given);
+      return { ...list(key, rows), count: () => answer(`count ${key}`, () => rows.count()) };
+    },
     conversation: (conversation) => views.conversation(conversation),
     get delayed() {
       return views.delayed;

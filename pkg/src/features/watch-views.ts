@@ -53,13 +53,18 @@ export function tracked(views: Views, { queues, topics, running, unread }: Footp
     count: (queue, filter) => ofQueue(queue).count(queue, filter),
     pending: (queue, filter) => {
       topics.add("delayed");
-      const rows = observed(ofQueue(queue).pending(queue, filter), (row: PendingMessage) => {
+      const all = ofQueue(queue).pending(queue, filter);
+      const rows = observed(all, (row: PendingMessage) => {
         if (!row.running) return;
         const shown = reported.get(queue)?.get(row.messageId);
         if (shown !== undefined) row.progress = { ...shown };
         running.push({ queue, key: row.key, messageId: row.messageId, shown });
       });
-      return noted("pending", rows, queue);
+      const count = (): Promise<number> => {
+        unread.delete(rows);
+        return all.count();
+      };
+      return { ...noted("pending", rows, queue), count };
     },
     outcomes: (queue, filter) => noted("outcomes", ofQueue(queue).outcomes(queue, filter), queue),
     conversation: (conversation) => of("conversations").conversation(conversation),

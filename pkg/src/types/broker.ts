@@ -4,11 +4,11 @@ import type { Carried, Definitions, QueueOptions, ServiceChange } from "./defini
 import type { DelayedDeliverySettings, DelayedMessages } from "./delayed.js";
 import type { BrokerEvents } from "./events.js";
 import type { Activation, ActivationOptions, HandlerOf } from "./activation.js";
-import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RetainedFilter, RowFilter, Rows, TransmissionRow } from "./messages.js";
+import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RetainedFilter, RowFilter, PendingRows, Rows, TransmissionRow } from "./messages.js";
 import type { Initiates, NamesOf } from "./names.js";
 import type { Relay, RelaySource } from "./outbox.js";
 import type { Outcome, OutcomeFilter } from "./outcomes.js";
-import type { PendingFilter, PendingMessage, Progress } from "./pending.js";
+import type { PendingFilter, Progress } from "./pending.js";
 import type { Inferred, Received, Reply, Retained, Selected } from "./receiving.js";
 import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
 import type { Delivery, Route } from "./transmission.js";
@@ -75,7 +75,7 @@ export interface Views<D extends Definitions = any> {
   select<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
     queue: Q, filter?: RowFilter,
   ): Rows<Selected<D, Q, B>>;
-  /** The number of rows of `select`. It leaves out delayed messages and those in the error queue: for all that are unsent, use `pending`. Errors: QueueNotFound. */
+  /** The number of rows of `select`. It leaves out delayed messages and those in the error queue: for all that are unsent, use `pending(queue).count()`. Errors: QueueNotFound. */
   count(queue: NamesOf<D>["queue"], filter?: RowFilter): Promise<number>;
   /**
    * The messages of the queue that are not done: first those in the error queue, then those in the queue, then the delayed ones. Works in `watch`.
@@ -83,7 +83,7 @@ export interface Views<D extends Definitions = any> {
    */
   pending<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
     queue: Q, filter?: PendingFilter,
-  ): Rows<PendingMessage<Received<D, Q, B>["body"]>>;
+  ): PendingRows<Received<D, Q, B>["body"]>;
   /** How the queue's enqueued messages have ended, oldest first. Works in `watch`. Errors: QueueNotFound; InvalidArgument without `keepOutcomes`. */
   outcomes<R = unknown>(queue: NamesOf<D>["queue"], filter?: OutcomeFilter): Rows<Outcome<R>>;
   /** Every queue, "error" included, by name. */

@@ -1,4 +1,4 @@
-import type { Key, Reason } from "./pending.js";
+import type { Key, PendingMessage, Reason } from "./pending.js";
 import type { ConversationRef, GroupId, GroupRef, Handle, Instant, MessageId } from "./verbs.js";
 
 /** The message types of the broker itself. They can't be sent or defined. */
@@ -146,6 +146,12 @@ export interface Rows<R> extends AsyncIterable<R> {
   toArray(): Promise<R[]>;
   /** The first of them; undefined when there is none. */
   first(): Promise<R | undefined>;
+}
+
+/** The result of `pending`. */
+export interface PendingRows<B = unknown> extends Rows<PendingMessage<B>> {
+  /** How many there are. Without a filter or a custom delayed store it reads no message, so use it for a badge. Works in `watch`. */
+  count(): Promise<number>;
 }
 
 /** SO started outbound, SI started inbound, CO conversing, DI disconnected inbound, DO disconnected outbound, ER error, CD closed. */

@@ -252,6 +252,7 @@ export interface RawBroker extends RawVerbs {
   count(queue: string, filter: RawFilter): Promise<number>;
   setNextTask(nextTask: () => Promise<void>): void;
   pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Rust.Page<RawPending>>;
+  countPending(queue: string, filter: RawPendingFilter): Promise<number>;
   pendingChanges(queue: string, filter: RawPendingFilter, since: number[] | null): Promise<RawPendingChanges>;
   /** By the cached definitions, which are current after a receive. */
   keepsOutcomes(queue: string): boolean;

@@ -9,7 +9,7 @@ use crate::base::{Decoded, EndpointId, Result};
 use crate::model::delayed::Place;
 use crate::model::delayed::run::Run;
 use crate::model::message::count;
-use crate::model::{Conversation, Delayed, Numbers};
+use crate::model::{Conversation, Delayed, DelayedCounts, Numbers};
 use crate::rules::delayed::handoff::{self, Location};
 use crate::rules::delayed::tombstones;
 use crate::store::{Key, StoreName, Tx};
@@ -23,6 +23,7 @@ pub(crate) struct Waiting {
     named: Vec<(Uuid, Location)>,
     problems: Vec<String>,
     counted: u64,
+    by_queue: Option<DelayedCounts>,
 }
 
 impl Waiting {
@@ -54,7 +55,9 @@ impl Waiting {
         }
         let key = Key::from("numbers");
         if keys(tx, StoreName::Meta).await?.contains(&key) {
-            waiting.counted = Numbers::read(tx.get(StoreName::Meta, &key).await?.as_ref())?.delayed;
+            let numbers = Numbers::read(tx.get(StoreName::Meta, &key).await?.as_ref())?;
+            waiting.counted = numbers.delayed;
+            waiting.by_queue = numbers.delayed_by_queue;
         }
         Ok(waiting)
     }
@@ -62,11 +65,14 @@ impl Waiting {
 
 impl Audit {
     pub(crate) fn check_delayed(&mut self, conversations: &BTreeMap<u64, Conversation>, expected: &mut Expected) {
-        let Waiting { runs, in_handoff, named, problems, counted } = std::mem::take(&mut self.waiting);
+        let Waiting { runs, in_handoff, named, problems, counted, by_queue } = std::mem::take(&mut self.waiting);
         self.found.extend(problems);
         let recount = runs.iter().map(|run| run.key.count).sum::<u64>() + count(in_handoff.len());
         if counted != recount {
             self.find("delayed messages", counted, format!("a recount gives {recount}"));
+        }
+        if let Some(counts) = by_queue {
+            self.check_by_queue(&counts, &runs);
         }
         let mut sides: BTreeMap<EndpointId, u64> = BTreeMap::new();
         self.check_handoff(&in_handoff, &named, &mut sides, expected);
@@ -97,6 +103,17 @@ impl Audit {
                     );
                 }
             }
+        }
+    }
+
+    fn check_by_queue(&mut self, counts: &DelayedCounts, runs: &[Run]) {
+        let mut recount: BTreeMap<&str, u64> = BTreeMap::new();
+        for (queue, _) in runs.iter().flat_map(|run| &run.messages).filter_map(|delayed| delayed.to.queue_and_key()) {
+            *recount.entry(queue).or_default() += 1;
+        }
+        let are_equal = recount.iter().all(|(queue, count)| counts.of(queue) == *count);
+        if !are_equal || counts.total() != recount.values().sum::<u64>() {
+            self.find("delayed messages by queue", counts, format!("a recount gives {recount:?}"));
         }
     }
 

@@ -8,6 +8,7 @@ pub(crate) mod groups;
 pub(crate) mod outcomes;
 pub(crate) mod pending;
 pub(crate) mod pending_changes;
+mod pending_count;
 pub(crate) mod queues;
 pub(crate) mod select;
 pub(crate) mod stats;
@@ -29,6 +30,7 @@ use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
 use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::pending::{PendingQuery, pending};
 use crate::features::views::pending_changes::{PendingChanges, changes};
+use crate::features::views::pending_count::count_pending;
 use crate::features::views::queues::{QueueInfo, count_rows, queues};
 use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
@@ -76,6 +78,7 @@ pub(crate) enum View {
     Pending(PendingQuery),
     /// Its position is the version of the earlier list.
     PendingChanges(PendingQuery),
+    CountPending(Rc<str>),
     Outcomes(Rc<str>, PendingFilter),
     /// Of a queue, or of one of its keys. Its position is a version too.
     OutcomeChanges(Rc<str>, Option<Rc<str>>),
@@ -105,6 +108,7 @@ pub(crate) enum QueryResult {
     Outcomes(Page<MessageOutcome>),
     OutcomeChanges(OutcomeChanges),
     Count(u64),
+    CountIfKnown(Option<u64>),
     Queues(Vec<QueueInfo>),
     Stats(BrokerStats),
     Endpoints(Page<Endpoint>),
@@ -248,6 +252,7 @@ fn look(work: &mut Work<'_>, view: &View, position: Option<&[f64]>, extent: Exte
         View::Info(handle) => info(work, handle)
             .map(|found| QueryResult::Endpoints(Page { rows: found.into_iter().collect(), next: None })),
         View::Transmittable(routes) => is_transmittable(work, routes).map(QueryResult::Transmittable),
+        View::CountPending(queue) => count_pending(work, queue).map(QueryResult::CountIfKnown),
         View::CountDelayed => work.numbers().map(|numbers| QueryResult::Count(numbers.delayed)),
         View::Stats => gauges(work).map(|gauges| QueryResult::Stats(BrokerStats { gauges, ..BrokerStats::default() })),
         _ => queues(work).map(QueryResult::Queues),

@@ -111,7 +111,7 @@ fn into_lane(work: &mut Work<'_>, to: &To, run: &[Delayed]) -> VerbResult<u64> {
 pub(super) fn nodes_of(work: &mut Work<'_>, messages: &[Delayed]) -> VerbResult<Vec<Node>> {
     let mut found = Vec::new();
     // The built-in store's dispatch has read the numbers. A custom store's messages have no nodes.
-    if work.changes.numbers.is_some_and(|numbers| numbers.delayed_nodes > 0) {
+    if work.changes.numbers.as_ref().is_some_and(|numbers| numbers.delayed_nodes > 0) {
         for_all(messages.iter().filter_map(Delayed::message), &mut |message| {
             nodes::get(work, &message).map(|node| found.extend(node))
         })?;

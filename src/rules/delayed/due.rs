@@ -1,7 +1,7 @@
 //! Reads a batch of due messages from the built-in store, deletes them and dispatches them.
 
 use super::dispatch::{body_lost, dispatch, fail, lane_of, leave, nodes_of, put_back};
-use super::runs::{delete_marked, marked_bodies};
+use super::runs::{count_by_queue, delete_marked, marked_bodies};
 use crate::base::{EndpointId, Error, Instant, Map, Value};
 use crate::model::delayed::run::{Mark, Run, read_ids};
 use crate::model::delayed::{due_at, marks_of};
@@ -240,10 +240,15 @@ impl DueMessages {
     ) -> VerbResult<u64> {
         let Some((first, last)) = self.span.clone() else { return Ok(0) };
         self.need_conversations(work, Vec::new())?;
-        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(self.count))?;
+        let has_lost = !self.unreadable.is_empty();
+        work.change_numbers(|numbers| {
+            numbers.delayed = numbers.delayed.saturating_sub(self.count);
+            // An unreadable run does not say which queue it was for.
+            numbers.delayed_by_queue.take_if(|_| has_lost);
+        })?;
+        count_by_queue(work, &mut self.messages.iter().chain(&self.bodiless), -1)?;
         // Reads them in one phase.
         nodes_of(work, &self.messages)?;
-        let has_lost = !self.unreadable.is_empty();
         self.delete_records(work, Range::between(first, last));
         for remains in self.unreadable {
             remains.quarantine(work)?;

@@ -17,10 +17,10 @@ pub(crate) fn flush_delayed(work: &mut Work<'_>) -> VerbResult<()> {
         return Ok(());
     }
     for run in runs_to_change(work)? {
-        runs::delete(work, &run);
+        runs::delete(work, &run)?;
         let is_left = |delayed: &Delayed| !work.changes.delayed.contains_key(&delayed.id);
         let left: Vec<_> = run.messages.into_iter().filter(is_left).map(Rc::new).collect();
-        runs::put(work, &left);
+        runs::put(work, &left)?;
     }
     let mut stored: Map<Key, Rc<Delayed>> = Map::default();
     let changed: Vec<Rc<Delayed>> = work.changes.delayed.values().filter_map(|shift| shift.to.clone()).collect();
@@ -40,7 +40,7 @@ pub(crate) fn flush_delayed(work: &mut Work<'_>) -> VerbResult<()> {
         for delayed in together {
             put_apart(work, delayed);
         }
-        runs::put(work, together);
+        runs::put(work, together)?;
         rest = others;
     }
     Ok(())

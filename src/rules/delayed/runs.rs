@@ -32,8 +32,9 @@ pub(crate) fn delete_marked(mark: &Mark, work: &mut Work<'_>) {
 }
 
 /// Writes a run, and its mark or lookup.
-pub(crate) fn put(work: &mut Work<'_>, messages: &[Rc<Delayed>]) {
-    let Some(key) = RunKey::of(messages) else { return };
+pub(crate) fn put(work: &mut Work<'_>, messages: &[Rc<Delayed>]) -> VerbResult<()> {
+    let Some(key) = RunKey::of(messages) else { return Ok(()) };
+    count_by_queue(work, &mut messages.iter().map(Rc::as_ref), 1)?;
     if let Some(mark) = key.mark() {
         work.write(Change::Put(StoreName::Members, mark, Mark::of(messages).record()));
     }
@@ -44,10 +45,12 @@ pub(crate) fn put(work: &mut Work<'_>, messages: &[Rc<Delayed>]) {
         note_delayed(work, delayed);
     }
     work.write(Change::Put(StoreName::Delayed, key.key(), record(messages)));
+    Ok(())
 }
 
 /// Deletes a run, and its mark or lookup.
-pub(crate) fn delete(work: &mut Work<'_>, run: &Run) {
+pub(crate) fn delete(work: &mut Work<'_>, run: &Run) -> VerbResult<()> {
+    count_by_queue(work, &mut run.messages.iter(), -1)?;
     if let Some(mark) = run.key.mark().or_else(|| run.lookup()) {
         work.write(Change::Delete(StoreName::Members, mark));
     }
@@ -55,6 +58,25 @@ pub(crate) fn delete(work: &mut Work<'_>, run: &Run) {
         note_delayed(work, delayed);
     }
     work.write(Change::Delete(StoreName::Delayed, run.key.key()));
+    Ok(())
+}
+
+/// Adds `by` to the count of each enqueued message's queue, for `pending(queue).count()`.
+pub(super) fn count_by_queue(
+    work: &mut Work<'_>,
+    messages: &mut dyn Iterator<Item = &Delayed>,
+    by: i64,
+) -> VerbResult<()> {
+    let mut queues = messages.filter_map(|delayed| delayed.to.queue_and_key()).peekable();
+    if queues.peek().is_none() {
+        return Ok(());
+    }
+    work.change_numbers(|numbers| {
+        let Some(counts) = &mut numbers.delayed_by_queue else { return };
+        for (queue, _) in queues {
+            counts.change(queue, by);
+        }
+    })
 }
 
 /// The first stored run that ends at or after `place`, which is the only one that can contain it.

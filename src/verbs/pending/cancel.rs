@@ -155,7 +155,7 @@ fn delayed_runs(work: &mut Work<'_>, scope: &Scope<'_>, stored: &[Run]) -> VerbR
     let queue = work.look_up(|catalog| catalog.queue(scope.queue))?.number;
     let mut count = 0;
     for run in stored {
-        runs::delete(work, run);
+        runs::delete(work, run)?;
     }
     for_all(stored.iter().flat_map(|run| &run.messages), &mut |delayed| {
         if work.changes.delayed.contains_key(&delayed.id) {

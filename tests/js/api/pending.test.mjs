@@ -18,7 +18,7 @@ inPage("bad arguments are refused by name, and change nothing", async (h, _, t) 
     (...given) => broker.cancel(...given),
     (...given) => broker.retryNow(...given),
   ];
-  for (const call of calls) {
+  for (const call of [...calls, (...given) => broker.pending(...given).count()]) {
     for (const filter of [{}, { key: "a" }, { messageId: crypto.randomUUID() }])
       await h.rejects(call("nowhere", filter), { code: "QueueNotFound" });
     await refused(call(undefined, {}), "queue");
@@ -217,6 +217,20 @@ inPage("a watch of `pending` follows a message through every state", async (_h, 
     await step();
     await shows(expected, String(step));
   }
+});
+
+inPage("`count` takes the list's filter, and works in a transaction and a watch", async (h, { watch }, t) => {
+  const broker = await t.open();
+  const live = watch(broker, (views) => views.pending("notes").count());
+  h.afterwards(live.subscribe(() => {}));
+  await h.until(() => live.getSnapshot() === 0);
+  await t.fillKey(broker, "a");
+  await broker.enqueue("notes", "later", { delay: t.HOUR });
+  await h.until(() => live.getSnapshot() === 5);
+  h.equal(await broker.pending("notes", { state: "delayed" }).count(), 2);
+  h.equal(await broker.transaction((tx) => tx.pending("notes", { key: "a" }).count()), 4);
+  await broker.cancel("notes", { state: "delayed" });
+  await h.until(() => live.getSnapshot() === 3);
 });
 
 inPage("a watch of `pending` does not read again for another queue", async (h, { watch }, t) => {

@@ -146,7 +146,7 @@ export interface Views {
 
   count(queue: string, filter?: RowFilter): Promise<number>;
   outcomes<R>(queue: string, filter?: { key?: Key | null; messageId?: MessageId }): Rows<Outcome<R>>;
-  pending<B = any>(queue: string, filter?: PendingFilter): Rows<PendingMessage<B>>;
+  pending<B = any>(queue: string, filter?: PendingFilter): Rows<PendingMessage<B>> & { count(): Promise<number> };
   queues(): Promise<QueueInfo[]>;
 
   conversation(conversation: ConversationRef): Pick<Conversation, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
