@@ -261,12 +261,12 @@ const pauses = ({ id, title, side }) =>
 /** Counts in one round. A single one is too short for the browser's clock. */
 const COUNTS = 20;
 
-const counting = (size) => ({
+const counting = (size, floor) => ({
   id: `count-${size}`,
   title: `count ${size} pending messages`,
   against: "Dexie's count",
   goal: 1,
-  floor: 0.5,
+  floor,
   run(_, tell) {
     const side = (kind, count) =>
       lasting(kind, size, (outbox) => ({
@@ -284,5 +284,5 @@ const counting = (size) => ({
   },
 });
 
-export const LINES = [...JOBS.map(againstDexie), counting(DAY), counting(LARGE)];
+export const LINES = [...JOBS.map(againstDexie), counting(DAY, { chromium: 1.1, firefox: 0.4 }), counting(LARGE, 5)];
 export const LARGE_LINES = [...JOBS.map(againstFewer), ...JOBS.map(pauses)];
