@@ -255,13 +255,17 @@ pub(crate) fn delete(work: &mut Work<'_>, run: &Run, side: &EndpointRecord) {
     }
 }
 
-/// Deletes the retained copies of a message that is cancelled or moves to another lane. A lane retains one each time that
-/// the message has left it: the row with this sequence number, and the redriven ones.
+/// Deletes the retained copies of a message that is cancelled, is redriven or moves to another lane: the row with this
+/// sequence number, and the redriven ones.
 pub(crate) fn forget_message(work: &mut Work<'_>, id: EndpointId, message: Uuid, sequence: u64) -> VerbResult<()> {
     let Some(mut lane) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = lane.side_mut(id.role).as_mut().filter(|side| side.kept > 0) else { return Ok(()) };
-    let redriven = message::keys_between(id, Class::System, 0, side.next_system);
-    let mut runs = work.read_range(StoreName::Messages, redriven, None, Run::read)?;
+    let mut runs = Vec::new();
+    // Unless a system row is retained, this would read each unread one for each message of a large redrive.
+    if side.kept > side.kept_intervals.iter().map(|kept| kept.to.saturating_sub(kept.from)).sum() {
+        let redriven = message::keys_between(id, Class::System, 0, side.next_system);
+        runs = work.read_range(StoreName::Messages, redriven, None, Run::read)?;
+    }
     let original = message::keys_between(id, Class::Received, sequence, sequence + count(RUN_ROWS));
     runs.extend(work.read_range(StoreName::Messages, original, Some(1), Run::read)?);
     let message = text(message);

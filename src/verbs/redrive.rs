@@ -14,7 +14,7 @@ use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, mes
 use crate::rules::dependencies::{self, nodes};
 use crate::rules::error_queue::Unread;
 use crate::rules::send::send;
-use crate::rules::{arrival, by_key, error_queue, finish, lane, outcomes, replaced};
+use crate::rules::{arrival, by_key, error_queue, finish, lane, outcomes, replaced, retention};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::work::{VerbResult, Work, for_all, pass_over};
@@ -212,9 +212,14 @@ impl Candidate {
                 dependencies::arrival::arrive(work, (&lane, &failed.queue), rows, nodes)?;
             }
             (false, _) => {
+                let id = row.id;
                 let returning =
                     Returning { row, node, sequence: failed.sequence, may_be_applied: failed.may_be_applied };
                 returning.put_first(work, target, role)?;
+                // It is retained again when it is received, and the record must have it once.
+                if let Some((source, role)) = work.find(&failed.handle)? {
+                    retention::forget_message(work, source.id_of(role), id, failed.sequence)?;
+                }
             }
         }
         Ok(true)

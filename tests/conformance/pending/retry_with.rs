@@ -12,6 +12,7 @@ mount! {
     a_held_message_that_was_redriven_stays_ahead_of_later_redriven_ones,
     a_message_whose_dependency_was_cancelled_keeps_its_place_in_the_middle_of_its_key,
     a_held_message_of_a_dialog_is_retained_once_with_the_new_body,
+    a_message_that_returns_from_the_error_queue_is_retained_once,
     only_a_failed_message_is_changed_and_of_two_calls_one_wins,
     each_correction_has_a_new_idempotency_key_and_stays_marked_as_applied,
     a_message_whose_conversation_has_ended_stays_unchanged,
@@ -81,6 +82,18 @@ async fn a_held_message_of_a_dialog_is_retained_once_with_the_new_body(shop: &Sh
     assert_eq!(drain(&shop.broker).await, ["new", "next"]);
     // As after a redrive, the row has arrived anew and keeps its sequence number.
     assert_eq!(shop.rows(QUEUE).await, ["0 Note 1 next", "0 Order 0 new"]);
+}
+
+async fn a_message_that_returns_from_the_error_queue_is_retained_once(shop: &Shop) {
+    shop.retain(QUEUE, true).await;
+    shop.order("old").await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
+    retry_now(&shop.broker, &all()).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
+    assert_eq!(shop.rows(QUEUE).await, ["0 Order 0 old"]);
+    assert!(correct(&shop.broker, "old", "new").await);
+    assert_eq!(drain(&shop.broker).await, ["new"]);
+    assert_eq!(shop.rows(QUEUE).await, ["0 Order 0 new"]);
 }
 
 async fn only_a_failed_message_is_changed_and_of_two_calls_one_wins(shop: &Shop) {
