@@ -161,6 +161,11 @@ pub(super) fn group_not_found(id: &str) -> Error {
     about_group(ErrorCode::GroupNotFound, text, &shown)
 }
 
+pub(super) fn group_of_ended(handle: &str) -> Error {
+    let text = format!("The conversation {handle} has ended, so it names no group. Give the group's id.");
+    about_group(ErrorCode::GroupNotFound, text, handle)
+}
+
 pub(super) fn begun_in_foreign_group(group: &str, owner: &str, from: &str) -> Error {
     let text = format!(
         "The group {group} belongs to the service \"{owner}\", and this dialog begins at \"{from}\". A group has conversations of one service only."

@@ -50,7 +50,7 @@ impl Retained {
         let after = self.member(work)?;
         let endpoint = after.as_ref().map(|(conversation, role)| conversation.id_of(*role));
         // If the transaction ends the endpoint, its queue and group are those that it had before.
-        let Some((conversation, role)) = after.or(before) else { return Ok(Vec::new()) };
+        let Some((conversation, role)) = after.or(before) else { return self.of_nothing() };
         let Some(side) = conversation.side(role) else { return Ok(Vec::new()) };
         let queue = work.queue_of(side.service)?;
         if !queue.retention {
@@ -70,6 +70,15 @@ impl Retained {
             rows.reverse();
         }
         Ok(rows)
+    }
+
+    /// An ended endpoint has no rows. But its handle no longer names its group, which may have some.
+    fn of_nothing(&self) -> VerbResult<Vec<Rows>> {
+        let is_handle = |name: &&str| Decoded::parse(name).is_some_and(|decoded| !decoded.is_group);
+        match self.filter.group.as_deref().filter(is_handle) {
+            Some(handle) => Err(errors::group_of_ended(handle).into()),
+            None => Ok(Vec::new()),
+        }
     }
 
     /// The named endpoint, or any member of the named group.

@@ -157,7 +157,7 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
    * What a conversation or group has received (status 0) and sent (status 3), in queuing order, as if this transaction had committed at the time of the call.
    * Later calls don't change the result. A row that this transaction has sent gets its final time and numbers in the commit, which also applies the queue's
    * retention limits. It reads all rows of the conversation or group at once, and takes no lock. A conversation that this side has ended has no rows.
-   * Errors: InvalidArgument if the queue has no `retention`; TransactionClosed.
+   * Errors: InvalidArgument if the queue has no `retention`; GroupNotFound if `group` is a conversation that has ended; TransactionClosed.
    */
   retained<B = Inferred<D>>(filter: RetainedFilter): Rows<Retained<D, B>>;
   /** Aborted when it can no longer commit: its own signal, a failure of `work`, `close`, a lost lock, a cancelled message, a page that is put away or frozen. Hand it to fetch. */

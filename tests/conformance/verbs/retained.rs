@@ -154,6 +154,9 @@ async fn it_refuses_a_queue_without_retention_and_what_is_no_handle(shop: &Shop)
     refused(transaction.retained(&of(&dialog.id)).await, ErrorCode::InvalidArgument);
     refused(transaction.retained(&of_group(&"kitchen".into())).await, ErrorCode::InvalidArgument);
     refused(transaction.retained(&RowFilter::default()).await, ErrorCode::InvalidArgument);
+    let ended = shop.begin().await.handle;
+    shop.clean_up(&ended).await;
+    refused(transaction.retained(&of_group(&ended)).await, ErrorCode::GroupNotFound);
 
     let other_tab = shop.another_tab().await;
     let retention = pocket_broker::definitions::QueueOptions { retention: Some(true), ..Default::default() };
