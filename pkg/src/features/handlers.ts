@@ -136,7 +136,8 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
       await tx.endConversation(handle);
       if (type === SystemMessage.Error) unhandled(message);
     } else if (!ended.has(handle)) {
-      throw new UnrecoverableError(`There is no handler for the message type ${JSON.stringify(type)}. Give one to activate, or a function for all.`);
+      const fix = type === SystemMessage.DialogTimer ? "Its conversation waits until `activate` has one under `[SystemMessage.DialogTimer]`." : "Give one to activate, or a function for all.";
+      throw new UnrecoverableError(`There is no handler for the message type ${JSON.stringify(type)}. ${fix}`);
     }
   }
 }

@@ -53,14 +53,16 @@ export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown
     // If the storage fails, the END reports that.
     const cause = await openRaw(core).whyUnrouted(conversation.handle).catch(() => undefined);
     await conversation.end();
-    const advice = cause == null ? "The dialog was ended; ask again, or give a longer `timeout`." : `The request was never sent, and its dialog was ended. ${cause}`;
+    const advice = cause == null ? "The dialog was ended; ask again, or give a longer `timeout`." : `${cause} The request waits in the transmission queue, and is still sent once its service can be reached.`;
     throw new BrokerError("Timeout", `The service ${JSON.stringify(conversation.farService)} has not answered within ${timeout} ms. ${advice}`,
       { retryable: true, details: { service: conversation.farService, timeout } });
   }
   const { messageTypeName } = answer;
   if (messageTypeName === SystemMessage.Error || messageTypeName === SystemMessage.EndDialog) {
     const { code, description } = (answer.body ?? {}) as { code?: number; description?: string };
-    const why = messageTypeName === SystemMessage.Error ? `answered with the error ${code}: ${description}` : "ended the dialog without an answer";
+    // The broker's own Errors have negative codes.
+    const how = Number(code) < 0 ? "has not answered, because of" : "answered with";
+    const why = messageTypeName === SystemMessage.Error ? `${how} the error ${code}: ${String(description).replace(/\.$/, "")}` : "ended the dialog without an answer";
     throw new BrokerError("RemoteError", `The service ${JSON.stringify(conversation.farService)} ${why}.`, { details: { service: conversation.farService, code, description } });
   }
   return answer;

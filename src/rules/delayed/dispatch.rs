@@ -167,7 +167,7 @@ pub(crate) fn fail(work: &mut Work<'_>, run: &[Delayed], error: &Error) -> VerbR
 
 pub(crate) fn no_queue(code: ErrorCode, queue: &str) -> Error {
     let text = format!(
-        "There is no queue \"{queue}\" for the delayed message: it was dropped, or never was. Define it and return the message."
+        "There is no queue \"{queue}\" for the delayed message: it was dropped, or never was. Define it, and then retry the message."
     );
     Error::new(code, text)
 }
