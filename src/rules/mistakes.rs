@@ -8,27 +8,26 @@ use crate::work::Work;
 
 /// The code of the Error for a contract that the target service does not accept.
 pub(crate) const CONTRACT_NOT_ACCEPTED: i32 = -8409;
+pub(crate) const LIFETIME_ENDED: i32 = -8489;
 
 /// September 2001. A clock before this is a test's, whose times may be of any size.
 const REAL_TIMES: Instant = 1e12;
 const YEAR: f64 = 365.0 * 86_400_000.0;
 
-/// `name` is the argument that has given the delay.
-pub(crate) fn check_delay(work: &Work<'_>, name: &str, delay: Delay) {
+/// `name` is the argument that has given the instant or the duration.
+pub(crate) fn check_time(work: &Work<'_>, name: &str, delay: Delay) {
     let (kind, text) = match delay {
         _ if work.now < REAL_TIMES => return,
         // Smaller numbers, such as 0, are a usual way to say "now".
         Delay::At(at) if (1e3..1e11).contains(&at) => (
             "instant",
             format!(
-                "`{name}` is {at} ms after 1970, so the message is due at once. Give epoch milliseconds, not seconds. For a duration, use `delay`."
+                "{name} is {at} ms after 1970, which is long past. Give epoch milliseconds, not seconds or a duration."
             ),
         ),
         Delay::After(wait) if (wait - work.now).abs() < YEAR => (
             "duration",
-            format!(
-                "`{name}` is {wait} ms, which is decades. Give the milliseconds to wait, not the time to wait for."
-            ),
+            format!("{name} is {wait} ms, which is decades. Give a duration in milliseconds, not an instant."),
         ),
         _ => return,
     };
@@ -53,7 +52,11 @@ pub(crate) fn check_unread_error(work: &Work<'_>, service: &str, side: &Endpoint
 
 /// Says that a conversation was ended although the application has not seen its Error.
 pub(crate) fn unhandled_error(context: &Context, service: &str, error: &LastError) {
-    let fix = if error.code == CONTRACT_NOT_ACCEPTED.into() { " Add it to that service's `contracts`." } else { "" };
+    let fix = match error.code {
+        code if code == CONTRACT_NOT_ACCEPTED.into() => " Add it to that service's `contracts`.",
+        code if code == LIFETIME_ENDED.into() => " Check its `lifetime`, and the name of the service that it was for.",
+        _ => "",
+    };
     let text = format!(
         "A conversation of \"{service}\" has failed with {error}{fix} No handler took that Error, and the conversation was ended with its timers and retained messages. To compensate, handle `SystemMessage.Error`."
     );

@@ -94,7 +94,7 @@ impl Reschedule {
 
     /// Returns whether the message was found.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
-        mistakes::check_delay(work, "to", Delay::At(self.to));
+        mistakes::check_time(work, "The time given to `reschedule`", Delay::At(self.to));
         let Some(found) = find(work, &self.id)? else {
             return if handoff::is_in_store(work, &self.id)? {
                 is_handed_over(work, &self.id)

@@ -12,7 +12,7 @@ use crate::rules::delayed::due::{DueMessages, read_due};
 use crate::rules::local_delivery::Progress;
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
-use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, outcomes, resume};
+use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, mistakes, outcomes, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::verbs::{Answer, Verb};
 use crate::work::{Interrupt, VerbResult, Work};
@@ -277,7 +277,7 @@ fn end_lifetime(work: &mut Work<'_>, due: &Due) -> VerbResult<u64> {
         if state.is_none_or(|state| matches!(state, State::DisconnectedOutbound | State::Error | State::Closed)) {
             continue;
         }
-        arrival::fail_anew(work, &mut conversation, role, -8489, &description)?;
+        arrival::fail_anew(work, &mut conversation, role, mistakes::LIFETIME_ENDED, &description)?;
         // ER at once, even if the Error is held because the queue is off: nothing may be sent after the lifetime.
         change_state(work, &mut conversation, role, State::Error)?;
         moved += 1;

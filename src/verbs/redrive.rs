@@ -10,11 +10,11 @@ use crate::base::ids::text;
 use crate::base::{Decoded, Role, sort};
 use crate::model::dependency::Node;
 use crate::model::lane::{ROLE, named, names_of};
-use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, message};
+use crate::model::{Class, Conversation, Delay, FailedAt, Lane, LaneKey, Row, State, message};
 use crate::rules::dependencies::{self, nodes};
 use crate::rules::error_queue::Unread;
 use crate::rules::send::send;
-use crate::rules::{arrival, by_key, error_queue, finish, lane, outcomes, replaced, retention};
+use crate::rules::{arrival, by_key, error_queue, finish, lane, mistakes, outcomes, replaced, retention};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::work::{VerbResult, Work, for_all, pass_over};
@@ -92,6 +92,9 @@ pub(crate) struct Redriven {
 impl Redrive {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Redriven> {
         work.after_others()?;
+        if let Some(before) = self.filter.failed_before {
+            mistakes::check_time(work, "`failedBefore`", Delay::At(before));
+        }
         let queues = error_queue::queues(work)?;
         let (numbers, next) = match &self.key {
             Some(key) => (by_key::lanes(work, None, key)?.iter().map(|lane| lane.number).collect(), None),

@@ -80,7 +80,7 @@ impl BeginTimer {
         if !state.may_have_timer() {
             return work.reject(errors::may_not_have_timer(&conversation, role, state));
         }
-        mistakes::check_delay(work, "timeout", Delay::After(self.timeout));
+        mistakes::check_time(work, "A timer's `timeout`", Delay::After(self.timeout));
         // The clock may have been set back since the call.
         let at = self.at.map(|at| at.min(work.now + self.timeout));
         if let Some(at) = at {

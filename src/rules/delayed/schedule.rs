@@ -24,7 +24,7 @@ pub(crate) fn schedule(
     seen: Option<&Rc<str>>,
     messages: Vec<(To, Rc<str>, &OutgoingMessage)>,
 ) -> VerbResult<Vec<Uuid>> {
-    mistakes::check_delay(work, if matches!(delay, Delay::At(_)) { "deliverAt" } else { "delay" }, delay);
+    mistakes::check_time(work, if matches!(delay, Delay::At(_)) { "`deliverAt`" } else { "`delay`" }, delay);
     let added = count(messages.len());
     let (now, is_built_in) = (work.now, work.context.host.delayed_store.is_none());
     let at = delay.due(now);

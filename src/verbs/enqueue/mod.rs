@@ -14,10 +14,10 @@ use crate::model::dependency::MAX_DEPENDENCIES;
 use crate::model::expiry::check_time_to_live;
 use crate::model::lane::UNORDERED_LANES;
 use crate::model::{Catalog, Delay, Dependency, Lane, LaneKey, MessageRef, OutgoingMessage, QueueDefinition};
-use crate::rules::by_key;
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::dependencies::link;
 use crate::rules::dependencies::relayed::FromRelay;
+use crate::rules::{by_key, mistakes};
 use crate::store::StoreName;
 use crate::verbs::errors;
 use crate::work::{ReadSet, VerbResult, Work};
@@ -145,6 +145,9 @@ impl Enqueue {
         let queue = self.find_queue(work)?;
         if let Some(delay) = self.options.delay {
             delay.check(work.now)?;
+        }
+        if let Some(time_to_live) = self.pending.time_to_live {
+            mistakes::check_time(work, "`timeToLive`", Delay::After(time_to_live));
         }
         self.check_dependencies(work)?;
         self.store(work, &queue, if self.pending.replace { Mode::Replace } else { Mode::Append })

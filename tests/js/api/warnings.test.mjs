@@ -108,11 +108,11 @@ inPage("a time in the wrong unit, an archive without retention and an undefined 
       (broker, clock) => broker.enqueue("kitchen", 1, { deliverAt: seconds(clock) }),
     ],
     [
-      /`deliverAt` is 60000 .*`delay`/,
+      /`deliverAt` is 60000 .*duration/,
       async (broker) => (await h.dialog(broker)).send("Order", 1, { deliverAt: 60_000 }),
     ],
     [
-      /`to` is \d+/,
+      /`reschedule` is \d+/,
       async (broker, clock) =>
         broker.delayed.reschedule(await broker.enqueue("kitchen", 1, { delay: 9 }), seconds(clock)),
     ],
@@ -122,6 +122,10 @@ inPage("a time in the wrong unit, an archive without retention and an undefined 
       /"audit" has no retention.*`retention: true`/,
       (broker) => broker.define({ queues: { audit: { archive: true } } }),
     ],
+    [/`lifetime` is \d+ ms/, (broker, clock) => h.dialog(broker, { lifetime: clock.now() + 5_000 })],
+    [/`timeToLive` is \d+ ms/, (broker, clock) => broker.enqueue("kitchen", 1, { timeToLive: clock.now() + 5_000 })],
+    [/`failedBefore` is 86400000 ms/, (broker) => broker.discardFailed({ failedBefore: 86_400_000 })],
+    [/`purgeArchive` is \d+ ms/, (broker, clock) => broker.purgeArchive(seconds(clock))],
     [/"counter" has no retention/, async (broker) => (await h.dialog(broker)).end({ archive: true })],
     [
       /discardFailed has ignored `failedBefore: undefined`/,
