@@ -251,8 +251,17 @@ impl Broker {
     pub(crate) async fn find_failed(&self, queue: &str, filter: &PendingFilter) -> Result<Option<PendingMessage>> {
         filter.check()?;
         let is_of_conversation = Decoded::parse(queue).is_some();
-        let query = PendingQuery { is_of_conversation, ..PendingQuery::new(queue, filter, Some(PendingState::Failed)) };
-        Ok(self.query_pending(query, None, Extent::All).await?.rows.pop())
+        let query = PendingQuery { is_of_conversation, ..PendingQuery::new(queue, filter, None) };
+        let found = self.query_pending(query, None, Extent::All).await?.rows.pop();
+        let Some(found) = found else { return Ok(None) };
+        match &found.failed {
+            _ if found.state == PendingState::Failed => Ok(Some(found)),
+            Some(failed) => Err(Error::invalid_argument(
+                "queue",
+                &format!("is the error queue. Give \"{}\", where the message has failed", failed.queue),
+            )),
+            None => Ok(None),
+        }
     }
 
     async fn change_pending(

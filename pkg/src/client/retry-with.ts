@@ -1,7 +1,7 @@
 // `retryWith`: the failed message says which rule its new body has to pass.
 import { cloneBody } from "../body/clone.js";
 import { text } from "../util/check.js";
-import { reading } from "../util/errors.js";
+import { invalid, reading } from "../util/errors.js";
 import { namePart, takeClone } from "./bodies.js";
 import { type Core, openRaw, reasonOf, rethrowOf } from "./core.js";
 import { validate } from "./validation.js";
@@ -10,6 +10,7 @@ export async function retryWith(core: Core, queue: string, messageId: string, gi
   const { value } = reading(() => {
     text(queue, "queue");
     text(messageId, "messageId");
+    if (given === undefined) throw invalid("body", "is missing. To retry the message as it is, call `retryNow`");
     return cloneBody(given, "body");
   });
   const found = await core.line

@@ -301,7 +301,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * Gives a "failed" message another body and retries it as `retryNow` does, in one commit. The body is validated as by `enqueue` or `send`. A message on hold
    * keeps its place, and those that wait for it go on waiting. Resolves with false if the message is no longer failed, so of two calls one wins.
    * It keeps its id, and gets a new value in the header `HttpRetryKey`, which `replay` and `httpTransport` send as its idempotency key.
-   * Errors: QueueNotFound, ValidationFailed, MessageTooLarge, NotCloneable; InvalidState if its conversation has ended.
+   * Errors: QueueNotFound, ValidationFailed, MessageTooLarge, NotCloneable; InvalidState if its conversation has ended; InvalidArgument if `body` is undefined.
    * @param queue Where it has failed. For a row of `failed()`, that is its `failedQueue`.
    */
   retryWith<Q extends NamesOf<D>["queue"]>(queue: Q, messageId: MessageId, body: Received<D, Q>["body"]): Promise<boolean>;

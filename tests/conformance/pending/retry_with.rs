@@ -35,6 +35,7 @@ async fn a_message_returns_from_the_error_queue_with_its_id_and_the_new_body(sho
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
     let before = id(&shop.broker, "0").await;
+    refused(shop.broker.retry_with("error", &before, Body::small("new".into())).await, ErrorCode::InvalidArgument);
     assert!(correct(&shop.broker, "0", "new").await);
     assert_eq!(id(&shop.broker, "new").await, before);
     assert_eq!(shop.rows("error").await, NONE);

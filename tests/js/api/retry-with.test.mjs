@@ -28,6 +28,7 @@ inPage("the new body must pass the rule of its queue or of its message type", as
     }
   }
   await h.rejects(broker.retryWith("nowhere", crypto.randomUUID(), "new"), { code: "QueueNotFound" });
+  await h.rejects(broker.retryWith("jobs", crypto.randomUUID()), { code: "InvalidArgument" });
   await h.rejects(broker.retryWith("jobs", undefined, "new"), { code: "InvalidArgument" });
 });
 
