@@ -199,9 +199,13 @@ async fn dispatch(
             let wait = back_off(core, attempt(core, id, message.number_of_retries) - 1);
             let error = no_queue(ErrorCode::QueueNotFound, &message.destination);
             // As with the built-in store, a retry is no failure of the poll.
-            return match postpone(core, store, message, wait, error).await {
+            return match postpone(core, store, message, wait, error.clone()).await {
                 Left::Waits(_) => Ok(()),
-                left => Err(left),
+                left => {
+                    // One such failure a second never trips the recovery breaker, so this one reports it.
+                    pause(core, Operation::Dispatch, &error);
+                    Err(left)
+                }
             };
         }
         _ => return Ok(()),

@@ -1,15 +1,18 @@
 //! `numberOfRetries`: a due message whose queue is missing, with either store.
 
 use pocket_broker::definitions::{Definitions, QueueOptions};
-use pocket_broker::{Broker, Delay, DelayedFilter, DelayedSettings, EnqueueOptions, Extent, TransactionMode};
+use pocket_broker::{
+    BreakerState, Broker, Delay, DelayedFilter, DelayedSettings, EnqueueOptions, Extent, TransactionMode,
+};
 
-use super::super::support::custom_store::{Elsewhere, settle};
+use super::super::support::custom_store::{Elsewhere, Trouble, settle};
 use super::super::support::shop::Shop;
 
 mount! {
     l09_a_message_is_delivered_if_its_queue_returns_in_time,
     l09_a_message_is_dead_lettered_after_its_retries_which_are_counted_across_reloads,
     l09_the_retries_end_even_if_a_custom_store_does_not_count_them,
+    l09_a_retry_that_a_custom_store_fails_to_count_arms_the_dispatch_breaker,
 }
 
 async fn open(shop: &Shop, store: Option<&Elsewhere>) -> Broker {
@@ -98,5 +101,16 @@ async fn l09_the_retries_end_even_if_a_custom_store_does_not_count_them(shop: &S
         pass(shop, &tab, 61_000.0).await;
     }
     assert_eq!((failures(&tab).await, attempts_of_failed(shop)), (vec![], vec![6]));
+    tab.close().await;
+}
+
+async fn l09_a_retry_that_a_custom_store_fails_to_count_arms_the_dispatch_breaker(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = with_orphan(shop, Some(&store)).await;
+    store.always("incrementFailureCount", Trouble::Fails);
+    shop.clock().advance(500.0);
+    assert!(tab.poll().await.is_err());
+    let [.., dispatch] = tab.stats().await.expect("they can be read").breakers;
+    assert_eq!(dispatch, BreakerState::Armed);
     tab.close().await;
 }
