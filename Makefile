@@ -34,6 +34,8 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package-lock.json pkg/tsconfig*.json) $(s
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
+# Functions with small stack frames use the same offsets, which compresses well. Inlining only those saves 14 KiB after gzip.
+INLINING := -C llvm-args=-inline-max-stacksize=64
 # Inlining and merging make the file smaller, but its gzip larger.
 # The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip.
 WASM_PASSES := -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
@@ -83,7 +85,7 @@ $(MANIFEST): always
 # Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
 $(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
-	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32)
+	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(INLINING)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
 		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
 	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
