@@ -1,5 +1,5 @@
 // Calls that are valid, but almost never do what was meant. `src/rules/mistakes.rs` has those that the engine sees.
-import { safely } from "../util/errors.js";
+import { reading, safely } from "../util/errors.js";
 import type { RawBroker, RawFailedFilter, RawQueueOptions } from "../wasm/raw.js";
 
 const LIMITS = ["timeToLive", "maxAge", "maxRows", "maxLength"] as const;
@@ -22,7 +22,7 @@ export function warnOfUnset(raw: RawBroker, method: string, given: object | unde
   const isNarrowed = Object.keys(read).length > 0;
   const widens = ([name, value]: [string, unknown]): boolean =>
     value === undefined && !(name === "limit" && isNarrowed);
-  const [unset] = Object.entries(given ?? {}).find(widens) ?? [];
+  const [unset] = reading(() => Object.entries(given ?? {})).find(widens) ?? [];
   if (unset === undefined || read.messageId !== undefined) return;
   const result = isNarrowed ? "all failed messages that its other fields match" : "all failed messages";
   const problem = `${method} has ignored \`${unset}: undefined\`, and so applies to ${result}.`;

@@ -65,7 +65,7 @@ inPage("a service without a route is logged after 3 s with a near name, and `req
   h.equal([misspelt.code, unknown.code, slow.code], ["Timeout", "Timeout", "Timeout"]);
   h.match(misspelt.message, /Did you mean "Server"\?.*still sent/);
   const waiting = await broker.transmissionQueue().toArray();
-  h.ok(waiting.some((row) => row.toServiceName === "server" && row.messageTypeName === "Order"));
+  h.ok(waiting.some((row) => row.toService === "server" && row.messageType === "Order"));
   h.equal(
     [unknown, slow].map(({ message }) => [/route/.test(message), /Did you|longer/.test(message)]),
     [
