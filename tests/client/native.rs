@@ -94,9 +94,9 @@ fn a_panic_in_a_batch_fails_only_its_message() -> Result<()> {
 
 /// Runs again in a process of its own, to read what is logged.
 #[test]
-fn mistakes_are_logged_once_with_the_names_of_rust() -> Result<()> {
+fn mistakes_are_logged_once_with_the_names_of_rust() {
     if std::env::var_os("MAKE_MISTAKES").is_some() {
-        return block_on(make_mistakes());
+        return block_on(make_mistakes()).unwrap();
     }
     let mut again = std::process::Command::new(std::env::current_exe().unwrap());
     let output = again.arg("mistakes_are_logged").env("MAKE_MISTAKES", "1").output().unwrap();
@@ -111,7 +111,6 @@ fn mistakes_are_logged_once_with_the_names_of_rust() -> Result<()> {
     for (line, part) in logged.lines().zip(expected) {
         assert_has(line, part);
     }
-    Ok(())
 }
 
 async fn make_mistakes() -> Result<()> {
