@@ -219,8 +219,10 @@ impl Candidate {
                 let returning =
                     Returning { row, node, sequence: failed.sequence, may_be_applied: failed.may_be_applied };
                 returning.put_first(work, target, role)?;
-                // It is retained again when it is received, and the record must have it once.
-                if let Some((source, role)) = work.find(&failed.handle)? {
+                // It is retained again when it is received, and a saga must not undo its step twice.
+                if failed.lane.is_none()
+                    && let Some((source, role)) = work.find(&failed.handle)?
+                {
                     retention::forget_message(work, source.id_of(role), id, failed.sequence)?;
                 }
             }

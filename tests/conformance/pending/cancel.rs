@@ -170,7 +170,7 @@ async fn cancel_deletes_the_copies_retained_when_a_message_failed(shop: &Shop) {
     }
     make_failed(&shop.broker, Then::ErrorQueue).await;
     assert_eq!(states(&shop.broker, &all()).await, ["twice failed", "back ready"]);
-    assert_eq!((shop.queue(QUEUE).await.retained, cancel(&shop.broker, &key("a")).await), (2, 2));
+    assert_eq!((shop.queue(QUEUE).await.retained, cancel(&shop.broker, &key("a")).await), (6, 2));
     assert_eq!(
         (shop.rows(QUEUE).await, shop.records_in(StoreName::Bodies).await),
         (vec!["0 DEFAULT 0 done".to_owned()], 1)
