@@ -1,5 +1,6 @@
 // A request as data that can be stored. The entry `pocket-broker/outbox` has this too, so it must not import the main entry.
 import type { StoredRequest } from "../types/http.js";
+import { isChromium } from "../util/chromium.js";
 import { tagOf } from "../util/tag.js";
 import { invalid } from "../util/errors.js";
 import { inOneBuffer } from "./one-buffer.js";
@@ -74,9 +75,7 @@ export async function blobOf(request: Request): Promise<Blob> {
 
 /** In Chromium, a Blob only refers to the files that it was made of, and so does the database of a private window. The user may delete them. */
 async function copyOfBody(request: Request): Promise<Blob> {
-  return request.body && /Chrome\//.test(globalThis.navigator?.userAgent)
-    ? new Response(inOneBuffer(request.body)).blob()
-    : blobOf(request);
+  return request.body && isChromium() ? new Response(inOneBuffer(request.body)).blob() : blobOf(request);
 }
 
 /** Returns the bytes as they are if encoding the text would give other ones. */

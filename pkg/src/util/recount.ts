@@ -1,6 +1,6 @@
 // Corrects Chromium's count of the origin's usage after a refused write. `src/store/indexed_db/recount.rs` describes the fault.
-import { completion } from "./indexed-db.js";
-import { within } from "./waiting.js";
+// The entry `pocket-broker/outbox` has this file too, so it is kept small.
+import { isChromium } from "./chromium.js";
 
 /** Milliseconds to wait for the browser. */
 const PATIENCE = 5_000;
@@ -10,12 +10,19 @@ const usage = async (): Promise<number> => Number((await navigator.storage?.esti
 
 async function hasDropped(database: IDBDatabase): Promise<boolean> {
   const before = await usage();
-  await completion(database.transaction(database.objectStoreNames[0] as string, "readwrite"));
+  const empty = database.transaction(database.objectStoreNames[0] as string, "readwrite");
+  await new Promise((resolve, reject): void => {
+    empty.oncomplete = resolve;
+    empty.onabort = reject;
+  });
   return (await usage()) < before;
 }
 
 /** Resolves with whether the write that failed with `cause` is worth one more try. Never rejects. */
 export async function recount(database: IDBDatabase, cause: unknown): Promise<boolean> {
-  if ((cause as Error | null)?.name !== "QuotaExceededError") return false;
-  return /Chrome\//.test(globalThis.navigator?.userAgent) && within(PATIENCE, hasDropped(database)).catch(() => false);
+  if ((cause as Error | null)?.name !== "QuotaExceededError" || !isChromium()) return false;
+  return new Promise<boolean>((resolve, reject): void => {
+    setTimeout(reject, PATIENCE);
+    hasDropped(database).then(resolve, reject);
+  }).catch(() => false);
 }
