@@ -3,6 +3,7 @@ import { USER_TAG } from "../forms/html.js";
 import { pageUser } from "../forms/page-user.js";
 import type { OfflineFetch } from "../types/fetch.js";
 import { defineElement } from "../unsent/element.js";
+import { isChromium } from "../util/chromium.js";
 import { safely } from "../util/errors.js";
 import { FORMS, type FormsHook, MISSED_FORMS, type MissedForms } from "../util/forms-hook.js";
 import { report } from "../util/unheard.js";
@@ -60,7 +61,7 @@ class Page {
     workers.addEventListener("message", ({ data }) => this.#hear(data?.[SITE]));
     setInterval((): void => {
       // Firefox stops it even during a slow form or a download, and no page knows when a download ends.
-      if (this.#hasWaiting || !navigator.userAgent.includes("Chrome/")) workers.controller?.postMessage([]);
+      if (this.#hasWaiting || !isChromium()) workers.controller?.postMessage([]);
     }, PING);
     this.#register(type).catch((error: unknown): void => {
       if (!workers.controller) report("The site will not work offline", error, "Check the option `worker`.");
