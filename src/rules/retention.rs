@@ -255,8 +255,8 @@ pub(crate) fn delete(work: &mut Work<'_>, run: &Run, side: &EndpointRecord) {
     }
 }
 
-/// Deletes the retained copies of a message that is cancelled, returns to its dialog or moves to another lane. A lane
-/// retains one each time that the message has left it: the row with this sequence number, and the redriven ones.
+/// Deletes the retained copies of a message that is cancelled, returns to its dialog or moves to another lane. In a lane,
+/// a message can have several copies: the row with this sequence number, and one for each redrive.
 pub(crate) fn forget_message(work: &mut Work<'_>, id: EndpointId, message: Uuid, sequence: u64) -> VerbResult<()> {
     let Some(mut lane) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = lane.side_mut(id.role).as_mut().filter(|side| side.kept > 0) else { return Ok(()) };

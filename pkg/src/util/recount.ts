@@ -1,5 +1,5 @@
 // Corrects Chromium's count of the origin's usage after a refused write. `src/store/indexed_db/recount.rs` describes the fault.
-// The entry `pocket-broker/outbox` has this file too, so it is kept small.
+// It does without `completion` and `within`, which would put a page that uses `pocket-broker/outbox` over its size limit.
 import { isChromium } from "./chromium.js";
 
 /** Milliseconds to wait for the browser. */
