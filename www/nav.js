@@ -3,8 +3,8 @@
 import { byId, el } from "./dom.js";
 
 const PAGES = {
-  "index.html": "Offline form",
-  "conversations.html": "Conversations",
+  "index.html": "Conversations",
+  "form.html": "Offline form",
   "tabs.html": "Tabs",
   "later.html": "Delays",
   "orders.html": "Orders",

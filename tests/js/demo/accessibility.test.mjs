@@ -81,7 +81,7 @@ for (const width of [1280, 360]) {
   });
 }
 
-for (const path of ["conversations.html", "tabs.html", "later.html", "orders.html"]) {
+for (const path of ["index.html", "tabs.html", "later.html", "orders.html"]) {
   onPage(`${path} in use, and its link to the inspector`, async (page) => {
     await visit(page, path);
     const log = await page.$eval("#log", (list) => list.textContent);
@@ -111,7 +111,7 @@ for (const path of ["conversations.html", "tabs.html", "later.html", "orders.htm
 
 onPage("at 1280 × 800 the first screen shows the rows of both queues", async (page) => {
   await resize(page, 1280, 800);
-  await visit(page, "conversations.html");
+  await visit(page, "index.html");
   for (const table of ["#counter-rows", "#kitchen-rows"]) {
     const box = await boxOf(page, table);
     assert.ok(box.height > 0 && box.bottom <= 800, `${table} ends at ${box.bottom}`);
@@ -119,8 +119,8 @@ onPage("at 1280 × 800 the first screen shows the rows of both queues", async (p
   }
 });
 
-describe("index.html", () => {
-  const form = pageTests({ path: "", outcome: "form", handle: formServer(), allow: ["/form/orders"] });
+describe("form.html", () => {
+  const form = pageTests({ path: "form.html", outcome: "form", handle: formServer(), allow: ["/form/orders"] });
 
   form.onPage("with an order in every state, and its link to the inspector", async (page) => {
     await audit(page, "the empty form");

@@ -40,7 +40,8 @@ test("every page has the same navigation bar, which marks that page and fits 360
   const page = await openPage(browser, server.url, { allow: ["/form/", "/orders/"], before: (page) => resize(page, 360, 700) });
   const links = (selector) => page.$$eval(`#pages ${selector}`, (all) => all.map((link) => link.pathname.slice(1)));
   const files = await links("a");
-  assert.deepEqual(files.toSorted(), readdirSync(join(ROOT, "www")).filter((file) => file.endsWith(".html")).sort());
+  // conversations.html only redirects.
+  assert.deepEqual([...files, "conversations.html"].sort(), readdirSync(join(ROOT, "www")).filter((file) => file.endsWith(".html")).sort());
   assert.deepEqual(await links("[aria-current=page]"), ["index.html"]);
   for (const file of files.toReversed()) {
     await Promise.all([page.waitForNavigation(), page.click(`#pages [href="./${file}"]`)]);

@@ -1,4 +1,4 @@
-/** What a person does on www/index.html, for its tests and for `make demo ONCE=1`. */
+/** What a person does on www/form.html, for its tests and for `make demo ONCE=1`. */
 import { press, shows, until } from "../support/on-page.mjs";
 
 /** @typedef {import("puppeteer-core").Page} Page */

@@ -11,7 +11,7 @@ beforeEach(() => {
 });
 const allow = ["/form/orders", "could not be stored"];
 const { onPage, opened } = pageTests({
-  path: "",
+  path: "form.html",
   outcome: "form",
   handle: (...exchange) => handle(...exchange),
   allow,

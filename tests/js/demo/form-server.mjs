@@ -1,4 +1,4 @@
-/** The server side of www/index.html. `/form/orders` takes orders. `/form/board` lists them and has the switches, so it answers while the server is "offline". */
+/** The server side of www/form.html. `/form/orders` takes orders. `/form/board` lists them and has the switches, so it answers while the server is "offline". */
 import { json } from "node:stream/consumers";
 
 /** @typedef {import("node:http").IncomingMessage} Request */

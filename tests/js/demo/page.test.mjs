@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { resize } from "../support/browsers.mjs";
 import { isHidden, isVisible, isWebKit, logged, pageTests, press, shows, sticksOut, until } from "../support/on-page.mjs";
 
-const { onPage, opened } = pageTests({ path: "conversations.html", outcome: "conversation" });
+const { onPage, opened } = pageTests({ path: "", outcome: "conversation" });
 
 // ── what the page shows ──
 
@@ -52,6 +52,15 @@ onPage("the first visit plays one order and keeps its rows on both sides", async
   await showsRows(page, "kitchen-rows", FIRST_KITCHEN);
   await showsStates(page, "counter", ["CO"]);
   await showsStates(page, "kitchen", ["CO"]);
+});
+
+onPage("conversations.html leads to this page", async (page) => {
+  const home = await page.evaluate(() => location.href);
+  await order(page, "Coffee", 1);
+  await page.goto(new URL("conversations.html", home).href);
+  await until(page, (home) => location.href === home, home);
+  await opened(page);
+  await showsRows(page, "kitchen-rows", ["1 Order 0 1 × Coffee", ...FIRST_KITCHEN]);
 });
 
 onPage("statuses and states are words, without codes that read as counts", async (page) => {

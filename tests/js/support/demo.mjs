@@ -1,5 +1,5 @@
 // Serves the demo pages and their server sides. PORT picks the port (0: a free one). With ONCE=1 it tries the first two pages in a headless
-// browser and exits: 0 if an order placed offline arrived, the conversation ran, and nothing was wrong with either page.
+// browser and exits: 0 if the conversation ran, an order placed offline arrived, and nothing was wrong with either page.
 import { handleBench } from "../../../bench/server.mjs";
 import { flip, lists, order } from "../demo/form-driver.mjs";
 import { formServer } from "../demo/form-server.mjs";
@@ -33,23 +33,22 @@ async function listen() {
   });
 }
 
-/** Uses the form, follows the link to the conversation, and resolves with what went wrong. */
+/** Waits for the conversation, follows the link to the form, uses it, and resolves with what went wrong. */
 async function watch(server) {
   const browser = await launch(mainBrowser());
   try {
     const page = await openPage(browser, server.url, { allow: ["/form/orders"] });
-    await flip(page, "online");
-    await order(page, "Soup", "Saved");
-    await flip(page, "online");
-    await lists(page, "#received strong", ["Soup"]);
-    await Promise.all([page.waitForNavigation(), page.click('#pages [href="./conversations.html"]')]);
     const outcome = await page
       .waitForFunction(() => document.documentElement.dataset.conversation, { timeout: LIMIT })
       .then((handle) => handle.jsonValue())
       .catch((error) => `no conversation within ${LIMIT / 1000} s (${error.message})`);
-    const errors = [...page.errors];
-    if (outcome !== "done") errors.unshift(outcome);
-    return errors;
+    if (outcome !== "done") return [outcome, ...page.errors];
+    await Promise.all([page.waitForNavigation(), page.click('#pages [href="./form.html"]')]);
+    await flip(page, "online");
+    await order(page, "Soup", "Saved");
+    await flip(page, "online");
+    await lists(page, "#received strong", ["Soup"]);
+    return [...page.errors];
   } finally {
     await browser.close();
   }
@@ -66,6 +65,6 @@ console.log(server.url);
 if (process.env.ONCE) {
   const errors = await watch(server).catch((error) => [error.message]);
   await server.close();
-  console.log(errors.length === 0 ? "demo: the offline order arrived, and the conversation ran" : `demo: failed: ${errors.join("\n")}`);
+  console.log(errors.length === 0 ? "demo: the conversation ran, and the offline order arrived" : `demo: failed: ${errors.join("\n")}`);
   process.exit(errors.length === 0 ? 0 : 1);
 }
