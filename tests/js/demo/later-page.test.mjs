@@ -267,6 +267,27 @@ onPage("what can't be delivered is tried again, then it is in the error queue, a
   assert.deepEqual(await elsewhere(page), []);
 });
 
+onPage("beside a date or a long message, no button is cut off", async (page) => {
+  const fits = async () => {
+    for (const width of [1600, 1024, 500, 1280]) {
+      await resize(page, width, 800);
+      assert.deepEqual(await sticksOut(page), [], `${width} pixels wide`);
+    }
+  };
+  await ownClock(page);
+  await schedule(page, "Water the plants", IN_30_DAYS, "conversation");
+  await fits();
+  const long = "W".repeat(120);
+  await schedule(page, long, IN_A_MINUTE, "conversation");
+  await schedule(page, long, IN_AN_HOUR);
+  await fits();
+  await press(page, "#reminders-switch");
+  await showsText(page, "#reminders-state", "dropped");
+  await jump(page, "day");
+  for (const table of ["arrived", "failed"]) await showsNames(page, table, [long]);
+  await fits();
+});
+
 onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async (page) => {
   await resize(page, 320, 640);
   await ownStore(page);
