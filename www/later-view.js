@@ -4,6 +4,7 @@ import { isBrokerError } from "./broker.js";
 import { byId, cell, el, fillTable, setText } from "./dom.js";
 import { CONVERSATION, DESK, OFFICE, REMINDERS } from "./later-messages.js";
 import { keepLooking } from "./live.js";
+import { log } from "./view-log.js";
 import { clock, counted, moment, remaining } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
@@ -13,6 +14,7 @@ import { clock, counted, moment, remaining } from "./words.js";
 
 const ROWS = 100;
 const TICK = 250;
+const OPENED = Date.now();
 /** A breaker that is not at rest. */
 const ALARMED = '.breakers .chip:not([data-state="disarmed"])';
 const BREAKER = { disarmed: "OK", armed: "failing", triggered: "triggered" };
@@ -49,11 +51,26 @@ async function read(broker) {
 /** A destination in words: everything that is no queue of the page is the conversation. @param {string} destination */
 const placeOf = (destination) => destination === REMINDERS ? REMINDERS : CONVERSATION;
 
+/** The ids of what had arrived at the last look. @type {Set<string> | undefined} */
+let seen;
+
+/** No event names a delivered message, and any tab may deliver it, so the log goes by the queues. @param {Found["arrived"]} arrived @param {number} now */
+function logDeliveries(arrived, now) {
+  for (const { messageId, messageEnqueueTime, body, queue } of [...arrived].reverse()) {
+    const time = messageEnqueueTime.getTime();
+    // The first look also finds what earlier visits delivered, some of it by a test clock that was ahead.
+    const isNew = seen ? !seen.has(messageId) : time >= OPENED && time <= now;
+    if (isNew) log(`“${body}” was delivered to the queue ${queue}.`, { kind: "delivered" });
+  }
+  seen = new Set(arrived.map(({ messageId }) => messageId));
+}
+
 /** @param {Found} found @param {number} now */
 function show({ queues, waiting, count, arrived, failed, stats }, now) {
   fillTable("waiting", waiting, { key: ({ messageId }) => messageId, create: createWaiting, update: (row, message) => updateWaiting(row, message, now), rest: byId("waiting-title") });
   fillTable("arrived", arrived, { key: (row) => row.messageId, create: (row) => createArrived(row, now), update: () => {}, rest: byId("arrived-title") });
   fillTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
+  logDeliveries(arrived, now);
   const more = count - waiting.length;
   setText(byId("waiting-more"), more > 0 ? `And ${counted(more, "more", "more")}.` : "");
   const take = byId("take");

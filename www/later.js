@@ -214,7 +214,8 @@ function wireBreaking() {
     const what = `“${row.dataset.what}”`;
     void act(`${action === "return" ? "Retry" : "Discard"} ${what}`, async ({ broker }) => {
       if (action === "return") {
-        log(await broker.returnToSource({ messageId }) === 1 ? `${what} was delivered.` : `${what} stays in the error queue: its destination is still missing.`);
+        // The view logs the delivery.
+        if (await broker.returnToSource({ messageId }) === 0) log(`${what} stays in the error queue: its destination is still missing.`);
       } else {
         await broker.discardFailed({ messageId });
         log(`${what} was discarded.`);

@@ -14,7 +14,7 @@ const EXPECTED = {
 
 /**
  * @param {string} text
- * @param {{ kind?: "done" | "note" | "refused", steps?: readonly string[] }} [how]
+ * @param {{ kind?: "done" | "delivered" | "note" | "refused", steps?: readonly string[] }} [how]
  */
 export function log(text, { kind = "done", steps = [] } = {}) {
   const list = byId("log");

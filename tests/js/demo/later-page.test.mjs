@@ -11,6 +11,8 @@ const names = (page, table) => page.$$eval(`#${table} tbody tr`, (all) => all.ma
 const showsNames = (page, table, expected) => shows(() => names(page, table), expected, `rows of ${table}`);
 const textOf = (page, selector) => page.$eval(selector, (element) => element.textContent);
 const showsText = (page, selector, expected) => shows(() => textOf(page, selector), expected, selector);
+/** Which of these messages each delivery in the log names, newest first. */
+const deliveries = (page, texts) => page.$$eval('#log [data-kind="delivered"]', (all, texts) => all.map((entry) => texts.find((text) => entry.textContent.includes(text))), texts);
 const countdownOf = (page, what) => textOf(page, `#waiting tr[data-what="${what}"] .countdown`);
 
 // ── what a person does ──
@@ -84,6 +86,34 @@ onPage("a message waits with a countdown, survives a reload, and comes; another 
   await press(page, "#take");
   await logged(page, "1 message received");
   await showsNames(other, "arrived", []);
+});
+
+onPage("the log of each tab reports each delivery once, and none from before it was opened", async (page, open) => {
+  const texts = ["Tea", "Soup", "Cake", "Jam"];
+  const reports = (each, expected) => shows(() => deliveries(each, texts), expected, "deliveries in the log");
+  const other = await open();
+  await schedule(page, "Tea", IN_AN_HOUR);
+  await press(page, ofMessage("Tea", "now"));
+  for (const each of [page, other]) await reports(each, ["Tea"]);
+  await ownClock(page);
+  await schedule(page, "Soup", IN_A_MINUTE, "conversation");
+  await schedule(page, "Cake", IN_AN_HOUR);
+  await jump(page, "day");
+  for (const each of [page, other]) await reports(each, ["Cake", "Soup", "Tea"]);
+  await page.reload();
+  await opened(page);
+  await schedule(page, "Jam", IN_AN_HOUR);
+  await press(page, ofMessage("Jam", "now"));
+  await reports(page, ["Jam"]);
+});
+
+onPage("the log reports what an earlier visit left due", async (page) => {
+  await ownClock(page); // it stands still, so this visit delivers nothing
+  await schedule(page, "Tea", IN_SECONDS, "conversation");
+  await until(page, () => Date.now() > Number(document.querySelector("#waiting tbody tr").dataset.time));
+  await page.reload();
+  await opened(page);
+  await shows(() => deliveries(page, ["Tea"]), ["Tea"], "deliveries in the log");
 });
 
 onPage("cancelled is not delivered; rescheduled is delivered then, and earlier wakes", async (page, open) => {
