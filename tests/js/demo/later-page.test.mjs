@@ -327,7 +327,7 @@ onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async 
   await schedule(page, "failed", IN_A_MINUTE);
   await press(page, "#reminders-switch");
   await showsText(page, "#reminders-state", "dropped");
-  await jump(page, "minute");
+  await jump(page, "hour"); // past its retries
   await showsNames(page, "failed", ["failed"]);
   await showsNames(page, "arrived", ["arrived"]);
   await page.select("#when", "at");
