@@ -71,6 +71,11 @@ onPage("statuses and states are words, without codes that read as counts", async
   assert.deepEqual(await texts("#kitchen-talks .c-state"), ["open", "open"]);
 });
 
+onPage("the legend gives the number of each status", async (page) => {
+  const entries = await page.$$eval(".legend dl > div", (all) => all.map((entry) => [entry.querySelector(".chip").dataset.status, ...entry.innerText.match(/\d+/g) ?? []]));
+  assert.deepEqual(entries, [["1", "1"], ["0", "0"], ["3", "3"]]);
+});
+
 onPage("ending a conversation that an open transaction holds says what it waits for", async (page) => {
   await order(page, "Coffee", 1, { conversation: 0 });
   await onTray(page);
