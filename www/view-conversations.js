@@ -1,7 +1,8 @@
 // @ts-check
 // The open conversations of one side, with their state and what can be done about each.
-import { byId, conversationMark, el, keyed, setText } from "./dom.js";
+import { byId, el, keyed, setText } from "./dom.js";
 import { ORDER } from "./names.js";
+import { timelineLink } from "./view-timeline.js";
 import { portions, shortId, stateName } from "./words.js";
 
 /** @typedef {import("./broker.js").Message} Message */
@@ -33,7 +34,7 @@ function createRow(endpoint, actions) {
   const buttons = actions.map(({ name, label, says = label }) =>
     el("button", { type: "button", class: "small", "data-action": name, "aria-label": `${says}, conversation ${short}`, title: says }, label));
   return el("tr", { role: "row", "data-handle": endpoint.conversationHandle, "data-conversation": endpoint.conversationId },
-    el("th", { scope: "row", role: "rowheader", class: "c-talk" }, conversationMark(endpoint.conversationId, short)),
+    el("th", { scope: "row", role: "rowheader", class: "c-talk" }, timelineLink(endpoint.conversationId)),
     el("td", { role: "cell", class: "c-state" }),
     el("td", { role: "cell", class: "c-orders" }),
     el("td", { role: "cell", class: "c-do" }, ...buttons));

@@ -1,7 +1,8 @@
 // @ts-check
 // A queue's rows, or the archive's, as a table.
-import { byId, conversationMark, el, keyed, setText } from "./dom.js";
-import { clock, shortId, statusMeans, statusName, summary, typeName } from "./words.js";
+import { byId, el, keyed, setText } from "./dom.js";
+import { timelineLink } from "./view-timeline.js";
+import { clock, statusMeans, statusName, summary, typeName } from "./words.js";
 
 /** @typedef {import("./broker.js").Message} Message */
 
@@ -38,7 +39,7 @@ function createRow(row, time, fresh) {
     "data-type": type,
   },
     el("td", { role: "cell", class: "c-status" }, el("span", { class: "chip" })),
-    el("td", { role: "cell", class: "c-talk" }, conversationMark(row.conversationId, shortId(row.conversationId))),
+    el("td", { role: "cell", class: "c-talk" }, timelineLink(row.conversationId)),
     el("td", { role: "cell", class: "c-seq" }, `#${row.messageSequenceNumber}`),
     el("td", { role: "cell", class: "c-type", title: row.messageTypeName }, type),
     el("td", { role: "cell", class: "c-body" }, summary(row)),

@@ -146,6 +146,20 @@ onPage("archive and end: this side's rows go, the other side's stay, the copy su
   await showsRows(page, "archive-rows", []);
 });
 
+onPage("a conversation links to its timeline for as long as a queue or the archive has it", async (page) => {
+  const links = () => page.$eval("main", (main) => [...main.querySelectorAll("table a")].map((link) => `${link.closest("table").id} ${link.pathname}${link.search}`));
+  const id = await page.$eval("#counter-talks tbody tr", (row) => row.dataset.conversation);
+  const linksIn = (...tables) => shows(links, tables.map((table) => `${table} /inspector.html?db=pocket-broker-demo&conversation=${encodeURIComponent(id)}`), "links");
+  await linksIn("counter-talks", "counter-rows", "counter-rows", "kitchen-talks", "kitchen-rows", "kitchen-rows");
+  await press(page, "#archive-copy");
+  await press(page, '#counter-talks [data-action="end"]');
+  await showsStates(page, "kitchen", ["DI"]);
+  await press(page, '#kitchen-talks [data-action="end"]');
+  await linksIn("archive-rows", "archive-rows");
+  await press(page, "#purge");
+  await linksIn();
+});
+
 onPage("an order in a conversation that the kitchen has ended is refused, and the log says why", async (page) => {
   await press(page, '#kitchen-talks [data-action="end"]');
   await showsStates(page, "counter", ["DI"]);
