@@ -133,7 +133,8 @@ impl Broker {
         extent: Extent,
     ) -> Result<Page<TransmissionRow>> {
         let result = self.see(&View::TransmissionQueue(conversation.map(Rc::from)), position, extent).await?;
-        extract!(result, QueryResult::TransmissionQueue(page) => page)
+        let Page { rows, next } = extract!(result, QueryResult::TransmissionQueue(page) => page)?;
+        Ok(Page { rows: rows.into_iter().map(|unsent| unsent.row).collect(), next })
     }
 
     /// The rows that END copied to the archive.

@@ -54,6 +54,8 @@ pub struct Rows {
     pub is_reversed: bool,
     /// Of archived rows: when, and from which queue.
     pub archived: Option<(Instant, Rc<str>)>,
+    /// Of archived rows: the service that sent them, which no endpoint may be left to tell.
+    pub(crate) from_service: Option<Rc<str>>,
     /// The class and number of the first row.
     pub(crate) first: (Class, u64),
     /// The retry state of the first row. Only an endpoint's first unread row has one.
@@ -119,6 +121,7 @@ impl Rows {
             packings: cut(&run.columns.packings),
             is_reversed: false,
             archived: None,
+            from_service: None,
             history: None,
             precedents: None,
             failed: owner.lane.as_ref().and_then(|lane| lane.failed.clone()),

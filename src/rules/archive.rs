@@ -22,7 +22,8 @@ use crate::work::{Interrupt, VerbResult, Work};
 const BODIES: &str = "archive";
 /// The first field of an archive record.
 const RECORD_VERSION: u32 = 1;
-/// Where an archive record's key has the row count. Before it are the time, the stamp and the part.
+/// Where an archive record's key has the part and the row count. Before them are the time and the stamp.
+pub(crate) const PART_IN_KEY: usize = 2;
 const ROW_COUNT_IN_KEY: usize = 3;
 /// The packing of a body that needs no decoding.
 const NOT_PACKED: u32 = 0;

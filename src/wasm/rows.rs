@@ -5,7 +5,7 @@ use std::rc::Rc;
 use serde::Serialize;
 
 use super::history::RawHistory;
-use crate::features::views::transmission::TransmissionRow;
+use crate::features::views::transmission::Unsent;
 use crate::model::columns::Column;
 use crate::model::history::Outage;
 use crate::model::record::float;
@@ -47,6 +47,8 @@ pub(super) struct Batch<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     queue: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    from_service: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     failed: Option<RawFailedAt<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     history: Option<RawHistory<'a>>,
@@ -85,6 +87,7 @@ impl<'a> From<&'a Rows> for Batch<'a> {
             reverse: rows.is_reversed,
             archived_at,
             queue,
+            from_service: rows.from_service.as_deref(),
             failed: rows.failed.as_deref().map(RawFailedAt::from),
             history: rows.history().map(RawHistory::from),
             precedents: rows.precedents(),
@@ -227,6 +230,8 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RawTransmissionRow<'a> {
+    id: Opaque,
+    headers: Opaque,
     conversation_handle: &'a str,
     to_service: &'a str,
     to_broker: Option<&'a str>,
@@ -245,9 +250,11 @@ pub(super) struct RawTransmissionRow<'a> {
     packing: f64,
 }
 
-impl<'a> From<&'a TransmissionRow> for RawTransmissionRow<'a> {
-    fn from(row: &'a TransmissionRow) -> Self {
+impl<'a> From<&'a Unsent> for RawTransmissionRow<'a> {
+    fn from(Unsent { row, id, headers }: &'a Unsent) -> Self {
         Self {
+            id: id.into(),
+            headers: headers.into(),
             conversation_handle: &row.conversation_handle,
             to_service: &row.to_service,
             to_broker: row.to_broker.as_deref(),

@@ -134,11 +134,11 @@ export function outcomeRow<R>({ messageId, key, at, state, body, packing }: RawO
   return { messageId, key, at: new Date(at), state, [DETAILS[state]]: unpack(body, packing) } as Outcome<R>;
 }
 
-export type ArchiveRow = Message & { archivedAt: Date; queue: string };
+export type ArchiveRow = Message & { archivedAt: Date; queue: string; fromService: string };
 
 export function expandArchive(batches: readonly Batch[]): ArchiveRow[] | Promise<ArchiveRow[]> {
   return inTurns(batches, (rows: ArchiveRow[], batch) => {
-    for (const row of rowsOf(batch)) rows.push(Object.assign(row, { archivedAt: new Date(batch.archivedAt ?? 0), queue: batch.queue ?? "" }));
+    for (const row of rowsOf(batch)) rows.push(Object.assign(row, { archivedAt: new Date(batch.archivedAt ?? 0), queue: batch.queue ?? "", fromService: batch.fromService ?? "" }));
   });
 }
 
@@ -146,8 +146,8 @@ export function endpoint(raw: RawEndpoint): ConversationEndpoint {
   return { ...raw, lifetime: dateOrNull(raw.lifetime), dialogTimer: dateOrNull(raw.dialogTimer), createdAt: new Date(raw.createdAt) };
 }
 
-export function transmissionRow({ packing, ...raw }: RawTransmissionRow): TransmissionRow {
-  return { ...raw, enqueueTime: new Date(raw.enqueueTime), nextAttempt: dateOrNull(raw.nextAttempt), body: unpack(raw.body, packing) };
+export function transmissionRow({ packing, id, headers, ...raw }: RawTransmissionRow): TransmissionRow {
+  return { messageId: idText(id as Uint8Array, 0), ...raw, headers: { ...headers as Record<string, string> }, enqueueTime: new Date(raw.enqueueTime), nextAttempt: dateOrNull(raw.nextAttempt), body: unpack(raw.body, packing) };
 }
 
 export function brokerStats({ breakers: [store = "disarmed", fetch = "disarmed", dispatch = "disarmed"], ...raw }: RawStats, activations: number): BrokerStats {

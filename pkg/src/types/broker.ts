@@ -135,6 +135,8 @@ export interface Views<D extends Definitions = any> {
     archivedAt: Date;
     /** The queue that it was in. */
     queue: string;
+    /** The service that sent it. */
+    fromService: string;
   }>;
 }
 

@@ -271,6 +271,8 @@ export interface QueueInfo {
 
 /** A row of sys.transmission_queue: what could not be delivered yet. */
 export interface TransmissionRow {
+  /** As the call that sent it gave it. */
+  messageId: MessageId;
   /** The endpoint that sent it. */
   conversationHandle: Handle;
   /** To which service. */
@@ -299,6 +301,8 @@ export interface TransmissionRow {
   nextAttempt: Date | null;
   /** Why it is still here; "" when not tried. */
   transmissionStatus: string;
+  /** As sent; {} when none were. */
+  headers: Record<string, string>;
   /** As sent. */
   body: any;
 }

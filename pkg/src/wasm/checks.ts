@@ -85,7 +85,9 @@ none<Passed<Rust.RawAwaited, PendingMessage["after"][number]>>();
 // Results that the package spreads, which would pass a surplus field on.
 none<Different<keyof Rust.Endpoint, keyof Messages.ConversationEndpoint>>();
 none<Different<keyof Rust.RawStats | "activations", keyof Messages.BrokerStats>>();
-none<Different<keyof Rust.RawTransmissionRow, keyof Messages.TransmissionRow | "packing">>();
+none<
+  Different<Exclude<keyof Rust.RawTransmissionRow, "id"> | "messageId", keyof Messages.TransmissionRow | "packing">
+>();
 none<
   Different<keyof Rust.RawEnvelope | "v" | "kind" | keyof Messages.EncodedBody, keyof MessageEnvelope | "packing">
 >();

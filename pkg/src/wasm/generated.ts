@@ -9,7 +9,7 @@ export type Batch = { count: number; status: number; priority: number; order: nu
   types: Column<string>; validations: Column<string>; ids: Opaque; times: Column<number>; headers: Opaque;
   bodies: Opaque; packings: Opaque; attempts: number; retryAt: number | null; lastError: string | null;
   reason?: RawReason; isOnHold: boolean; isBlocked: boolean; reverse: boolean; archivedAt?: number; queue?: string;
-  failed?: RawFailedAt; history?: RawHistory; precedents?: Precedents };
+  fromService?: string; failed?: RawFailedAt; history?: RawHistory; precedents?: Precedents };
 export type BeginDialog = { from?: string; to?: string; contract?: string | undefined; toBroker?: string | undefined;
   relatedConversation?: string | undefined; relatedGroup?: string | undefined; lifetime?: number | undefined;
   reuse?: string | undefined };
@@ -132,10 +132,10 @@ export type RawStats = Counts & { openConversations: unknown; transmissionQueued
   failed: number; breakers: [string, string, string]; oldestReady: number | null; oldestTransmission: number | null };
 export type RawTarget = { queue: string; step?: Step | undefined; problem?: Problem | undefined;
   reason?: Reason | undefined };
-export type RawTransmissionRow = { conversationHandle: string; toService: string; toBroker: string | null;
-  fromService: string; contract: string; enqueueTime: number; messageSequenceNumber: number; messageType: string;
-  isConversationError: boolean; isEndOfDialog: boolean; priority: number; attempts: number; nextAttempt: number | null;
-  transmissionStatus: string; body: Opaque; packing: number };
+export type RawTransmissionRow = { id: Opaque; headers: Opaque; conversationHandle: string; toService: string;
+  toBroker: string | null; fromService: string; contract: string; enqueueTime: number; messageSequenceNumber: number;
+  messageType: string; isConversationError: boolean; isEndOfDialog: boolean; priority: number; attempts: number;
+  nextAttempt: number | null; transmissionStatus: string; body: Opaque; packing: number };
 export type RawWhen = { delay?: number | undefined; deliverAt?: number | undefined };
 export type Reason = { kind: string; status?: number | undefined; isPage?: boolean | undefined };
 export type ReceiveOptions = { top?: number | undefined; conversation?: string | undefined; group?: string | undefined;

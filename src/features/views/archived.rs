@@ -6,8 +6,8 @@ use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::model::message::count;
-use crate::model::{RowQuery, Rows};
-use crate::rules::archive::{Archived, body_key};
+use crate::model::{Owner, RowQuery, Rows, Status};
+use crate::rules::archive::{Archived, PART_IN_KEY, body_key};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::VerbResult;
@@ -57,7 +57,7 @@ pub(crate) async fn select_archive(
                     return Err(problem.at(StoreName::Archive, key.unwrap_or(&Key::Number(-1.0))).into());
                 }
             };
-            let key = archived.key.clone();
+            let mut key = archived.key.clone();
             if is_wanted(&archived) {
                 let mut stretches = filter.cut(&archived.run, 0, archived.run.count, archived.status, None);
                 if filter.reverse {
@@ -78,11 +78,20 @@ pub(crate) async fn select_archive(
                     }
                     part.is_reversed = filter.reverse;
                     part.archived = Some((archived.at, Rc::clone(&archived.queue)));
+                    let Owner { service, far_service, .. } = &archived.owner;
+                    part.from_service =
+                        Some(Rc::clone(if status == Status::RetainedSent { service } else { far_service }));
                     rows += count(part.count);
                     left -= count(part.count);
                     bytes += archived.run.columns.size;
                     page.rows.push(part);
+                    if left == 0 {
+                        return Ok(page);
+                    }
                 }
+            } else if let Some(part) = key.get_mut(PART_IN_KEY) {
+                // The other parts of this copy are of the same endpoint, so the next read skips them.
+                *part = if filter.reverse { f64::MIN } else { f64::MAX };
             }
             let next = Key::List(key.iter().map(|part| Key::Number(*part)).collect());
             if filter.reverse {

@@ -34,7 +34,7 @@ use crate::features::views::pending_count::count_pending;
 use crate::features::views::queues::{QueueInfo, count_rows, queues};
 use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
-use crate::features::views::transmission::{TransmissionRow, transmission_queue};
+use crate::features::views::transmission::{Unsent, transmission_queue};
 use crate::features::views::transmittable::is_transmittable;
 use crate::model::{
     DelayedFilter, DelayedMessage, MessageOutcome, PendingFilter, PendingMessage, RowQuery, Rows, Services,
@@ -113,7 +113,7 @@ pub(crate) enum QueryResult {
     Stats(BrokerStats),
     Endpoints(Page<Endpoint>),
     Groups(Page<ConversationGroup>),
-    TransmissionQueue(Page<TransmissionRow>),
+    TransmissionQueue(Page<Unsent>),
     Transmittable(bool),
     Delayed(Page<DelayedMessage>),
     Next(Option<Instant>),

@@ -60,6 +60,15 @@ impl TransmissionRow {
     }
 }
 
+/// A row with what only the package shows. Programs may construct a [`TransmissionRow`], so that gets no new field.
+#[derive(Debug)]
+pub(crate) struct Unsent {
+    pub(crate) row: TransmissionRow,
+    /// 16 bytes.
+    pub(crate) id: Value,
+    pub(crate) headers: Value,
+}
+
 /// The kinds of rows that wait at an endpoint. While its queue is off: messages for it, the peer's Error, and the
 /// broker's own system messages. `OUTGOING`: the messages it sent, which wait for transmission.
 const HELD: u64 = 0;
@@ -85,7 +94,7 @@ pub(crate) async fn transmission_queue(
     sender: Option<&str>,
     position: Option<&[f64]>,
     extent: Extent,
-) -> VerbResult<Page<TransmissionRow>> {
+) -> VerbResult<Page<Unsent>> {
     let (mut from, mut parts) = match position.and_then(<[f64]>::split_last) {
         Some((from, parts)) => (from.to_u64().unwrap_or(0), parts.to_vec()),
         None => (0, driver.look(|work| parts(work, sender)).await?),
@@ -138,7 +147,7 @@ fn partner(conversation: &Conversation, role: Role) -> Role {
 
 /// The rows of a part that fit into a page.
 struct Read {
-    rows: Vec<TransmissionRow>,
+    rows: Vec<Unsent>,
     room: Room,
     /// The number to go on with; `None`: the part has no more rows.
     next: Option<u64>,
@@ -202,7 +211,8 @@ fn read(work: &mut Work<'_>, part: u64, from: u64, room: Room, omits_unreadable:
                 Err(interrupt) => return Err(interrupt),
             }
         }
-        read.rows.push(row);
+        let id = run.columns.ids.byte_slice(index * 16, index * 16 + 16);
+        read.rows.push(Unsent { row, id, headers: run.columns.headers.item(index) });
     }
     if is_missing { Err(Interrupt::NeedsRead) } else { Ok(read) }
 }

@@ -154,7 +154,7 @@ export interface Views {
   groups(filter?: { service?: string }): Rows<ConversationGroup>;
   transmissionQueue(filter?: { conversation?: ConversationRef }): Rows<TransmissionRow>;
 
-  archive(filter?: RowFilter & { queue?: string; conversationId?: string }): Rows<Message & { archivedAt: Date; queue: string }>;
+  archive(filter?: RowFilter & { queue?: string; conversationId?: string }): Rows<Message & { archivedAt: Date; queue: string; fromService: string }>;
 
   failed(filter?: FailedFilter): Rows<FailedMessage>;
 
@@ -277,6 +277,7 @@ export interface TransmissionRow {
   conversationHandle: Handle; toService: string; toBroker: string | null; fromService: string; contract: string;
   enqueueTime: Date; messageSequenceNumber: number; messageType: string; isConversationError: boolean; isEndOfDialog: boolean;
   priority: number; attempts: number; nextAttempt: Date | null; transmissionStatus: string; body: any;
+  messageId: MessageId; headers: Record<string, string>;
 }
 
 export interface BrokerStats {
