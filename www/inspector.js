@@ -1,5 +1,5 @@
 // @ts-check
-// Shows the broker that ?db= names, or lists the brokers of this origin.
+// Shows the broker that ?db= names, at the timeline of &conversation= if that is given, or lists the brokers of this origin.
 // Not imported through broker.js, which would make every demo page download the inspector.
 import { listBrokers } from "../pkg/dist/inspector.js";
 
@@ -16,10 +16,13 @@ async function showBrokers() {
   }
 }
 
-const db = new URLSearchParams(location.search).get("db");
+const query = new URLSearchParams(location.search);
+const db = query.get("db");
 if (db) {
   document.title = `${db} · ${document.title}`;
-  find("main").append(Object.assign(document.createElement("broker-inspector"), { db }));
+  const inspector = Object.assign(document.createElement("broker-inspector"), { db });
+  inspector.setAttribute("conversation", query.get("conversation") ?? "");
+  find("main").append(inspector);
 } else {
   await showBrokers().catch((error) => { find("#state").textContent = error.message; });
 }

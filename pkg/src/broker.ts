@@ -28,7 +28,8 @@ import { brokerStats } from "./body/messages.js";
 import { OutcomeWaits } from "./features/outcome.js";
 import { relayOnce } from "./features/relay/pass.js";
 import { relaySource, RunningRelay } from "./features/relay/relay.js";
-import { REPORT, Reporter, type Report } from "./features/report.js";
+import { INSPECT, inspectorHook, type InspectorHook } from "./features/inspector-hook.js";
+import { Reporter } from "./features/report.js";
 import { Routes, type GivenRoute } from "./features/routes.js";
 import type { CloseReason, Notice, OwnValidation, RawBroker } from "./wasm/raw.js";
 import { release } from "./wasm/release.js";
@@ -109,6 +110,7 @@ export class PocketBroker extends Target implements Broker {
     this.#reporter = new Reporter(this.instanceId, async () => ({
       stats: brokerStats(await raw.stats().catch(rethrowOf(core)), core.activations),
       readers: [...this.#owner.activations].map(({ queue, readers }) => [queue, readers]),
+      routes: this.#routes.services,
     }));
     // If this fails, each wait ends at its own time.
     this.#stopResuming = onResume(() => safely(() => this.#endWaits([]).catch(() => {})));
@@ -287,6 +289,7 @@ export class PocketBroker extends Target implements Broker {
     this.#core.hints.updatePollError(notice);
     for (const { backlog } of this.#owner.activations) queueMicrotask(() => backlog.notify(notice));
     for (const { attempt } of this.#open) attempt?.notify(notice.queues);
+    for (const { reason, message } of notice.dropped) this.#reporter.dropped(reason, message);
     this.#outcomes.changed(notice.queues);
     announce(this, notice);
     this.#routes.servicesChanged();
@@ -317,7 +320,7 @@ export class PocketBroker extends Target implements Broker {
   get [FETCH](): FetchHook { return fetchHook(this.#core, this.#views); }
 
   /** For the inspector. */
-  [REPORT](): Promise<Report> { return this.#reporter.read(false); }
+  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter, (queue) => this.#endBackoff(queue)); }
 
   /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
   #endWaits(failedIn: readonly string[]): Promise<void> {

@@ -13,10 +13,11 @@ const Base = (globalThis.HTMLElement ?? Object) as typeof HTMLElement;
 /**
  * The element `<broker-inspector>`. Give it a {@link BrokerInspector.broker | broker} or the name of a
  * {@link BrokerInspector.db | database}. It reads only while it is in a document, and displays errors instead of throwing them.
+ * The attribute `conversation`, with a conversation's id or handle, opens its timeline.
  */
 export class BrokerInspector extends Base {
   /** The attributes that the element reacts to. */
-  static readonly observedAttributes = ["db"];
+  static readonly observedAttributes = ["db", "readonly", "conversation"];
 
   readonly #root = this.attachShadow({ mode: "open" });
   #broker: Broker | undefined;
@@ -46,10 +47,20 @@ export class BrokerInspector extends Base {
     else this.setAttribute("db", name);
   }
 
+  /** Reflects the `readonly` attribute, which hides every action that changes something. Default: false. */
+  get readOnly(): boolean {
+    return this.hasAttribute("readonly");
+  }
+
+  /** Sets or removes the `readonly` attribute. */
+  set readOnly(isReadOnly: boolean) {
+    this.toggleAttribute("readonly", Boolean(isReadOnly));
+  }
+
   /** Called by the browser: starts reading. */
   connectedCallback(): void {
     // A property that was set before this module loaded hides the accessor.
-    for (const name of ["broker", "db"] as const) {
+    for (const name of ["broker", "db", "readOnly"] as const) {
       if (!Object.hasOwn(this, name)) continue;
       const value = this[name];
       Reflect.deleteProperty(this, name);
@@ -64,7 +75,7 @@ export class BrokerInspector extends Base {
     void import("./inspector/mount.js").then(({ unmount }) => unmount(this.#root));
   }
 
-  /** Called by the browser: switches to the new database. */
+  /** Called by the browser: applies the new value. */
   attributeChangedCallback(): void {
     this.#update();
   }
@@ -72,7 +83,8 @@ export class BrokerInspector extends Base {
   #update(): void {
     // Bundled into this file, but evaluated on first use: the libraries look at browser globals as they load.
     void import("./inspector/mount.js").then(({ mount }) => {
-      if (this.isConnected) outsideAngular(() => mount(this.#root, this.#broker, this.db));
+      const settings = { isReadOnly: this.readOnly, conversation: this.getAttribute("conversation") };
+      if (this.isConnected) outsideAngular(() => mount(this.#root, this.#broker, this.db, settings));
     });
   }
 }

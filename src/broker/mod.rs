@@ -193,7 +193,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; storage errors.
     pub async fn return_to_source(&self, filter: &FailedFilter) -> Result<u64> {
-        self.redrive(filter, None, false).await
+        self.redrive(filter, (None, None), false).await
     }
 
     /// Deletes messages from the error queue. Returns how many.
@@ -201,15 +201,20 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; storage errors.
     pub async fn discard_failed(&self, filter: &FailedFilter) -> Result<u64> {
-        self.redrive(filter, None, true).await
+        self.redrive(filter, (None, None), true).await
     }
 
-    pub(crate) async fn redrive(&self, filter: &FailedFilter, key: Option<Rc<str>>, discard: bool) -> Result<u64> {
+    pub(crate) async fn redrive(
+        &self,
+        filter: &FailedFilter,
+        (key, ids): (Option<Rc<str>>, Option<Rc<Vec<Rc<str>>>>),
+        discard: bool,
+    ) -> Result<u64> {
         let limit = filter.limit();
         let (mut count, mut from) = (0, None);
         loop {
             let (filter, key, size_limit) = (filter.clone(), key.clone(), self.size_limit.clone());
-            let page = Redrive { filter, key, discard, from, limit: limit - count, size_limit };
+            let page = Redrive { filter, key, ids: ids.clone(), discard, from, limit: limit - count, size_limit };
             let Answer::Redriven(page) = self.call(Call::Verb(Verb::Redrive(page)), None).await? else {
                 return Err(unexpected());
             };

@@ -285,11 +285,39 @@ impl Broker {
             if tried.replace(found).is_some_and(|before| before == found || found.is_none()) {
                 return Ok(0);
             }
-            let mut count = self.commit_change(queue, state, action, Target::Row(found.flatten())).await?;
+            let mut count =
+                self.commit_change(queue, state, action, Target::Rows(found.flatten().into_iter().collect())).await?;
             if action != Action::Retry && found == Some(None) {
                 count = self.cancel(id).await?.into();
             }
             if count > 0 || found.is_none() {
+                return Ok(count);
+            }
+        }
+    }
+
+    /// Changes the matching messages that have one of `ids`, which are in ascending order. It reads the list once, and
+    /// commits each page. A message that moves meanwhile may be left, and is then not counted.
+    pub(crate) async fn change_listed(
+        &self,
+        queue: &str,
+        (filter, state): (&PendingFilter, Option<PendingState>),
+        ids: Vec<Rc<str>>,
+        action: Action,
+    ) -> Result<u64> {
+        let mut count = 0;
+        let mut position = None;
+        loop {
+            let page = self.pending_with(queue, filter, state, position.as_deref(), Extent::Page).await?;
+            let mut addresses = Vec::new();
+            for message in page.rows.iter().filter(|message| ids.binary_search(&message.message_id).is_ok()) {
+                addresses.extend(message.address);
+            }
+            if !addresses.is_empty() {
+                count += self.commit_change(queue, state, action, Target::Rows(addresses)).await?;
+            }
+            position = page.next;
+            if position.is_none() {
                 return Ok(count);
             }
         }

@@ -35,7 +35,7 @@ pub(crate) mod retained;
 pub(crate) mod send;
 pub(crate) mod timer;
 pub(crate) mod transmit;
-mod unrouted;
+pub(crate) mod unrouted;
 mod wait;
 
 pub(crate) use answer::Answer;

@@ -75,6 +75,8 @@ pub(crate) struct Redrive {
     pub(crate) filter: FailedFilter,
     /// Only those that were enqueued with this key.
     pub(crate) key: Option<Rc<str>>,
+    /// Only those with these ids, which are in ascending order.
+    pub(crate) ids: Option<Rc<Vec<Rc<str>>>>,
     pub(crate) discard: bool,
     /// `None` for the first page.
     pub(crate) from: Option<From>,
@@ -105,7 +107,9 @@ impl Redrive {
             if count == self.limit {
                 return Ok(Redriven { count, next: None });
             }
-            count += u64::from(pass_over(self.one(work, candidate), &mut None)?.unwrap_or(false));
+            if self.ids.as_ref().is_none_or(|ids| ids.binary_search(&text(candidate.row.id)).is_ok()) {
+                count += u64::from(pass_over(self.one(work, candidate), &mut None)?.unwrap_or(false));
+            }
         }
         Ok(Redriven { count, next })
     }

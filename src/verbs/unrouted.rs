@@ -15,9 +15,7 @@ pub(super) fn explain(work: &mut Work<'_>, handle: &str) -> VerbResult<Option<Rc
     if is_routed || outgoing.is_none_or(|outgoing| outgoing.handed > 0) || is_local(work, &conversation)? {
         return Ok(None);
     }
-    let routes = work.context.transmission.routes();
-    let known = work.catalog.services.keys().chain(routes.iter().map(|route| &route.name));
-    let guess = nearest(service, known).map(|name| format!(" Did you mean \"{name}\"?")).unwrap_or_default();
+    let guess = similar(work, service).map(|name| format!(" Did you mean \"{name}\"?")).unwrap_or_default();
     let is_remote = conversation.far_broker.is_some() || work.catalog.services.contains_key(service);
     let problem = if is_remote { "is in another broker" } else { "is not defined" };
     let text = format!(
@@ -26,10 +24,12 @@ pub(super) fn explain(work: &mut Work<'_>, handle: &str) -> VerbResult<Option<Rc
     Ok(Some(text.into()))
 }
 
-/// The name that is the fewest edits away, if those change at most a third of `wrong`.
-fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a Rc<str>>) -> Option<&'a Rc<str>> {
+/// The service or route whose name is the fewest edits away, if those change at most a third of `wrong`.
+pub(crate) fn similar(work: &Work<'_>, wrong: &str) -> Option<Rc<str>> {
+    let routes = work.context.transmission.routes();
+    let names = work.catalog.services.keys().chain(routes.iter().map(|route| &route.name));
     let lower = wrong.to_ascii_lowercase();
     let distance = |name: &str| strsim::osa_distance(&lower, &name.to_ascii_lowercase());
     let best = names.filter(|name| ***name != *wrong).min_by_key(|name| distance(name));
-    best.filter(|name| distance(name) * 3 <= wrong.len())
+    best.filter(|name| distance(name) * 3 <= wrong.len()).cloned()
 }

@@ -47,7 +47,7 @@ pub struct RawBroker {
 
 impl RawBroker {
     /// Runs a view: all of it, or the page after `token`.
-    fn see(&self, view: View, token: JsValue, all: bool) -> Promise {
+    pub(super) fn see(&self, view: View, token: JsValue, all: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
             let extent = if all { Extent::All } else { Extent::Page };
@@ -300,8 +300,8 @@ impl RawBroker {
     pub fn redrive(&self, filter: JsValue, discard: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            let key = input::selection(&filter)?.key;
-            write(&member.redrive(&read_or_default(&filter, "filter")?, key, discard).await?)
+            let input::Selection { key, ids, .. } = input::selection(&filter)?;
+            write(&member.redrive(&read_or_default(&filter, "filter")?, (key, ids.map(Rc::new)), discard).await?)
         })
     }
 

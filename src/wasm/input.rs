@@ -36,6 +36,8 @@ pub(super) struct Selection {
     pub(super) key: Option<Rc<str>>,
     pub(super) service: Option<Rc<str>>,
     pub(super) conversation: Option<Rc<str>>,
+    /// Message ids, in ascending order.
+    pub(super) ids: Option<Vec<Rc<str>>>,
 }
 
 pub(super) fn selection(filter: &JsValue) -> Result<Selection> {

@@ -19,6 +19,7 @@ mod error;
 mod given;
 mod history;
 mod input;
+mod inspector;
 mod outgoing;
 mod output;
 mod panic;

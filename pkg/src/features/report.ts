@@ -17,15 +17,27 @@ export interface Report {
   stats: BrokerStats;
   /** Running handlers, one entry per activation. */
   readers: [queue: string, count: number][];
+  /** The services that it has routes for, "*" included. Absent from builds up to 0.4.0. */
+  routes?: string[];
+  /** Why messages were dropped, in any tab, while it was open: the last time for each cause. Absent from builds up to 0.4.0. */
+  drops?: Drop[];
 }
 
-/** The Broker method that returns its report. A registered symbol, because the inspector is bundled separately. */
-export const REPORT = Symbol.for("pocket-broker.report");
+/** Nothing of a dropped message is stored, and its conversation may be gone before anyone opens an inspector. */
+export interface Drop {
+  reason: string;
+  /** Epoch milliseconds. */
+  at: number;
+  serviceName?: string | undefined;
+  serviceContractName?: string | undefined;
+}
 
 export const reportChannel = (instanceId: string) => new BroadcastChannel(`pocket-broker-reports:${instanceId}`);
 
 /** An inspector that has not asked for this many milliseconds is taken to be gone. */
 const WATCHED_FOR = 5_000;
+/** How many different drops a Broker remembers. */
+const DROPS = 20;
 
 let context: number | undefined;
 let brokers = 0;
@@ -34,10 +46,11 @@ let brokers = 0;
 export class Reporter {
   readonly #identity = { context: context ??= Math.random(), broker: ++brokers, openedAt: Date.now() };
   readonly #instanceId: string;
-  readonly #measure: () => Promise<Pick<Report, "stats" | "readers">>;
+  readonly #measure: () => Promise<Pick<Report, "stats" | "readers" | "routes">>;
+  readonly #drops = new Map<string, Drop>();
   #askedAt = -Infinity;
 
-  constructor(instanceId: string, measure: () => Promise<Pick<Report, "stats" | "readers">>) {
+  constructor(instanceId: string, measure: () => Promise<Pick<Report, "stats" | "readers" | "routes">>) {
     this.#instanceId = instanceId;
     this.#measure = measure;
   }
@@ -46,8 +59,15 @@ export class Reporter {
     return Date.now() - this.#askedAt < WATCHED_FOR;
   }
 
+  dropped(reason: string, { serviceName, serviceContractName }: Pick<Drop, "serviceName" | "serviceContractName">): void {
+    const key = `${serviceName} ${serviceContractName} ${reason}`;
+    this.#drops.delete(key);
+    this.#drops.set(key, { reason, at: Date.now(), serviceName, serviceContractName });
+    for (const oldest of this.#drops.keys()) if (this.#drops.size > DROPS) this.#drops.delete(oldest);
+  }
+
   async read(isLast: boolean): Promise<Report> {
-    return { ...this.#identity, path: globalThis.location?.pathname ?? "", closedAt: isLast ? Date.now() : null, ...await this.#measure() };
+    return { ...this.#identity, path: globalThis.location?.pathname ?? "", closedAt: isLast ? Date.now() : null, drops: [...this.#drops.values()], ...await this.#measure() };
   }
 
   async send(isLast: boolean): Promise<void> {

@@ -36,6 +36,7 @@ export class Routes {
   readonly #listening = new Map<Transport, Listening>();
   /** By the number of the route. */
   readonly #backoffs = new Map<number, Backoffs>();
+  readonly #services = new Map<number, string>();
 
   constructor(core: Core, deliver: Deliver) {
     this.#core = core;
@@ -54,6 +55,7 @@ export class Routes {
       throw reasonOf(this.#core, error);
     }
     this.#backoffs.set(number, backoffs);
+    this.#services.set(number, service);
     if (listens) this.#listen(transport, { name: service, number });
     let removed: Promise<void> | undefined;
     const remove = (): Promise<void> => removed ??= this.#remove(transport, number);
@@ -69,6 +71,11 @@ export class Routes {
       listening.controller.abort();
       listening.begin();
     }
+  }
+
+  /** The services that have a route. */
+  get services(): string[] {
+    return [...this.#services.values()];
   }
 
   /** In how many milliseconds the routes probe each destination; 0 if it is up. */
@@ -88,6 +95,7 @@ export class Routes {
   }
 
   async #remove(transport: Transport, number: number): Promise<void> {
+    this.#services.delete(number);
     this.#backoffs.get(number)?.close();
     this.#backoffs.delete(number);
     const listening = this.#listening.get(transport);

@@ -17,10 +17,12 @@ import { Outcomes } from "./views/outcomes.js";
 import { Overview } from "./views/overview.js";
 import { Pending } from "./views/pending.js";
 import { Queues } from "./views/queues.js";
+import { Timeline } from "./views/timeline.js";
 import { Transmission } from "./views/transmission.js";
 
 const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Queues, Messages, Pending, Outcomes, Conversations, Groups, Delayed, Transmission, Errors, Archive };
 const NAMES = Object.keys(VIEWS) as Place["view"][];
+const OVERVIEW: Place = { view: "Overview" };
 const CLOSED = {
   "closed": "The broker was closed.",
   "deleted": "The database was deleted.",
@@ -28,21 +30,37 @@ const CLOSED = {
   "storage-lost": "The browser has discarded the database.",
 };
 
+/** From the element's attributes. */
+export interface Settings {
+  isReadOnly: boolean;
+  conversation: string | null;
+}
+
 /** `reopen` is offered once the broker has closed. */
-export function App({ broker, reopen }: { broker: Broker; reopen?: ComponentChildren }) {
+export function App({ broker, settings: { isReadOnly, conversation }, reopen }: { broker: Broker; settings: Settings; reopen?: ComponentChildren }) {
   const redraw = useRedraw();
   const monitor = useMemo(() => new Monitor(broker, redraw), [broker]);
   useLayoutEffect(() => () => monitor.stop(), [monitor]);
-  const [place, setPlace] = useState<Place>({ view: "Overview" });
+  /** The places that links have led through since a tab was chosen. */
+  const [trail, setTrail] = useState<Place[]>([]);
+  const place = trail.at(-1) ?? OVERVIEW;
   const [visit, setVisit] = useState(0);
   const [action, confirm] = useState<Action>();
   const [outcome, setOutcome] = useState("");
   const tabs = useRef<HTMLDivElement>(null);
 
-  function go(to: Place) {
-    setPlace(to);
+  useLayoutEffect(() => {
+    if (!conversation) return;
+    setTrail([{ view: "Conversations", timeline: { conversation } }]);
+    setVisit((count) => count + 1);
+  }, [conversation]);
+
+  useLayoutEffect(() => confirm(undefined), [isReadOnly]);
+
+  function go(to: Place, before = trail) {
+    setTrail([...before, to]);
     // A link within a view starts it afresh. Its own tab leaves it as it is.
-    if (to.queue !== undefined) setVisit((count) => count + 1);
+    if (Object.keys(to).length > 1) setVisit((count) => count + 1);
     setOutcome("");
     tabs.current?.querySelector<HTMLElement>(`#tab-${to.view}`)?.focus();
   }
@@ -52,25 +70,31 @@ export function App({ broker, reopen }: { broker: Broker; reopen?: ComponentChil
     const target = { ArrowLeft: index - 1, ArrowRight: (index + 1) % NAMES.length, Home: 0, End: -1 }[event.key];
     if (target === undefined || event.altKey || event.metaKey) return;
     event.preventDefault();
-    go({ view: NAMES.at(target) ?? place.view });
+    go({ view: NAMES.at(target) ?? place.view }, []);
   }
 
   if (monitor.closed) return <p class="banner" role="alert">{CLOSED[monitor.closed]} {reopen}</p>;
   const { snapshot } = monitor;
   const View = VIEWS[place.view];
+  const previous = trail.at(-2) ?? { view: place.view };
+  const back = { view: previous.timeline ? "Back" : previous.view, go: () => go(previous, trail.slice(0, -2)) };
   return (
     <>
       <div ref={tabs} role="tablist" aria-label={`Views of the broker ${broker.name}`} onKeyDown={onKeyDown}>
         {NAMES.map((view) => (
           <button id={`tab-${view}`} role="tab" aria-controls="view" aria-selected={view === place.view} tabIndex={view === place.view ? 0 : -1}
-            onClick={() => go({ view })}>
+            onClick={() => go({ view }, [])}>
             {view}{snapshot && tabCount(view, snapshot)}
           </button>
         ))}
       </div>
       {monitor.error && <p class="banner" role="alert">{monitor.error}</p>}
       <div id="view" role="tabpanel" aria-labelledby={`tab-${place.view}`} tabIndex={place.view === "Overview" ? 0 : undefined}>
-        {snapshot && <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, confirm }}><View key={visit} /></InspectionContext.Provider>}
+        {snapshot && (
+          <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, back, isReadOnly, say: setOutcome, confirm }}>
+            {place.timeline ? <Timeline key={visit} subject={place.timeline} /> : <View key={visit} />}
+          </InspectionContext.Provider>
+        )}
       </div>
       <div class="statusbar"><span role="status">{outcome}</span><code>{broker.name}</code></div>
       {action && <Confirm action={action} onOutcome={setOutcome} onClose={() => confirm(undefined)} />}
@@ -87,6 +111,7 @@ function tabCount(view: Place["view"], { stats, queues }: Snapshot) {
       const pending = sum(queues.map((queue) => queue.ready)) + stats.delayed;
       return <>{pill(pending, "quiet")}{pill(sum(queues.map((queue) => queue.onHold)), "bad", " on hold")}</>;
     }
+    case "Conversations": return pill(stats.openConversations.ER, "bad", " in error");
     case "Delayed": return pill(stats.delayed, "quiet");
     case "Transmission": return pill(stats.transmissionQueued, "quiet");
     case "Errors": return pill(stats.failed, "bad");

@@ -29,7 +29,7 @@ export function BlockerButton({ queue, ownKey, blockedBy: messageId }: BlockerPr
       const found = await broker.pending(name, { ...filter, messageId }).first();
       if (shown.signal.aborted) return;
       if (found)
-        return go({ view: "Pending", queue: name, key: found.key ?? "", search: messageId, selected: messageId });
+        return go({ view: "Pending", queue: name, exactKey: found.key ?? "", search: messageId, selected: messageId });
     }
     setNote("That message is no longer pending.");
   }

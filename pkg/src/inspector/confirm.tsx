@@ -1,4 +1,4 @@
-// Everything that the user can change goes through this dialog.
+// Everything that the user can change or download goes through this dialog.
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { errorText } from "./format.js";
@@ -9,6 +9,8 @@ export interface Action {
   question: string;
   consequence: string;
   isDestructive?: boolean;
+  /** It is also offered in a read-only inspector. */
+  changesNothing?: boolean;
   fields?: ComponentChildren;
   /** Resolves with a sentence that says what happened. */
   run(form: FormData): Promise<string>;

@@ -1,19 +1,24 @@
 // What every view is given.
 import { createContext } from "preact";
-import { useContext, useReducer } from "preact/hooks";
+import { useContext, useLayoutEffect, useReducer, useRef } from "preact/hooks";
 import type { Broker, PendingMessage } from "../index.js";
 import type { Action } from "./confirm.js";
 import type { Monitor, Snapshot } from "./monitor.js";
+
+/** A conversation, by its id or by either handle. Or a group, by its id. */
+export type Subject = { conversation: string } | { group: string };
 
 /** A view, and what it starts with. */
 export interface Place {
   view: "Overview" | "Queues" | "Messages" | "Pending" | "Outcomes" | "Conversations" | "Groups" | "Delayed" | "Transmission" | "Errors" | "Archive";
   queue?: string;
-  key?: string;
+  exactKey?: string;
   state?: PendingMessage["state"];
   search?: string;
-  /** The `Source.key` of the row to select: in Pending, a message id. */
+  /** The `Source.key` of the row to select: in Pending and in a timeline, a message id. */
   selected?: string;
+  /** Shown instead of the view's list. */
+  timeline?: Subject;
 }
 
 export interface Inspection extends Snapshot {
@@ -21,6 +26,12 @@ export interface Inspection extends Snapshot {
   monitor: Monitor;
   place: Place;
   go(place: Place): void;
+  /** The place before a link was followed. */
+  back: { view: string; go(): void };
+  /** Nothing may be changed. */
+  isReadOnly: boolean;
+  /** Puts a sentence into the status bar. */
+  say(text: string): void;
   /** Asks the user, and runs the action if they agree. */
   confirm(action: Action): void;
 }
@@ -28,6 +39,17 @@ export interface Inspection extends Snapshot {
 export const InspectionContext = createContext<Inspection | undefined>(undefined);
 
 export const useInspection = () => useContext(InspectionContext) as Inspection;
+
+/** A ref for a box of buttons. `onLost` is called when a render removes the one that has the focus. */
+export function useFocusFallback(onLost: () => void) {
+  const box = useRef<HTMLDivElement>(null);
+  const root = box.current?.getRootNode() as ShadowRoot | undefined;
+  const focused = box.current?.contains(root?.activeElement ?? null) ? root?.activeElement : undefined;
+  useLayoutEffect(() => {
+    if (focused?.isConnected === false) onLost();
+  });
+  return box;
+}
 
 /** A function that renders the component again, for state that lives outside of it. */
 export const useRedraw = () => useReducer<number, void>((count) => count + 1, 0)[1];

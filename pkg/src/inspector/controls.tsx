@@ -13,13 +13,15 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
 
 /** `aria-disabled` rather than `disabled`, which would drop the focus when a live update sets it. */
 export function ActionButton({ isDisabled = false, ...action }: Action & { isDisabled?: boolean }) {
-  const { confirm } = useInspection();
+  const { confirm, isReadOnly } = useInspection();
+  if (isReadOnly && !action.changesNothing) return null;
   return <button aria-haspopup="dialog" aria-disabled={isDisabled} onClick={() => isDisabled || confirm(action)}>{action.label}</button>;
 }
 
-export function GoButton({ children, ...place }: Place & { children: string }) {
+/** One in a grid is left out of the tab order, so the details of its row must have it too. */
+export function GoButton({ children, isInGrid, ...place }: Place & { children: string; isInGrid?: boolean }) {
   const { go } = useInspection();
-  return <button class="link" onClick={() => go(place)}>{children}</button>;
+  return <button class="link" tabIndex={isInGrid ? -1 : undefined} onClick={() => go(place)}>{children}</button>;
 }
 
 interface SelectProps {

@@ -11,6 +11,10 @@ export const typeName = (name: string): string => name.replace(SYSTEM_PREFIX, ""
 /** The end of an id tells conversations apart, and the start their two sides. */
 export const shortId = (id: string): string => `${id.slice(0, 2)}…${id.slice(-6)}`;
 export const errorText = (error: unknown): string => (isBrokerError(error) ? `${error.code}: ${error.message}` : String(error));
+/** A name or a key, as a sentence quotes it. */
+export const quoted = (name: string): string => `“${clipped(name, 80)}”`;
+/** An error's text as the end of a sentence. */
+export const sentence = (text: string): string => clipped(text.trim(), 400).replace(/([^.!?…])$/, "$1.");
 
 export function bytes(count: number): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
@@ -41,4 +45,10 @@ export function countdown(until: Date | null): string {
 export function localTime(time: Date): string {
   const join = (parts: number[], separator: string) => parts.map((part) => String(part).padStart(2, "0")).join(separator);
   return `${join([time.getFullYear(), time.getMonth() + 1, time.getDate()], "-")} ${join([time.getHours(), time.getMinutes(), time.getSeconds()], ":")}`;
+}
+
+/** As `localTime`, but without the date if that is today's. */
+export function clockTime(time: Date | number): string {
+  const [day = "", clock = ""] = localTime(new Date(time)).split(" ");
+  return localTime(new Date()).startsWith(day) ? clock : `${day} ${clock}`;
 }

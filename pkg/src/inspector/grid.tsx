@@ -6,13 +6,15 @@ import { useRedraw } from "./context.js";
 import { clipped } from "./format.js";
 import { MAX_ROWS, type Entry, type Listing } from "./listing.js";
 
-const ROW_HEIGHT = 28;
+export const ROW_HEIGHT = 28;
 /** The virtualizer keeps a measurement per item, so its items are blocks of rows. */
 const BLOCK = 10;
 const CELL_LENGTH = 300;
 
 export interface Column<R> {
   title: string;
+  /** Shown instead of the title. */
+  header?: ComponentChildren;
   /** In pixels; a column of kind "wide" takes most of the spare room, and shrinks when there is none. */
   width: number;
   /** Any of: wide, number, mono, and "extra" or "minor" for what is hidden first or second as the table narrows. */
@@ -38,14 +40,19 @@ interface GridProps<R extends object> {
   listing: Listing<R>;
   selected: number | undefined;
   onSelect(entry: Entry<R>): void;
+  rowHeight: number;
+  /** In pixels. A narrower grid scrolls sideways. */
+  minWidth: number;
+  /** Gives each row a checkbox. */
+  checks: { keys: ReadonlySet<string>; toggle(key: string): void } | undefined;
 }
 
-export function Grid<R extends object>({ element, label, columns: all, listing, selected, onSelect }: GridProps<R>) {
+export function Grid<R extends object>({ element, label, columns: all, listing, selected, onSelect, rowHeight, minWidth, checks }: GridProps<R>) {
   const { entries, total } = listing;
   const columns = all.filter(({ title }) => title !== KEY.title || listing.hasKeys)
     .map((column) => (listing.hasRequests && column.kindWithRequests ? { ...column, kind: column.kindWithRequests } : column));
   const count = Math.min(MAX_ROWS, total ?? entries.length);
-  const { shift, indexes } = useWindow(element, listing, count);
+  const { shift, indexes } = useWindow(element, listing, count, rowHeight);
   /** The row that a key press asked for, until it has been read. */
   const [target, setTarget] = useState<number>();
 
@@ -68,14 +75,15 @@ export function Grid<R extends object>({ element, label, columns: all, listing, 
     const grid = element.current;
     if (grid === null || index === undefined) return;
     // The sticky header takes the room of one row.
-    grid.scrollTop = Math.min(index * ROW_HEIGHT, Math.max(grid.scrollTop, (index + 2) * ROW_HEIGHT - grid.clientHeight));
+    grid.scrollTop = Math.min(index * rowHeight, Math.max(grid.scrollTop, (index + 2) * rowHeight - grid.clientHeight));
   }
 
   function onKeyDown(event: KeyboardEvent) {
     const grid = event.currentTarget as HTMLElement;
-    const page = Math.max(1, Math.floor(grid.clientHeight / ROW_HEIGHT) - 2);
+    if (event.key === " " && selectedKey !== undefined) checks?.toggle(selectedKey);
+    const page = Math.max(1, Math.floor(grid.clientHeight / rowHeight) - 2);
     const step = { "ArrowDown": 1, "ArrowUp": -1, "PageDown": page, "PageUp": -page, "Enter": 0, " ": 0 }[event.key];
-    const stepped = selected === undefined ? Math.ceil(grid.scrollTop / ROW_HEIGHT) : selected + (step ?? 0);
+    const stepped = selected === undefined ? Math.ceil(grid.scrollTop / rowHeight) : selected + (step ?? 0);
     const wanted = step === undefined ? { Home: 0, End: Infinity }[event.key] : stepped;
     if (wanted === undefined) return;
     event.preventDefault();
@@ -84,12 +92,24 @@ export function Grid<R extends object>({ element, label, columns: all, listing, 
     reveal(index);
   }
 
+  function check(event: Event, key: string) {
+    // Opening the details would move the other checkboxes on a phone.
+    event.stopPropagation();
+    checks?.toggle(key);
+    element.current?.focus({ preventScroll: true });
+  }
+
   function row(index: number) {
     const entry = entries[index];
     const onClick = () => setTarget(index);
     return (
       <div key={entry?.key ?? index} id={entry && rowId(entry.key)} role="row" aria-rowindex={index + 2} aria-selected={index === selected}
-        style={{ top: `${index * ROW_HEIGHT}px` }} onClick={onClick}>
+        style={{ top: `${index * rowHeight}px` }} onClick={onClick}>
+        {entry && checks && (
+          <div role="gridcell" class="check" onClick={(event) => check(event, entry.key)}>
+            <input type="checkbox" tabIndex={-1} aria-label={`Select row ${index + 1}`} checked={checks.keys.has(entry.key)} />
+          </div>
+        )}
         {entry === undefined ? <div role="gridcell" class="quiet">Loading…</div> : columns.map((column) => {
           const content = column.title === BODY.title && entry.request
             ? <span class="request">{entry.request.map((part) => <span>{part}</span>)}</span>
@@ -104,11 +124,12 @@ export function Grid<R extends object>({ element, label, columns: all, listing, 
   const rendered = selected === undefined || indexes.includes(selected) ? indexes : [...indexes, selected].sort((one, other) => one - other);
   return (
     <div ref={element} role="grid" tabIndex={0} aria-label={label} aria-rowcount={total === undefined ? -1 : total + 1}
-      aria-activedescendant={selectedKey && rowId(selectedKey)} style={{ "--row": `${ROW_HEIGHT}px` }} onKeyDown={onKeyDown}>
+      aria-activedescendant={selectedKey && rowId(selectedKey)} style={{ "--row": `${rowHeight}px`, "--min": `${minWidth}px` }} onKeyDown={onKeyDown}>
       <div class="head" role="row" aria-rowindex={1}>
-        {columns.map((column) => <div role="columnheader" {...layout(column)}>{column.title}</div>)}
+        {checks && <div role="columnheader" class="check"><span class="unseen">Selected</span></div>}
+        {columns.map((column) => <div role="columnheader" {...layout(column)}>{column.header ?? column.title}</div>)}
       </div>
-      {count > 0 && <div role="rowgroup" style={{ height: `${count * ROW_HEIGHT}px` }}>{rendered.map(row)}</div>}
+      {count > 0 && <div role="rowgroup" style={{ height: `${count * rowHeight}px` }}>{rendered.map(row)}</div>}
     </div>
   );
 }
@@ -117,10 +138,10 @@ const rowId = (key: string) => `row-${key.replace(/[^a-z\d-]/gi, (character) => 
 const layout = <R,>({ kind, width }: Column<R>) => ({ class: kind, style: { width: `${width}px` } });
 
 /** The indexes of the rows to render, and the scroll position that keeps the same rows in sight if those above them have changed. */
-function useWindow<R extends object>(element: RefObject<HTMLDivElement>, listing: Listing<R>, count: number) {
+function useWindow<R extends object>(element: RefObject<HTMLDivElement>, listing: Listing<R>, count: number, rowHeight: number) {
   const redraw = useRedraw();
   const virtualizer = useMemo(() => new Virtualizer<HTMLDivElement, HTMLElement>({
-    count: 0, overscan: 1, estimateSize: () => BLOCK * ROW_HEIGHT, getScrollElement: () => element.current, onChange: () => redraw(),
+    count: 0, overscan: 1, estimateSize: () => BLOCK * rowHeight, getScrollElement: () => element.current, onChange: () => redraw(),
     observeElementRect, observeElementOffset, scrollToFn: elementScroll,
   }), []);
   virtualizer.setOptions({ ...virtualizer.options, count: Math.ceil(count / BLOCK) });
@@ -133,9 +154,9 @@ function useWindow<R extends object>(element: RefObject<HTMLDivElement>, listing
     shift = 0;
   } else if (before.current.entries !== listing.entries && element.current?.scrollTop) {
     const { scrollTop } = element.current;
-    const first = Math.floor(scrollTop / ROW_HEIGHT);
+    const first = Math.floor(scrollTop / rowHeight);
     const moved = (listing.indexOf(before.current.entries[first]?.key) ?? first) - first;
-    if (moved !== 0) shift = scrollTop + moved * ROW_HEIGHT;
+    if (moved !== 0) shift = scrollTop + moved * rowHeight;
   }
   before.current = { listing, entries: listing.entries };
   // Waiting for the scroll event would leave the table blank for a frame.

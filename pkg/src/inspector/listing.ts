@@ -11,6 +11,8 @@ const READ_AHEAD = 200;
 /** Browsers cap an element's height, Firefox at about 17 million pixels. */
 export const MAX_ROWS = 500_000;
 const PREVIEW_LENGTH = 200;
+/** How much of a body the details show, and a search covers. */
+export const BODY_LENGTH = 20_000;
 /** A larger body is dropped once its preview is made, and read again when its row is opened. */
 const KEPT_BYTES = 1024;
 /** Milliseconds of reading before the page gets a turn. Memory storage never yields on its own. */
@@ -116,6 +118,18 @@ export class Listing<R extends object> {
     return undefined;
   }
 
+  /** Reads all rows of the list afresh, with their bodies, and without the limit of `MAX_ROWS`. */
+  async *all(): AsyncGenerator<R> {
+    const seen = new Set<string>();
+    let sliceStart = performance.now();
+    for await (const row of this.#source.rows()) {
+      const key = this.#source.key(row);
+      if (!seen.has(key) && this.#matches(row)) yield row;
+      seen.add(key);
+      if (performance.now() - sliceStart > SLICE) sliceStart = await rested();
+    }
+  }
+
   stop(): void {
     this.#stop.abort();
   }
@@ -146,20 +160,17 @@ export class Listing<R extends object> {
       const next = await walk.rows.next();
       if (next.done) walk.isComplete = true;
       else this.#add(walk, next.value);
-      if (performance.now() - sliceStart > SLICE) {
-        await new Promise((resume) => setTimeout(resume));
-        sliceStart = performance.now();
-      }
+      if (performance.now() - sliceStart > SLICE) sliceStart = await rested();
     }
   }
 
   #add(walk: Walk<R>, row: R): void {
     const key = this.#source.key(row);
+    // A message that is rescheduled during a walk can turn up twice.
+    if (walk.positions.has(key) || !this.#matches(row)) return;
     const body = bodyOf(row);
     const preview = body === undefined ? "" : print(body, PREVIEW_LENGTH);
     const request = requestLine(row);
-    // A message that is rescheduled during a walk can turn up twice.
-    if (walk.positions.has(key) || !this.#matches(row, preview, request)) return;
     walk.hasKeys ||= "key" in row && row.key !== null;
     walk.hasRequests ||= request !== undefined;
     const isBodyDropped = preview.length > PREVIEW_LENGTH || new Surveyor().look(body).size > KEPT_BYTES;
@@ -167,8 +178,16 @@ export class Listing<R extends object> {
     walk.entries.push({ key, row: isBodyDropped ? { ...row, [bodyField(row)]: undefined } : row, preview, request, isBodyDropped });
   }
 
-  #matches(row: R, preview: string, request: RequestLine | undefined): boolean {
+  #matches(row: R): boolean {
+    if (this.#search === "") return true;
     const contains = (value: unknown) => typeof value === "string" && value.toLowerCase().includes(this.#search);
-    return this.#search === "" || contains(request?.join("")) || Object.values({ ...row, [bodyField(row)]: preview }).some(contains);
+    const body = bodyOf(row);
+    return contains(requestLine(row)?.join("")) || Object.values({ ...row, [bodyField(row)]: body === undefined ? "" : print(body, BODY_LENGTH) }).some(contains);
   }
+}
+
+/** Gives the page a turn, and resolves with the start of the next slice. */
+async function rested(): Promise<number> {
+  await new Promise((resume) => setTimeout(resume));
+  return performance.now();
 }

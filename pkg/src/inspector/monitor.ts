@@ -1,6 +1,7 @@
 // Keeps the figures that all views share up to date, and records their history for the plots.
 import type { Broker, BrokerEvents, BrokerStats, QueueInfo } from "../index.js";
-import { REPORT, type Report } from "../features/report.js";
+import { INSPECT, type InspectorHook } from "../features/inspector-hook.js";
+import { Failures } from "./failures.js";
 import { errorText } from "./format.js";
 import { Holds } from "./holds.js";
 import { Pacer } from "./pacer.js";
@@ -12,7 +13,7 @@ const HISTORY = 120_000;
 /** With up to so many messages, the first figures wait until those on hold are counted. */
 const FEW_MESSAGES = 1_000;
 /** Marks a message in an error queue, whatever that queue is called. */
-const FAILED_HEADER = "FailedQ";
+export const FAILED_HEADER = "FailedQ";
 
 export interface Queue extends QueueInfo {
   /** When its first ready message was sent. Null if there is none, and in an error queue, where messages don't wait for a reader. */
@@ -40,6 +41,8 @@ export interface Sample {
 }
 
 export class Monitor {
+  readonly hook: InspectorHook;
+  readonly failures: Failures;
   readonly peers: Peers;
   readonly holds: Holds;
   snapshot: Snapshot | undefined;
@@ -58,6 +61,8 @@ export class Monitor {
     const { signal } = this.#stop;
     this.#broker = broker;
     this.#notify = notify;
+    this.hook = (broker as Broker & { [INSPECT]: InspectorHook })[INSPECT];
+    this.failures = new Failures(broker, this.hook, signal);
     this.peers = new Peers(broker, signal);
     const pacer = new Pacer(() => this.#read(), signal);
     this.holds = new Holds(broker, () => pacer.request(), signal);
@@ -97,7 +102,7 @@ export class Monitor {
   async #read(): Promise<void> {
     try {
       // Asked directly, because a broker with memory storage is on no channel.
-      const own = await (this.#broker as Broker & { [REPORT](): Promise<Report> })[REPORT]();
+      const own = await this.hook.report();
       this.peers.add(own);
       const stored = await this.#broker.queues();
       if (sum(stored.map(({ ready }) => ready)) <= FEW_MESSAGES) await this.holds.searched;

@@ -4,41 +4,41 @@ import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import plotStyles from "uplot/dist/uPlot.min.css";
 import { safely } from "../util/errors.js";
 import type { Broker } from "../index.js";
-import { REPORT } from "../features/report.js";
-import { App } from "./app.js";
+import { INSPECT } from "../features/inspector-hook.js";
+import { App, type Settings } from "./app.js";
 import { openExisting } from "./databases.js";
 import { errorText } from "./format.js";
 import styles from "./styles.css";
 
-export function mount(root: ShadowRoot, broker: Broker | undefined, db: string | null): void {
+export function mount(root: ShadowRoot, broker: Broker | undefined, db: string | null, settings: Settings): void {
   if (root.adoptedStyleSheets.length === 0) {
     // Unlike a <style> element, a constructed sheet needs no 'unsafe-inline'.
     const sheet = new CSSStyleSheet();
     sheet.replaceSync(plotStyles + styles);
     root.adoptedStyleSheets = [sheet];
   }
-  render(<div class="frame" lang="en" dir="ltr"><Content broker={broker} db={db} /></div>, root);
+  render(<div class="frame" lang="en" dir="ltr"><Content broker={broker} db={db} settings={settings} /></div>, root);
 }
 
 export function unmount(root: ShadowRoot): void {
   render(null, root);
 }
 
-function Content({ broker, db }: { broker: Broker | undefined; db: string | null }) {
+function Content({ broker, db, settings }: { broker: Broker | undefined; db: string | null; settings: Settings }) {
   const key = useMemo(() => Symbol(), [broker]);
   if (broker === undefined) {
-    return db ? <ByName key={db} name={db} /> : <p class="empty">Set the <code>broker</code> property or the <code>db</code> attribute.</p>;
+    return db ? <ByName key={db} name={db} settings={settings} /> : <p class="empty">Set the <code>broker</code> property or the <code>db</code> attribute.</p>;
   }
   if (!isBroker(broker)) {
     return <p class="banner" role="alert">InvalidArgument: The broker property is not a Broker. Set it to the result of await openBroker(…).</p>;
   }
-  return <App key={key} broker={broker} />;
+  return <App key={key} broker={broker} settings={settings} />;
 }
 
 /** A proxy of a Broker, as reactive frameworks make, has its methods but can't call them: reading `delayed` throws. */
-const isBroker = (broker: Broker) => safely(() => REPORT in broker && broker.delayed !== undefined);
+const isBroker = (broker: Broker) => safely(() => INSPECT in broker && broker.delayed !== undefined);
 
-function ByName({ name }: { name: string }) {
+function ByName({ name, settings }: { name: string; settings: Settings }) {
   const [{ broker, error }, setOutcome] = useState<{ broker?: Broker; error?: string }>({});
   const [attempt, setAttempt] = useState(0);
   useLayoutEffect(() => {
@@ -57,6 +57,6 @@ function ByName({ name }: { name: string }) {
     setAttempt(attempt + 1);
   };
   const reopen = <button onClick={retry}>Try again</button>;
-  if (broker !== undefined) return <App broker={broker} reopen={reopen} />;
+  if (broker !== undefined) return <App broker={broker} settings={settings} reopen={reopen} />;
   return error === undefined ? <p class="empty">Opening {name}…</p> : <p class="banner" role="alert">{error} {reopen}</p>;
 }

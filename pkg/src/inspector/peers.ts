@@ -2,7 +2,7 @@
 import type { Broker } from "../index.js";
 import type { Notice } from "../wasm/raw.js";
 import { EMPTY_NOTICE } from "../client/hints.js";
-import { reportChannel, type Report } from "../features/report.js";
+import { reportChannel, type Drop, type Report } from "../features/report.js";
 
 /** A Broker that has missed this many questions is no longer listed: its tab was closed or frozen. */
 const MISSED = 6;
@@ -46,6 +46,21 @@ export class Peers {
   /** The latest report of each Broker that is still open. */
   open(): Report[] {
     return this.#all().filter(({ report, missed }) => report.closedAt === null && missed < MISSED).map(({ report }) => report);
+  }
+
+  /** Also those that Brokers have reported before they closed. */
+  drops(): Drop[] {
+    return this.#all().flatMap(({ report }) => report.drops ?? []);
+  }
+
+  /** Whether an open Broker has activated the queue. */
+  isActivated(queue: string | null): boolean {
+    return this.open().some(({ readers }) => readers.some(([name]) => name === queue));
+  }
+
+  /** Whether an open Broker has a route to the service. An older build does not say, so it may have one. */
+  hasRoute(service: string): boolean {
+    return this.open().some(({ routes = ["*"] }) => routes.includes(service) || routes.includes("*"));
   }
 
   /** The work done since the inspector started, including that of Brokers that have closed. */

@@ -7,8 +7,8 @@ const UTF8 = new TextDecoder();
 /** A control character other than white space, or the mark of invalid UTF-8. */
 const NOT_TEXT = /(?![\t\n\r])[\p{Cc}\ufffd]/u;
 
-/** `value` in at most `limit` characters plus an ellipsis: on one line, or on several if `indent` is given. */
-export function print(value: unknown, limit: number, indent = ""): string {
+/** `value` in at most `limit` characters plus an ellipsis: on one line, or on several if `indent` is given. `replace` works as in JSON.stringify. */
+export function print(value: unknown, limit: number, indent = "", replace = (_: unknown, item: unknown) => item): string {
   const ancestors: unknown[] = [];
   const newline = () => (indent ? `\n${indent.repeat(ancestors.length)}` : " ");
 
@@ -38,11 +38,11 @@ export function print(value: unknown, limit: number, indent = ""): string {
     if (ancestors.length === MAX_DEPTH) return ["…"];
     if (Array.isArray(item)) return list(item, "[", "]", item, pieces);
     if (item instanceof Set) return list(item, `Set(${item.size}) {`, "}", item, pieces);
-    if (item instanceof Map) return list(item, `Map(${item.size}) {`, "}", item, ([key, inner]) => pair(pieces(key), " => ", inner));
+    if (item instanceof Map) return list(item, `Map(${item.size}) {`, "}", item, ([key, inner]) => pair(pieces(key), " => ", replace(key, inner)));
     const tag = Object.prototype.toString.call(item).slice(8, -1);
     if (ArrayBuffer.isView(item)) return list(item, `${tag}(${number((item as Int32Array).length)}) [`, "]", item as Int32Array, pieces);
     const record = item as Record<string, unknown>;
-    const field = (key: string) => pair(/^[\w$]{1,64}$/.test(key) ? [key] : pieces(key), ": ", record[key]);
+    const field = (key: string) => pair(/^[\w$]{1,64}$/.test(key) ? [key] : pieces(key), ": ", replace(key, record[key]));
     return list(item, tag === "Object" ? "{" : `${tag} {`, "}", fieldNames(record), field);
   }
 

@@ -2,13 +2,16 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { BrokerEvents } from "../index.js";
-import { useInspection, useRedraw } from "./context.js";
+import { BulkButton, type Bulk } from "./bulk.js";
+import { useFocusFallback, useInspection, useRedraw } from "./context.js";
 import { Details } from "./details.js";
+import { DownloadButton, type About } from "./download.js";
 import { counted, number } from "./format.js";
-import { Grid, type Column } from "./grid.js";
-import { Listing, MAX_ROWS, type Entry, type Source } from "./listing.js";
+import { Grid, ROW_HEIGHT, type Column } from "./grid.js";
+import { BODY_LENGTH, Listing, MAX_ROWS, type Entry, type Source } from "./listing.js";
 
 const SHORT_LIST = 1_000;
+const NO_MATCH = `Nothing matches the search, which covers the first ${number(BODY_LENGTH)} characters of each body.`;
 
 export interface LiveSource<R> extends Source<R> {
   /** Whether a commit affects the rows. Without it they are read again whenever the monitor has read. */
@@ -24,13 +27,21 @@ interface TableProps<R> {
   source: LiveSource<R>;
   columns: Column<R>[];
   empty: string;
-  /** Buttons for the selected row. */
-  actions?(row: R): ComponentChildren;
+  /** Buttons for the row whose details are open. `whole` has its body, once that has been read. */
+  actions?(row: R, whole: R | undefined): ComponentChildren;
+  /** Actions on the selected rows, or without a selection on all that are listed. */
+  bulk?: Bulk<R>[];
+  /** Stands beside the rows. */
+  aside?: ComponentChildren;
+  /** Goes into a download, ahead of the rows. */
+  about?: About;
+  rowHeight?: number;
+  minWidth?: number;
   /** Filters and buttons for the toolbar. */
   children?: ComponentChildren;
 }
 
-export function Table<R extends object>({ noun, source, columns, empty, actions, children }: TableProps<R>) {
+export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, children }: TableProps<R>) {
   const { place } = useInspection();
   const [search, setSearch] = useState(place.search ?? "");
   const listing = useListing(source, search);
@@ -40,6 +51,12 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   const index = listing.indexOf(chosen?.key);
   // A row that has left the list stays on display: on a busy queue it would otherwise vanish while it is being read.
   const entry = listing.entryOf(chosen?.key) ?? chosen;
+
+  const checks = useChecks(listing);
+  const isChecked = checks.keys.size > 0;
+  async function* chosenRows() {
+    for await (const row of listing.all()) if (!isChecked || checks.keys.has(source.key(row))) yield row;
+  }
 
   // The row that a link leads to is selected once, when the list has read it.
   const toSelect = useRef(place.selected);
@@ -51,6 +68,7 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   });
 
   const focusGrid = () => grid.current?.focus({ preventScroll: true });
+  const toolbar = useFocusFallback(focusGrid);
   function close() {
     setSelection(undefined);
     focusGrid();
@@ -58,26 +76,44 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
 
   return (
     <>
-      <div class="toolbar">
-        <input type="search" aria-label={`Filter ${noun}s`} placeholder="Filter" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+      <div ref={toolbar} class="toolbar">
+        <input type="search" aria-label={`Search ${noun}s`} placeholder="Search" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
         {children}
+        {bulk.map((each) => (
+          <BulkButton key={each.verb} bulk={each} noun={noun} scope={isChecked ? "selected" : "all"} rows={chosenRows} isDisabled={listing.total === 0} />
+        ))}
+        <DownloadButton noun={noun} which={isChecked ? "selected" : "listed"} rows={chosenRows} about={about} />
+        <span class="checked" aria-live="polite">{isChecked && `${number(checks.keys.size)} selected`}</span>
         <span class="total">{totalText(listing, noun)}</span>
       </div>
       {listing.error && <p class="banner" role="alert">{listing.error}</p>}
       <div class="split" onKeyDown={(event) => event.key === "Escape" && close()}>
         <div class="list">
-          <Grid element={grid} label={`${noun}s`} columns={columns} listing={listing} selected={index}
+          <Grid element={grid} label={`${noun}s`} columns={columns} listing={listing} selected={index} rowHeight={rowHeight} minWidth={minWidth}
+            checks={bulk.length > 0 ? checks : undefined}
             onSelect={(selected) => setSelection({ listing, entry: selected })} />
-          {listing.total === 0 && !listing.error && <p class="empty">{search ? "Nothing matches the filter." : empty}</p>}
+          {listing.total === 0 && !listing.error && <p class="empty">{search ? NO_MATCH : empty}</p>}
         </div>
-        {entry && (
-          <Details key={entry.key} noun={noun} entry={entry} listing={listing} isGone={index === undefined} onClose={close} onFocusLost={focusGrid}>
-            {actions?.(entry.row)}
+        {entry ? (
+          <Details key={entry.key} noun={noun} entry={entry} listing={listing} isGone={index === undefined} onClose={close} onFocusLost={focusGrid}
+            actions={(whole) => actions?.(entry.row, whole)}>
+            {aside}
           </Details>
-        )}
+        ) : aside && <div class="details aside">{aside}</div>}
       </div>
     </>
   );
+}
+
+/** The keys of the selected rows that are still listed. */
+function useChecks<R extends object>(listing: Listing<R>) {
+  const redraw = useRedraw();
+  const keys = useMemo(() => new Set<string>(), [listing]);
+  const toggle = (key: string) => {
+    if (!keys.delete(key)) keys.add(key);
+    redraw();
+  };
+  return { keys: new Set([...keys].filter((key) => listing.indexOf(key) !== undefined)), toggle };
 }
 
 function totalText({ total, entries, error }: Pick<Listing<object>, "total" | "entries" | "error">, noun: string): string {

@@ -11,6 +11,7 @@ import type * as Rust from "./generated.js";
 export type {
   Assessment as RawAssessment, BeginDialog as RawBeginDialog, ConversationInfo as RawConversation, DelayedFilter as RawDelayedFilter, Dependency as RawDependency,
   EndOptions as RawEnd, Endpoint as RawEndpoint, EndpointFilter as RawEndpointFilter, PendingFilter as RawOutcomeFilter,
+  InspectedConversation as RawInspected,
   PriorityRule as RawPriority, RawHistory, RawObstacles, RawReport, RawTransmissionRow, RawWhen, ReceiveOptions as RawReceive,
   ServiceChange as RawServiceChange, ServiceOptions as RawService, Thrown as RawThrown, Validation as RawValidation,
 } from "./generated.js";
@@ -285,7 +286,10 @@ export interface RawBroker extends RawVerbs {
   nextDue(): Promise<number | null>;
   poll(): Promise<number>;
   /** Messages of the error queue go back to where they failed; `discard`: they are deleted. */
-  unbury(filter: RawFailedFilter, discard: boolean): Promise<number>;
+  unbury(filter: RawFailedFilter & Pick<Rust.Selection, "ids">, discard: boolean): Promise<number>;
+  inspect(handles: string[]): Promise<(Rust.InspectedConversation | null)[]>;
+  peekGroupState(group: string): Promise<Rust.RawGroupState>;
+  changeListed(queue: string, filter: RawPendingFilter & Pick<Rust.Selection, "ids">, retry: boolean): Promise<number>;
   /** Conversations that handlers have put off, or that could not be transmitted, wait no longer. */
   resume(): Promise<void>;
   /** The same, and failed messages of these queues wait no longer either. */

@@ -77,7 +77,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    fn of(context: &Context, conversation: &Conversation, role: Role) -> Option<Self> {
+    pub(super) fn of(context: &Context, conversation: &Conversation, role: Role) -> Option<Self> {
         let side = conversation.side(role)?;
         let here = (conversation.local == Some(true)).then(|| Rc::clone(&context.instance_id));
         Some(Self {

@@ -5,6 +5,7 @@ pub(crate) mod archived;
 pub(crate) mod delayed;
 pub(crate) mod endpoints;
 pub(crate) mod groups;
+pub(crate) mod inspection;
 pub(crate) mod outcomes;
 pub(crate) mod pending;
 pub(crate) mod pending_changes;
@@ -21,12 +22,13 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use crate::base::{Instant, Result};
+use crate::base::{Body, Instant, Result};
 use crate::features::custom_store::views::query_delayed;
 use crate::features::views::archived::select_archive;
 use crate::features::views::delayed::{next_delayed, next_due, select_delayed, still_waiting};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
 use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
+use crate::features::views::inspection::{InspectedConversation, inspect};
 use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::pending::{PendingQuery, pending};
 use crate::features::views::pending_changes::{PendingChanges, changes};
@@ -39,6 +41,7 @@ use crate::features::views::transmittable::is_transmittable;
 use crate::model::{
     DelayedFilter, DelayedMessage, MessageOutcome, PendingFilter, PendingMessage, RowQuery, Rows, Services,
 };
+use crate::rules::membership;
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
@@ -88,6 +91,9 @@ pub(crate) enum View {
     /// Of one service, or all.
     Groups(Option<Rc<str>>),
     Info(Rc<str>),
+    /// The conversations of these handles.
+    Inspect(Vec<Rc<str>>),
+    GroupState(Rc<str>),
     TransmissionQueue(Option<Rc<str>>),
     /// Whether something waits for one of these routes.
     Transmittable(Vec<Services>),
@@ -112,6 +118,8 @@ pub(crate) enum QueryResult {
     Queues(Vec<QueueInfo>),
     Stats(BrokerStats),
     Endpoints(Page<Endpoint>),
+    Inspected(Vec<Option<InspectedConversation>>),
+    GroupState(Option<Body>),
     Groups(Page<ConversationGroup>),
     TransmissionQueue(Page<Unsent>),
     Transmittable(bool),
@@ -251,6 +259,8 @@ fn look(work: &mut Work<'_>, view: &View, position: Option<&[f64]>, extent: Exte
         }
         View::Info(handle) => info(work, handle)
             .map(|found| QueryResult::Endpoints(Page { rows: found.into_iter().collect(), next: None })),
+        View::Inspect(handles) => inspect(work, handles).map(QueryResult::Inspected),
+        View::GroupState(group) => membership::state(work, group).map(QueryResult::GroupState),
         View::Transmittable(routes) => is_transmittable(work, routes).map(QueryResult::Transmittable),
         View::CountPending(queue) => count_pending(work, queue).map(QueryResult::CountIfKnown),
         View::CountDelayed => work.numbers().map(|numbers| QueryResult::Count(numbers.delayed)),

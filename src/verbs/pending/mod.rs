@@ -20,7 +20,7 @@ use crate::rules::{by_key, removal};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::SizeLimit;
 use crate::verbs::{Answer, Verb};
-use crate::work::{VerbResult, Work};
+use crate::work::{VerbResult, Work, for_all};
 
 /// The records examined between two flushes.
 const PAGE: u32 = 256;
@@ -40,8 +40,8 @@ pub(crate) enum Target {
     /// All, from the part with this index on, and in that part after this key.
     All(usize, Option<Key>),
     Key(Rc<str>),
-    /// The message in this row, if it is still there.
-    Row(Option<RowAddress>),
+    /// The messages in these rows, if they are still there.
+    Rows(Vec<RowAddress>),
     /// Messages that a custom store has listed.
     Listed(Vec<Uuid>),
 }
@@ -138,9 +138,15 @@ impl ChangePending {
             }
             Target::Key(key) if is_cancel => cancel::key(work, &scope, key)?,
             Target::Key(key) => retry::key(work, &scope, key)?,
-            Target::Row(Some(address)) if is_cancel => cancel::row(work, &scope, *address)?,
-            Target::Row(Some(address)) => retry::row(work, &scope, *address)?,
-            Target::Row(None) => 0,
+            Target::Rows(addresses) => {
+                let change = if is_cancel { cancel::row } else { retry::row };
+                let mut count = 0;
+                for_all(addresses.iter(), &mut |address| {
+                    count += change(work, &scope, *address)?;
+                    Ok(())
+                })?;
+                count
+            }
             Target::Listed(ids) => cancel::listed(work, ids)?,
         };
         if !is_cancel {

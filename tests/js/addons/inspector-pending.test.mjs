@@ -41,7 +41,7 @@ onNotes("messages in every state are listed, found by key and kept up to date", 
       'note-10|Delayed|0|–|"later"',
     ],
   );
-  await ui.says("[role=rowgroup] > * > :nth-child(5)", /^–\|–\|in [^|]+\|–\|–\|in [^|]+$/);
+  await ui.says("[role=rowgroup] > * > :nth-child(6)", /^–\|–\|in [^|]+\|–\|–\|in [^|]+$/);
   for (const [key, bodies] of [
     ["note-2", ['"held"', '"behind"']],
     ["note-10", ['"later"']],
@@ -67,9 +67,9 @@ onNotes("a message on hold counts as failed and not as ready, until it is retrie
   await ui.click("button", "1 message on hold in “jobs”");
   await ui.hasRows(["Body"], ['"refused"', '"held"']);
   await ui.view("Overview");
-  await ui.says(".figures", /^Ready3.*Failed2$/);
+  await ui.says(".figures", /^Queued3.*Failed or on hold2$/);
   await app.evaluate(() => globalThis.broker.retryNow("jobs", { key: "note-2" }));
-  await ui.says(".figures", /^Ready4.*Failed1$/);
+  await ui.says(".figures", /^Queued4.*Failed or on hold1$/);
   await app.evaluate(() =>
     globalThis.broker.drain(
       "jobs",
@@ -79,7 +79,7 @@ onNotes("a message on hold counts as failed and not as ready, until it is retrie
       { recoverability: { immediateRetries: 0, delayedRetries: 0, finally: "hold" } },
     ),
   );
-  await ui.says(".figures", /^Ready2.*Failed3$/);
+  await ui.says(".figures", /^Queued2.*Failed or on hold3$/);
 });
 
 onNotes(
@@ -179,7 +179,7 @@ onNotes("Cancel says why it removed nothing", async (ui, app) => {
   await ui.set("[aria-label=Queue]", "kitchen");
   await ui.select("soup");
   await ui.act("Cancel message", /^Not cancelled: .*belongs to a dialog\.$/);
-  await ui.act("Cancel all", /^Cancelled 0 messages\. The rest .*belong to a dialog/);
+  await ui.act("Cancel all", /^Cancelled 0 of 1 message\. The rest .*belong to a dialog/);
 });
 
 /** Starts a handler for each key in "emails", which runs until it is cancelled. Sets the global `running` to their transactions, by key. */
@@ -259,8 +259,8 @@ onNotes("Cancel message and Cancel all stop running handlers, and say so first",
 onNotes("Retry all and Cancel all apply to the chosen key, or to the queue", async (ui, app) => {
   await app.evaluate(() => globalThis.shop.fail(globalThis.broker, ["of another queue"]));
   await ui.set(KEY, "note-3");
-  await ui.act("Retry all", /^Made 1 message ready\.$/, () => ui.says("dialog h2", /“jobs” with the key “note-3”/));
-  await ui.act("Cancel all", /^Cancelled 1 message\.$/, () => ui.says("dialog h2", /“jobs” with the key “note-3”/));
+  await ui.act("Retry all", /^Made 1 message ready\.$/, () => ui.says("dialog h2", /^Retry 1 /));
+  await ui.act("Cancel all", /^Cancelled 1 message\.$/, () => ui.says("dialog h2", /^Cancel 1 /));
   await ui.set(KEY, "");
   await ui.act("Retry all", /^Made 2 messages ready\.$/);
   assert.deepEqual(await states(app), [
@@ -303,7 +303,7 @@ onPage("a row's body and actions are found by its key and id", async (page) => {
 });
 
 onRelated("a blocked message leads to what it waits for, in its own queue and in another", async (ui) => {
-  await ui.says("[role=rowgroup] > * > :nth-child(4)", /^Waits for \w\w…\w+\|Waits for “photo-1”\|DependencyCancelled/);
+  await ui.says("[role=rowgroup] > * > :nth-child(5)", /^Waits for \w\w…\w+\|Waits for “photo-1”\|DependencyCancelled/);
   await ui.select("caption");
   for (const [blocker, body] of [
     ["photo-1|Blocked", /roof/],

@@ -39,7 +39,7 @@ onPage("a stored request is listed and found by its method, path and status", as
   const ui = await inspectRequests(page);
   await ui.hasRows(["Body"], [`PATCH ${LONG} · 422`, "POST /notes · 403", "PUT /notes/7"]);
   await ui.says("#tab-Pending", /^Pending 3$/);
-  await ui.set("[placeholder=Filter]", "post /notes");
+  await ui.set("[placeholder=Search]", "post /notes");
   await ui.hasRows(["Body"], ["POST /notes · 403"]);
   await ui.select("POST");
   await ui.says(".body", /url: "http.*milk/s);
@@ -81,7 +81,7 @@ onPage("the Key column appears with the first key, and a phone shows the status 
   await ui.says(".total", /^3 pending/);
   assert.doesNotMatch(await ui.text("[role=columnheader]"), /Key/);
   await page.evaluate(() => globalThis.broker.enqueue("jobs", 1, { key: "ada" }));
-  await ui.says("[role=columnheader]", /^Key/);
+  await ui.says("[role=columnheader]", /^Selected\|Key/);
   await resize(page, 360, 700);
   for (const view of ["Pending", "Errors"]) {
     await ui.view(view);

@@ -94,17 +94,17 @@ onPage("live updates keep the scroll position, the selection and the focus", asy
   await add(1000);
   await ui.says(".total", /^1,400 /);
   assert.equal(await topRow(page), "n: 899");
-  assert.equal(await ui.focused(), "Filter messages");
+  assert.equal(await ui.focused(), "Search messages");
 });
 
 onPage("an element that is moved starts afresh, without a stranded dialog", async (page) => {
   await openShop(page);
   const ui = await inspect(page);
   await ui.view("Archive");
-  await ui.ask("Purge");
+  await ui.ask("Purge by time");
   await page.evaluate(() => document.querySelector("main").append(root.host));
   assert.equal(await ui.text("dialog"), "");
-  await ui.says(".figures", /Ready0/);
+  await ui.says(".figures", /Queued0/);
 });
 
 onPage("Discard all spares a message that takes the place of another while the dialog is open", async (page) => {
@@ -128,7 +128,7 @@ onPage("a body that can't be decoded is reported in its list, and the other view
     await broker.enqueue("jobs", "damaged");
   });
   const ui = await inspect(page);
-  await ui.says(".figures", /Ready1/);
+  await ui.says(".figures", /Queued1/);
   await ui.view("Messages");
   await ui.says("#view [role=alert]", /^StorageCorrupt: /);
 });

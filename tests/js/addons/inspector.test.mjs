@@ -66,14 +66,14 @@ onPage("the page lists brokers only, creates no database and leaves foreign ones
   await Promise.all([page.waitForNavigation(), press(page, "#brokers a")]);
   await opened(page);
   const ui = await driver(page);
-  await ui.says(".figures", /Ready0/);
+  await ui.says(".figures", /Queued0/);
   await page.evaluate(async (name) => (await import("/pkg/dist/index.js")).deleteBroker(name), name);
   await ui.says("[role=alert]", /was deleted/);
   await ui.click("button", "Try again");
   await ui.says("[role=alert]", /no database named/);
   await openShop(page, { name, durability: "strict" });
   await ui.click("button", "Try again");
-  await ui.says(".figures", /Ready0/);
+  await ui.says(".figures", /Queued0/);
 });
 
 onPage("the element closes the broker that it opened, and never one that it was given", async (page) => {
@@ -88,7 +88,7 @@ onPage("the element closes the broker that it opened, and never one that it was 
     document.querySelector("main").replaceChildren(early);
   });
   const ui = await driver(page);
-  await ui.says(".figures", /Ready1/);
+  await ui.says(".figures", /Queued1/);
   // Other options are refused for as long as the element's own broker is open.
   await until(page, (name) => shop.open(name).then(() => true, () => false), name);
   await page.evaluate(() => { root.host.broker = Promise.resolve(broker); });
@@ -117,7 +117,7 @@ onShop("the overview shows the work, waits and breakers of other tabs, and the s
   });
   await ui.says(totals, /^41\|41\|1\|0$/);
   await ui.says("[aria-label=Throughput] tbody td:nth-child(3)", /^[1-9][\d.]*\/s\|[1-9]/);
-  const waits = "[aria-label=Latency] tbody td:nth-child(2)";
+  const waits = "[aria-label='Longest wait'] tbody td:nth-child(2)";
   await ui.says(waits, /^[1-9][\d.]*s\|0ms$/);
   await app.evaluate(async () => {
     await broker.alterQueue("receipts", { status: "on" });
@@ -146,10 +146,10 @@ onShop("queues and their messages; an action asks first, and works by keyboard",
   const receipts = () => app.evaluate(async () => (await broker.queues()).find(({ name }) => name === "receipts"));
   await ui.view("Overview");
   await keys("ArrowRight");
-  await ui.hasRows(["Queue", "Status", "Ready", "Retained", "Poison"], [
-    "counter|On|0|2|0 of 5", "emails|On|0|–|0 of 5", "error|On|4|–|0 of 5", "jobs|On|0|–|0 of 5", "kitchen|On|2|1|0 of 5", "receipts|Off: poison|1|–|5 of 5",
+  await ui.hasRows(["Queue", "Status", "Queued", "Failed", "Retained", "Poison"], [
+    "counter|On|0|0|2|0 of 5", "emails|On|0|4|–|0 of 5", "error|On|4|0|–|0 of 5", "jobs|On|0|0|–|0 of 5", "kitchen|On|2|0|1|0 of 5", "receipts|Off: poison|1|0|–|5 of 5",
   ]);
-  await keys("Tab", "Tab", "End", "Tab", "Tab", "Tab");
+  await keys("Tab", "Tab", "Tab", "End", "Tab", "Tab", "Tab");
   for (const declining of ["Escape", "Enter"]) {
     await keys("Enter");
     await ui.says("dialog h2", /Switch “receipts” on\?/);
@@ -178,8 +178,8 @@ onShop("queues and their messages; an action asks first, and works by keyboard",
   await ui.hasRows(["Type"], ["Order"]);
   await ui.select("salad");
   assert.equal(await ui.text(".body"), '{\n  dish: "salad"\n}');
-  await ui.click("button", "Show conversation");
-  await ui.hasRows(["Service", "State"], ["Kitchen|Disconnected in"]);
+  await ui.click("button", "Show timeline");
+  await ui.says("[role=row][aria-selected=true]", /Order Counter → Kitchen: Ready.*salad/);
 });
 
 onPage("conversations by state and age, who holds their groups, ending them, and the archive", async (app, open) => {
@@ -193,7 +193,7 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   const page = await open();
   const ui = await inspect(page, name);
   await ui.view("Groups");
-  await ui.hasRows(["Service", "Held by", "Ready"], ["Counter|Nobody|0", "Kitchen|Nobody|1", "Counter|Nobody|0"]);
+  await ui.hasRows(["Service", "Held by", "Unread"], ["Counter|Nobody|0", "Kitchen|Nobody|1", "Counter|Nobody|0"]);
   await ui.set("[aria-label=Show]", "held");
   await app.evaluate(() => { globalThis.cook = broker.activate("kitchen", () => new Promise((resolve) => { globalThis.release = resolve; })); });
   await ui.hasRows(["Service", "Held by"], ["Kitchen|Other tab or worker"]);
@@ -201,32 +201,36 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   await ui.hasRows(["Readers"], ["0", "0", "0", "0", "1", "0"]);
   await app.evaluate(() => Promise.all([cook.stop(), release()]));
 
+  const openTimeline = async (text) => {
+    await ui.view("Conversations");
+    await ui.click("[role=row] .link", text);
+  };
   await ui.view("Conversations");
-  await ui.hasRows(["Far service", "State"], ["Bakery|Started outbound", "Kitchen|Conversing", "Counter|Conversing"]);
+  await ui.hasRows(["Conversation", "State"], ["Counter → Bakery|Nothing sent", "Counter → Kitchen|Other side"]);
   await ui.set("[aria-label=Age]", "3600000");
-  await ui.hasRows(["Far service"], ["Bakery"]);
+  await ui.hasRows(["Conversation"], ["Counter → Bakery"]);
   await ui.select("2h 3");
-  await ui.act("End conversation", /Ended/, () => ui.set("[name=how]", "cleanup"));
-  await ui.hasRows(["State"], []);
-  assert.equal(await ui.focused(), "endpoints", "the focus moves from the vanished button to the grid");
-  await ui.set("[aria-label=Age]", "");
-  await ui.select("Target");
-  await ui.act("End conversation", /1 archived/, async () => {
+  await ui.click(".details button", "Show timeline");
+  await ui.act("End side of Counter", /Ended/, () => ui.set("[name=how]", "cleanup"));
+  await ui.says(".empty", /Nothing is stored/);
+  assert.equal(await ui.focused(), "events", "the focus moves from the vanished button to the grid");
+  await openTimeline("Kitchen");
+  await ui.act("End side of Kitchen", /1 archived/, async () => {
     await ui.set("[name=how]", "error");
     await ui.set("[name=description]", "Sold out");
     await ui.click("[name=archive]");
   });
   assert.deepEqual(await app.evaluate(async () => (await broker.select("counter", { status: 1 }).first()).body), { code: 1, description: "Sold out" });
-  await ui.set("[aria-label=State]", "CO");
+  await ui.view("Conversations");
+  await ui.set("[aria-label=State]", "Other side");
   await ui.says(".empty", /no such conversations/);
-  await ui.set("[aria-label=State]", "");
-  await ui.select("Initiator");
-  await ui.act("End conversation", /1 unread message discarded/);
+  await ui.set("[aria-label=State]", "Error");
+  await openTimeline("Kitchen");
+  await ui.act("End side of Counter", /1 unread message discarded/);
 
   await app.evaluate(async () => { globalThis.late = await broker.beginDialog({ from: "Counter", to: "Dairy" }); });
-  await ui.hasRows(["Far service"], ["Dairy"]);
-  await ui.select("Dairy");
-  await ui.ask("End conversation");
+  await openTimeline("Dairy");
+  await ui.ask("End side of Counter");
   await app.evaluate(() => late.end());
   await ui.click("dialog .primary");
   await ui.says("dialog [role=alert]", /^ConversationNotFound: /);
@@ -256,7 +260,7 @@ onShop("delayed, outgoing and failed messages, and what can be done with them", 
   await shows(() => bodies("jobs"), [{ hours: 2 }]);
 
   await ui.view("Transmission");
-  await ui.hasRows(["To", "Reason", "Attempts", "Body"], ['Supplier|503 Service Unavailable|1|{ dish: "flour" }']);
+  await ui.hasRows(["To", "Reason, as this tab sees it", "Attempts", "Body"], ['Supplier|503 Service Unavailable|1|{ dish: "flour" }']);
   await ui.act("Retry now", /1 waiting/);
   await ui.hasRows(["Attempts"], ["2"]);
   await app.evaluate(() => { shop.supplier.isUp = true; });
@@ -267,7 +271,9 @@ onShop("delayed, outgoing and failed messages, and what can be done with them", 
   await ui.hasRows(["Source", "Kind", "Error"], Array(4).fill("emails|UnrecoverableError|Mailbox unavailable"));
   await ui.select("bob");
   await ui.says(".details pre", /inspected-shop\.mjs/);
-  await ui.act("Return to source", /^Returned 1 message\.$/);
+  await ui.click(".details button", "Retry");
+  await ui.click("dialog .primary");
+  await ui.says("[role=status]", /^Retried 1 message\.$/);
   assert.deepEqual(await bodies("emails"), [{ to: "bob" }]);
   await ui.select("ada");
   await ui.click(".details button", "Discard");
@@ -277,6 +283,6 @@ onShop("delayed, outgoing and failed messages, and what can be done with them", 
   await ui.act("Discard all", /Discarded 2/, () => app.evaluate(() => shop.fail(broker, [{ to: "kim" }])));
   await ui.hasRows(["Body"], ['{ to: "bob" }', '{ to: "kim" }']);
   await ui.says("#tab-Errors", /2$/);
-  await ui.act("Return all", /^Returned 2 messages\.$/);
+  await ui.act("Retry all", /^Retried 2 messages\.$/);
   assert.equal((await bodies("emails")).length, 2);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { violations } from "../support/axe.mjs";
 import { resize } from "../support/browsers.mjs";
-import { driver, inspect, inspectorTests, openShop, VIEWS } from "../support/inspector.mjs";
+import { driver, inspect, inspectorTests, openSaga, openShop, VIEWS } from "../support/inspector.mjs";
 import { pageTests, press, sticksOut, until } from "../support/on-page.mjs";
 import { orderServer } from "../support/orders.mjs";
 import { flip, listsUnsent, order } from "./form-driver.mjs";
@@ -49,6 +49,29 @@ for (const width of [1280, 360]) {
     await audit(page, "a dialog");
   });
 
+  onPage(`a timeline with every kind of arrow, ${width} pixels wide`, async (page) => {
+    await resize(page, width, 800);
+    await openSaga(page);
+    await page.evaluate(async () => {
+      const { broker, saga } = globalThis;
+      const [flight] = await saga.book(broker, { nights: "two" }, ["Flights", "Hotels", "Cars", "W".repeat(120)]);
+      await broker.drain("suppliers", saga.suppliers);
+      await flight.send("Cancel", {}, { delay: 3_600_000 });
+    });
+    const ui = await inspect(page);
+    await ui.says(".drops", /Cars/);
+    await audit(page, "a dropped message");
+    await ui.view("Groups");
+    await ui.click("[role=row] .link", "Trips");
+    await ui.says(".states", /nights/);
+    await audit(page, "the timeline");
+    await ui.select("Failed");
+    await audit(page, "its details");
+    assert.equal(await page.evaluate(() => root.querySelector("#view").scrollWidth), width);
+    await ui.ask("Edit and retry");
+    await audit(page, "the editor");
+  });
+
   onPage(`pending messages in every state, ${width} pixels wide`, async (page) => {
     await resize(page, width, 800);
     await openShop(page);
@@ -91,7 +114,7 @@ for (const path of ["index.html", "tabs.html", "later.html", "orders.html"]) {
 
     await page.goto(await page.$eval("a[href*='?db=']", (link) => link.href));
     await opened(page);
-    await (await driver(page)).says(".figures", /Ready/);
+    await (await driver(page)).says(".figures", /Queued/);
   });
 
   onPage(`${path}: the log is always in view and covers nothing`, async (page) => {
@@ -139,7 +162,7 @@ describe("form.html", () => {
     }
     await page.goto(await page.$eval("a[href*='?db=']", (link) => link.href));
     await opened(page);
-    await (await driver(page)).says(".figures", /Ready/);
+    await (await driver(page)).says(".figures", /Queued/);
   });
 });
 

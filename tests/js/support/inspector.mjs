@@ -6,7 +6,7 @@ import { pageTests, press, shows } from "./on-page.mjs";
 export const VIEWS = ["Overview", "Queues", "Messages", "Pending", "Outcomes", "Conversations", "Groups", "Delayed", "Transmission", "Errors", "Archive"];
 
 function serveShop({ url }, response) {
-  if (url !== "/inspected-shop.mjs") return false;
+  if (url !== "/inspected-shop.mjs" && url !== "/inspected-saga.mjs") return false;
   response.writeHead(200, { "Content-Type": "text/javascript" }).end(readFileSync(new URL(`../fixtures${url}`, import.meta.url)));
   return true;
 }
@@ -25,13 +25,22 @@ export function openShop(page, { name = `shop-${crypto.randomUUID()}`, ...option
   }, name, options);
 }
 
+/** As `openShop`, with the global `saga` (fixtures/inspected-saga.mjs). */
+export function openSaga(page) {
+  return page.evaluate(async (name) => {
+    globalThis.saga = await import("/inspected-saga.mjs");
+    globalThis.broker = await saga.open(name);
+    return name;
+  }, `travel-${crypto.randomUUID()}`);
+}
+
 /** Shows the database `db` in a page, or the page's own `broker` without it. */
 export async function inspect(page, db) {
   await page.evaluate((db) => {
     document.querySelector("main").replaceChildren(Object.assign(document.createElement("broker-inspector"), db ? { db } : { broker }));
   }, db);
   const ui = await driver(page);
-  await ui.says(".figures", /Ready/);
+  await ui.says(".figures", /Queued/);
   return ui;
 }
 

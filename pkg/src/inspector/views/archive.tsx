@@ -1,7 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import type { ArchiveRow } from "../../body/messages.js";
 import { useInspection } from "../context.js";
-import { ActionButton, OrderSelect, TimeField, timeOf } from "../controls.js";
+import { ActionButton, GoButton, OrderSelect, TimeField, timeOf } from "../controls.js";
 import { counted, localTime, shortId, typeName } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
@@ -26,10 +26,11 @@ export function Archive() {
   }), [reverse]);
 
   return (
-    <Table noun="archived message" source={source} columns={COLUMNS} empty="The archive is empty. It fills when conversations end with archive: true.">
+    <Table noun="archived message" source={source} columns={COLUMNS} empty="The archive is empty. It fills when conversations end with archive: true."
+      actions={(row) => <GoButton view="Conversations" timeline={{ conversation: row.conversationId }} selected={row.messageId}>Show timeline</GoButton>}>
       <OrderSelect isReversed={reverse} onChange={setReverse} />
-      <ActionButton label="Purge" question="Purge the archive?" isDestructive
-        consequence="Every message archived before this time is deleted, including any that the filter hides. This can’t be undone."
+      <ActionButton label="Purge by time" question="Purge the whole archive up to a time?" isDestructive
+        consequence="Every message archived before this time is deleted, whether or not it matches the search. This can’t be undone."
         fields={<TimeField label="Archived before (local time)" initial={new Date()} />}
         run={async (form) => `Purged ${counted(await broker.purgeArchive(timeOf(form)), "message")}.`} />
     </Table>

@@ -1,89 +1,82 @@
 import { useMemo, useState } from "preact/hooks";
-import type { ConversationEndpoint, ConversationState, EndOptions } from "../../index.js";
 import { useInspection } from "../context.js";
-import { ActionButton, Badge, GoButton, OrderSelect, Select, type Tone } from "../controls.js";
-import { age, countdown, counted, number, shortId } from "../format.js";
+import { Badge, GoButton, OrderSelect, Select } from "../controls.js";
+import { listConversations, servicesOf, type Conversation } from "../conversations.js";
+import { Drops } from "../drops.js";
+import { age, shortId } from "../format.js";
 import type { Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
+import { isStuck, waitOf, WAITS, type Wait } from "../waits.js";
 
-const STATES: Record<ConversationState, [name: string, tone: Tone]> = {
-  SO: ["Started outbound", "quiet"], SI: ["Started inbound", "quiet"], CO: ["Conversing", "good"],
-  DI: ["Disconnected in", "warn"], DO: ["Disconnected out", "warn"], ER: ["Error", "bad"], CD: ["Closed", "quiet"],
-};
+interface Row {
+  state: Wait[0];
+  waitsFor: string;
+  from: string;
+  to: string;
+  key: string | null;
+  contract: string;
+  createdAt: Date;
+  conversationId: string;
+  /** Of the sides that are here, the initiator first, with spaces between them. */
+  handles: string;
+  groups: string;
+  endpointStates: string;
+}
+
 /** In milliseconds. */
 const AGES = [["", "Any age"], ["60000", "Over a minute"], ["3600000", "Over an hour"], ["86400000", "Over a day"]] as const;
+const STATES = [["", "Any state"], ["stuck", "Stuck"], ...Object.keys(WAITS).map((word) => [word, word] as const)] as const;
 
-const COLUMNS: Column<ConversationEndpoint>[] = [
-  { title: "Key or handle", width: 120, kind: "mono minor", cell: (row) => row.key ?? shortId(row.conversationHandle) },
-  { title: "State", width: 148, cell: ({ state }) => <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge> },
-  { title: "Service", width: 120, kind: "wide", cell: (row) => row.service },
-  { title: "Far service", width: 120, kind: "wide minor", cell: (row) => row.farService },
-  { title: "Role", width: 80, kind: "extra", cell: (row) => (row.isInitiator ? "Initiator" : "Target") },
-  { title: "Timer", width: 100, kind: "number extra", cell: (row) => countdown(row.dialogTimer) },
-  { title: "Expires", width: 100, kind: "number extra", cell: (row) => countdown(row.lifetime) },
-  { title: "Age", width: 80, kind: "number", cell: (row) => age(row.createdAt) },
+const timelineOf = ({ handles }: Row) => ({ conversation: handles.split(" ")[0] ?? "" });
+
+const COLUMNS: Column<Row>[] = [
+  { title: "Conversation", width: 170, kind: "wide", cell: (row) => <GoButton isInGrid view="Conversations" timeline={timelineOf(row)}>{`${row.from} → ${row.to}`}</GoButton> },
+  { title: "State", width: 116, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
+  { title: "Waits for", width: 300, kind: "wide grow minor", cell: (row) => row.waitsFor },
+  { title: "Key or id", width: 110, kind: "mono extra", cell: (row) => row.key ?? shortId(row.conversationId) },
+  { title: "Age", width: 72, kind: "number", cell: (row) => age(row.createdAt) },
 ];
 
+function rowOf(conversation: Conversation, [state, waitsFor]: Wait): Row {
+  const [from, to] = servicesOf(conversation);
+  const { key, contract, createdAt, conversationId } = conversation.sides[0].endpoint;
+  const each = (field: "conversationHandle" | "conversationGroupId" | "state") => conversation.sides.map(({ endpoint }) => endpoint[field]).join(" ");
+  return {
+    state, waitsFor, from, to, key, contract, createdAt: new Date(createdAt), conversationId,
+    handles: each("conversationHandle"), groups: each("conversationGroupId"), endpointStates: each("state"),
+  };
+}
+
 export function Conversations() {
-  const { broker, stats } = useInspection();
+  const { broker, monitor } = useInspection();
   const [state, setState] = useState("");
   const [minimumAge, setMinimumAge] = useState("");
   const [reverse, setReverse] = useState(false);
-  const source = useMemo<LiveSource<ConversationEndpoint>>(() => ({
-    rows: () => broker.conversations({
-      ...(state && { state: state as ConversationState }),
-      ...(minimumAge && { createdBefore: Date.now() - Number(minimumAge) }),
-    }),
-    key: (row) => row.conversationHandle,
+  const source = useMemo<LiveSource<Row>>(() => ({
+    async *rows() {
+      const all = await listConversations(broker, monitor.hook, minimumAge ? { createdBefore: Date.now() - Number(minimumAge) } : {});
+      const failures = await monitor.failures.read();
+      for (const conversation of all) {
+        const wait = waitOf(conversation, failures, monitor);
+        if (state === "" || state === wait[0] || (state === "stuck" && isStuck(wait[0]))) yield rowOf(conversation, wait);
+      }
+    },
+    key: (row) => row.conversationId,
     compare: (one, other) => (Number(one.createdAt) - Number(other.createdAt)) * (reverse ? -1 : 1),
-    // Conversations reach an age without any commit.
-    ...(minimumAge === "" && { isAffected: (change) => change.conversations }),
+    isAffected: () => true,
+    // Handlers and routes come and go, and conversations reach an age, without any commit.
+    isVolatile: true,
   }), [state, minimumAge, reverse]);
 
-  const actions = (row: ConversationEndpoint) => (
-    <>
-      <ActionButton label="End conversation" question={`End the “${row.service}” side of this conversation?`} isDestructive fields={<EndFields />}
-        consequence="Its messages and timers on this side are deleted. Unread messages from enqueue() are kept unless you choose cleanup."
-        run={async (form) => {
-          const { discarded, archived } = await broker.endConversation(row.conversationHandle, endOptions(form));
-          return `Ended the conversation: ${counted(discarded, "unread message")} discarded, ${number(archived)} archived.`;
-        }} />
-      <GoButton view="Groups" search={row.conversationGroupId}>Show group</GoButton>
-    </>
-  );
-  const states = Object.entries(STATES).map(([code, [name]]) => [code, `${name} (${number(stats.openConversations[code as ConversationState])})`] as const);
-  return (
-    <Table noun="endpoint" source={source} columns={COLUMNS} actions={actions} empty={`There are no ${state || minimumAge ? "such " : ""}conversations.`}>
-      <Select label="State" value={state} options={[["", "Any state"], ...states]} onChange={setState} />
-      <Select label="Age" value={minimumAge} options={[...AGES]} onChange={setMinimumAge} />
-      <OrderSelect isReversed={reverse} onChange={setReverse} />
-    </Table>
-  );
-}
-
-function EndFields() {
-  const [how, setHow] = useState("normal");
   return (
     <>
-      <label>
-        How to end it
-        <select name="how" onChange={(event) => setHow(event.currentTarget.value)}>
-          <option value="normal">Normally: the far side gets EndDialog</option>
-          <option value="error">With an error: the far side gets Error</option>
-          <option value="cleanup">With cleanup: the far side is not told</option>
-        </select>
-      </label>
-      {how === "error" && <label>Error code <input name="code" type="number" min="1" required defaultValue="1" /></label>}
-      {how === "error" && <label>Description <input name="description" required maxLength={3000} /></label>}
-      <label class="check"><input name="archive" type="checkbox" /> Copy its messages to the archive</label>
+      <Drops />
+      <Table noun="conversation" source={source} columns={COLUMNS} actions={(row) => <GoButton view="Conversations" timeline={timelineOf(row)}>Show timeline</GoButton>}
+        empty={state || minimumAge ? "There are no such conversations." : "There are no open conversations. Archive has those that ended with archive: true."}>
+        <Select label="State" value={state} options={[...STATES]} onChange={setState} />
+        <Select label="Age" value={minimumAge} options={[...AGES]} onChange={setMinimumAge} />
+        <OrderSelect isReversed={reverse} onChange={setReverse} />
+      </Table>
     </>
   );
-}
-
-function endOptions(form: FormData): EndOptions {
-  return {
-    ...(form.has("archive") && { archive: true }),
-    ...(form.get("how") === "cleanup" && { cleanup: true }),
-    ...(form.get("how") === "error" && { error: { code: Number(form.get("code")), description: String(form.get("description")) } }),
-  };
 }

@@ -1,58 +1,125 @@
-import { useMemo } from "preact/hooks";
-import type { FailedFilter, FailedMessage } from "../../index.js";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import type { FailedMessage } from "../../index.js";
+import { BulkButton, outcomeOf, type Bulk } from "../bulk.js";
 import { useInspection } from "../context.js";
-import { ActionButton, GoButton } from "../controls.js";
-import { age, counted } from "../format.js";
+import { ActionButton, GoButton, Select } from "../controls.js";
+import { conversationOf } from "../conversations.js";
+import { EditButton } from "../edit.js";
+import type { Failure } from "../failures.js";
+import { age, counted, errorText, number, quoted } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
+import type { Monitor } from "../monitor.js";
 import { Table, type LiveSource } from "../table.js";
 
+type Cause = Pick<Failure, "failedQueue" | "exceptionType" | "exceptionMessage">;
+/** The failed messages that have one cause. The time and the stack trace are those of the last. */
+type ErrorGroup = Cause & Pick<Failure, "timeOfFailure" | "stackTrace"> & { count: number };
+
+const SOURCE: Column<Cause> = { title: "Source", width: 110, kindWithRequests: "minor", cell: (row) => row.failedQueue };
+const ERROR: Column<Cause> = { title: "Error", width: 280, kind: "wide", cell: (row) => row.exceptionMessage };
+const KIND: Column<Cause> = { title: "Kind", width: 160, kind: "extra", cell: (row) => row.exceptionType };
+const FAILED: Column<Pick<Failure, "timeOfFailure">> = { title: "Failed", width: 110, kind: "number minor", cell: (row) => `${age(row.timeOfFailure)} ago` };
+
 const COLUMNS: Column<FailedMessage>[] = [
-  { title: "Source", width: 110, kindWithRequests: "minor", cell: (row) => row.failedQueue },
-  { ...KEY, kind: "mono minor" },
-  { title: "Error", width: 280, kind: "wide", cell: (row) => row.exceptionMessage },
-  { title: "Kind", width: 160, kind: "extra", cell: (row) => row.exceptionType },
-  { ...BODY, kind: "wide mono minor" },
-  { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts },
-  { title: "Failed", width: 110, kind: "number minor", cell: (row) => `${age(row.timeOfFailure)} ago` },
+  SOURCE, { ...KEY, kind: "mono minor" }, ERROR, KIND, { ...BODY, kind: "wide mono minor" },
+  { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts }, FAILED,
+];
+const GROUP_COLUMNS: Column<ErrorGroup>[] = [
+  SOURCE, { ...ERROR, kind: "wide grow" }, KIND, { title: "Messages", width: 84, kind: "number", cell: (row) => number(row.count) }, { ...FAILED, title: "Last failed" },
 ];
 
-export function Errors() {
-  const { broker, stats, queues, readAt } = useInspection();
-  const source = useMemo<LiveSource<FailedMessage>>(() => ({
-    rows: () => broker.failed(),
-    count: async () => (await broker.stats()).failed,
-    key: (row) => String(row.queuingOrder),
-    // `delayedDelivery.errorQueue` can make any queue an error queue.
-    isAffected: (change) => change.queues.length > 0,
-  }), []);
+const causeOf = ({ failedQueue, exceptionType, exceptionMessage }: Cause) => JSON.stringify([failedQueue, exceptionType, exceptionMessage]);
 
-  const discard = async (filter: FailedFilter) => `Discarded ${counted(await broker.discardFailed(filter), "message")}.`;
-  async function giveBack(filter: FailedFilter, expected: number) {
-    const moved = await broker.returnToSource(filter);
-    const why = moved < expected ? " A message can’t return if its conversation or queue is gone, or if it is unreadable." : "";
-    return `Returned ${counted(moved, "message")}.${why}`;
-  }
+type Target = Pick<Failure, "messageId" | "timeOfFailure">;
 
-  const actions = ({ messageId, failedQueue }: FailedMessage) => (
+/** The time spares a message that was retried meanwhile and has failed again. */
+function change({ hook }: Monitor, rows: Target[], action: "retry" | "discard") {
+  const last = rows.reduce((latest, row) => Math.max(latest, Number(row.timeOfFailure)), 0);
+  return hook.changeFailed(rows.map((row) => row.messageId), last + 1, action);
+}
+
+function actionsOf(monitor: Monitor): [retry: Bulk<Target>, discard: Bulk<Target>] {
+  return [{
+    verb: "Retry", consequence: "A retried message returns to where it failed, ahead of the other messages there.",
+    run: async (rows) => outcomeOf("Retried", await change(monitor, rows, "retry"), rows.length,
+      "A message can’t return if its conversation or queue is gone, if it is unreadable, or if it has left the error queue."),
+  }, {
+    verb: "Discard", consequence: "A discarded message is deleted. This can’t be undone.", isDestructive: true,
+    run: async (rows) => outcomeOf("Discarded", await change(monitor, rows, "discard"), rows.length, "The rest had changed meanwhile."),
+  }];
+}
+
+export function FailedButtons({ row, whole }: { row: Omit<FailedMessage, "body">; whole: { body?: unknown } | undefined }) {
+  const [retry, discard] = actionsOf(useInspection().monitor);
+  return (
     <>
-      <ActionButton label="Return to source" question={`Return this message to “${failedQueue}”?`} run={() => giveBack({ messageId }, 1)}
-        consequence="It is handled again, ahead of the other messages there." />
-      <ActionButton label="Discard" question="Discard this message?" isDestructive run={() => discard({ messageId })}
-        consequence="It is deleted. This can’t be undone." />
+      <ActionButton label="Retry" question="Retry this message?" consequence={retry.consequence} run={() => retry.run([row])} />
+      <EditButton queue={row.failedQueue} messageId={row.messageId} whole={whole} />
+      <ActionButton label="Discard" question="Discard this message?" consequence={discard.consequence} isDestructive run={() => discard.run([row])} />
     </>
   );
-  const limit = stats.failed;
-  // Spares messages that fail while the dialog is open. The limit alone would not, if another tab removes some meanwhile.
-  const discardAll = () => discard({ limit, failedBefore: readAt + 1 });
-  return (
-    <Table noun="failed message" source={source} columns={COLUMNS} actions={actions} empty="The error queue is empty.">
-      <ActionButton label="Return all" question={`Return ${counted(limit, "message")} to source?`} isDisabled={limit === 0}
-        consequence="Every failed message is handled again, including any that the filter hides." run={() => giveBack({ limit }, limit)} />
-      <ActionButton label="Discard all" question={`Discard ${counted(limit, "message")}?`} isDisabled={limit === 0} isDestructive
-        consequence="Every message that has failed so far is deleted, including any that the filter hides. This can’t be undone." run={discardAll} />
+}
+
+/** Only the message's lane knows the dialog where it has failed. */
+function SourceLink({ row }: { row: FailedMessage }) {
+  const { monitor, queues, say } = useInspection();
+  const [failedAt, setFailedAt] = useState<string | null>();
+  useLayoutEffect(() => {
+    conversationOf(monitor.hook, row.conversationHandle).then((lane) => setFailedAt(lane?.failedAt), (error) => say(errorText(error)));
+  }, [row.conversationHandle]);
+  if (failedAt) return <GoButton view="Conversations" timeline={{ conversation: failedAt }} selected={row.messageId}>Show timeline</GoButton>;
+  if (failedAt === undefined || !queues.some(({ name }) => name === row.failedQueue)) return null;
+  return <GoButton view="Pending" queue={row.failedQueue} exactKey={row.key ?? ""} selected={row.messageId}>Show pending</GoButton>;
+}
+
+export function Errors() {
+  const { broker, monitor, queues, place } = useInspection();
+  const [queue, setQueue] = useState(place.queue ?? "");
+  const [isGrouped, setGrouped] = useState(false);
+  // `delayedDelivery.errorQueue` can make any queue an error queue.
+  const isAffected: LiveSource<unknown>["isAffected"] = (change) => change.queues.length > 0;
+  const messages = useMemo<LiveSource<FailedMessage>>(() => ({
+    rows: () => broker.failed(queue === "" ? {} : { failedQueue: queue }),
+    ...(queue === "" && { count: async () => (await broker.stats()).failed }),
+    key: (row) => row.conversationHandle,
+    isAffected,
+  }), [queue]);
+  const groups = useMemo<LiveSource<ErrorGroup>>(() => ({
+    async *rows() {
+      const found = new Map<string, ErrorGroup>();
+      for (const row of (await monitor.failures.read()).all) {
+        const { failedQueue, exceptionType, exceptionMessage, stackTrace, timeOfFailure } = row;
+        const count = (found.get(causeOf(row))?.count ?? 0) + 1;
+        if (queue === "" || queue === failedQueue) found.set(causeOf(row), { failedQueue, exceptionType, exceptionMessage, stackTrace, timeOfFailure, count });
+      }
+      yield* found.values();
+    },
+    key: causeOf,
+    compare: (one, other) => other.count - one.count,
+    isAffected,
+  }), [queue]);
+
+  function groupActions(group: ErrorGroup) {
+    async function* rows() {
+      yield* (await monitor.failures.read()).all.filter((row) => causeOf(row) === causeOf(group));
+    }
+    return actionsOf(monitor).map((bulk) => <BulkButton key={bulk.verb} bulk={bulk} noun="failed message" scope="group" rows={rows} />);
+  }
+
+  const empty = queue === "" ? "The error queue is empty." : `The error queue has no message of ${quoted(queue)}.`;
+  const filters = (
+    <>
+      <Select label="Queue" value={queue} options={[["", "All queues"], ...queues.map(({ name }) => [name, name] as const)]} onChange={setQueue} />
+      <Select label="Grouping" value={isGrouped ? "cause" : ""} options={[["", "Each message"], ["cause", "By queue and error"]]} onChange={(value) => setGrouped(value !== "")} />
       {queues.filter(({ onHold }) => onHold > 0).map(({ name, onHold }) => (
         <GoButton key={name} view="Pending" queue={name} state="failed">{`${counted(onHold, "message")} on hold in “${name}”`}</GoButton>
       ))}
+    </>
+  );
+  return isGrouped ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} empty={empty}>{filters}</Table> : (
+    <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={actionsOf(monitor)} empty={empty}
+      actions={(row, whole) => <><FailedButtons row={row} whole={whole} /><SourceLink row={row} /></>}>
+      {filters}
     </Table>
   );
 }

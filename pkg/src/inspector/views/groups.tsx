@@ -2,34 +2,51 @@ import { useMemo, useState } from "preact/hooks";
 import type { ConversationGroup } from "../../index.js";
 import { useInspection } from "../context.js";
 import { Badge, GoButton, Select } from "../controls.js";
+import { listConversations } from "../conversations.js";
 import { number, shortId } from "../format.js";
 import type { Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
+import { waitOf, WAITS, worst, type Wait } from "../waits.js";
 
 const HOLDERS = { this: "This tab", other: "Other tab or worker" };
 
-const COLUMNS: Column<ConversationGroup>[] = [
+type Row = ConversationGroup & { state: Wait[0]; waitsFor: string };
+
+const COLUMNS: Column<Row>[] = [
   { title: "Group", width: 110, kind: "mono minor", cell: (row) => shortId(row.conversationGroupId) },
-  { title: "Service", width: 120, kind: "wide", cell: (row) => row.service },
+  { title: "Service", width: 120, kind: "wide", cell: (row) => <GoButton isInGrid view="Groups" timeline={{ group: row.conversationGroupId }}>{row.service}</GoButton> },
+  { title: "State", width: 116, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
   { title: "Queue", width: 120, kind: "wide extra", cell: (row) => row.queue },
-  { title: "Held by", width: 168, cell: ({ heldBy }) => <Badge tone={heldBy ? "warn" : "quiet"}>{heldBy ? HOLDERS[heldBy] : "Nobody"}</Badge> },
+  { title: "Held by", width: 168, kind: "minor", cell: ({ heldBy }) => <Badge tone={heldBy ? "warn" : "quiet"}>{heldBy ? HOLDERS[heldBy] : "Nobody"}</Badge> },
   { title: "Conversations", width: 120, kind: "number minor", cell: (row) => number(row.conversations) },
-  { title: "Ready", width: 76, kind: "number", cell: (row) => number(row.ready) },
+  { title: "Unread", width: 76, kind: "number", cell: (row) => number(row.ready) },
 ];
 
 export function Groups() {
-  const { broker } = useInspection();
+  const { broker, monitor } = useInspection();
   const [shown, setShown] = useState("all");
   // No `isAffected`: locks change hands without a commit.
-  const source = useMemo<LiveSource<ConversationGroup>>(() => ({
+  const source = useMemo<LiveSource<Row>>(() => ({
     async *rows() {
-      for await (const row of broker.groups()) if (shown === "all" || row.heldBy) yield row;
+      const conversations = await listConversations(broker, monitor.hook);
+      const failures = await monitor.failures.read();
+      const waits = new Map<string, Wait>();
+      for (const conversation of conversations) {
+        const wait = waitOf(conversation, failures, monitor);
+        for (const { endpoint: { conversationGroupId: id } } of conversation.sides) waits.set(id, worst([waits.get(id) ?? wait, wait]));
+      }
+      for await (const row of broker.groups()) {
+        // A group without a conversation is that of a message in the error queue, or has only just begun.
+        const [state, waitsFor = ""] = waits.get(row.conversationGroupId) ?? [];
+        if (state !== undefined && (shown === "all" || row.heldBy)) yield { state, waitsFor, ...row };
+      }
     },
     key: (row) => row.conversationGroupId,
   }), [shown]);
 
-  const actions = (row: ConversationGroup) => (
+  const actions = (row: Row) => (
     <>
+      <GoButton view="Groups" timeline={{ group: row.conversationGroupId }}>Show timeline</GoButton>
       <GoButton view="Conversations" search={row.conversationGroupId}>Show conversations</GoButton>
       <GoButton view="Messages" queue={row.queue} search={row.conversationGroupId}>Show messages</GoButton>
     </>

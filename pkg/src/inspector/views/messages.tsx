@@ -5,6 +5,7 @@ import { useInspection } from "../context.js";
 import { Badge, GoButton, OrderSelect, Select, useQueueChoice } from "../controls.js";
 import { age, countdown, shortId, typeName } from "../format.js";
 import { BODY, type Column } from "../grid.js";
+import { FAILED_HEADER } from "../monitor.js";
 import { Table, type LiveSource } from "../table.js";
 
 /** By `Message.status`. */
@@ -75,7 +76,9 @@ export function Messages() {
 
   return (
     <Table noun="message" source={source} columns={columnsOf(queue)} empty={`“${queue}” has no ${wanted === "" ? "" : "such "}messages.`}
-      actions={(row) => <GoButton view="Conversations" search={row.conversationId}>Show conversation</GoButton>}>
+      actions={(row) => (FAILED_HEADER in row.headers
+        ? <GoButton view="Errors" search={row.messageId} selected={row.conversationHandle}>Show in Errors</GoButton>
+        : <GoButton view="Conversations" timeline={{ conversation: row.conversationHandle }} selected={row.messageId}>Show timeline</GoButton>)}>
       {queueSelect}
       <Select label="Status" value={wanted} onChange={setWanted}
         options={[["", "Any status"], ...STATUSES.map((name, index) => [String(index), name] as const)]} />

@@ -1,5 +1,6 @@
 import { useInspection } from "../context.js";
 import { Badge } from "../controls.js";
+import { Drops } from "../drops.js";
 import { age, duration, number } from "../format.js";
 import { sum, type Totals } from "../peers.js";
 import { Plot } from "../plot.js";
@@ -13,20 +14,21 @@ export function Overview() {
   const { stats, queues } = useInspection();
   const failed = stats.failed + sum(queues.map((queue) => queue.onHold));
   const figures = {
-    "Ready": Math.max(0, sum(queues.map((queue) => queue.ready)) - failed),
+    "Queued": Math.max(0, sum(queues.map((queue) => queue.ready)) - failed),
     "Retained": sum(queues.map((queue) => queue.retained)),
     "Endpoints": sum(Object.values(stats.openConversations)),
     "Delayed": stats.delayed,
     "To transmit": stats.transmissionQueued,
-    "Failed": failed,
+    "Failed or on hold": failed,
   };
   return (
     <div class="overview">
       <dl class="figures">
         {Object.entries(figures).map(([label, count]) => (
-          <div><dt>{label}</dt><dd class={label === "Failed" && count > 0 ? "bad" : undefined}>{number(count)}</dd></div>
+          <div><dt>{label}</dt><dd class={label === "Failed or on hold" && count > 0 ? "bad" : undefined}>{number(count)}</dd></div>
         ))}
       </dl>
+      <Drops />
       <Throughput />
       <Latency />
       <Breakers />
@@ -59,7 +61,7 @@ function Latency() {
   ];
   const format = (ms: number) => (ms < 1000 ? `${number(ms)}ms` : ms < 60_000 ? `${number(ms / 1000)}s` : duration(ms));
   return (
-    <Plot title="Latency" caption="How long the oldest message has been waiting." times={samples.map(({ at }) => at)}
+    <Plot title="Longest wait" caption="How long the oldest message has been waiting." times={samples.map(({ at }) => at)}
       series={series} minimumTop={100} format={format} />
   );
 }

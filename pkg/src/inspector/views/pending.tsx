@@ -2,9 +2,11 @@ import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Broker, PendingFilter, PendingMessage } from "../../index.js";
 import { BlockerButton } from "../blocker.js";
+import { type Bulk, outcomeOf } from "../bulk.js";
 import { useInspection } from "../context.js";
 import { ActionButton, Badge, KeyField, Select, type Tone, useQueueChoice } from "../controls.js";
-import { clipped, countdown, counted, shortId } from "../format.js";
+import { EditButton } from "../edit.js";
+import { countdown, counted, quoted, shortId } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import { Running } from "../progress.js";
 import { Table, type LiveSource } from "../table.js";
@@ -22,8 +24,6 @@ const STATE_CHOICES: [PendingMessage["state"] | "", string][] = [
   ["retrying", "Retrying"],
   ["failed", "Failed"],
 ];
-/** How much of a key a sentence quotes. */
-const KEY_LENGTH = 80;
 const GONE = "Nothing changed: the message is already done, or was cancelled or replaced.";
 const HOLDS_DEPENDENTS = "Dependent messages go on hold.";
 const STOPS_HANDLER =
@@ -42,7 +42,7 @@ const COLUMNS: Column<PendingMessage>[] = [
 
 function badge(row: PendingMessage): VNode {
   const { key, messageId, state, running, blockedBy, lastError } = row;
-  if (running) return <Running row={row} name={key === null ? shortId(messageId) : `“${clipped(key, KEY_LENGTH)}”`} />;
+  if (running) return <Running row={row} name={key === null ? shortId(messageId) : quoted(key)} />;
   if (state === "ready" && blockedBy !== null) return <Badge tone="quiet">Blocked</Badge>;
   if (state === "ready" && lastError !== null) return <Badge tone="warn">Waiting</Badge>;
   return <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge>;
@@ -55,12 +55,13 @@ function reason(
 ): string {
   if (blockedBy === null) return lastError ?? "–";
   const itsKey = other(blockedBy)?.key ?? key;
-  const name = itsKey === null || itsKey === key ? shortId(blockedBy) : `“${clipped(itsKey, KEY_LENGTH)}”`;
+  const name = itsKey === null || itsKey === key ? shortId(blockedBy) : quoted(itsKey);
   return `Waits for ${name}${lastError === null ? "" : `. ${lastError}`}`;
 }
 
 /** With the key, the broker finds the message without reading the queue. */
 const only = ({ key, messageId }: PendingMessage): PendingFilter => ({ key, messageId });
+const idsOf = (rows: PendingMessage[]): string[] => rows.map((row) => row.messageId);
 const canRetry = ({ state }: PendingMessage): boolean => state === "retrying" || state === "failed";
 
 function effectOfRetry(row: PendingMessage): string {
@@ -87,9 +88,9 @@ async function retry(broker: Broker, queue: string, row: PendingMessage): Promis
 }
 
 export function Pending(): VNode {
-  const { broker, place } = useInspection();
+  const { broker, monitor, place } = useInspection();
   const [queue, queueSelect] = useQueueChoice();
-  const [key, setKey] = useState(place.key ?? "");
+  const [key, setKey] = useState(place.exactKey ?? "");
   const [state, setState] = useState<PendingMessage["state"] | "">(place.state ?? "");
   const filter: PendingFilter = { ...(key !== "" && { key }), ...(state !== "" && { state }) };
   const source = useMemo<LiveSource<PendingMessage>>(
@@ -104,7 +105,7 @@ export function Pending(): VNode {
     [queue, key, state],
   );
 
-  const actions = (row: PendingMessage): VNode => (
+  const actions = (row: PendingMessage, whole: PendingMessage | undefined): VNode => (
     <>
       {canRetry(row) && (
         <ActionButton
@@ -115,6 +116,7 @@ export function Pending(): VNode {
           consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`}
         />
       )}
+      {row.state === "failed" && <EditButton key="edit" queue={queue} messageId={row.messageId} whole={whole} />}
       <ActionButton
         key="cancel"
         label="Cancel message"
@@ -129,15 +131,31 @@ export function Pending(): VNode {
     </>
   );
 
-  async function cancelAll(): Promise<string> {
-    const count = await broker.cancel(queue, filter, { running: true });
-    const isEmpty = (await broker.pending(queue, filter).first()) === undefined;
-    return `Cancelled ${counted(count, "message")}.${isEmpty ? "" : " The rest belong to a dialog or have just arrived."}`;
+  // `hook` leaves delayed messages. One that falls due meanwhile is in the queue, so that is changed last.
+  async function cancelAll(rows: PendingMessage[]): Promise<string> {
+    const delayed = rows.filter((row) => row.state === "delayed");
+    const early = await Promise.all(delayed.map((row) => broker.delayed.cancel(row.messageId)));
+    const count =
+      early.filter(Boolean).length + (await monitor.hook.changePending(queue, filter, idsOf(rows), "cancel"));
+    return outcomeOf("Cancelled", count, rows.length, "The rest belong to a dialog, or had changed meanwhile.");
   }
-  const retryAll = async (): Promise<string> =>
-    `Made ${counted(await broker.retryNow(queue, filter), "message")} ready.`;
+  const bulk: Bulk<PendingMessage>[] = [
+    {
+      verb: "Retry",
+      applies: (row) => canRetry(row) || row.reason?.kind === "paused" || row.reason?.kind === "outage",
+      consequence: `Those are the ones that have failed or wait for a retry. They become ready. ${ENDS_BACKOFF}`,
+      run: async (rows) =>
+        `Made ${counted(await monitor.hook.changePending(queue, filter, idsOf(rows), "retry"), "message")} ready.`,
+    },
+    {
+      verb: "Cancel",
+      isDestructive: true,
+      consequence: `They are deleted, except those of dialogs. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`,
+      run: cancelAll,
+    },
+  ];
 
-  const withKey = key === "" ? "" : ` with the key “${clipped(key, KEY_LENGTH)}”`;
+  const withKey = key === "" ? "" : ` with the key ${quoted(key)}`;
   const chosen = state === "" ? withKey : `${withKey} in the state “${state}”`;
   return (
     <Table
@@ -145,6 +163,7 @@ export function Pending(): VNode {
       source={source}
       columns={COLUMNS}
       actions={actions}
+      bulk={bulk}
       empty={`“${queue}” has no pending messages${chosen}.`}
     >
       <KeyField value={key} onChange={setKey} />
@@ -154,22 +173,6 @@ export function Pending(): VNode {
         value={state}
         options={STATE_CHOICES}
         onChange={(value) => setState(value as typeof state)}
-      />
-      <ActionButton
-        label="Retry all"
-        question={`Retry all messages of “${queue}”${chosen}?`}
-        run={retryAll}
-        consequence={`The retrying and failed ones become ready, including any that the text filter hides. Delayed ones stay. ${ENDS_BACKOFF}`}
-      />
-      <ActionButton
-        label="Cancel all"
-        question={`Cancel all pending messages of “${queue}”${chosen}?`}
-        isDestructive
-        run={cancelAll}
-        consequence={
-          "They are deleted, including any that the text filter hides or that arrive before you confirm. " +
-          `Those of dialogs stay. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`
-        }
       />
     </Table>
   );

@@ -4,8 +4,11 @@ import { useInspection } from "../context.js";
 import { ActionButton, Badge, GoButton } from "../controls.js";
 import { age, number } from "../format.js";
 import type { Column } from "../grid.js";
-import type { Queue } from "../monitor.js";
+import type { Queue as Figures } from "../monitor.js";
 import { Table, type LiveSource } from "../table.js";
+
+/** `failed` counts its messages that are in the error queue. */
+type Queue = Figures & { failed: number };
 
 /** Consecutive rollbacks that switch a queue off. */
 const POISON_LIMIT = 5;
@@ -13,13 +16,16 @@ const POISON_LIMIT = 5;
 const COLUMNS: Column<Queue>[] = [
   { title: "Queue", width: 140, kind: "wide", cell: (queue) => queue.name },
   { title: "Status", width: 108, cell: status },
-  { title: "Ready", width: 76, kind: "number", cell: (queue) => number(queue.ready - queue.onHold) },
-  { title: "On hold", width: 76, kind: "number minor", cell: ({ onHold }) => <span class={onHold > 0 ? "bad" : "quiet"}>{number(onHold)}</span> },
+  { title: "Queued", width: 76, kind: "number", cell: (queue) => number(queue.ready - queue.onHold) },
+  { title: "Failed", width: 64, kind: "number", cell: ({ failed }) => alarming(failed) },
+  { title: "On hold", width: 76, kind: "number minor", cell: ({ onHold }) => alarming(onHold) },
   { title: "Retained", width: 96, kind: "number minor", cell: (queue) => (queue.isRetentionEnabled || queue.retained > 0 ? number(queue.retained) : "–") },
   { title: "Oldest", width: 96, kind: "number minor", cell: (queue) => age(queue.oldestReady) },
   { title: "Readers", width: 96, kind: "number extra", cell: (queue) => number(queue.readers) },
-  { title: "Poison", width: 72, kind: "number", cell: poison },
+  { title: "Poison", width: 72, kind: "number minor", cell: poison },
 ];
+
+const alarming = (count: number) => <span class={count > 0 ? "bad" : "quiet"}>{number(count)}</span>;
 
 function status(queue: Queue) {
   const isPoisoned = queue.isPoisonMessageHandlingEnabled && queue.consecutiveRollbacks >= POISON_LIMIT;
@@ -33,9 +39,16 @@ function poison({ consecutiveRollbacks: count, isPoisonMessageHandlingEnabled }:
 
 export function Queues() {
   const { broker, monitor } = useInspection();
-  const source = useMemo<LiveSource<Queue>>(() => ({ rows: () => monitor.snapshot?.queues ?? [], key: (queue) => queue.name }), []);
+  const source = useMemo<LiveSource<Queue>>(() => ({
+    async *rows() {
+      const failed = new Map<string, number>();
+      for (const { failedQueue } of (await monitor.failures.read()).all) failed.set(failedQueue, (failed.get(failedQueue) ?? 0) + 1);
+      for (const queue of monitor.snapshot?.queues ?? []) yield { ...queue, failed: failed.get(queue.name) ?? 0 };
+    },
+    key: (queue) => queue.name,
+  }), []);
 
-  function actions({ name, isReceiveEnabled, isActivationEnabled }: Queue) {
+  function actions({ name, isReceiveEnabled, isActivationEnabled, failed }: Queue) {
     const alter = (options: QueueOptions, outcome: string) => () => broker.alterQueue(name, options).then(() => outcome);
     return (
       <>
@@ -53,6 +66,7 @@ export function Queues() {
           <ActionButton label="Resume activation" question={`Resume activation of “${name}”?`} run={alter({ activation: "on" }, `Resumed “${name}”.`)}
             consequence="Handlers start again in every tab that has activated the queue." />
         )}
+        {failed > 0 && <GoButton view="Errors" queue={name}>Show failed</GoButton>}
         <GoButton view="Messages" queue={name}>Show messages</GoButton>
         <GoButton view="Pending" queue={name}>Show pending</GoButton>
         <GoButton view="Outcomes" queue={name}>Show outcomes</GoButton>

@@ -9,7 +9,7 @@ import { Table, type LiveSource } from "../table.js";
 const COLUMNS: Column<TransmissionRow>[] = [
   { title: "To", width: 110, cell: (row) => row.toService },
   { title: "Type", width: 100, kind: "extra", cell: (row) => typeName(row.messageType) },
-  { title: "Reason", width: 320, kind: "wide", cell: (row) => row.transmissionStatus || <span class="quiet">Not tried yet</span> },
+  { title: "Reason, as this tab sees it", width: 320, kind: "wide", cell: (row) => row.transmissionStatus || <span class="quiet">Not tried yet</span> },
   { ...BODY, kind: "wide mono extra", kindWithRequests: "wide mono minor" },
   { title: "Attempts", width: 84, kind: "number minor", cell: (row) => row.attempts },
   { title: "Next", width: 100, kind: "number minor", cell: (row) => countdown(row.nextAttempt) },
@@ -21,7 +21,7 @@ export function Transmission() {
   const source = useMemo<LiveSource<TransmissionRow>>(() => ({
     rows: () => broker.transmissionQueue(),
     count: async () => (await broker.stats()).transmissionQueued,
-    key: (row) => `${row.conversationHandle}/${row.toService}/${row.messageSequenceNumber}/${row.messageType}`,
+    key: (row) => `${row.conversationHandle}/${row.messageId}`,
     isAffected: (change) => change.transmission,
   }), []);
 
@@ -32,7 +32,7 @@ export function Transmission() {
 
   return (
     <Table noun="outgoing message" source={source} columns={COLUMNS} empty="Nothing is waiting for transmission."
-      actions={(row) => <GoButton view="Conversations" search={row.conversationHandle}>Show conversation</GoButton>}>
+      actions={(row) => <GoButton view="Conversations" timeline={{ conversation: row.conversationHandle }} selected={row.messageId}>Show timeline</GoButton>}>
       <ActionButton label="Retry now" question="Retry all transmissions now?" isDisabled={stats.transmissionQueued === 0} run={retry}
         consequence="Every back-off ends. A message is sent only if an open tab or worker has a route for it." />
     </Table>

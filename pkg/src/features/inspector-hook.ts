@@ -1,0 +1,50 @@
+// What the inspector needs of a Broker beyond its public methods.
+import { unpack } from "../body/blobs.js";
+import { type Core, openRaw, rethrowOf } from "../client/core.js";
+import type { PendingFilter } from "../types/pending.js";
+import type { RawBroker, RawInspected, RawPendingFilter } from "../wasm/raw.js";
+import type { Report, Reporter } from "./report.js";
+import { deleteStagedBodies } from "../client/placeholders.js";
+
+/** A registered symbol, because the inspector is bundled separately. */
+export const INSPECT = Symbol.for("pocket-broker.inspect");
+
+export interface InspectorHook {
+  report(): Promise<Report>;
+  /** The conversation of each handle, or null if it is gone. */
+  conversations(handles: string[]): Promise<(RawInspected | null)[]>;
+  /** Takes no lock, so it neither waits for a handler nor holds one up. */
+  groupState(group: string): Promise<unknown>;
+  /** `cancel` with `running`, or `retryNow`, for those of `ids` that match. It leaves delayed messages. */
+  changePending(queue: string, filter: PendingFilter, ids: string[], action: "cancel" | "retry"): Promise<number>;
+  /** `discardFailed` or `returnToSource`, for those of `ids` that failed before a time. */
+  changeFailed(ids: string[], failedBefore: number, action: "discard" | "retry"): Promise<number>;
+}
+
+export function inspectorHook(core: Core, reporter: Reporter, endBackoff: (queue: string) => void): InspectorHook {
+  const call = async <T>(task: (raw: RawBroker) => Promise<T>): Promise<T> =>
+    task(openRaw(core)).catch(rethrowOf(core));
+  return {
+    report: (): Promise<Report> => reporter.read(false),
+    conversations: (handles): Promise<(RawInspected | null)[]> => call((raw) => raw.inspect(handles)),
+    async groupState(group): Promise<unknown> {
+      const { value, packing } = await call((raw) => raw.peekGroupState(group));
+      const stored = { body: value, packing, group };
+      const state = (await core.codec?.row(stored)) ?? stored;
+      return unpack(state.body, state.packing);
+    },
+    async changePending(queue, filter, ids, action): Promise<number> {
+      const listed = { ...(filter as RawPendingFilter), ids: [...ids].sort() };
+      const count = await call((raw) => raw.changeListed(queue, listed, action === "retry"));
+      if (action === "retry") {
+        endBackoff(queue);
+      } else {
+        core.hints.cancelled();
+        await deleteStagedBodies(core, queue);
+      }
+      return count;
+    },
+    changeFailed: (ids, failedBefore, action): Promise<number> =>
+      call((raw) => raw.unbury({ ids: [...ids].sort(), failedBefore }, action === "discard")),
+  };
+}

@@ -1,0 +1,67 @@
+// The failed messages without their bodies, and the dialogs that they failed in. The broker has no index by dialog.
+import type { InspectorHook } from "../features/inspector-hook.js";
+import type { Broker, FailedMessage } from "../index.js";
+import { conversationsOf } from "./conversations.js";
+
+export interface Failure extends Omit<FailedMessage, "body"> {
+  /** The handle of the endpoint where it failed. Null if it came from `enqueue`. */
+  failedAt: string | null;
+}
+
+export interface FailureIndex {
+  all: Failure[];
+  /** By `failedAt`. */
+  byEndpoint: ReadonlyMap<string, Failure[]>;
+}
+
+export class Failures {
+  readonly #broker: Broker;
+  readonly #hook: InspectorHook;
+  /** The queues that have held a failed message. `delayedDelivery.errorQueue` can name any. */
+  readonly #queues = new Set(["error"]);
+  #cached: { count: number; index: Promise<FailureIndex> } | undefined;
+
+  constructor(broker: Broker, hook: InspectorHook, signal: AbortSignal) {
+    this.#broker = broker;
+    this.#hook = hook;
+    broker.addEventListener(
+      "changed",
+      ({ detail }) => {
+        if (detail.queues.some((queue) => this.#queues.has(queue))) this.#cached = undefined;
+      },
+      { signal },
+    );
+  }
+
+  /** Reads the error queue only if it has changed. */
+  async read(): Promise<FailureIndex> {
+    const count = (await this.#broker.stats()).failed;
+    if (this.#cached?.count !== count) this.#cached = { count, index: this.#index() };
+    try {
+      return await this.#cached.index;
+    } catch (error) {
+      this.#cached = undefined;
+      throw error;
+    }
+  }
+
+  async #index(): Promise<FailureIndex> {
+    const all: Failure[] = [];
+    for await (const { body: _, ...row } of this.#broker.failed()) {
+      this.#queues.add(row.serviceName);
+      all.push({ ...row, failedAt: null });
+    }
+    const byEndpoint = new Map<string, Failure[]>();
+    const lanes = all.map((row) => row.conversationHandle);
+    let index = 0;
+    for await (const lane of conversationsOf(this.#hook, lanes)) {
+      const failure = all[index++];
+      if (failure === undefined || !lane?.failedAt) continue;
+      failure.failedAt = lane.failedAt;
+      const others = byEndpoint.get(lane.failedAt);
+      if (others === undefined) byEndpoint.set(lane.failedAt, [failure]);
+      else others.push(failure);
+    }
+    return { all, byEndpoint };
+  }
+}

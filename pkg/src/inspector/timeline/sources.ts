@@ -1,0 +1,112 @@
+// Reads the steps of a timeline from the queues, the archive, the transmission queue, the error queue and the delayed store.
+import type { ArchiveRow } from "../../body/messages.js";
+import type { Broker, Message } from "../../index.js";
+import { type Conversation, servicesOf } from "../conversations.js";
+import { compare, merged } from "./merge.js";
+import { farServiceOf, type Outline, serviceOf } from "./outline.js";
+import * as steps from "./steps.js";
+
+type Source = AsyncIterable<steps.Step> | Iterable<steps.Step>;
+type Handle = Message["conversationHandle"];
+
+/** The initiator and the target, whether or not they are here. */
+function partiesOf(conversation: Conversation): [steps.Party, steps.Party] {
+  const [from, to] = servicesOf(conversation);
+  const { handles, sides } = conversation;
+  const { conversationId } = sides[0].endpoint;
+  return [
+    { own: from, far: to, handle: handles[0], conversationId },
+    { own: to, far: from, handle: handles[1], conversationId },
+  ];
+}
+
+function archivedParty(row: ArchiveRow): steps.Party {
+  const { conversationHandle: handle, conversationId } = row;
+  return { own: serviceOf(row), far: farServiceOf(row), handle, conversationId };
+}
+
+/** The columns of the diagram. A group's own service comes first. */
+export function columnsOf({ conversations, archived, archivedRows, groups }: Outline): string[] {
+  const own = archivedRows === undefined ? [] : groups.map(({ service }) => service);
+  const ended = archived.flatMap((row) => [row.fromService, row.serviceName]);
+  return [...new Set([...own, ...conversations.flatMap(servicesOf), ...ended])];
+}
+
+/** The handles at which a message of the timeline may have failed. */
+export const handlesOf = ({ conversations, archived }: Outline): string[] => [
+  ...new Set([...conversations.flatMap(({ handles }) => handles), ...archived.map((row) => row.conversationHandle)]),
+];
+
+async function* mapped<R>(
+  rows: AsyncIterable<R> | Iterable<R>,
+  step: (row: R) => steps.Step | Promise<steps.Step>,
+): AsyncGenerator<steps.Step> {
+  for await (const row of rows) yield step(row);
+}
+
+/** For the views that only read forwards. */
+async function* inOrder<R>(rows: AsyncIterable<R> | Iterable<R>, reverse: boolean): AsyncGenerator<R> {
+  if (!reverse) return yield* rows;
+  const all: R[] = [];
+  for await (const row of rows) all.push(row);
+  yield* all.reverse();
+}
+
+export function stepsOf(broker: Broker, outline: Outline, reverse: boolean): AsyncIterable<steps.Step> {
+  const { conversations, archived, archivedRows, groups, failures } = outline;
+  const parties = new Map(archived.map((row) => [row.conversationHandle as string, archivedParty(row)]));
+  // The rows of the group's own queue are in an exact order, so they go first and decide where times are equal.
+  const own: Source[] = archivedRows
+    ? [mapped(inOrder(archivedRows, reverse), steps.ofArchive)]
+    : archived.map((row) => mapped(broker.archive({ conversation: row, reverse }), steps.ofArchive));
+  const others: Source[] = [];
+  const marks = archived.map((row) => steps.ofEnd(archivedParty(row), row.archivedAt));
+
+  for (const conversation of conversations) {
+    const { sides, isLocal, isLane } = conversation;
+    const both = partiesOf(conversation);
+    const isTransmitting = sides.some(({ held, unsent }) => held + unsent > 0);
+    for (const party of both) {
+      const handle = party.handle as Handle;
+      const side = sides.find(({ endpoint }) => endpoint.conversationHandle === handle);
+      if (!parties.has(handle) && hasEnded(conversation, handle)) marks.push(steps.ofEnd(party, null));
+      if (side !== undefined || isLocal) parties.set(handle, party);
+      if (side === undefined) continue;
+      if (side.queue !== null) {
+        const rows = broker.select(side.queue, { conversation: handle, reverse });
+        const isOwn = side.endpoint.conversationGroupId === groups[0]?.id;
+        (isOwn ? own : others).push(mapped(rows, (row) => steps.ofQueue(row, party, side)));
+      }
+      if (isTransmitting) {
+        const rows = inOrder(broker.transmissionQueue({ conversation: handle }), reverse);
+        others.push(mapped(rows, (row) => steps.ofTransmission(row, party, isLane ? party.far : party.own, side)));
+      }
+      if (side.delayed > 0) {
+        const rows = inOrder(broker.delayed.select({ destination: handle }), reverse);
+        others.push(mapped(rows, (row) => steps.ofDelayed(row, party)));
+      }
+      marks.push(...steps.ofEndpoint(side, party));
+    }
+    const { lifetime } = sides[0].endpoint;
+    if (lifetime !== null) marks.push(steps.ofLifetime(lifetime, both[0]));
+  }
+
+  for (const party of parties.values()) {
+    const failed = mapped(inOrder(failures.byEndpoint.get(party.handle) ?? [], reverse), async (failure) => {
+      const row = await broker.select(failure.serviceName, { conversation: failure.conversationHandle }).first();
+      return steps.ofFailure(failure, row?.body, party);
+    });
+    others.push(failed);
+  }
+  const now = Date.now();
+  marks.sort((one, other) => compare(one, other, now));
+  return merged([...own, ...others, inOrder(marks, reverse)], reverse);
+}
+
+function hasEnded({ sides, isLocal, isLane }: Conversation, handle: string): boolean {
+  const side = sides.find(({ endpoint }) => endpoint.conversationHandle === handle);
+  if (side !== undefined) return side.endpoint.state === "DO" || side.endpoint.state === "CD";
+  // A target that has refused the contract never had an endpoint, so only an EndDialog or a reply proves an end.
+  const { state, isInitiator, receiveSequence } = sides[0].endpoint;
+  return !isLane && (state === "DI" || (isLocal && (!isInitiator || receiveSequence > 0)));
+}

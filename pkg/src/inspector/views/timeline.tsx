@@ -1,0 +1,213 @@
+import type { VNode } from "preact";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { type Subject, useInspection } from "../context.js";
+import { ActionButton, Badge, GoButton, OrderSelect } from "../controls.js";
+import { servicesOf } from "../conversations.js";
+import { CopyButton, Text } from "../details.js";
+import { EditButton } from "../edit.js";
+import { EndButtons } from "../end.js";
+import { clockTime, countdown, localTime, quoted, shortId } from "../format.js";
+import type { Column } from "../grid.js";
+import { print } from "../print.js";
+import { Table, type LiveSource } from "../table.js";
+import { Arrow, COLUMN_WIDTH, Services, STEP_HEIGHT } from "../timeline/diagram.js";
+import { lossesOf } from "../timeline/losses.js";
+import { type Group, type Outline, Outliner } from "../timeline/outline.js";
+import { columnsOf, handlesOf, stepsOf } from "../timeline/sources.js";
+import type { Step } from "../timeline/steps.js";
+import { failureWaits, WAITS, type Wait, waitOf, worst } from "../waits.js";
+import { FailedButtons } from "./errors.js";
+
+const TIME_WIDTH = 76;
+const STATE_LENGTH = 20_000;
+
+function time({ time }: Step): VNode {
+  if (time === null) return <span class="quiet">–</span>;
+  const [day] = localTime(time).split(" ");
+  const isToday = day === localTime(new Date()).split(" ")[0];
+  const exact = isToday ? `.${String(time.getMilliseconds()).padStart(3, "0")}` : day;
+  return (
+    <time dateTime={time.toJSON()}>
+      {localTime(time).split(" ")[1]}
+      <small>{Number(time) > Date.now() ? countdown(time) : exact}</small>
+    </time>
+  );
+}
+
+function summary({ lastError, retryAt }: Step, preview: string): VNode | string {
+  if (!lastError) return preview;
+  return <span class="cause">{retryAt ? `Retry at ${clockTime(retryAt)}: ${lastError}` : lastError}</span>;
+}
+
+function columnsFor(services: string[]): Column<Step>[] {
+  return [
+    { title: "Time", width: TIME_WIDTH, kind: "time", cell: time },
+    {
+      title: "Messages",
+      header: <Services services={services} />,
+      width: services.length * COLUMN_WIDTH,
+      kind: "diagram",
+      cell: (step) => <Arrow step={step} services={services} />,
+    },
+    { title: "Body or error", width: 180, kind: "summary mono minor", cell: summary },
+  ];
+}
+
+function useTimeline(subject: Subject, reverse: boolean): [LiveSource<Step>, Outline | undefined] {
+  const { broker, monitor } = useInspection();
+  const [outline, setOutline] = useState<Outline>();
+  const outliner = useMemo(() => new Outliner(broker, monitor, subject), [subject]);
+  useLayoutEffect(() => {
+    const stop = new AbortController();
+    broker.addEventListener("changed", ({ detail }) => detail.archive && outliner.archiveChanged(), stop);
+    return (): void => stop.abort();
+  }, [outliner]);
+  const source = useMemo<LiveSource<Step>>(() => {
+    const live: LiveSource<Step> = {
+      async *rows(): AsyncGenerator<Step> {
+        const found = await outliner.read();
+        // A commit that only sets a group's state fires no event.
+        live.isVolatile = found.conversations.length > 0;
+        setOutline(found);
+        yield* stepsOf(broker, found, reverse);
+      },
+      key: (step) => step.id,
+      isAffected: () => true,
+    };
+    return live;
+  }, [outliner, reverse]);
+  return [source, outline];
+}
+
+function States({ groups }: { groups: Group[] }): VNode {
+  const shown = groups.filter(({ state, error }) => state !== undefined || error !== undefined);
+  return (
+    <div class="states">
+      {shown.map(({ id, service, state, error }) => (
+        <div key={id}>
+          <h3>Group state of {quoted(service)}</h3>
+          <Text label={`Group state of ${service}`}>{error ?? print(state, STATE_LENGTH, "  ")}</Text>
+        </div>
+      ))}
+    </div>
+  );
+}
+
+function titleOf(subject: Subject, outline: Outline | undefined, services: string[]): string {
+  if (outline === undefined || services.length === 0) return "group" in subject ? "Group" : "Conversation";
+  if ("group" in subject) return `Group of ${services[0]}`;
+  const [open] = outline.conversations;
+  const key = open?.sides[0].endpoint.key;
+  return (open === undefined ? services : servicesOf(open)).join(" → ") + (key ? `, key ${quoted(key)}` : "");
+}
+
+export function Timeline({ subject }: { subject: Subject }): VNode {
+  const { monitor, queues, back } = useInspection();
+  const [reverse, setReverse] = useState(false);
+  const [source, outline] = useTimeline(subject, reverse);
+  const services = outline === undefined ? [] : columnsOf(outline);
+  const groups = outline?.groups ?? [];
+  const isGroup = "group" in subject;
+  const given = isGroup ? subject.group : subject.conversation;
+  const first = outline?.conversations[0]?.sides[0].endpoint ?? outline?.archived[0];
+  const id = isGroup ? given : (first?.conversationId ?? given);
+  const title = titleOf(subject, outline, services);
+
+  let wait: Wait | undefined;
+  if (outline !== undefined) {
+    const open = outline.conversations.map((conversation) => waitOf(conversation, outline.failures, monitor));
+    wait = worst([...open, ...failureWaits([...new Set([given, ...handlesOf(outline)])], outline.failures)]);
+  }
+  const losses = outline && lossesOf(outline, queues);
+  const hasState = groups.some(({ state, error }) => state !== undefined || error !== undefined);
+
+  return (
+    <>
+      <div class="subject">
+        <div class="buttons">
+          <button type="button" class="link" onClick={back.go}>
+            ← {back.view}
+          </button>
+          <h2>{title}</h2>
+          <code class="quiet">{shortId(id)}</code>
+          <CopyButton what="id" text={() => id} />
+          {!isGroup &&
+            groups.map(({ id, service }) => (
+              <GoButton key={id} view="Groups" timeline={{ group: id }}>{`Group of ${service}`}</GoButton>
+            ))}
+          {isGroup && (
+            <GoButton view="Conversations" search={id}>
+              Show conversations
+            </GoButton>
+          )}
+        </div>
+        {wait && (first !== undefined || wait[0] !== "Ended") && (
+          <p class={`wait ${WAITS[wait[0]]}`}>
+            <Badge tone={WAITS[wait[0]]}>{wait[0]}</Badge> <span>{wait[1]}</span>
+          </p>
+        )}
+        {losses && <p class="note">{losses}</p>}
+      </div>
+      <Table
+        noun="event"
+        source={source}
+        columns={columnsFor(services)}
+        rowHeight={STEP_HEIGHT}
+        minWidth={TIME_WIDTH + services.length * COLUMN_WIDTH}
+        aside={hasState && <States groups={groups} />}
+        about={{ title, id, state: wait?.[0], waitsFor: wait?.[1], losses, groups }}
+        actions={(step, whole) => <StepButtons step={step} whole={whole} isInGroup={isGroup} outline={outline} />}
+        empty={
+          first === undefined
+            ? "Nothing is stored under this id. What ends without archive: true is deleted."
+            : "No message is stored."
+        }
+      >
+        <OrderSelect isReversed={reverse} onChange={setReverse} />
+        {!isGroup && outline?.conversations.map((open) => <EndButtons key={open.handles[0]} conversation={open} />)}
+      </Table>
+    </>
+  );
+}
+
+interface StepProps {
+  step: Step;
+  whole: Step | undefined;
+  isInGroup: boolean;
+  outline: Outline | undefined;
+}
+
+function StepButtons({ step, whole, isInGroup, outline }: StepProps): VNode {
+  const { broker } = useInspection();
+  const { status, queue, messageId } = step;
+  const failure = outline?.failures.all.find((each) => status === "Failed" && each.messageId === messageId);
+  const waits = (status === "On hold" || status === "Retrying") && queue !== undefined && messageId !== undefined;
+  return (
+    <>
+      {failure && <FailedButtons row={failure} whole={whole} />}
+      {waits && (
+        <ActionButton
+          label="Retry now"
+          question="Retry this message now?"
+          consequence="It becomes ready at once."
+          run={async () =>
+            (await broker.retryNow(queue, { messageId })) > 0
+              ? "The message is ready again."
+              : "Nothing changed: the message no longer waits."
+          }
+        />
+      )}
+      {waits && status === "On hold" && <EditButton queue={queue} messageId={messageId} whole={whole} />}
+      {failure && (
+        <GoButton view="Errors" search={failure.messageId} selected={failure.conversationHandle}>
+          Show in Errors
+        </GoButton>
+      )}
+      {isInGroup && (
+        <GoButton view="Conversations" timeline={{ conversation: step.conversationId }}>
+          Show conversation
+        </GoButton>
+      )}
+    </>
+  );
+}

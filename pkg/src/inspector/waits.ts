@@ -1,0 +1,117 @@
+// What a conversation waits for: a word for the lists, and a sentence for the timeline.
+import type { Conversation, Side } from "./conversations.js";
+import type { FailureIndex } from "./failures.js";
+import { clockTime, counted, quoted, sentence, typeName } from "./format.js";
+import type { Monitor } from "./monitor.js";
+
+/** The most urgent first. "bad" and "warn" count as stuck. None is "good", because any wait may be too long. */
+export const WAITS = {
+  Failed: "bad",
+  "On hold": "bad",
+  Retrying: "warn",
+  Error: "bad",
+  "No route": "bad",
+  "Queue off": "bad",
+  Paused: "warn",
+  "No reader": "warn",
+  "Not delivered": "warn",
+  "Not ended": "warn",
+  Blocked: "quiet",
+  Unread: "quiet",
+  Transmitting: "quiet",
+  Delayed: "quiet",
+  Timer: "quiet",
+  "Other side": "quiet",
+  "Nothing sent": "quiet",
+  Empty: "quiet",
+  Ended: "quiet",
+} as const;
+
+export type Wait = [word: keyof typeof WAITS, sentence: string];
+
+export const ENDED: Wait = ["Ended", "It has ended, and waits for nothing."];
+const RANKS = Object.keys(WAITS);
+
+export const isStuck = (word: Wait[0]): boolean => WAITS[word] !== "quiet";
+
+/** The most urgent one. Of equals, the first. */
+export function worst(waits: Wait[]): Wait {
+  return waits.reduce((one, other) => (RANKS.indexOf(other[0]) < RANKS.indexOf(one[0]) ? other : one), ENDED);
+}
+
+/** The failed messages of these endpoints. A failed message outlives its endpoint, but can't return to it then. */
+export function failureWaits(handles: string[], failures: FailureIndex, open: Side[] = []): Wait[] {
+  const [first, ...others] = handles.flatMap((handle) => failures.byEndpoint.get(handle) ?? []);
+  if (first === undefined) return [];
+  const more = others.length === 0 ? "" : ` (and ${counted(others.length, "other")})`;
+  const message = `${quoted(typeName(first.messageTypeName))}${more}`;
+  const side = open.find(({ endpoint }) => endpoint.conversationHandle === first.failedAt);
+  const text = side
+    ? `It waits for a retry of ${message}, which has failed at ${quoted(side.endpoint.service)}`
+    : `The message ${message} has failed at a side that has ended since`;
+  return [["Failed", `${text}: ${sentence(first.exceptionMessage)}`]];
+}
+
+export function waitOf(conversation: Conversation, failures: FailureIndex, monitor: Monitor): Wait {
+  return worst([
+    ...failureWaits(conversation.handles, failures, conversation.sides),
+    ...conversation.sides.flatMap((side) => [
+      ...forReader(side, monitor),
+      ...forTransmission(side, monitor),
+      ...forTime(side),
+      ofState(side, conversation),
+    ]),
+  ]);
+}
+
+function forReader(side: Side, { snapshot, peers }: Monitor): Wait[] {
+  const name = `the queue ${quoted(side.queue ?? "")}`;
+  const queue = snapshot?.queues.find((each) => each.name === side.queue);
+  const cause = sentence(side.handling?.error ?? "A message that it waited for was cancelled");
+  if (side.isOnHold) return [["On hold", `It waits for a message on hold in ${name} to be retried: ${cause}`]];
+  if (side.handling?.retryAt)
+    return [["Retrying", `It waits for a retry in ${name} at ${clockTime(side.handling.retryAt)}: ${cause}`]];
+  if (side.held > 0 || (side.ready > 0 && queue?.isReceiveEnabled === false))
+    return [["Queue off", `It waits for ${name} to be switched on.`]];
+  if (side.ready === 0) return [];
+  if (side.isBlocked) return [["Blocked", "It waits for the messages that its next message names in “after”."]];
+  const reader = `It waits for a reader of ${name}`;
+  if (queue?.isActivationEnabled === false) return [["Paused", `${reader}, whose activation is paused.`]];
+  if (!peers.isActivated(side.queue)) return [["No reader", `${reader}, which no open tab or worker has activated.`]];
+  return [["Unread", `${reader}, which has ${counted(queue?.readers ?? 0, "running handler")}.`]];
+}
+
+function forTransmission({ endpoint, unsent, transmission, similarService }: Side, { peers }: Monitor): Wait[] {
+  if (unsent === 0) return [];
+  const target = quoted(endpoint.farService);
+  if (!peers.hasRoute(endpoint.farService)) {
+    const guess = similarService === null ? "" : ` Did you mean ${quoted(similarService)}?`;
+    return [["No route", `It waits for a route to ${target}, which no open tab or worker has.${guess}`]];
+  }
+  if (transmission === null) return [["Transmitting", `It waits for ${target} to acknowledge its messages.`]];
+  const time = transmission.retryAt === null ? "" : ` at ${clockTime(transmission.retryAt)}`;
+  return [["Not delivered", `It waits for a retry of the route to ${target}${time}: ${sentence(transmission.error)}`]];
+}
+
+function forTime({ endpoint: { service, farService, dialogTimer }, delayed }: Side): Wait[] {
+  if (delayed > 0) return [["Delayed", `It waits for ${counted(delayed, "delayed message")} from ${quoted(service)}.`]];
+  if (dialogTimer === null) return [];
+  const timer = `a timer of ${quoted(service)} at ${clockTime(dialogTimer)}`;
+  return [["Timer", `It waits for ${timer}, or for a message from ${quoted(farService)}.`]];
+}
+
+function ofState({ endpoint, error, early }: Side, { isLane, isLocal }: Conversation): Wait {
+  const own = quoted(endpoint.service);
+  const far = quoted(endpoint.farService);
+  if (isLane) return ["Empty", "It has no unread message, and waits for nothing."];
+  if (endpoint.state === "CD" || endpoint.state === "DO") return ENDED;
+  if (endpoint.state === "ER") {
+    const cause = error === null ? "an Error." : `the Error ${error[0]}: ${sentence(error[1])}`;
+    return ["Error", `It waits for ${own} to end its side, after ${cause}`];
+  }
+  if (endpoint.state === "DI") return ["Not ended", `It waits for ${own} to end its side, because ${far} has ended.`];
+  if (endpoint.state === "SO") return ["Nothing sent", `It waits for ${own} to send the first message.`];
+  if (early > 0) return ["Other side", `It waits for the other side, ${far}, to send a missing message again.`];
+  if (!isLocal) return ["Other side", `It waits for the other side, ${far}, which is not in this broker.`];
+  return ["Other side", `${own} and ${far} have received every message, and each waits for the other side.`];
+}

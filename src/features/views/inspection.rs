@@ -1,0 +1,124 @@
+//! What the inspector needs to say why a conversation waits, and which of its messages are no longer stored.
+
+use std::rc::Rc;
+
+use num_traits::ToPrimitive;
+use serde::Serialize;
+
+use super::endpoints::Endpoint;
+use crate::base::{Decoded, Instant, Role};
+use crate::model::message::count;
+use crate::model::{Conversation, Retry, System};
+use crate::verbs::unrouted;
+use crate::work::{VerbResult, Work, pass_over};
+
+/// A conversation or a lane.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct InspectedConversation {
+    /// The initiator's and the target's, also of a side that is not here.
+    handles: [Rc<str>; 2],
+    /// The endpoints that are here, the initiator first.
+    sides: Vec<InspectedSide>,
+    is_lane: bool,
+    /// Both sides are in this broker, or were before they ended.
+    is_local: bool,
+    /// It is the lane of a message in the error queue.
+    is_failure: bool,
+    /// If that message belongs to a dialog: the handle of the endpoint where it failed.
+    failed_at: Option<Rc<str>>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct InspectedSide {
+    endpoint: Endpoint,
+    /// `None` if its service was dropped.
+    queue: Option<Rc<str>>,
+    /// Messages for it that wait for a reader, for its queue to be switched on, and for an earlier message.
+    ready: u64,
+    held: u64,
+    early: u64,
+    /// Messages from it that wait for their transmission, and for their time.
+    unsent: u64,
+    delayed: u64,
+    /// It has received and sent at least so many messages that it does not retain.
+    received_and_gone: u64,
+    sent_and_gone: u64,
+    is_blocked: bool,
+    is_on_hold: bool,
+    /// Why its next message was not handled, and why its next one was not transmitted.
+    handling: Option<Setback>,
+    transmission: Option<Setback>,
+    /// If none of its messages has ever been handed to a route: a name that the far service's may be a misspelling of.
+    similar_service: Option<Rc<str>>,
+    /// The code and the description of its last Error.
+    error: Option<(f64, String)>,
+    timers: Vec<(Rc<str>, Instant)>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Setback {
+    error: Rc<str>,
+    retry_at: Option<Instant>,
+}
+
+/// The conversation of each handle, also if only its other side is left. `None`: it is gone or unreadable.
+pub(crate) fn inspect(work: &mut Work<'_>, handles: &[Rc<str>]) -> VerbResult<Vec<Option<InspectedConversation>>> {
+    let decoded: Vec<_> = handles.iter().map(|handle| Decoded::parse(handle)).collect();
+    work.need(decoded.iter().flatten().map(|handle| handle.side.conversation), [])?;
+    // Reading the first queue's record detects a stale catalog.
+    work.queue(crate::model::FIRST_QUEUE)?;
+    decoded.into_iter().map(|handle| handle.map_or(Ok(None), |handle| conversation(work, handle))).collect()
+}
+
+fn conversation(work: &mut Work<'_>, handle: Decoded) -> VerbResult<Option<InspectedConversation>> {
+    let found = pass_over(work.conversation(handle.side.conversation), &mut None)?.flatten();
+    let Some(found) = found.filter(|found| found.bits == handle.bits) else { return Ok(None) };
+    let roles = [Role::Initiator, Role::Target];
+    let of_dialog = found.failed().filter(|failed| failed.lane.is_none() && !failed.handle.is_empty());
+    Ok(Some(InspectedConversation {
+        handles: roles.map(|role| found.handle(role)),
+        sides: roles.into_iter().filter_map(|role| side(work, &found, role)).collect(),
+        is_lane: found.lane.is_some(),
+        is_local: found.local == Some(true),
+        is_failure: found.has_failed(),
+        failed_at: of_dialog.map(|failed| Rc::clone(&failed.handle)),
+    }))
+}
+
+fn side(work: &Work<'_>, conversation: &Conversation, role: Role) -> Option<InspectedSide> {
+    let side = conversation.side(role)?;
+    let endpoint = Endpoint::of(work.context, conversation, role)?;
+    let returned = count(side.system.iter().filter(|row| row.kind == System::Returned).count());
+    let outgoing = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some());
+    let sent = outgoing.map_or(side.next_send, |outgoing| outgoing.acknowledged);
+    let base = conversation.lane.as_ref().map_or(0, |lane| lane.base);
+    let retry = side.retry.as_deref();
+    Some(InspectedSide {
+        queue: work.catalog.queue_of(side.service).map(|queue| Rc::clone(&queue.name)),
+        ready: side.unread,
+        held: side.held_count(),
+        early: side.parked,
+        unsent: side.next_send.saturating_sub(sent),
+        delayed: side.delayed,
+        received_and_gone: side.cursor.saturating_sub(base + side.kept + returned),
+        sent_and_gone: sent.saturating_sub(side.copies),
+        is_blocked: side.is_blocked(),
+        is_on_hold: retry.is_some_and(Retry::is_on_hold) || side.spans_on_hold().next().is_some(),
+        handling: retry.and_then(|retry| {
+            let retry_at = retry.until.filter(|_| !retry.is_on_hold()).map(|(at, _)| at);
+            Some(Setback { error: retry.error.clone()?, retry_at })
+        }),
+        transmission: outgoing
+            .filter(|outgoing| !outgoing.reason.is_empty())
+            .map(|outgoing| Setback { error: Rc::clone(&outgoing.reason), retry_at: outgoing.retry_at }),
+        similar_service: outgoing
+            .filter(|outgoing| outgoing.handed == 0)
+            .and_then(|_| unrouted::similar(work, &endpoint.far_service)),
+        error: side.error.as_ref().map(|error| (error.code.to_f64().unwrap_or_default(), error.description.clone())),
+        timers: side.timers.iter().map(|timer| (Rc::clone(&timer.name), timer.at)).collect(),
+        endpoint,
+    })
+}

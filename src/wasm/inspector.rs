@@ -1,0 +1,39 @@
+//! The methods of `RawBroker` that only the inspector calls.
+
+use std::rc::Rc;
+
+use js_sys::Promise;
+use wasm_bindgen::prelude::*;
+
+use super::broker::RawBroker;
+use super::error::{checked, promise};
+use super::input;
+use crate::features::views::View;
+use crate::verbs::pending::Action;
+use crate::web::convert::{read, write};
+
+#[wasm_bindgen]
+impl RawBroker {
+    /// Resolves to the conversation of each handle, or to null for one that is gone.
+    pub fn inspect(&self, handles: JsValue) -> Promise {
+        checked(|| Ok(self.see(View::Inspect(read(&handles, "handles")?), JsValue::NULL, true)))
+    }
+
+    /// Resolves to a group's committed state, without taking its lock.
+    #[wasm_bindgen(js_name = peekGroupState)]
+    pub fn peek_group_state(&self, group: String) -> Promise {
+        self.see(View::GroupState(group.into()), JsValue::NULL, true)
+    }
+
+    /// Cancels the pending messages with the `ids` of `filter`, or with `retry` makes them ready. Resolves to how many.
+    #[wasm_bindgen(js_name = changeListed)]
+    pub fn change_listed(&self, queue: String, filter: JsValue, retry: bool) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let ids = input::selection(&filter)?.ids.unwrap_or_default();
+            let (filter, state) = input::pending_filter(&filter)?;
+            let action = if retry { Action::Retry } else { Action::CancelRunning };
+            write(&member.change_listed(&queue, (&filter, state), ids, action).await?)
+        })
+    }
+}

@@ -1,0 +1,236 @@
+/** The inspector's actions on several rows, its edits, copies and downloads, and its read-only mode. */
+import assert from "node:assert/strict";
+import { inspect, inspectorTests, openShop, VIEWS } from "../support/inspector.mjs";
+import { until } from "../support/on-page.mjs";
+
+const { onPage } = inspectorTests();
+
+function onShop(title, prepare, body) {
+  onPage(title, async (page) => {
+    await openShop(page);
+    await page.evaluate(prepare);
+    await body(await inspect(page), page);
+  });
+}
+
+const bodies = (page, queue, state) =>
+  page.evaluate(
+    async (queue, state) =>
+      (await globalThis.broker.pending(queue, state && { state }).toArray()).map(({ body }) => body),
+    queue,
+    state,
+  );
+
+onShop(
+  "Discard all takes every match, also beyond the rows that were read, and nothing else",
+  () =>
+    globalThis.shop.fail(
+      globalThis.broker,
+      Array.from({ length: 600 }, (_, n) => `${"x".repeat(300)} ${n % 200 === 0 ? "keep" : "spam"}`),
+    ),
+  async (ui, page) => {
+    await ui.view("Errors");
+    await ui.set("[type=search]", "spam");
+    await ui.says(".total", /^2\d\d\+ /);
+    await ui.act("Discard all", /^Discarded 597 messages\.$/, async () => {
+      await ui.says("dialog h2", /^Discard 597 /);
+      await page.evaluate(() => globalThis.shop.fail(globalThis.broker, ["late spam"]));
+    });
+    const left = (await bodies(page, "emails")).map((body) => body.slice(-4));
+    assert.deepEqual(left, ["keep", "keep", "keep", "spam"]);
+  },
+);
+
+onShop(
+  "Cancel all takes the matches in every state, and spares later arrivals",
+  async () => {
+    const { broker, shop } = globalThis;
+    await shop.editNotes(broker);
+    await broker.enqueueMany(
+      "jobs",
+      Array.from({ length: 600 }, (_, n) => (n % 300 === 1 ? `kept ${n}` : `note-${n}`)),
+    );
+  },
+  async (ui, page) => {
+    await ui.view("Pending");
+    await ui.set("[type=search]", "note-");
+    await ui.act("Cancel all", /^Cancelled 603 messages\.$/, async () => {
+      await ui.says("dialog h2", /^Cancel 603 /);
+      await page.evaluate(() => globalThis.broker.enqueue("jobs", "note-late"));
+    });
+    assert.deepEqual(await bodies(page, "jobs"), ["keyless", "kept 1", "kept 301", "note-late"]);
+  },
+);
+
+onShop(
+  "rows are selected by mouse and by keyboard, and a group of errors is retried",
+  async () => {
+    const { broker, shop } = globalThis;
+    await shop.fail(broker, ["ada", "bob", "eve", "joe"]);
+    await shop.fail(broker, ["kim", "lee", "max"], "Too large");
+    await shop.editNotes(broker);
+  },
+  async (ui, page) => {
+    await ui.view("Queues");
+    await ui.select("emails");
+    await ui.click("button", "Show failed");
+    await ui.says(".total", /^7 failed/);
+    await ui.click("[aria-label='Select row 4']");
+    for (const key of ["Home", "ArrowDown", "Space"]) {
+      await page.keyboard.press(key);
+      await ui.says(".body", key === "Home" ? /ada/ : /bob/);
+    }
+    await ui.says(".checked", /^2 selected$/);
+    await ui.act("Discard selected", /^Discarded 2 messages\.$/);
+    await ui.says(".checked", /^$/);
+
+    await ui.set("[aria-label=Queue]", "");
+    await ui.set("[aria-label=Grouping]", "cause");
+    const groups = ["emails|Too large|3", "emails|Mailbox unavailable|2", "jobs|409 Conflict|1"];
+    await ui.hasRows(["Source", "Error", "Messages"], groups);
+    await ui.select("Too large");
+    await ui.act("Retry group", /^Retried 3 messages\.$/);
+    await ui.hasRows(["Source", "Error", "Messages"], groups.slice(1));
+    assert.deepEqual(await bodies(page, "emails", "ready"), ["kim", "lee", "max"]);
+    assert.deepEqual(await bodies(page, "emails", "failed"), ["ada", "eve"]);
+  },
+);
+
+onShop(
+  "a held message is edited whole, bad JSON changes nothing, and a body that JSON would damage is not offered",
+  async () => {
+    const { broker } = globalThis;
+    await broker.enqueue("jobs", { text: "x".repeat(30_000), n: 1 }, { key: "long" });
+    await broker.enqueue("jobs", { when: new Date() }, { key: "dated" });
+    const recoverability = { immediateRetries: 0, delayedRetries: 0, finally: "hold" };
+    globalThis.hold = () => broker.drain("jobs", () => Promise.reject(new Error("No")), { recoverability });
+    await globalThis.hold();
+  },
+  async (ui, page) => {
+    const edited = () => page.evaluate(() => globalThis.root.querySelector("textarea").value);
+    await ui.view("Pending");
+    await ui.select("dated");
+    await ui.says(".details .note", /body\.when is a Date/);
+    assert.equal(await ui.text(".details [aria-haspopup]"), "Retry now|Cancel message");
+    await ui.select("long");
+    await ui.ask("Edit and retry");
+    const text = await edited();
+    await ui.set("textarea", "{ n: 2 }");
+    await ui.click("dialog .primary");
+    await ui.says("dialog [role=alert]", /not valid JSON/);
+    assert.equal(await edited(), "{ n: 2 }");
+    await ui.set("textarea", text.replace('"n": 1', '"n": 2'));
+    await ui.click("dialog .primary");
+    await ui.says("[role=status]", /new body/);
+    assert.deepEqual(await bodies(page, "jobs", "ready"), [{ text: "x".repeat(30_000), n: 2 }]);
+    await page.evaluate(() => globalThis.hold());
+    await ui.says(".details [aria-label=Headers]", /HttpRetryKey/);
+    await ui.ask("Edit and retry");
+    assert.equal(JSON.parse(await edited()).n, 2);
+  },
+);
+
+async function download(ui, page, fill) {
+  await page.evaluate(() => {
+    globalThis.saved = undefined;
+    HTMLAnchorElement.prototype.click = () => {};
+    URL.createObjectURL = (blob) => {
+      globalThis.saved = blob;
+      return "blob:none";
+    };
+  });
+  await ui.act("Download", /^Downloaded/, fill);
+  return page.evaluate(() => globalThis.saved.text());
+}
+
+onShop(
+  "a download has the listed rows or a conversation, without credentials, and on request without bodies",
+  async () => {
+    const { broker, shop } = globalThis;
+    const headers = {
+      Authorization: "s3cret",
+      Cookie: "s3cret",
+      "X-Api-Key": "s3cret",
+      Odd: "Bearer s3cret",
+      Trace: "t-1",
+    };
+    await broker.enqueue("jobs", { wanted: "private", request: { headers: Object.entries(headers) } }, { headers });
+    await broker.enqueue("jobs", { wanted: new Blob(["x"]), headers, more: new Map([["headers", headers]]) });
+    await broker.enqueue("jobs", "other");
+    await broker.setGroupState(await shop.order(broker, "private"), { guest: "private" });
+  },
+  async (ui, page) => {
+    await ui.view("Pending");
+    await ui.set("[type=search]", "wanted");
+    const text = await download(ui, page);
+    assert.doesNotMatch(text, /s3cret/);
+    const { rows } = JSON.parse(text);
+    assert.deepEqual([rows.length, rows[0].body.wanted, rows[0].headers.Trace], [2, "private", "t-1"]);
+    assert.match(rows[1].body.notJson, /Blob.*t-1.*t-1/);
+
+    await ui.view("Conversations");
+    await ui.click("[role=row] .link", "Kitchen");
+    await ui.says(".states", /private/);
+    const whole = JSON.parse(await download(ui, page));
+    assert.deepEqual(
+      [whole.state, whole.groups[0].groupState, whole.rows.map(({ type, status, body }) => [type, status, body])],
+      ["No reader", { guest: "private" }, [["Order", "Ready", { dish: "private" }]]],
+    );
+    const bare = await download(ui, page, () => ui.click("[name=withoutBodies]"));
+    assert.doesNotMatch(bare, /private/);
+    assert.equal(JSON.parse(bare).rows[0].type, "Order");
+  },
+);
+
+onShop(
+  "an id and a whole body are copied",
+  async () => {
+    globalThis.id = await globalThis.broker.enqueue("jobs", { text: "x".repeat(30_000) });
+    navigator.clipboard.writeText = async (text) => {
+      globalThis.copied = text;
+    };
+  },
+  async (ui, page) => {
+    await ui.view("Messages");
+    await ui.select("xxx");
+    await ui.click("button", "Copy id");
+    await until(page, () => globalThis.copied === globalThis.id);
+    await ui.click("button", "Copy body");
+    await until(page, () => JSON.parse(globalThis.copied).text.length === 30_000);
+    await page.evaluate(() => {
+      navigator.clipboard.writeText = () => Promise.reject(new DOMException("Denied", "NotAllowedError"));
+    });
+    await ui.click("button", "Copy id");
+    await ui.says("[role=status]", /Denied/);
+  },
+);
+
+onShop(
+  "readonly leaves no action but Download, and closes an open question",
+  async () => {
+    const { broker, shop } = globalThis;
+    await shop.fill(broker);
+    await shop.editNotes(broker);
+  },
+  async (ui, page) => {
+    await ui.view("Errors");
+    await ui.ask("Discard all");
+    await page.evaluate(() => globalThis.root.host.setAttribute("readonly", ""));
+    await ui.says("dialog", /^$/);
+    for (const view of VIEWS) {
+      await ui.view(view);
+      if (view !== "Overview") await ui.select();
+      await ui.says(view === "Overview" ? ".storage" : ".details", /./);
+      assert.equal(await ui.text("[aria-haspopup]"), view === "Overview" ? "" : "Download", view);
+    }
+    await ui.view("Conversations");
+    await ui.click("[role=row] .link", "Kitchen");
+    await ui.select("Order");
+    assert.equal(await ui.text("[aria-haspopup]"), "Download");
+    await page.evaluate(() => {
+      globalThis.root.host.readOnly = false;
+    });
+    await ui.says("[aria-haspopup]", /^End side/);
+    assert.equal(await ui.text("dialog"), "");
+  },
+);

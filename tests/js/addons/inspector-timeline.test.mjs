@@ -1,0 +1,230 @@
+/** The inspector's timelines, on a saga that runs in another tab. */
+import assert from "node:assert/strict";
+import { driver, inspect, inspectorTests, openSaga } from "../support/inspector.mjs";
+import { MARKUP, shows } from "../support/on-page.mjs";
+
+const { onPage, opened } = inspectorTests();
+
+const draws = (page, expected) =>
+  shows(
+    () => page.evaluate(() => [...globalThis.root.querySelectorAll(".label")].map((label) => label.textContent)),
+    expected,
+  );
+
+/** `prepare` runs in the application's tab, and resolves with the id or handle whose timeline is opened. */
+function onTimeline(title, prepare, body) {
+  onPage(title, async (app, open) => {
+    const name = await openSaga(app);
+    const conversation = await app.evaluate(prepare, MARKUP);
+    const page = await open();
+    await page.goto(`${page.url()}?${new URLSearchParams({ db: name, conversation })}`);
+    await opened(page);
+    await body(await driver(page), app, page);
+  });
+}
+
+onPage("three faults of a running saga show their causes, and an edit repairs the first", async (app, open) => {
+  const name = await openSaga(app);
+  await app.evaluate(async () => {
+    const { broker, saga } = globalThis;
+    broker.activate("suppliers", saga.suppliers);
+    broker.activate("trips", saga.trips);
+    await saga.book(broker, { city: "Lisbon", nights: "two" });
+    for (const supplier of ["Cars", "Hotles"]) await saga.book(broker, { city: "Rome" }, ["Flights", supplier]);
+  });
+  const page = await open();
+  const ui = await inspect(page, name);
+  await ui.view("Conversations");
+  await ui.says(".total", /^6 conversations$/);
+  await ui.set("[aria-label=State]", "stuck");
+  await ui.hasRows(
+    ["Conversation", "State"],
+    ["Trips → Hotels|Failed", "Trips → Cars|Error", "Trips → Hotles|No route"],
+  );
+  await ui.says("[role=rowgroup]", /must be a number.*"Cars" does not accept the contract.*mean “Hotels”/);
+  await ui.view("Groups");
+  await ui.set("[type=search]", "Trips");
+  await shows(async () => (await ui.text("[role=row] .bad")).split("|").sort(), ["Error", "Failed", "No route"]);
+
+  await ui.view("Errors");
+  await ui.select("Lisbon");
+  await ui.click("button", "Show timeline");
+  await ui.says("[role=row][aria-selected=true]", /Book Trips → Hotels: Failed/);
+  await ui.click("button", "Group of Trips");
+  const before = ["Book Trips → Flights: Sent, retained", "Booked Flights → Trips: Received, retained"];
+  const timer = "Give up Trips → Trips: Timer running";
+  await draws(page, [before[0], "Book Trips → Hotels: Failed", before[1], timer]);
+  await ui.select("Failed");
+  await ui.act("Edit and retry", /new body/, () => ui.set("textarea", '{ "city": "Lisbon", "nights": 2 }'));
+  await ui.says(".states", /booked: \[\s+"Flights",\s+"Hotels"/);
+  const hotel = ["Book Trips → Hotels: Sent, retained", "Booked Hotels → Trips: Received, retained"];
+  await draws(page, [before[0], hotel[0], before[1], hotel[1], timer]);
+  await ui.says(".subject", /Timer It waits[^|]*“Flights”\.$/);
+});
+
+onPage("a refused contract is shown although its dialog ended before the inspector opened", async (app, open) => {
+  const name = await openSaga(app);
+  await app.evaluate(async () => {
+    const [dialog] = await globalThis.saga.book(globalThis.broker, {}, ["Cars"]);
+    await dialog.receive();
+    await dialog.end();
+  });
+  const ui = await inspect(await open(), name);
+  await ui.says(".drops", /“Cars” with the contract “Booking”.*does not accept the contract/);
+});
+
+onTimeline(
+  "the sentence follows a conversation through every wait",
+  async () => {
+    globalThis.dialog = await globalThis.broker.beginDialog({ from: "Trips", to: "Flights", contract: "Booking" });
+    return globalThis.dialog.conversationId;
+  },
+  async (ui, app) => {
+    await app.evaluate(() => {
+      const fail = () => Promise.reject(new Error("No answer"));
+      globalThis.failWith = (recoverability) => globalThis.broker.drain("suppliers", fail, { recoverability });
+    });
+    for (const [act, word, arrow] of [
+      [() => {}, "Nothing sent"],
+      [() => globalThis.broker.alterQueue("suppliers", { status: "off" }), "Nothing sent"],
+      [() => globalThis.dialog.send("Book", 1), "Queue off", "In transmission"],
+      [() => globalThis.broker.alterQueue("suppliers", { status: "on" }), "No reader", "Ready"],
+      [() => globalThis.broker.alterQueue("suppliers", { activation: "off" }), "Paused"],
+      [() => globalThis.broker.alterQueue("suppliers", { activation: "on" }), "No reader"],
+      [() => globalThis.failWith({ immediateRetries: 0, timeIncrease: 3_600_000 }), "Retrying", "Retrying"],
+      [() => globalThis.broker.retryNow("suppliers"), "No reader"],
+      [() => globalThis.failWith({ immediateRetries: 0, delayedRetries: 0, finally: "hold" }), "On hold", "On hold"],
+      [() => globalThis.broker.retryNow("suppliers"), "No reader", "Ready"],
+      [async () => ([globalThis.request] = await globalThis.broker.receive("suppliers")), "Other side", "Sent"],
+      [() => globalThis.dialog.beginTimer(3_600_000), "Timer", "Timer running"],
+      [() => globalThis.dialog.send("Cancel", 2, { delay: 60_000 }), "Delayed", "Delayed"],
+      [() => globalThis.broker.endConversation(globalThis.request), "No reader", "with Trips"],
+      [() => globalThis.dialog.receive(), "Not ended", "Flights → Trips: Received"],
+    ]) {
+      await app.evaluate(act);
+      await ui.says(".wait .badge", new RegExp(`^${word}$`));
+      if (arrow) await ui.says(".label", new RegExp(`: ${arrow}|${arrow}, `));
+    }
+  },
+);
+
+onTimeline(
+  "a route in another tab counts, and a message in transmission shows its body and headers",
+  async () => {
+    const { broker } = globalThis;
+    const dialog = await broker.beginDialog({ from: "suppliers", to: "Bank", lifetime: 86_400_000 });
+    await dialog.send("DEFAULT", "pay", { headers: { Trace: "t-1" } });
+    return dialog.handle;
+  },
+  async (ui, app, page) => {
+    await ui.says(".wait", /^No route [^?]*$/);
+    await draws(page, [
+      "DEFAULT suppliers → Bank: In transmission",
+      "Lifetime ends suppliers → Bank: of suppliers and Bank",
+    ]);
+    await ui.select("pay");
+    await ui.says(".details pre", /^"pay"\|{\s+Trace: "t-1"\s+}$/);
+    await app.evaluate(async () => {
+      const send = async (envelopes) => envelopes.map(() => ({ status: "retry", after: 600_000, reason: "503" }));
+      await globalThis.broker.route({ service: "Bank", transport: { send } });
+    });
+    await ui.says(".wait", /^Not delivered .* at [\d: -]+: 503\.$/);
+  },
+);
+
+onTimeline(
+  "a timeline stays while its sides end, and is then read from the archive",
+  async () => {
+    const { broker, saga } = globalThis;
+    globalThis.dialogs = await saga.book(broker, { city: "Venice", nights: 2 });
+    await broker.drain("suppliers", saga.suppliers);
+    return globalThis.dialogs[1].conversationId;
+  },
+  async (ui, app, page) => {
+    await draws(page, ["Book Trips → Hotels: Sent, retained", "SoldOut Hotels → Trips: Ready"]);
+    await app.evaluate(async () => {
+      const { broker, saga, dialogs } = globalThis;
+      await broker.drain("trips", saga.trips);
+      await dialogs[0].end({ archive: true });
+      await broker.drain("suppliers", saga.suppliers);
+    });
+    await ui.says(".wait .badge", /^Ended$/);
+    await draws(page, ["Book Trips → Hotels: Sent", "SoldOut Hotels → Trips: Received", "Ended Trips: with Hotels"]);
+    await ui.click("button", "Group of Trips");
+    await ui.says(".services", /^TripsFlightsHotels$/);
+    await ui.set("[aria-label=Order]", "newest");
+    await ui.says(".label b", /^Ended\|(Ended\|Cancel|Cancel\|Ended)\|SoldOut\|Booked\|Book\|Book$/);
+  },
+);
+
+onTimeline(
+  "without retention it says that messages are gone, and still shows the Error and the state of a held group",
+  async () => {
+    const { broker } = globalThis;
+    const dialog = await broker.beginDialog({ from: "suppliers", to: "suppliers" });
+    await dialog.send("DEFAULT", 1);
+    await broker.setGroupState(dialog, "first");
+    globalThis.dialog = dialog;
+    return dialog.handle;
+  },
+  async (ui, app, page) => {
+    await draws(page, ["DEFAULT suppliers → suppliers: Ready"]);
+    assert.equal(await ui.text(".subject .note"), "");
+    await app.evaluate(async () => {
+      const { broker, dialog } = globalThis;
+      const [request] = await broker.receive("suppliers");
+      await broker.endConversation(request, { error: { code: 7, description: "No." } });
+      await dialog.receive();
+    });
+    await ui.says(".subject .note", /gone.*retention is off in “suppliers”/);
+    await ui.says("[role=rowgroup]", /Error suppliers.*code: 7/);
+    await app.evaluate(async () => {
+      const { broker, dialog } = globalThis;
+      await broker.setGroupState(dialog, "second");
+      await new Promise((held) => {
+        broker.transaction((tx) => tx.setGroupState(dialog, "uncommitted").then(() => new Promise(held)));
+      });
+    });
+    await ui.says(".states pre", /^"second"$/);
+  },
+);
+
+onTimeline(
+  "10,000 messages are read page by page, from either end, and names stay text",
+  async (markup) => {
+    const { broker } = globalThis;
+    await broker.define({
+      messageTypes: { [markup]: "none" },
+      contracts: { Any: { [markup]: "any" } },
+      services: { [markup]: { queue: "trips", contracts: ["Any"] } },
+    });
+    globalThis.dialog = await broker.beginDialog({ from: "Trips", to: markup, contract: "Any" });
+    await globalThis.dialog.sendMany(Array.from({ length: 10_000 }, (_, n) => ({ messageType: markup, body: { n } })));
+    return globalThis.dialog.conversationId;
+  },
+  async (ui, app, page) => {
+    async function readsAFewFromEachEnd(status) {
+      for (const [order, first] of [
+        ["newest", "n: 9999 .*n: 9998 "],
+        ["oldest", "n: 0 .*n: 1 "],
+      ]) {
+        await ui.set("[aria-label=Order]", order);
+        await ui.says("[role=rowgroup]", new RegExp(`: ${status}{ ${first}`));
+        await ui.says(".total", /^2\d\d\+ events$/);
+      }
+    }
+    await ui.says(".wait", /reader/);
+    await readsAFewFromEachEnd("Ready");
+    assert.ok((await ui.text(".services, .label b")).includes(`Trips${MARKUP}|${MARKUP}`));
+    assert.equal(await page.evaluate(() => globalThis.root.querySelector("img")), null);
+    await app.evaluate(async () => {
+      const { broker, dialog } = globalThis;
+      await dialog.end({ archive: true });
+      await broker.endConversation(await broker.select("trips").first(), { archive: true });
+    });
+    await readsAFewFromEachEnd("Never read");
+    await ui.select("n: 0 ");
+    await page.keyboard.press("End");
+    await ui.says(".total", /^10,003 events$/);
+  },
+);
