@@ -149,7 +149,11 @@ onTimeline(
       await broker.drain("suppliers", saga.suppliers);
     });
     await ui.says(".wait .badge", /^Ended$/);
-    await draws(page, ["Book Trips → Hotels: Sent", "SoldOut Hotels → Trips: Received", "Ended Trips: with Hotels"]);
+    await draws(page, [
+      "Book Trips → Hotels: Sent, archived",
+      "SoldOut Hotels → Trips: Received, archived",
+      "Ended Trips: with Hotels",
+    ]);
     await ui.click("button", "Group of Trips");
     await ui.says(".services", /^TripsFlightsHotels$/);
     await ui.set("[aria-label=Order]", "newest");
@@ -222,7 +226,7 @@ onTimeline(
       await dialog.end({ archive: true });
       await broker.endConversation(await broker.select("trips").first(), { archive: true });
     });
-    await readsAFewFromEachEnd("Never read");
+    await readsAFewFromEachEnd("Never read, archived");
     await ui.select("n: 0 ");
     await page.keyboard.press("End");
     await ui.says(".total", /^10,003 events$/);

@@ -41,7 +41,7 @@ function statusText({ status, storedAs, from, to }: Step): string {
   if (status === "Ended") return `with ${to}`;
   if (status === "Lifetime") return `of ${from} and ${to}`;
   if (status === "Timer") return "Timer running";
-  return storedAs === "retained" ? `${status}, retained` : status;
+  return storedAs === undefined ? status : `${status}, ${storedAs}`;
 }
 
 export function Services({ services }: { services: string[] }): VNode {
