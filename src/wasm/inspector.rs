@@ -14,15 +14,15 @@ use crate::web::convert::{read, write};
 
 #[wasm_bindgen]
 impl RawBroker {
-    /// Resolves to the conversation of each handle, or to null for one that is gone.
+    /// Resolves to the conversation of each handle, or to null for a text that is no handle.
     pub fn inspect(&self, handles: JsValue) -> Promise {
         checked(|| Ok(self.see(View::Inspect(read(&handles, "handles")?), JsValue::NULL, true)))
     }
 
-    /// Resolves to a group's committed state, without taking its lock.
-    #[wasm_bindgen(js_name = peekGroupState)]
-    pub fn peek_group_state(&self, group: String) -> Promise {
-        self.see(View::GroupState(group.into()), JsValue::NULL, true)
+    /// Resolves to the committed state of each group, without taking a lock.
+    #[wasm_bindgen(js_name = groupStates)]
+    pub fn group_states(&self, groups: JsValue) -> Promise {
+        checked(|| Ok(self.see(View::GroupStates(read(&groups, "groups")?), JsValue::NULL, true)))
     }
 
     /// Cancels the pending messages with the `ids` of `filter`, or with `retry` makes them ready. Resolves to how many.

@@ -25,7 +25,7 @@ pub(super) fn answer(answer: Answer, done: JsValue) -> Result<JsValue> {
         Answer::Conversation(info) | Answer::Reused(info) => write(&info),
         Answer::Received(batches, _) => write(&batches.iter().map(Batch::from).collect::<Vec<_>>()),
         Answer::Ended(result) => write(&result),
-        Answer::GroupState(state, _) => group_state(state),
+        Answer::GroupState(state, _) => write(&group_state(state)),
         Answer::Group(text) | Answer::Text(text) => write(&text),
         Answer::Count(count) => write(&count),
         Answer::Polled(polled) => write(&polled.moved),
@@ -60,7 +60,7 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
         QueryResult::Endpoints(endpoints) if matches!(view, Some(View::Info(_))) => write(&endpoints.rows.first()),
         QueryResult::Endpoints(endpoints) => write(endpoints),
         QueryResult::Inspected(conversations) => write(conversations),
-        QueryResult::GroupState(state) => group_state(state.clone()),
+        QueryResult::GroupStates(states) => write(&states.iter().cloned().map(group_state).collect::<Vec<_>>()),
         QueryResult::TransmissionQueue(queue) => page(queue, RawTransmissionRow::from),
         QueryResult::Transmittable(is_transmittable) => write(is_transmittable),
         QueryResult::Delayed(messages) => page(messages, RawDelayed::from),
@@ -69,9 +69,9 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
     }
 }
 
-fn group_state(state: Option<Body>) -> Result<JsValue> {
+fn group_state(state: Option<Body>) -> RawGroupState {
     let state = state.unwrap_or_else(Body::none);
-    write(&RawGroupState { value: (&state.value).into(), packing: state.packing })
+    RawGroupState { value: (&state.value).into(), packing: state.packing }
 }
 
 fn page<'a, T, Raw: Serialize>(page: &'a Page<T>, raw: fn(&'a T) -> Raw) -> Result<JsValue> {

@@ -193,11 +193,7 @@ export class VerbCalls implements Verbs {
   getGroupState<T = any>(group: GroupRef): Promise<T | undefined> {
     return this.#call(() => {
       const id = groupOrHandle(group);
-      return this.#issue((raw) => raw.getGroupState(id)).then(async ({ value, packing }) => {
-        const stored = { body: value, packing, group: id };
-        const state = await this.#route.core.codec?.row(stored) ?? stored;
-        return unpack(state.body, state.packing) as T | undefined;
-      }, rethrowOf(this.#route.core));
+      return this.#issue((raw) => raw.getGroupState(id)).then((state) => decodedState(this.#route.core, state, id) as Promise<T | undefined>, rethrowOf(this.#route.core));
     });
   }
 
@@ -240,3 +236,9 @@ export class VerbCalls implements Verbs {
 }
 
 function nothing(): void {}
+
+export async function decodedState({ codec }: Core, { value, packing }: { value: unknown; packing: number }, group: string): Promise<unknown> {
+  const stored = { body: value, packing, group };
+  const state = await codec?.row(stored) ?? stored;
+  return unpack(state.body, state.packing);
+}

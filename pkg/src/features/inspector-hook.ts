@@ -1,6 +1,6 @@
 // What the inspector needs of a Broker beyond its public methods.
-import { unpack } from "../body/blobs.js";
 import { type Core, openRaw, rethrowOf } from "../client/core.js";
+import { decodedState } from "../client/verbs.js";
 import type { PendingFilter } from "../types/pending.js";
 import type { RawBroker, RawInspected, RawPendingFilter } from "../wasm/raw.js";
 import type { Report, Reporter } from "./report.js";
@@ -11,10 +11,10 @@ export const INSPECT = Symbol.for("pocket-broker.inspect");
 
 export interface InspectorHook {
   report(): Promise<Report>;
-  /** The conversation of each handle, or null if it is gone. */
+  /** The conversation of each handle, without sides if it is gone. Null for a text that is no handle. */
   conversations(handles: string[]): Promise<(RawInspected | null)[]>;
   /** Takes no lock, so it neither waits for a handler nor holds one up. */
-  groupState(group: string): Promise<unknown>;
+  groupStates(groups: string[]): Promise<PromiseSettledResult<unknown>[]>;
   /** `cancel` with `running`, or `retryNow`, for those of `ids` that match. It leaves delayed messages. */
   changePending(queue: string, filter: PendingFilter, ids: string[], action: "cancel" | "retry"): Promise<number>;
   /** `discardFailed` or `returnToSource`, for those of `ids` that failed before a time. */
@@ -27,11 +27,9 @@ export function inspectorHook(core: Core, reporter: Reporter, endBackoff: (queue
   return {
     report: (): Promise<Report> => reporter.read(false),
     conversations: (handles): Promise<(RawInspected | null)[]> => call((raw) => raw.inspect(handles)),
-    async groupState(group): Promise<unknown> {
-      const { value, packing } = await call((raw) => raw.peekGroupState(group));
-      const stored = { body: value, packing, group };
-      const state = (await core.codec?.row(stored)) ?? stored;
-      return unpack(state.body, state.packing);
+    async groupStates(groups): Promise<PromiseSettledResult<unknown>[]> {
+      const states = await call((raw) => raw.groupStates(groups));
+      return Promise.allSettled(states.map((state, index) => decodedState(core, state, groups[index] ?? "")));
     },
     async changePending(queue, filter, ids, action): Promise<number> {
       const listed = { ...(filter as RawPendingFilter), ids: [...ids].sort() };

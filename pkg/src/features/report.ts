@@ -28,6 +28,7 @@ export interface Drop {
   reason: string;
   /** Epoch milliseconds. */
   at: number;
+  conversationId?: string | undefined;
   serviceName?: string | undefined;
   serviceContractName?: string | undefined;
 }
@@ -59,10 +60,10 @@ export class Reporter {
     return Date.now() - this.#askedAt < WATCHED_FOR;
   }
 
-  dropped(reason: string, { serviceName, serviceContractName }: Pick<Drop, "serviceName" | "serviceContractName">): void {
+  dropped(reason: string, { conversationId, serviceName, serviceContractName }: Omit<Drop, "reason" | "at">): void {
     const key = `${serviceName} ${serviceContractName} ${reason}`;
     this.#drops.delete(key);
-    this.#drops.set(key, { reason, at: Date.now(), serviceName, serviceContractName });
+    this.#drops.set(key, { reason, at: Date.now(), conversationId, serviceName, serviceContractName });
     for (const oldest of this.#drops.keys()) if (this.#drops.size > DROPS) this.#drops.delete(oldest);
   }
 

@@ -52,6 +52,7 @@ export function App({ broker, settings: { isReadOnly, conversation }, reopen }: 
   useLayoutEffect(() => {
     if (!conversation) return;
     setTrail([{ view: "Conversations", timeline: { conversation } }]);
+    setOutcome("");
     setVisit((count) => count + 1);
   }, [conversation]);
 

@@ -1,6 +1,7 @@
 // Small parts that several views use.
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
+import type { QueueInfo } from "../index.js";
 import type { Action } from "./confirm.js";
 import { useInspection, type Place } from "./context.js";
 import { localTime } from "./format.js";
@@ -43,11 +44,11 @@ export function KeyField({ value, onChange }: Pick<SelectProps, "value" | "onCha
   return <input type="search" aria-label="Exact key" placeholder="Exact key" value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
 }
 
-/** The queue that a view shows, at first the fullest, and the control that chooses it. */
-export function useQueueChoice(): [queue: string, select: VNode] {
+/** The queue that a view shows, at first the fullest by `size`, and the control that chooses it. */
+export function useQueueChoice(size: (queue: QueueInfo) => number): [queue: string, select: VNode] {
   const { queues, place } = useInspection();
   const [chosen, setQueue] = useState(() => {
-    const fullestFirst = queues.filter(({ name }) => name !== "error").sort((one, other) => other.ready + other.retained - one.ready - one.retained);
+    const fullestFirst = queues.filter(({ name }) => name !== "error").sort((one, other) => size(other) - size(one));
     return place.queue ?? fullestFirst[0]?.name;
   });
   // "error" is the one queue that can't be dropped.

@@ -2,9 +2,14 @@
 import type { InspectorHook } from "../features/inspector-hook.js";
 import type { Broker } from "../index.js";
 import type { RawInspected } from "../wasm/raw.js";
+import { errorText, number } from "./format.js";
+import { print } from "./print.js";
 
 /** Conversations that are read in one storage transaction. */
 const PAGE = 256;
+const STATE_LENGTH = 2_000;
+
+export const SEARCHED = `names, ids and the first ${number(STATE_LENGTH)} characters of the group state. Messages and Archive search bodies`;
 
 export type Side = RawInspected["sides"][number];
 
@@ -15,19 +20,29 @@ export interface Conversation extends Omit<RawInspected, "sides"> {
 /** Stands for the senders of a lane, which has no initiator. */
 export const ENQUEUE = "enqueue()";
 
-/** The conversation of each handle, in order. Undefined for one that is gone. */
-export async function* conversationsOf(
-  hook: InspectorHook,
-  handles: string[],
-): AsyncGenerator<Conversation | undefined> {
-  for (let start = 0; start < handles.length; start += PAGE) {
-    for (const found of await hook.conversations(handles.slice(start, start + PAGE)))
-      yield found?.sides.length ? (found as Conversation) : undefined;
-  }
+/** `read` in pages, so that no storage transaction is long. */
+async function inPages<R>(ids: string[], read: (ids: string[]) => Promise<R[]>): Promise<R[]> {
+  const all: R[] = [];
+  for (let start = 0; start < ids.length; start += PAGE) all.push(...(await read(ids.slice(start, start + PAGE))));
+  return all;
 }
 
-export async function conversationOf(hook: InspectorHook, handle: string): Promise<Conversation | undefined> {
-  return (await conversationsOf(hook, [handle]).next()).value;
+/** The conversation of each handle, in order. One that is gone has only its handles. */
+export const conversationsOf = (hook: InspectorHook, handles: string[]): Promise<(RawInspected | null)[]> =>
+  inPages(handles, hook.conversations);
+
+export const isOpen = (found: RawInspected | null | undefined): found is Conversation => Boolean(found?.sides.length);
+
+/** The state of each group that has one, as text on one line. It tells a list's reader which order a saga is about. */
+export async function statePreviews(hook: InspectorHook, conversations: Conversation[]): Promise<Map<string, string>> {
+  const sides = conversations.flatMap(({ isLane, sides }) => (isLane ? [] : sides));
+  const groups = [...new Set(sides.map(({ endpoint }) => endpoint.conversationGroupId))];
+  const preview = (state: PromiseSettledResult<unknown>): string => {
+    if (state.status === "rejected") return errorText(state.reason);
+    return state.value === undefined ? "" : print(state.value, STATE_LENGTH);
+  };
+  const texts = await inPages(groups, async (page) => (await hook.groupStates(page)).map(preview));
+  return new Map(groups.map((group, index) => [group, texts[index] ?? ""]));
 }
 
 /** Those that have a matching endpoint, without the lanes of the error queue. */
@@ -39,10 +54,7 @@ export async function listConversations(
   const handles = new Map<string, string>();
   for await (const endpoint of broker.conversations(filter))
     handles.set(endpoint.conversationId, endpoint.conversationHandle);
-  const all: Conversation[] = [];
-  for await (const found of conversationsOf(hook, [...handles.values()]))
-    if (found?.isFailure === false) all.push(found);
-  return all;
+  return (await conversationsOf(hook, [...handles.values()])).filter(isOpen).filter(({ isFailure }) => !isFailure);
 }
 
 /** The services of the initiator and of the target. */

@@ -8,7 +8,7 @@ import { print } from "./print.js";
 
 const LEFT_OUT = "[left out]";
 const CREDENTIAL_NAME =
-  /auth|cookie|token|secret|passw|credential|session|signature|jwt|[cx]srf|(api|access|subscription).?key/i;
+  /auth|cookie|token|secret|passw|credential|session|signature|jwt|[cx]srf|(?<!idempotency.?|retry)key$/i;
 const CREDENTIAL_VALUE = /^(bearer|basic) /i;
 /** The fields that hold the application's own values. `state` is that of a group. */
 const BODIES = ["body", "result", "groupState"];

@@ -13,11 +13,22 @@ interface EditProps {
 }
 
 function parsed(text: string): unknown {
+  let body: unknown;
   try {
-    return JSON.parse(text);
+    body = JSON.parse(text);
   } catch (cause) {
     throw new Error(`The body is not valid JSON. ${(cause as Error).message}`);
   }
+  const numbers =
+    text
+      .replace(/\\./g, "")
+      .replace(/"[^"]*"/g, "")
+      .match(/[\d.e+-]*\d/gi) ?? [];
+  const isRounded = (digits: string): boolean =>
+    !Number.isFinite(Number(digits)) || (/^-?\d{16,}$/.test(digits) && String(Number(digits)) !== digits);
+  const rounded = numbers.find(isRounded);
+  if (rounded !== undefined) throw new Error(`The number ${rounded} would be rounded. Write it as a string.`);
+  return body;
 }
 
 export function EditButton({ queue, messageId, whole }: EditProps): VNode | null {
@@ -34,14 +45,14 @@ export function EditButton({ queue, messageId, whole }: EditProps): VNode | null
   const Fields = (): VNode => (
     <label>
       Body, as JSON
-      <textarea name="body" rows={12} spellcheck={false} defaultValue={JSON.stringify(whole.body, null, 2)} />
+      <textarea autofocus name="body" rows={12} spellcheck={false} defaultValue={JSON.stringify(whole.body, null, 2)} />
     </label>
   );
   return (
     <ActionButton
       label="Edit and retry"
       question="Retry this message with another body?"
-      consequence="The new body replaces the stored one, and gets a new idempotency key."
+      consequence="The new body replaces the stored one, and gets a new idempotency key. A copy that its sender retains keeps the old body, so a timeline may show that later."
       fields={<Fields />}
       run={run}
     />

@@ -8,6 +8,9 @@ export interface Failure extends Omit<FailedMessage, "body"> {
   failedAt: string | null;
 }
 
+/** A message that could not be sent has failed at its sender, whose handle stands for the queue. */
+export const isOutgoing = ({ failedQueue, failedAt }: Failure): boolean => failedQueue === failedAt;
+
 export interface FailureIndex {
   all: Failure[];
   /** By `failedAt`. */
@@ -53,9 +56,8 @@ export class Failures {
     }
     const byEndpoint = new Map<string, Failure[]>();
     const lanes = all.map((row) => row.conversationHandle);
-    let index = 0;
-    for await (const lane of conversationsOf(this.#hook, lanes)) {
-      const failure = all[index++];
+    for (const [index, lane] of (await conversationsOf(this.#hook, lanes)).entries()) {
+      const failure = all[index];
       if (failure === undefined || !lane?.failedAt) continue;
       failure.failedAt = lane.failedAt;
       const others = byEndpoint.get(lane.failedAt);

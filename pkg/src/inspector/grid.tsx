@@ -40,6 +40,7 @@ interface GridProps<R extends object> {
   listing: Listing<R>;
   selected: number | undefined;
   onSelect(entry: Entry<R>): void;
+  onOpen: ((row: R) => void) | undefined;
   rowHeight: number;
   /** In pixels. A narrower grid scrolls sideways. */
   minWidth: number;
@@ -47,7 +48,7 @@ interface GridProps<R extends object> {
   checks: { keys: ReadonlySet<string>; toggle(key: string): void } | undefined;
 }
 
-export function Grid<R extends object>({ element, label, columns: all, listing, selected, onSelect, rowHeight, minWidth, checks }: GridProps<R>) {
+export function Grid<R extends object>({ element, label, columns: all, listing, selected, onSelect, onOpen, rowHeight, minWidth, checks }: GridProps<R>) {
   const { entries, total } = listing;
   const columns = all.filter(({ title }) => title !== KEY.title || listing.hasKeys)
     .map((column) => (listing.hasRequests && column.kindWithRequests ? { ...column, kind: column.kindWithRequests } : column));
@@ -80,7 +81,13 @@ export function Grid<R extends object>({ element, label, columns: all, listing, 
 
   function onKeyDown(event: KeyboardEvent) {
     const grid = event.currentTarget as HTMLElement;
-    if (event.key === " " && selectedKey !== undefined) checks?.toggle(selectedKey);
+    const current = entries[selected ?? -1];
+    if (event.key === " " && current) checks?.toggle(current.key);
+    if (event.key === "Enter" && current && onOpen) {
+      // The focus moves to a tab, which this key would press.
+      event.preventDefault();
+      return onOpen(current.row);
+    }
     const page = Math.max(1, Math.floor(grid.clientHeight / rowHeight) - 2);
     const step = { "ArrowDown": 1, "ArrowUp": -1, "PageDown": page, "PageUp": -page, "Enter": 0, " ": 0 }[event.key];
     const stepped = selected === undefined ? Math.ceil(grid.scrollTop / rowHeight) : selected + (step ?? 0);

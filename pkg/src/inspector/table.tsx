@@ -11,7 +11,7 @@ import { Grid, ROW_HEIGHT, type Column } from "./grid.js";
 import { BODY_LENGTH, Listing, MAX_ROWS, type Entry, type Source } from "./listing.js";
 
 const SHORT_LIST = 1_000;
-const NO_MATCH = `Nothing matches the search, which covers the first ${number(BODY_LENGTH)} characters of each body.`;
+const BODIES = `the rows’ texts, and the first ${number(BODY_LENGTH)} characters of a body`;
 
 export interface LiveSource<R> extends Source<R> {
   /** Whether a commit affects the rows. Without it they are read again whenever the monitor has read. */
@@ -31,6 +31,10 @@ interface TableProps<R> {
   actions?(row: R, whole: R | undefined): ComponentChildren;
   /** Actions on the selected rows, or without a selection on all that are listed. */
   bulk?: Bulk<R>[];
+  /** What Enter does on a row. */
+  onOpen?(row: R): void;
+  /** What a search covers, for the text that says that nothing matches. */
+  searched?: string;
   /** Stands beside the rows. */
   aside?: ComponentChildren;
   /** Goes into a download, ahead of the rows. */
@@ -41,7 +45,7 @@ interface TableProps<R> {
   children?: ComponentChildren;
 }
 
-export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, children }: TableProps<R>) {
+export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], onOpen, searched = BODIES, aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, children }: TableProps<R>) {
   const { place } = useInspection();
   const [search, setSearch] = useState(place.search ?? "");
   const listing = useListing(source, search);
@@ -90,9 +94,9 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
       <div class="split" onKeyDown={(event) => event.key === "Escape" && close()}>
         <div class="list">
           <Grid element={grid} label={`${noun}s`} columns={columns} listing={listing} selected={index} rowHeight={rowHeight} minWidth={minWidth}
-            checks={bulk.length > 0 ? checks : undefined}
+            onOpen={onOpen} checks={bulk.length > 0 ? checks : undefined}
             onSelect={(selected) => setSelection({ listing, entry: selected })} />
-          {listing.total === 0 && !listing.error && <p class="empty">{search ? NO_MATCH : empty}</p>}
+          {listing.total === 0 && !listing.error && <p class="empty">{search ? `Nothing matches the search, which covers ${searched}.` : empty}</p>}
         </div>
         {entry ? (
           <Details key={entry.key} noun={noun} entry={entry} listing={listing} isGone={index === undefined} onClose={close} onFocusLost={focusGrid}

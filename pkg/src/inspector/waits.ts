@@ -1,6 +1,6 @@
 // What a conversation waits for: a word for the lists, and a sentence for the timeline.
 import type { Conversation, Side } from "./conversations.js";
-import type { FailureIndex } from "./failures.js";
+import { type FailureIndex, isOutgoing } from "./failures.js";
 import { clockTime, counted, quoted, sentence, typeName } from "./format.js";
 import type { Monitor } from "./monitor.js";
 
@@ -11,12 +11,14 @@ export const WAITS = {
   Retrying: "warn",
   Error: "bad",
   "No route": "bad",
+  "Peer gone": "bad",
   "Queue off": "bad",
   Paused: "warn",
   "No reader": "warn",
   "Not delivered": "warn",
   "Not ended": "warn",
   Blocked: "quiet",
+  Running: "quiet",
   Unread: "quiet",
   Transmitting: "quiet",
   Delayed: "quiet",
@@ -24,6 +26,7 @@ export const WAITS = {
   "Other side": "quiet",
   "Nothing sent": "quiet",
   Empty: "quiet",
+  "Ended by Error": "bad",
   Ended: "quiet",
 } as const;
 
@@ -46,10 +49,21 @@ export function failureWaits(handles: string[], failures: FailureIndex, open: Si
   const more = others.length === 0 ? "" : ` (and ${counted(others.length, "other")})`;
   const message = `${quoted(typeName(first.messageTypeName))}${more}`;
   const side = open.find(({ endpoint }) => endpoint.conversationHandle === first.failedAt);
-  const text = side
-    ? `It waits for a retry of ${message}, which has failed at ${quoted(side.endpoint.service)}`
-    : `The message ${message} has failed at a side that has ended since`;
+  let text = `The message ${message} has failed, and can’t be retried because its side has ended`;
+  if (side !== undefined) {
+    const { service, farService } = side.endpoint;
+    const what = isOutgoing(first) ? `could not be sent to ${quoted(farService)}` : `has failed at ${quoted(service)}`;
+    text = `It waits for a retry of ${message}, which ${what}`;
+  }
   return [["Failed", `${text}: ${sentence(first.exceptionMessage)}`]];
+}
+
+const errorClause = (code: unknown, description: unknown): string =>
+  `the Error ${code}: ${sentence(String(description))}`;
+
+/** `body` is that of an archived Error. */
+export function endedBy(body: { code?: unknown; description?: unknown } | undefined): Wait {
+  return ["Ended by Error", `It has ended, after ${errorClause(body?.code, body?.description)}`];
 }
 
 export function waitOf(conversation: Conversation, failures: FailureIndex, monitor: Monitor): Wait {
@@ -75,6 +89,7 @@ function forReader(side: Side, { snapshot, peers }: Monitor): Wait[] {
     return [["Queue off", `It waits for ${name} to be switched on.`]];
   if (side.ready === 0) return [];
   if (side.isBlocked) return [["Blocked", "It waits for the messages that its next message names in “after”."]];
+  if (side.isHeld) return [["Running", `It waits for a running reader of ${name}, which holds its group.`]];
   const reader = `It waits for a reader of ${name}`;
   if (queue?.isActivationEnabled === false) return [["Paused", `${reader}, whose activation is paused.`]];
   if (!peers.isActivated(side.queue)) return [["No reader", `${reader}, which no open tab or worker has activated.`]];
@@ -89,8 +104,9 @@ function forTransmission({ endpoint, unsent, transmission, similarService }: Sid
     return [["No route", `It waits for a route to ${target}, which no open tab or worker has.${guess}`]];
   }
   if (transmission === null) return [["Transmitting", `It waits for ${target} to acknowledge its messages.`]];
-  const time = transmission.retryAt === null ? "" : ` at ${clockTime(transmission.retryAt)}`;
-  return [["Not delivered", `It waits for a retry of the route to ${target}${time}: ${sentence(transmission.error)}`]];
+  const { retryAt, error } = transmission;
+  const time = retryAt !== null && retryAt > Date.now() ? `at ${clockTime(retryAt)}` : "which is due or under way";
+  return [["Not delivered", `It waits for another attempt to reach ${target}, ${time}: ${sentence(error)}`]];
 }
 
 function forTime({ endpoint: { service, farService, dialogTimer }, delayed }: Side): Wait[] {
@@ -100,18 +116,20 @@ function forTime({ endpoint: { service, farService, dialogTimer }, delayed }: Si
   return [["Timer", `It waits for ${timer}, or for a message from ${quoted(farService)}.`]];
 }
 
-function ofState({ endpoint, error, early }: Side, { isLane, isLocal }: Conversation): Wait {
+function ofState({ endpoint, error, early, unsent }: Side, { isLane, isLocal, sides }: Conversation): Wait {
   const own = quoted(endpoint.service);
   const far = quoted(endpoint.farService);
-  if (isLane) return ["Empty", "It has no unread message, and waits for nothing."];
+  if (isLane) return ["Empty", "It has no unread message. Pending lists those that are delayed or have failed."];
   if (endpoint.state === "CD" || endpoint.state === "DO") return ENDED;
   if (endpoint.state === "ER") {
-    const cause = error === null ? "an Error." : `the Error ${error[0]}: ${sentence(error[1])}`;
+    const cause = error === null ? "an Error." : errorClause(...error);
     return ["Error", `It waits for ${own} to end its side, after ${cause}`];
   }
   if (endpoint.state === "DI") return ["Not ended", `It waits for ${own} to end its side, because ${far} has ended.`];
   if (endpoint.state === "SO") return ["Nothing sent", `It waits for ${own} to send the first message.`];
+  if (isLocal && sides.length === 1 && unsent === 0)
+    return ["Peer gone", `It waits for ${far}, which has ended its side with cleanup and will never answer.`];
   if (early > 0) return ["Other side", `It waits for the other side, ${far}, to send a missing message again.`];
   if (!isLocal) return ["Other side", `It waits for the other side, ${far}, which is not in this broker.`];
-  return ["Other side", `${own} and ${far} have received every message, and each waits for the other side.`];
+  return ["Other side", `No message is unread, so each of ${own} and ${far} waits for the other side.`];
 }

@@ -288,7 +288,7 @@ export interface RawBroker extends RawVerbs {
   /** Messages of the error queue go back to where they failed; `discard`: they are deleted. */
   unbury(filter: RawFailedFilter & Pick<Rust.Selection, "ids">, discard: boolean): Promise<number>;
   inspect(handles: string[]): Promise<(Rust.InspectedConversation | null)[]>;
-  peekGroupState(group: string): Promise<Rust.RawGroupState>;
+  groupStates(groups: string[]): Promise<Rust.RawGroupState[]>;
   changeListed(queue: string, filter: RawPendingFilter & Pick<Rust.Selection, "ids">, retry: boolean): Promise<number>;
   /** Conversations that handlers have put off, or that could not be transmitted, wait no longer. */
   resume(): Promise<void>;

@@ -189,11 +189,15 @@ fn position_in(counted: &Counted, side: EndpointId) -> Option<Vec<f64>> {
 pub(crate) async fn fill_held_by(core: &Core, groups: &mut [ConversationGroup]) {
     let held = core.locks.held_in_origin().await;
     for group in groups {
-        let id = &group.conversation_group_id;
-        group.held_by = if core.locks.is_held_here(id) {
-            Some(HeldBy::This)
-        } else {
-            held.iter().any(|name| **name == **id).then_some(HeldBy::Other)
-        };
+        group.held_by = holder(core, &held, &group.conversation_group_id);
+    }
+}
+
+/// `held`: the groups that are held in the origin.
+pub(super) fn holder(core: &Core, held: &[String], id: &str) -> Option<HeldBy> {
+    if core.locks.is_held_here(id) {
+        Some(HeldBy::This)
+    } else {
+        held.iter().any(|name| **name == *id).then_some(HeldBy::Other)
     }
 }

@@ -6,11 +6,14 @@ use num_traits::ToPrimitive;
 use serde::Serialize;
 
 use super::endpoints::Endpoint;
-use crate::base::{Decoded, Instant, Role};
+use super::groups::holder;
+use crate::base::{Body, Decoded, EndpointId, Instant, Role};
 use crate::model::message::count;
 use crate::model::{Conversation, Retry, System};
+use crate::rules::membership;
+use crate::runtime::core::Core;
 use crate::verbs::unrouted;
-use crate::work::{VerbResult, Work, pass_over};
+use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// A conversation or a lane.
 #[derive(Debug, Serialize)]
@@ -45,6 +48,8 @@ struct InspectedSide {
     /// It has received and sent at least so many messages that it does not retain.
     received_and_gone: u64,
     sent_and_gone: u64,
+    /// A transaction holds its group.
+    is_held: bool,
     is_blocked: bool,
     is_on_hold: bool,
     /// Why its next message was not handled, and why its next one was not transmitted.
@@ -64,28 +69,50 @@ struct Setback {
     retry_at: Option<Instant>,
 }
 
-/// The conversation of each handle, also if only its other side is left. `None`: it is gone or unreadable.
+/// The conversation of each handle. One that is gone or unreadable has no sides. `None`: the text is no handle.
 pub(crate) fn inspect(work: &mut Work<'_>, handles: &[Rc<str>]) -> VerbResult<Vec<Option<InspectedConversation>>> {
-    let decoded: Vec<_> = handles.iter().map(|handle| Decoded::parse(handle)).collect();
-    work.need(decoded.iter().flatten().map(|handle| handle.side.conversation), [])?;
+    let mut all = Vec::new();
+    for_all(handles.iter(), &mut |handle| {
+        all.push(Decoded::parse(handle).map(|handle| conversation(work, handle)).transpose()?);
+        Ok(())
+    })?;
     // Reading the first queue's record detects a stale catalog.
     work.queue(crate::model::FIRST_QUEUE)?;
-    decoded.into_iter().map(|handle| handle.map_or(Ok(None), |handle| conversation(work, handle))).collect()
+    Ok(all)
 }
 
-fn conversation(work: &mut Work<'_>, handle: Decoded) -> VerbResult<Option<InspectedConversation>> {
+/// The committed state of each group.
+pub(crate) fn group_states(work: &mut Work<'_>, groups: &[Rc<str>]) -> VerbResult<Vec<Option<Body>>> {
+    let mut states = Vec::new();
+    for_all(groups.iter(), &mut |group| {
+        states.push(membership::state(work, group)?);
+        Ok(())
+    })?;
+    Ok(states)
+}
+
+/// Sets `is_held` from the locks.
+pub(crate) fn fill_held(core: &Core, held: &[String], conversations: &mut [Option<InspectedConversation>]) {
+    for side in conversations.iter_mut().flatten().flat_map(|conversation| &mut conversation.sides) {
+        side.is_held = holder(core, held, &side.endpoint.conversation_group_id).is_some();
+    }
+}
+
+fn conversation(work: &mut Work<'_>, handle: Decoded) -> VerbResult<InspectedConversation> {
     let found = pass_over(work.conversation(handle.side.conversation), &mut None)?.flatten();
-    let Some(found) = found.filter(|found| found.bits == handle.bits) else { return Ok(None) };
+    let found = found.as_deref().filter(|found| found.bits == handle.bits);
     let roles = [Role::Initiator, Role::Target];
-    let of_dialog = found.failed().filter(|failed| failed.lane.is_none() && !failed.handle.is_empty());
-    Ok(Some(InspectedConversation {
-        handles: roles.map(|role| found.handle(role)),
-        sides: roles.into_iter().filter_map(|role| side(work, &found, role)).collect(),
-        is_lane: found.lane.is_some(),
-        is_local: found.local == Some(true),
-        is_failure: found.has_failed(),
+    let failed = found.and_then(Conversation::failed);
+    let of_dialog = failed.filter(|failed| failed.lane.is_none() && !failed.handle.is_empty());
+    Ok(InspectedConversation {
+        handles: roles
+            .map(|role| Decoded { side: EndpointId { role, ..handle.side }, is_group: false, ..handle }.text()),
+        sides: roles.into_iter().filter_map(|role| side(work, found?, role)).collect(),
+        is_lane: found.is_some_and(|found| found.lane.is_some()),
+        is_local: found.is_some_and(|found| found.local == Some(true)),
+        is_failure: failed.is_some(),
         failed_at: of_dialog.map(|failed| Rc::clone(&failed.handle)),
-    }))
+    })
 }
 
 fn side(work: &Work<'_>, conversation: &Conversation, role: Role) -> Option<InspectedSide> {
@@ -105,6 +132,7 @@ fn side(work: &Work<'_>, conversation: &Conversation, role: Role) -> Option<Insp
         delayed: side.delayed,
         received_and_gone: side.cursor.saturating_sub(base + side.kept + returned),
         sent_and_gone: sent.saturating_sub(side.copies),
+        is_held: false,
         is_blocked: side.is_blocked(),
         is_on_hold: retry.is_some_and(Retry::is_on_hold) || side.spans_on_hold().next().is_some(),
         handling: retry.and_then(|retry| {

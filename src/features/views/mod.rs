@@ -28,7 +28,7 @@ use crate::features::views::archived::select_archive;
 use crate::features::views::delayed::{next_delayed, next_due, select_delayed, still_waiting};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
 use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
-use crate::features::views::inspection::{InspectedConversation, inspect};
+use crate::features::views::inspection::{InspectedConversation, fill_held, group_states, inspect};
 use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::pending::{PendingQuery, pending};
 use crate::features::views::pending_changes::{PendingChanges, changes};
@@ -41,7 +41,6 @@ use crate::features::views::transmittable::is_transmittable;
 use crate::model::{
     DelayedFilter, DelayedMessage, MessageOutcome, PendingFilter, PendingMessage, RowQuery, Rows, Services,
 };
-use crate::rules::membership;
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
@@ -93,7 +92,7 @@ pub(crate) enum View {
     Info(Rc<str>),
     /// The conversations of these handles.
     Inspect(Vec<Rc<str>>),
-    GroupState(Rc<str>),
+    GroupStates(Vec<Rc<str>>),
     TransmissionQueue(Option<Rc<str>>),
     /// Whether something waits for one of these routes.
     Transmittable(Vec<Services>),
@@ -119,7 +118,7 @@ pub(crate) enum QueryResult {
     Stats(BrokerStats),
     Endpoints(Page<Endpoint>),
     Inspected(Vec<Option<InspectedConversation>>),
-    GroupState(Option<Body>),
+    GroupStates(Vec<Option<Body>>),
     Groups(Page<ConversationGroup>),
     TransmissionQueue(Page<Unsent>),
     Transmittable(bool),
@@ -197,6 +196,7 @@ async fn query_once(
     let mut result = result.await?;
     match &mut result {
         QueryResult::Groups(page) => fill_held_by(core, &mut page.rows).await,
+        QueryResult::Inspected(found) => fill_held(core, &core.locks.held_in_origin().await, found),
         QueryResult::Pending(Page { rows, .. }) | QueryResult::PendingChanges(PendingChanges { rows, .. }) => {
             waits::confirm_running(core, rows).await;
         }
@@ -260,7 +260,7 @@ fn look(work: &mut Work<'_>, view: &View, position: Option<&[f64]>, extent: Exte
         View::Info(handle) => info(work, handle)
             .map(|found| QueryResult::Endpoints(Page { rows: found.into_iter().collect(), next: None })),
         View::Inspect(handles) => inspect(work, handles).map(QueryResult::Inspected),
-        View::GroupState(group) => membership::state(work, group).map(QueryResult::GroupState),
+        View::GroupStates(groups) => group_states(work, groups).map(QueryResult::GroupStates),
         View::Transmittable(routes) => is_transmittable(work, routes).map(QueryResult::Transmittable),
         View::CountPending(queue) => count_pending(work, queue).map(QueryResult::CountIfKnown),
         View::CountDelayed => work.numbers().map(|numbers| QueryResult::Count(numbers.delayed)),

@@ -119,6 +119,9 @@ onShop(
     await ui.click("dialog .primary");
     await ui.says("dialog [role=alert]", /not valid JSON/);
     assert.equal(await edited(), "{ n: 2 }");
+    await ui.set("textarea", '["12345678901234567890", 1e3, 12345678901234567891]');
+    await ui.click("dialog .primary");
+    await ui.says("dialog [role=alert]", /12345678901234567891 would be rounded/);
     await ui.set("textarea", text.replace('"n": 1', '"n": 2'));
     await ui.click("dialog .primary");
     await ui.says("[role=status]", /new body/);
@@ -150,7 +153,7 @@ onShop(
     const headers = {
       Authorization: "s3cret",
       Cookie: "s3cret",
-      "X-Api-Key": "s3cret",
+      "X-Functions-Key": "s3cret",
       Odd: "Bearer s3cret",
       Trace: "t-1",
     };

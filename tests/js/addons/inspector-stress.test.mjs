@@ -97,6 +97,16 @@ onPage("live updates keep the scroll position, the selection and the focus", asy
   assert.equal(await ui.focused(), "Search messages");
 });
 
+onPage("the element takes the width of a flex parent, and never more", async (page) => {
+  await openShop(page);
+  await inspect(page);
+  const widths = await page.evaluate(() => [800, 300].map((width) => {
+    Object.assign(root.host.parentElement.style, { display: "flex", width: `${width}px` });
+    return root.host.offsetWidth;
+  }));
+  assert.deepEqual(widths, [800, 300]);
+});
+
 onPage("an element that is moved starts afresh, without a stranded dialog", async (page) => {
   await openShop(page);
   const ui = await inspect(page);

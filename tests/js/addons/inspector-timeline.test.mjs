@@ -42,8 +42,13 @@ onPage("three faults of a running saga show their causes, and an edit repairs th
     ["Trips → Hotels|Failed", "Trips → Cars|Error", "Trips → Hotles|No route"],
   );
   await ui.says("[role=rowgroup]", /must be a number.*"Cars" does not accept the contract.*mean “Hotels”/);
+  await ui.set("[type=search]", "lisbon");
+  await ui.hasRows(["Conversation"], ["Trips → Hotels"]);
+  await ui.select("Failed");
+  await page.keyboard.press("Enter");
+  await ui.says(".subject h2", /^Trips → Hotels$/);
   await ui.view("Groups");
-  await ui.set("[type=search]", "Trips");
+  await ui.set("[type=search]", "city");
   await shows(async () => (await ui.text("[role=row] .bad")).split("|").sort(), ["Error", "Failed", "No route"]);
 
   await ui.view("Errors");
@@ -67,10 +72,12 @@ onPage("a refused contract is shown although its dialog ended before the inspect
   await app.evaluate(async () => {
     const [dialog] = await globalThis.saga.book(globalThis.broker, {}, ["Cars"]);
     await dialog.receive();
-    await dialog.end();
+    await dialog.end({ archive: true });
   });
   const ui = await inspect(await open(), name);
   await ui.says(".drops", /“Cars” with the contract “Booking”.*does not accept the contract/);
+  await ui.click(".drops button");
+  await ui.says(".subject", /Trips → Cars.*Ended by Error.*-8409/);
 });
 
 onTimeline(
@@ -82,6 +89,13 @@ onTimeline(
   async (ui, app) => {
     await app.evaluate(() => {
       const fail = () => Promise.reject(new Error("No answer"));
+      globalThis.handleSlowly = () =>
+        void globalThis.broker.drain("suppliers", ([request]) => {
+          globalThis.request = request;
+          return new Promise((resolve) => {
+            globalThis.finish = resolve;
+          });
+        });
       globalThis.failWith = (recoverability) => globalThis.broker.drain("suppliers", fail, { recoverability });
     });
     for (const [act, word, arrow] of [
@@ -95,7 +109,8 @@ onTimeline(
       [() => globalThis.broker.retryNow("suppliers"), "No reader"],
       [() => globalThis.failWith({ immediateRetries: 0, delayedRetries: 0, finally: "hold" }), "On hold", "On hold"],
       [() => globalThis.broker.retryNow("suppliers"), "No reader", "Ready"],
-      [async () => ([globalThis.request] = await globalThis.broker.receive("suppliers")), "Other side", "Sent"],
+      [() => globalThis.handleSlowly(), "Running"],
+      [() => globalThis.finish(), "Other side", "Sent"],
       [() => globalThis.dialog.beginTimer(3_600_000), "Timer", "Timer running"],
       [() => globalThis.dialog.send("Cancel", 2, { delay: 60_000 }), "Delayed", "Delayed"],
       [() => globalThis.broker.endConversation(globalThis.request), "No reader", "with Trips"],
@@ -159,6 +174,38 @@ onTimeline(
     await ui.set("[aria-label=Order]", "newest");
     await ui.says(".label b", /^Ended\|(Ended\|Cancel|Cancel\|Ended)\|SoldOut\|Booked\|Book\|Book$/);
   },
+);
+
+onTimeline(
+  "a failed message stays on the timeline of an ended conversation, by its id and from Errors, and offers no retry",
+  async () => {
+    const { broker, saga } = globalThis;
+    const [dialog] = await saga.book(broker, { nights: "two" }, ["Hotels"]);
+    await broker.drain("suppliers", saga.suppliers);
+    await dialog.end({ archive: true });
+    await broker.drain("suppliers", saga.suppliers);
+    return dialog.conversationId;
+  },
+  async (ui, _, page) => {
+    const arrows = ["Book Trips → Hotels: Failed", "Ended Trips: with Hotels"];
+    await draws(page, arrows);
+    await ui.view("Errors");
+    await ui.select();
+    await ui.click("button", "Show timeline");
+    await draws(page, arrows);
+    await ui.says(".wait .badge, .details [aria-haspopup]", /^Failed\|Discard$/);
+  },
+);
+
+onTimeline(
+  "a target that ends with cleanup leaves its initiator stuck",
+  async () => {
+    const { broker, saga } = globalThis;
+    const [dialog] = await saga.book(broker, {}, ["Hotels"]);
+    await broker.endConversation((await broker.receive("suppliers"))[0], { cleanup: true });
+    return dialog.handle;
+  },
+  (ui) => ui.says(".wait .badge, .label b", /^Peer gone\|Book\|Ended\|Give up$/),
 );
 
 onTimeline(

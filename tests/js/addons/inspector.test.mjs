@@ -198,7 +198,7 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   await app.evaluate(() => { globalThis.cook = broker.activate("kitchen", () => new Promise((resolve) => { globalThis.release = resolve; })); });
   await ui.hasRows(["Service", "Held by"], ["Kitchen|Other tab or worker"]);
   await ui.view("Queues");
-  await ui.hasRows(["Readers"], ["0", "0", "0", "0", "1", "0"]);
+  await ui.hasRows(["Running handlers"], ["0", "0", "0", "0", "1", "0"]);
   await app.evaluate(() => Promise.all([cook.stop(), release()]));
 
   const openTimeline = async (text) => {

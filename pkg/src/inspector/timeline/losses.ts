@@ -20,7 +20,7 @@ export function lossesOf({ conversations, archived, failures }: Outline, queues:
     const failed = failures.byEndpoint.get(endpoint.conversationHandle)?.length ?? 0;
     add(endpoint.conversationId, { queue, lacksReceived: receivedAndGone > failed, lacksSent: sentAndGone > 0 });
   }
-  for (const { conversationId, queue } of archived)
+  for (const { conversationId, queue } of archived.map(({ row }) => row))
     add(conversationId, { queue, lacksReceived: isOff(queue), lacksSent: isOff(queue) });
 
   const isIncomplete = ([one, other]: Kept[]): boolean =>

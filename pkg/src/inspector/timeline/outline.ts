@@ -1,9 +1,10 @@
 // Finds the endpoints of a timeline, open or archived. Their messages are read later, page by page.
 import type { ArchiveRow } from "../../body/messages.js";
 import type { InspectorHook } from "../../features/inspector-hook.js";
-import type { Broker } from "../../index.js";
+import { type Broker, type GroupId, type Handle, SystemMessage } from "../../index.js";
+import type { RawInspected } from "../../wasm/raw.js";
 import type { Subject } from "../context.js";
-import { type Conversation, conversationOf, conversationsOf, listConversations } from "../conversations.js";
+import { type Conversation, conversationsOf, isOpen, listConversations } from "../conversations.js";
 import type { FailureIndex } from "../failures.js";
 import { errorText } from "../format.js";
 import type { Monitor } from "../monitor.js";
@@ -16,10 +17,22 @@ export interface Group {
   error?: string;
 }
 
+/** An archived endpoint. */
+export interface Archived {
+  /** Any of its rows. */
+  row: ArchiveRow;
+  /** The initiator's and the target's. */
+  handles: string[];
+  isInitiator: boolean;
+}
+
 export interface Outline {
   conversations: Conversation[];
-  /** A row of each archived endpoint. */
-  archived: ArchiveRow[];
+  archived: Archived[];
+  /** Of both sides of every conversation, also of those that have left nothing but a failed message. */
+  handles: string[];
+  /** An archived Error. */
+  error: ArchiveRow | undefined;
   /** Of a group: all its archived rows, in queuing order. The archive itself lists one endpoint after another. */
   archivedRows?: ArchiveRow[];
   groups: Group[];
@@ -34,7 +47,8 @@ export const farServiceOf = (row: ArchiveRow): string => (row.status === 3 ? row
 const onePer = <T>(items: T[], key: (item: T) => string): T[] => [
   ...new Map(items.map((item) => [key(item), item])).values(),
 ];
-const endpointsOf = (rows: ArchiveRow[]): ArchiveRow[] => onePer(rows, (row) => row.conversationHandle);
+const isError = (row: ArchiveRow): boolean => row.messageTypeName === SystemMessage.Error;
+export const hasState = ({ state, error }: Group): boolean => state !== undefined || error !== undefined;
 
 export class Outliner {
   readonly #broker: Broker;
@@ -66,56 +80,80 @@ export class Outliner {
   }
 
   async #conversation(given: string): Promise<Found> {
-    const open = await this.#open(given);
+    const found = await this.#find(given);
+    const open = isOpen(found) ? found : undefined;
     const hasEndedSide = open === undefined || (open.isLocal && !open.isLane && open.sides.length === 1);
-    const archived = hasEndedSide ? await this.#archived(given, open) : [];
-    const groups = await Promise.all(
-      onePer(open?.sides ?? [], (side) => side.endpoint.conversationGroupId).map(({ endpoint }) =>
-        this.#withState(endpoint.conversationGroupId, endpoint.service),
-      ),
-    );
-    for (const row of archived) groups.push({ id: row.conversationGroupId, service: serviceOf(row), state: undefined });
-    return { conversations: open === undefined ? [] : [open], archived, groups };
+    const rows = hasEndedSide ? await this.#fromArchive(given, () => this.#archivedRows(found, given)) : [];
+    const { archived } = await this.#endpointsOf(rows);
+    const owners = [
+      ...(open?.sides ?? []).map(({ endpoint }) => ({ ...endpoint, id: endpoint.conversationGroupId })),
+      ...archived.map(({ row, isInitiator }) => ({
+        id: row.conversationGroupId,
+        service: serviceOf(row),
+        isInitiator,
+      })),
+    ];
+    const groups: Group[] = [];
+    for (const { id, service, isInitiator } of onePer(owners, (owner) => owner.id)) {
+      const group = await this.#withState(id, service);
+      const members = await this.#broker.conversations({ group: id as GroupId }).toArray();
+      // Most targets are alone in a group that says nothing more.
+      if (isInitiator || owners.length === 1 || members.length > 1 || hasState(group)) groups.push(group);
+    }
+    const handles = archived[0]?.handles ?? found?.handles ?? [];
+    return { conversations: open ? [open] : [], archived, handles, groups, error: rows.find(isError) };
   }
 
-  async #open(given: string): Promise<Conversation | undefined> {
-    const found = await conversationOf(this.#hook, this.#handle ?? given);
-    if (found !== undefined || this.#handle !== undefined) return found;
+  async #find(given: string): Promise<RawInspected | null | undefined> {
+    const [found] = await this.#hook.conversations([this.#handle ?? given]);
+    if (isOpen(found) || this.#handle !== undefined) return found;
     this.#handle = (await this.#broker.conversations({ conversationId: given }).first())?.conversationHandle;
-    return this.#handle === undefined ? undefined : conversationOf(this.#hook, this.#handle);
+    return this.#handle === undefined ? found : this.#find(given);
   }
 
-  /** A conversation has two endpoints at most, so its first and its last row name them. */
-  #archived(given: string, open: Conversation | undefined): Promise<ArchiveRow[]> {
-    return this.#fromArchive(given, async () => {
-      const conversationId =
-        open?.sides[0].endpoint.conversationId ??
-        (await this.#broker.archive({ conversation: given as ArchiveRow["conversationHandle"] }).first())
-          ?.conversationId ??
-        given;
-      const first = await this.#broker.archive({ conversationId }).first();
-      const last = first && (await this.#broker.archive({ conversationId, reverse: true }).first());
-      return first && last ? endpointsOf([first, last]) : [];
+  /** A conversation has two endpoints at most, so its first and its last row name them. Its Error is the third. */
+  async #archivedRows(found: RawInspected | null | undefined, given: string): Promise<ArchiveRow[]> {
+    const first = (filter: Parameters<Broker["archive"]>[0]): Promise<ArchiveRow | undefined> =>
+      this.#broker.archive(filter).first();
+    let one = await first({ conversationId: found?.sides[0]?.endpoint.conversationId ?? given });
+    for (const handle of isOpen(found) ? [] : (found?.handles ?? []))
+      one ??= await first({ conversation: handle as Handle });
+    if (one === undefined) return [];
+    const { conversationId } = one;
+    const filters = [{}, { reverse: true }, { messageType: SystemMessage.Error }];
+    const rows = await Promise.all(filters.map((filter) => first({ conversationId, ...filter })));
+    return rows.filter((row) => row !== undefined);
+  }
+
+  /** The endpoints of archived rows, and the conversations among theirs whose other side is still open. */
+  async #endpointsOf(rows: ArchiveRow[]): Promise<{ archived: Archived[]; open: Conversation[] }> {
+    const each = onePer(rows, (row) => row.conversationHandle);
+    const found = await conversationsOf(
+      this.#hook,
+      each.map((row) => row.conversationHandle),
+    );
+    const archived = each.map((row, index): Archived => {
+      const handles: string[] = found[index]?.handles ?? [row.conversationHandle];
+      return { row, handles, isInitiator: handles[0] === row.conversationHandle };
     });
+    return { archived, open: found.filter(isOpen) };
   }
 
   async #group(id: string): Promise<Found> {
-    const group = id as ArchiveRow["conversationGroupId"];
+    const group = id as GroupId;
     const members = await listConversations(this.#broker, this.#hook, { group });
     const archivedRows = await this.#fromArchive(id, async () =>
       (await this.#broker.archive({ group }).toArray()).sort((one, other) => one.queuingOrder - other.queuingOrder),
     );
-    const archived = endpointsOf(archivedRows);
-    // The other side of an archived endpoint may still be open.
-    const handles = archived.map((row) => row.conversationHandle);
-    for await (const found of conversationsOf(this.#hook, handles)) if (found !== undefined) members.push(found);
-    const conversations = onePer(members, ({ handles }) => handles[0]);
+    const { archived, open } = await this.#endpointsOf(archivedRows);
+    const conversations = onePer([...members, ...open], ({ handles }) => handles[0]);
     const sides = conversations.flatMap(({ sides }) => sides);
     const service =
       sides.find(({ endpoint }) => endpoint.conversationGroupId === id)?.endpoint.service ??
-      (archived[0] && serviceOf(archived[0]));
+      (archivedRows[0] && serviceOf(archivedRows[0]));
     const groups = service === undefined ? [] : [await this.#withState(id, service)];
-    return { conversations, archived, archivedRows, groups };
+    const handles = [...new Set([...conversations, ...archived].flatMap(({ handles }) => handles))];
+    return { conversations, archived, archivedRows, handles, groups, error: archivedRows.find(isError) };
   }
 
   async #fromArchive(name: string, read: () => Promise<ArchiveRow[]>): Promise<ArchiveRow[]> {
@@ -126,10 +164,9 @@ export class Outliner {
   }
 
   /** A state that can't be decoded must not hide the messages. */
-  #withState(id: string, service: string): Promise<Group> {
-    return this.#hook.groupState(id).then(
-      (state) => ({ id, service, state }),
-      (error) => ({ id, service, state: undefined, error: errorText(error) }),
-    );
+  async #withState(id: string, service: string): Promise<Group> {
+    const [state] = await this.#hook.groupStates([id]);
+    if (state?.status === "rejected") return { id, service, state: undefined, error: errorText(state.reason) };
+    return { id, service, state: state?.value };
   }
 }

@@ -1,13 +1,11 @@
 // Reads the steps of a timeline from the queues, the archive, the transmission queue, the error queue and the delayed store.
-import type { ArchiveRow } from "../../body/messages.js";
-import type { Broker, Message } from "../../index.js";
+import type { Broker, Handle } from "../../index.js";
 import { type Conversation, servicesOf } from "../conversations.js";
 import { compare, merged } from "./merge.js";
-import { farServiceOf, type Outline, serviceOf } from "./outline.js";
+import { type Archived, farServiceOf, type Outline, serviceOf } from "./outline.js";
 import * as steps from "./steps.js";
 
 type Source = AsyncIterable<steps.Step> | Iterable<steps.Step>;
-type Handle = Message["conversationHandle"];
 
 /** The initiator and the target, whether or not they are here. */
 function partiesOf(conversation: Conversation): [steps.Party, steps.Party] {
@@ -20,22 +18,21 @@ function partiesOf(conversation: Conversation): [steps.Party, steps.Party] {
   ];
 }
 
-function archivedParty(row: ArchiveRow): steps.Party {
+/** The archived endpoint, and its peer. */
+function archivedParties({ row, handles }: Archived): [steps.Party, steps.Party] {
   const { conversationHandle: handle, conversationId } = row;
-  return { own: serviceOf(row), far: farServiceOf(row), handle, conversationId };
+  const own = { own: serviceOf(row), far: farServiceOf(row), handle, conversationId };
+  return [own, { ...own, own: own.far, far: own.own, handle: handles.find((each) => each !== handle) ?? "" }];
 }
 
 /** The columns of the diagram. A group's own service comes first. */
 export function columnsOf({ conversations, archived, archivedRows, groups }: Outline): string[] {
   const own = archivedRows === undefined ? [] : groups.map(({ service }) => service);
-  const ended = archived.flatMap((row) => [row.fromService, row.serviceName]);
+  const ended = archived.flatMap(({ row, isInitiator }) =>
+    isInitiator ? [serviceOf(row), farServiceOf(row)] : [farServiceOf(row), serviceOf(row)],
+  );
   return [...new Set([...own, ...conversations.flatMap(servicesOf), ...ended])];
 }
-
-/** The handles at which a message of the timeline may have failed. */
-export const handlesOf = ({ conversations, archived }: Outline): string[] => [
-  ...new Set([...conversations.flatMap(({ handles }) => handles), ...archived.map((row) => row.conversationHandle)]),
-];
 
 async function* mapped<R>(
   rows: AsyncIterable<R> | Iterable<R>,
@@ -54,13 +51,14 @@ async function* inOrder<R>(rows: AsyncIterable<R> | Iterable<R>, reverse: boolea
 
 export function stepsOf(broker: Broker, outline: Outline, reverse: boolean): AsyncIterable<steps.Step> {
   const { conversations, archived, archivedRows, groups, failures } = outline;
-  const parties = new Map(archived.map((row) => [row.conversationHandle as string, archivedParty(row)]));
+  const parties = new Map(archived.flatMap(archivedParties).map((party) => [party.handle, party]));
+  const isArchived = new Set<string>(archived.map(({ row }) => row.conversationHandle));
   // The rows of the group's own queue are in an exact order, so they go first and decide where times are equal.
   const own: Source[] = archivedRows
     ? [mapped(inOrder(archivedRows, reverse), steps.ofArchive)]
-    : archived.map((row) => mapped(broker.archive({ conversation: row, reverse }), steps.ofArchive));
+    : archived.map(({ row }) => mapped(broker.archive({ conversation: row, reverse }), steps.ofArchive));
   const others: Source[] = [];
-  const marks = archived.map((row) => steps.ofEnd(archivedParty(row), row.archivedAt));
+  const marks = archived.map((each) => steps.ofEnd(archivedParties(each)[0], each.row.archivedAt));
 
   for (const conversation of conversations) {
     const { sides, isLocal, isLane } = conversation;
@@ -69,7 +67,7 @@ export function stepsOf(broker: Broker, outline: Outline, reverse: boolean): Asy
     for (const party of both) {
       const handle = party.handle as Handle;
       const side = sides.find(({ endpoint }) => endpoint.conversationHandle === handle);
-      if (!parties.has(handle) && hasEnded(conversation, handle)) marks.push(steps.ofEnd(party, null));
+      if (!isArchived.has(handle) && hasEnded(conversation, handle)) marks.push(steps.ofEnd(party, null));
       if (side !== undefined || isLocal) parties.set(handle, party);
       if (side === undefined) continue;
       if (side.queue !== null) {
@@ -106,7 +104,8 @@ export function stepsOf(broker: Broker, outline: Outline, reverse: boolean): Asy
 function hasEnded({ sides, isLocal, isLane }: Conversation, handle: string): boolean {
   const side = sides.find(({ endpoint }) => endpoint.conversationHandle === handle);
   if (side !== undefined) return side.endpoint.state === "DO" || side.endpoint.state === "CD";
-  // A target that has refused the contract never had an endpoint, so only an EndDialog or a reply proves an end.
+  // A target that has refused the contract never had an endpoint, so after an Error only a reply proves an end.
   const { state, isInitiator, receiveSequence } = sides[0].endpoint;
-  return !isLane && (state === "DI" || (isLocal && (!isInitiator || receiveSequence > 0)));
+  const wasThere = state === "CO" ? sides[0].unsent === 0 : !isInitiator || receiveSequence > 0;
+  return !isLane && (state === "DI" || (isLocal && wasThere));
 }

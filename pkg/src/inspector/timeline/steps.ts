@@ -2,7 +2,7 @@
 import type { ArchiveRow } from "../../body/messages.js";
 import { type DelayedMessage, type Message, SystemMessage, type TransmissionRow } from "../../index.js";
 import type { Side } from "../conversations.js";
-import type { Failure } from "../failures.js";
+import { type Failure, isOutgoing } from "../failures.js";
 import { typeName } from "../format.js";
 
 /** One message can be stored in several places. The status that comes first here tells most about it. */
@@ -119,15 +119,13 @@ export function ofDelayed(row: DelayedMessage, { own, far, conversationId }: Par
   return { id: messageId, type, status: "Delayed", from: own, to: far, time, conversationId, messageId, headers, body };
 }
 
-export function ofFailure(row: Failure, body: unknown, { own, far, handle, conversationId }: Party): Step {
-  // A message that could not be sent or transmitted has failed at its sender.
-  const isOutgoing = row.failedQueue === handle;
+export function ofFailure(row: Failure, body: unknown, { own, far, conversationId }: Party): Step {
   return {
     id: row.messageId,
     type: typeName(row.messageTypeName),
     status: "Failed",
-    from: isOutgoing ? own : far,
-    to: isOutgoing ? far : own,
+    from: isOutgoing(row) ? own : far,
+    to: isOutgoing(row) ? far : own,
     time: row.messageEnqueueTime,
     conversationId,
     messageId: row.messageId,

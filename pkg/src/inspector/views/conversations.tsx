@@ -1,7 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { useInspection } from "../context.js";
 import { Badge, GoButton, OrderSelect, Select } from "../controls.js";
-import { listConversations, servicesOf, type Conversation } from "../conversations.js";
+import { listConversations, SEARCHED, servicesOf, statePreviews, type Conversation } from "../conversations.js";
 import { Drops } from "../drops.js";
 import { age, shortId } from "../format.js";
 import type { Column } from "../grid.js";
@@ -11,6 +11,7 @@ import { isStuck, waitOf, WAITS, type Wait } from "../waits.js";
 interface Row {
   state: Wait[0];
   waitsFor: string;
+  groupState: string;
   from: string;
   to: string;
   key: string | null;
@@ -25,7 +26,7 @@ interface Row {
 
 /** In milliseconds. */
 const AGES = [["", "Any age"], ["60000", "Over a minute"], ["3600000", "Over an hour"], ["86400000", "Over a day"]] as const;
-const STATES = [["", "Any state"], ["stuck", "Stuck"], ...Object.keys(WAITS).map((word) => [word, word] as const)] as const;
+const STATES = [["", "Any state"], ["stuck", "Stuck"], ...Object.keys(WAITS).filter((word) => !word.startsWith("Ended")).map((word) => [word, word] as const)] as const;
 
 const timelineOf = ({ handles }: Row) => ({ conversation: handles.split(" ")[0] ?? "" });
 
@@ -33,22 +34,23 @@ const COLUMNS: Column<Row>[] = [
   { title: "Conversation", width: 170, kind: "wide", cell: (row) => <GoButton isInGrid view="Conversations" timeline={timelineOf(row)}>{`${row.from} → ${row.to}`}</GoButton> },
   { title: "State", width: 116, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
   { title: "Waits for", width: 300, kind: "wide grow minor", cell: (row) => row.waitsFor },
-  { title: "Key or id", width: 110, kind: "mono extra", cell: (row) => row.key ?? shortId(row.conversationId) },
+  { title: "Group state, key or id", width: 200, kind: "wide mono minor", cell: (row) => row.groupState || (row.key ?? shortId(row.conversationId)) },
   { title: "Age", width: 72, kind: "number", cell: (row) => age(row.createdAt) },
 ];
 
-function rowOf(conversation: Conversation, [state, waitsFor]: Wait): Row {
+function rowOf(conversation: Conversation, [state, waitsFor]: Wait, previews: Map<string, string>): Row {
   const [from, to] = servicesOf(conversation);
   const { key, contract, createdAt, conversationId } = conversation.sides[0].endpoint;
   const each = (field: "conversationHandle" | "conversationGroupId" | "state") => conversation.sides.map(({ endpoint }) => endpoint[field]).join(" ");
+  const groupState = conversation.sides.map(({ endpoint }) => previews.get(endpoint.conversationGroupId)).filter(Boolean).join(" ");
   return {
-    state, waitsFor, from, to, key, contract, createdAt: new Date(createdAt), conversationId,
+    state, waitsFor, groupState, from, to, key, contract, createdAt: new Date(createdAt), conversationId,
     handles: each("conversationHandle"), groups: each("conversationGroupId"), endpointStates: each("state"),
   };
 }
 
 export function Conversations() {
-  const { broker, monitor } = useInspection();
+  const { broker, monitor, go } = useInspection();
   const [state, setState] = useState("");
   const [minimumAge, setMinimumAge] = useState("");
   const [reverse, setReverse] = useState(false);
@@ -56,9 +58,10 @@ export function Conversations() {
     async *rows() {
       const all = await listConversations(broker, monitor.hook, minimumAge ? { createdBefore: Date.now() - Number(minimumAge) } : {});
       const failures = await monitor.failures.read();
+      const previews = await statePreviews(monitor.hook, all);
       for (const conversation of all) {
         const wait = waitOf(conversation, failures, monitor);
-        if (state === "" || state === wait[0] || (state === "stuck" && isStuck(wait[0]))) yield rowOf(conversation, wait);
+        if (state === "" || state === wait[0] || (state === "stuck" && isStuck(wait[0]))) yield rowOf(conversation, wait, previews);
       }
     },
     key: (row) => row.conversationId,
@@ -72,7 +75,8 @@ export function Conversations() {
     <>
       <Drops />
       <Table noun="conversation" source={source} columns={COLUMNS} actions={(row) => <GoButton view="Conversations" timeline={timelineOf(row)}>Show timeline</GoButton>}
-        empty={state || minimumAge ? "There are no such conversations." : "There are no open conversations. Archive has those that ended with archive: true."}>
+        onOpen={(row) => go({ view: "Conversations", timeline: timelineOf(row) })} searched={SEARCHED}
+        empty={`There are no ${state || minimumAge ? "such" : "open"} conversations. Archive has those that ended with archive: true.`}>
         <Select label="State" value={state} options={[...STATES]} onChange={setState} />
         <Select label="Age" value={minimumAge} options={[...AGES]} onChange={setMinimumAge} />
         <OrderSelect isReversed={reverse} onChange={setReverse} />

@@ -3,7 +3,6 @@ import type { FailedMessage } from "../../index.js";
 import { BulkButton, outcomeOf, type Bulk } from "../bulk.js";
 import { useInspection } from "../context.js";
 import { ActionButton, GoButton, Select } from "../controls.js";
-import { conversationOf } from "../conversations.js";
 import { EditButton } from "../edit.js";
 import type { Failure } from "../failures.js";
 import { age, counted, errorText, number, quoted } from "../format.js";
@@ -15,7 +14,10 @@ type Cause = Pick<Failure, "failedQueue" | "exceptionType" | "exceptionMessage">
 /** The failed messages that have one cause. The time and the stack trace are those of the last. */
 type ErrorGroup = Cause & Pick<Failure, "timeOfFailure" | "stackTrace"> & { count: number };
 
-const SOURCE: Column<Cause> = { title: "Source", width: 110, kindWithRequests: "minor", cell: (row) => row.failedQueue };
+/** A dialog's message that could not be sent has its sender's handle for a queue. */
+const sourceOf = ({ failedQueue }: Cause) => (/^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(failedQueue) ? "(sending)" : failedQueue);
+
+const SOURCE: Column<Cause> = { title: "Source", width: 110, kindWithRequests: "minor", cell: sourceOf };
 const ERROR: Column<Cause> = { title: "Error", width: 280, kind: "wide", cell: (row) => row.exceptionMessage };
 const KIND: Column<Cause> = { title: "Kind", width: 160, kind: "extra", cell: (row) => row.exceptionType };
 const FAILED: Column<Pick<Failure, "timeOfFailure">> = { title: "Failed", width: 110, kind: "number minor", cell: (row) => `${age(row.timeOfFailure)} ago` };
@@ -28,7 +30,7 @@ const GROUP_COLUMNS: Column<ErrorGroup>[] = [
   SOURCE, { ...ERROR, kind: "wide grow" }, KIND, { title: "Messages", width: 84, kind: "number", cell: (row) => number(row.count) }, { ...FAILED, title: "Last failed" },
 ];
 
-const causeOf = ({ failedQueue, exceptionType, exceptionMessage }: Cause) => JSON.stringify([failedQueue, exceptionType, exceptionMessage]);
+const causeOf = (row: Cause) => JSON.stringify([sourceOf(row), row.exceptionType, row.exceptionMessage]);
 
 type Target = Pick<Failure, "messageId" | "timeOfFailure">;
 
@@ -44,17 +46,17 @@ function actionsOf(monitor: Monitor): [retry: Bulk<Target>, discard: Bulk<Target
     run: async (rows) => outcomeOf("Retried", await change(monitor, rows, "retry"), rows.length,
       "A message can’t return if its conversation or queue is gone, if it is unreadable, or if it has left the error queue."),
   }, {
-    verb: "Discard", consequence: "A discarded message is deleted. This can’t be undone.", isDestructive: true,
+    verb: "Discard", consequence: "A discarded message is deleted. Its sender is not told, so a conversation that needs a reply goes on waiting. This can’t be undone.", isDestructive: true,
     run: async (rows) => outcomeOf("Discarded", await change(monitor, rows, "discard"), rows.length, "The rest had changed meanwhile."),
   }];
 }
 
-export function FailedButtons({ row, whole }: { row: Omit<FailedMessage, "body">; whole: { body?: unknown } | undefined }) {
+export function FailedButtons({ row, whole, canReturn = true }: { row: Omit<FailedMessage, "body">; whole: { body?: unknown } | undefined; canReturn?: boolean }) {
   const [retry, discard] = actionsOf(useInspection().monitor);
   return (
     <>
-      <ActionButton label="Retry" question="Retry this message?" consequence={retry.consequence} run={() => retry.run([row])} />
-      <EditButton queue={row.failedQueue} messageId={row.messageId} whole={whole} />
+      {canReturn && <ActionButton label="Retry" question="Retry this message?" consequence={retry.consequence} run={() => retry.run([row])} />}
+      {canReturn && <EditButton queue={row.failedQueue} messageId={row.messageId} whole={whole} />}
       <ActionButton label="Discard" question="Discard this message?" consequence={discard.consequence} isDestructive run={() => discard.run([row])} />
     </>
   );
@@ -65,7 +67,7 @@ function SourceLink({ row }: { row: FailedMessage }) {
   const { monitor, queues, say } = useInspection();
   const [failedAt, setFailedAt] = useState<string | null>();
   useLayoutEffect(() => {
-    conversationOf(monitor.hook, row.conversationHandle).then((lane) => setFailedAt(lane?.failedAt), (error) => say(errorText(error)));
+    monitor.hook.conversations([row.conversationHandle]).then(([lane]) => setFailedAt(lane?.failedAt), (error) => say(errorText(error)));
   }, [row.conversationHandle]);
   if (failedAt) return <GoButton view="Conversations" timeline={{ conversation: failedAt }} selected={row.messageId}>Show timeline</GoButton>;
   if (failedAt === undefined || !queues.some(({ name }) => name === row.failedQueue)) return null;
@@ -116,7 +118,7 @@ export function Errors() {
       ))}
     </>
   );
-  return isGrouped ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} empty={empty}>{filters}</Table> : (
+  return isGrouped ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="queues and errors" empty={empty}>{filters}</Table> : (
     <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={actionsOf(monitor)} empty={empty}
       actions={(row, whole) => <><FailedButtons row={row} whole={whole} /><SourceLink row={row} /></>}>
       {filters}

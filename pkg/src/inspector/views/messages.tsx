@@ -60,7 +60,7 @@ function Status({ queue, row }: { queue: string; row: Message }): VNode {
 
 export function Messages() {
   const { broker } = useInspection();
-  const [queue, queueSelect] = useQueueChoice();
+  const [queue, queueSelect] = useQueueChoice(({ ready, retained }) => ready + retained);
   const [wanted, setWanted] = useState("");
   const [reverse, setReverse] = useState(false);
   const source = useMemo<LiveSource<Message>>(() => {

@@ -89,7 +89,7 @@ async function retry(broker: Broker, queue: string, row: PendingMessage): Promis
 
 export function Pending(): VNode {
   const { broker, monitor, place } = useInspection();
-  const [queue, queueSelect] = useQueueChoice();
+  const [queue, queueSelect] = useQueueChoice(({ ready }) => ready);
   const [key, setKey] = useState(place.exactKey ?? "");
   const [state, setState] = useState<PendingMessage["state"] | "">(place.state ?? "");
   const filter: PendingFilter = { ...(key !== "" && { key }), ...(state !== "" && { state }) };

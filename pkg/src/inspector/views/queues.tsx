@@ -21,7 +21,7 @@ const COLUMNS: Column<Queue>[] = [
   { title: "On hold", width: 76, kind: "number minor", cell: ({ onHold }) => alarming(onHold) },
   { title: "Retained", width: 96, kind: "number minor", cell: (queue) => (queue.isRetentionEnabled || queue.retained > 0 ? number(queue.retained) : "–") },
   { title: "Oldest", width: 96, kind: "number minor", cell: (queue) => age(queue.oldestReady) },
-  { title: "Readers", width: 96, kind: "number extra", cell: (queue) => number(queue.readers) },
+  { title: "Running handlers", width: 124, kind: "number extra", cell: (queue) => number(queue.readers) },
   { title: "Poison", width: 72, kind: "number minor", cell: poison },
 ];
 

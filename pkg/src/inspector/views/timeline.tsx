@@ -12,10 +12,10 @@ import { print } from "../print.js";
 import { Table, type LiveSource } from "../table.js";
 import { Arrow, COLUMN_WIDTH, Services, STEP_HEIGHT } from "../timeline/diagram.js";
 import { lossesOf } from "../timeline/losses.js";
-import { type Group, type Outline, Outliner } from "../timeline/outline.js";
-import { columnsOf, handlesOf, stepsOf } from "../timeline/sources.js";
+import { type Group, hasState, type Outline, Outliner } from "../timeline/outline.js";
+import { columnsOf, stepsOf } from "../timeline/sources.js";
 import type { Step } from "../timeline/steps.js";
-import { failureWaits, WAITS, type Wait, waitOf, worst } from "../waits.js";
+import { endedBy, failureWaits, WAITS, type Wait, waitOf, worst } from "../waits.js";
 import { FailedButtons } from "./errors.js";
 
 const TIME_WIDTH = 76;
@@ -80,7 +80,7 @@ function useTimeline(subject: Subject, reverse: boolean): [LiveSource<Step>, Out
 }
 
 function States({ groups }: { groups: Group[] }): VNode {
-  const shown = groups.filter(({ state, error }) => state !== undefined || error !== undefined);
+  const shown = groups.filter(hasState);
   return (
     <div class="states">
       {shown.map(({ id, service, state, error }) => (
@@ -109,17 +109,18 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
   const groups = outline?.groups ?? [];
   const isGroup = "group" in subject;
   const given = isGroup ? subject.group : subject.conversation;
-  const first = outline?.conversations[0]?.sides[0].endpoint ?? outline?.archived[0];
+  const first = outline?.conversations[0]?.sides[0].endpoint ?? outline?.archived[0]?.row;
   const id = isGroup ? given : (first?.conversationId ?? given);
   const title = titleOf(subject, outline, services);
 
   let wait: Wait | undefined;
   if (outline !== undefined) {
     const open = outline.conversations.map((conversation) => waitOf(conversation, outline.failures, monitor));
-    wait = worst([...open, ...failureWaits([...new Set([given, ...handlesOf(outline)])], outline.failures)]);
+    const ended = outline.error === undefined ? [] : [endedBy(outline.error.body)];
+    wait = worst([...open, ...failureWaits(outline.handles, outline.failures), ...ended]);
   }
   const losses = outline && lossesOf(outline, queues);
-  const hasState = groups.some(({ state, error }) => state !== undefined || error !== undefined);
+  const lane = outline?.conversations.find(({ isLane }) => isLane)?.sides[0];
 
   return (
     <>
@@ -132,14 +133,23 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
           <code class="quiet">{shortId(id)}</code>
           <CopyButton what="id" text={() => id} />
           {!isGroup &&
+            !lane &&
             groups.map(({ id, service }) => (
               <GoButton key={id} view="Groups" timeline={{ group: id }}>{`Group of ${service}`}</GoButton>
             ))}
-          {isGroup && (
-            <GoButton view="Conversations" search={id}>
-              Show conversations
+          {lane?.queue && (
+            <GoButton view="Pending" queue={lane.queue} exactKey={lane.endpoint.key ?? ""}>
+              Show pending
             </GoButton>
           )}
+          {isGroup &&
+            outline?.conversations.some(({ sides }) =>
+              sides.some(({ endpoint }) => endpoint.conversationGroupId === id),
+            ) && (
+              <GoButton view="Conversations" search={id}>
+                Show conversations
+              </GoButton>
+            )}
         </div>
         {wait && (first !== undefined || wait[0] !== "Ended") && (
           <p class={`wait ${WAITS[wait[0]]}`}>
@@ -154,7 +164,7 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
         columns={columnsFor(services)}
         rowHeight={STEP_HEIGHT}
         minWidth={TIME_WIDTH + services.length * COLUMN_WIDTH}
-        aside={hasState && <States groups={groups} />}
+        aside={groups.some(hasState) && <States groups={groups} />}
         about={{ title, id, state: wait?.[0], waitsFor: wait?.[1], losses, groups }}
         actions={(step, whole) => <StepButtons step={step} whole={whole} isInGroup={isGroup} outline={outline} />}
         empty={
@@ -181,10 +191,12 @@ function StepButtons({ step, whole, isInGroup, outline }: StepProps): VNode {
   const { broker } = useInspection();
   const { status, queue, messageId } = step;
   const failure = outline?.failures.all.find((each) => status === "Failed" && each.messageId === messageId);
+  const sides = outline?.conversations.flatMap(({ sides }) => sides) ?? [];
+  const canReturn = sides.some(({ endpoint }) => endpoint.conversationHandle === failure?.failedAt);
   const waits = (status === "On hold" || status === "Retrying") && queue !== undefined && messageId !== undefined;
   return (
     <>
-      {failure && <FailedButtons row={failure} whole={whole} />}
+      {failure && <FailedButtons row={failure} whole={whole} canReturn={canReturn} />}
       {waits && (
         <ActionButton
           label="Retry now"
