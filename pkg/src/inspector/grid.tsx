@@ -57,7 +57,8 @@ export function Grid<R extends object>({ element, label, columns: all, listing, 
   /** The row that a key press asked for, until it has been read. */
   const [target, setTarget] = useState<number>();
 
-  const lastNeeded = Math.max(indexes.at(-1) ?? 0, selected ?? 0, target ?? 0);
+  const lastChecked = [...checks?.keys ?? []].reduce((last, key) => Math.max(last, listing.indexOf(key) ?? 0), 0);
+  const lastNeeded = Math.max(indexes.at(-1) ?? 0, selected ?? 0, target ?? 0, lastChecked);
   useLayoutEffect(() => listing.need(lastNeeded), [listing, lastNeeded]);
   useLayoutEffect(() => {
     const grid = element.current;

@@ -97,6 +97,31 @@ onShop(
 );
 
 onShop(
+  "a row stays selected when the list is read again while it is far out of sight",
+  () =>
+    globalThis.broker.enqueueMany(
+      "jobs",
+      Array.from({ length: 600 }, (_, n) => `job ${n}`),
+    ),
+  async (ui, page) => {
+    await ui.view("Pending");
+    await ui.select("job 0");
+    for (const [key, body] of [
+      ["End", /599/],
+      ["Space", /599/],
+      ["Home", /job 0/],
+    ]) {
+      await page.keyboard.press(key);
+      await ui.says(".body", body);
+    }
+    await page.evaluate(() => globalThis.broker.receive("jobs", { top: 1 }));
+    await ui.says(".details", /no longer in the list/);
+    await ui.act("Cancel selected", /^Cancelled 1 message\.$/);
+    assert.equal((await bodies(page, "jobs")).at(-1), "job 598");
+  },
+);
+
+onShop(
   "a held message is edited whole, bad JSON changes nothing, and a body that JSON would damage is not offered",
   async () => {
     const { broker } = globalThis;
