@@ -39,6 +39,9 @@ export interface Outline {
   failures: FailureIndex;
 }
 
+/** Only timers and retried messages can follow an Error. */
+const LAST_ROWS = 32;
+
 type Found = Omit<Outline, "failures">;
 
 export const serviceOf = (row: ArchiveRow): string => (row.status === 3 ? row.fromService : row.serviceName);
@@ -111,7 +114,7 @@ export class Outliner {
     return this.#handle === undefined ? found : this.#find(given);
   }
 
-  /** A conversation has two endpoints at most, so its first and its last row name them. Its Error is the third. */
+  /** A conversation has two endpoints at most, so its first and its last row name them. An Error is among their last. */
   async #archivedRows(found: RawInspected | null | undefined, given: string): Promise<ArchiveRow[]> {
     const first = (filter: Parameters<Broker["archive"]>[0]): Promise<ArchiveRow | undefined> =>
       this.#broker.archive(filter).first();
@@ -120,9 +123,11 @@ export class Outliner {
       one ??= await first({ conversation: handle as Handle });
     if (one === undefined) return [];
     const { conversationId } = one;
-    const filters = [{}, { reverse: true }, { messageType: SystemMessage.Error }];
-    const rows = await Promise.all(filters.map((filter) => first({ conversationId, ...filter })));
-    return rows.filter((row) => row !== undefined);
+    const ends = [await first({ conversationId }), await first({ conversationId, reverse: true })];
+    const rows: ArchiveRow[] = [];
+    for (const conversation of new Set(ends.flatMap((row) => row?.conversationHandle ?? [])))
+      rows.push(...(await this.#broker.archive({ conversation, reverse: true, limit: LAST_ROWS }).toArray()));
+    return rows;
   }
 
   /** The endpoints of archived rows, and the conversations among theirs whose other side is still open. */
