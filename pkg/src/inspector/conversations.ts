@@ -2,6 +2,7 @@
 import type { InspectorHook } from "../features/inspector-hook.js";
 import type { Broker } from "../index.js";
 import type { RawInspected } from "../wasm/raw.js";
+import { redacted } from "./credentials.js";
 import { errorText, number } from "./format.js";
 import { print } from "./print.js";
 
@@ -39,7 +40,7 @@ export async function statePreviews(hook: InspectorHook, conversations: Conversa
   const groups = [...new Set(sides.map(({ endpoint }) => endpoint.conversationGroupId))];
   const preview = (state: PromiseSettledResult<unknown>): string => {
     if (state.status === "rejected") return errorText(state.reason);
-    return state.value === undefined ? "" : print(state.value, STATE_LENGTH);
+    return state.value === undefined ? "" : print(state.value, STATE_LENGTH, "", redacted);
   };
   const texts = await inPages(groups, async (page) => (await hook.groupStates(page)).map(preview));
   return new Map(groups.map((group, index) => [group, texts[index] ?? ""]));

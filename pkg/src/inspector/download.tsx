@@ -3,47 +3,25 @@ import type { VNode } from "preact";
 import { jsonProblem } from "../body/json.js";
 import { useInspection } from "./context.js";
 import { ActionButton } from "./controls.js";
+import { LEFT_OUT, redacted } from "./credentials.js";
 import { counted } from "./format.js";
 import { print } from "./print.js";
 
-const LEFT_OUT = "[left out]";
-const CREDENTIAL_NAME =
-  /auth|cookie|token|secret|passw|credential|session|signature|jwt|[cx]srf|(?<!idempotency.?|retry)key$/i;
-const CREDENTIAL_VALUE = /^(bearer|basic) /i;
-/** The fields that hold the application's own values. `state` is that of a group. */
+/** The fields that hold the application's own values. */
 const BODIES = ["body", "result", "groupState"];
 const PRINTED_LENGTH = 100_000;
-
-/** Headers are an object, a Map or a list of pairs. */
-function withoutCredentials(headers: unknown): unknown {
-  const hidden = ([name, value]: unknown[]): [unknown, unknown] => [
-    name,
-    CREDENTIAL_NAME.test(String(name)) || (typeof value === "string" && CREDENTIAL_VALUE.test(value))
-      ? LEFT_OUT
-      : value,
-  ];
-  if (headers instanceof Map) return new Map([...headers].map(hidden));
-  if (Array.isArray(headers)) return headers.map((pair) => (Array.isArray(pair) ? hidden(pair) : pair));
-  return typeof headers === "object" && headers !== null
-    ? Object.fromEntries(Object.entries(headers).map(hidden))
-    : headers;
-}
-
-/** A body can have headers at any depth, as a stored request has. */
-const shown = (name: unknown, value: unknown): unknown =>
-  typeof name === "string" && /headers$/i.test(name) ? withoutCredentials(value) : value;
 
 /** As JSON if that keeps the value whole, and else as the inspector prints it. */
 export function bodyText(body: unknown): string {
   return jsonProblem(body, "body", true) ? print(body, PRINTED_LENGTH, "  ") : JSON.stringify(body, null, 2);
 }
 
-function exported<R extends object>(row: R, hasBodies: boolean): object {
+function exported(row: object, hasBodies: boolean): object {
   const fields = Object.entries(row).map(([name, value]) => {
     if (name === "headers" && !hasBodies && "HttpBody" in value) return [name, { ...value, HttpBody: LEFT_OUT }];
     if (!BODIES.includes(name) || value === undefined) return [name, value];
     if (!hasBodies) return [name, LEFT_OUT];
-    return [name, jsonProblem(value, name, true) ? { notJson: print(value, PRINTED_LENGTH, "", shown) } : value];
+    return [name, jsonProblem(value, name, true) ? { notJson: print(value, PRINTED_LENGTH, "", redacted) } : value];
   });
   return Object.fromEntries(fields);
 }
@@ -75,11 +53,11 @@ export function DownloadButton({ noun, which, rows, about }: DownloadProps): VNo
     const hasBodies = !form.has("withoutBodies");
     const now = new Date();
     const groups = about?.groups?.map(({ state, ...group }) => exported({ ...group, groupState: state }, hasBodies));
-    const head = JSON.stringify({ broker: broker.name, downloadedAt: now, ...about, groups, rows: [] }, shown, 2);
+    const head = JSON.stringify({ broker: broker.name, downloadedAt: now, ...about, groups, rows: [] }, redacted, 2);
     // Row by row, because one string could not hold a long list.
     const lines: string[] = [];
     for await (const row of rows())
-      lines.push(`${lines.length === 0 ? "" : ","}\n    ${JSON.stringify(exported(row, hasBodies), shown)}`);
+      lines.push(`${lines.length === 0 ? "" : ","}\n    ${JSON.stringify(exported(row, hasBodies), redacted)}`);
     const name = `${broker.name}-${noun}s-${now.toJSON().slice(0, 19)}`.replace(/[^\p{L}\d-]+/gu, "-");
     save(`${name}.json`, [head.slice(0, head.lastIndexOf("]")), ...lines, "\n  ]\n}\n"]);
     return `Downloaded ${counted(lines.length, noun)}.`;

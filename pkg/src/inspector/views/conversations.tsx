@@ -33,8 +33,8 @@ const timelineOf = ({ handles }: Row) => ({ conversation: handles.split(" ")[0] 
 const COLUMNS: Column<Row>[] = [
   { title: "Conversation", width: 170, kind: "wide", cell: (row) => <GoButton isInGrid view="Conversations" timeline={timelineOf(row)}>{`${row.from} → ${row.to}`}</GoButton> },
   { title: "State", width: 116, cell: ({ state }) => <Badge tone={WAITS[state]}>{state}</Badge> },
-  { title: "Waits for", width: 300, kind: "wide grow minor", cell: (row) => row.waitsFor },
-  { title: "Group state, key or id", width: 200, kind: "wide mono minor", cell: (row) => row.groupState || (row.key ?? shortId(row.conversationId)) },
+  { title: "Waits for", width: 300, kind: "wide grow minor", cell: (row) => row.waitsFor.replace(/^It waits for /, "") },
+  { title: "Group state, key or id", width: 260, kind: "mono extra", cell: (row) => row.groupState || (row.key ?? shortId(row.conversationId)) },
   { title: "Age", width: 72, kind: "number", cell: (row) => age(row.createdAt) },
 ];
 
