@@ -76,7 +76,7 @@ onShop(
     await ui.click("button", "Show failed");
     await ui.says(".total", /^7 failed/);
     await ui.click("[aria-label='Select row 4']");
-    for (const key of ["Home", "ArrowDown", "Space"]) {
+    for (const key of ["Home", "ArrowDown", " "]) {
       await page.keyboard.press(key);
       await ui.says(".body", key === "Home" ? /ada/ : /bob/);
     }
@@ -108,7 +108,7 @@ onShop(
     await ui.select("job 0");
     for (const [key, body] of [
       ["End", /599/],
-      ["Space", /599/],
+      [" ", /599/],
       ["Home", /job 0/],
     ]) {
       await page.keyboard.press(key);
