@@ -193,7 +193,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; storage errors.
     pub async fn return_to_source(&self, filter: &FailedFilter) -> Result<u64> {
-        self.redrive(filter, (None, None), false).await
+        self.redrive(filter, None, None, false).await
     }
 
     /// Deletes messages from the error queue. Returns how many.
@@ -201,13 +201,14 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; storage errors.
     pub async fn discard_failed(&self, filter: &FailedFilter) -> Result<u64> {
-        self.redrive(filter, (None, None), true).await
+        self.redrive(filter, None, None, true).await
     }
 
     pub(crate) async fn redrive(
         &self,
         filter: &FailedFilter,
-        (key, ids): (Option<Rc<str>>, Option<Rc<Vec<Rc<str>>>>),
+        key: Option<Rc<str>>,
+        ids: Option<Rc<Vec<Rc<str>>>>,
         discard: bool,
     ) -> Result<u64> {
         let limit = filter.limit();

@@ -298,6 +298,7 @@ impl Broker {
 
     /// Changes the matching messages that have one of `ids`, which are in ascending order. It reads the list once, and
     /// commits each page. A message that moves meanwhile may be left, and is then not counted.
+    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
     pub(crate) async fn change_listed(
         &self,
         queue: &str,

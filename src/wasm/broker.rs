@@ -301,7 +301,7 @@ impl RawBroker {
         let member = Rc::clone(&self.member);
         promise(async move {
             let input::Selection { key, ids, .. } = input::selection(&filter)?;
-            write(&member.redrive(&read_or_default(&filter, "filter")?, (key, ids.map(Rc::new)), discard).await?)
+            write(&member.redrive(&read_or_default(&filter, "filter")?, key, ids.map(Rc::new), discard).await?)
         })
     }
 

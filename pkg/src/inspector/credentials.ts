@@ -1,7 +1,7 @@
 // Keeps the credentials in stored headers out of what leaves the inspector.
 export const LEFT_OUT = "[left out]";
 const CREDENTIAL_NAME =
-  /auth|cookie|token|secret|passw|credential|session|signature|jwt|[cx]srf|(?<!idempotency.?|retry)key$/i;
+  /auth|cookie|token|secret|passw|credential|session|signature|jwt|[cx]srf|^(?!idempotency|httpretry).*key$/i;
 const CREDENTIAL_VALUE = /^(bearer|basic) /i;
 
 /** Headers are an object, a Map or a list of pairs. */

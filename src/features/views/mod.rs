@@ -91,7 +91,9 @@ pub(crate) enum View {
     Groups(Option<Rc<str>>),
     Info(Rc<str>),
     /// The conversations of these handles.
+    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
     Inspect(Vec<Rc<str>>),
+    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
     GroupStates(Vec<Rc<str>>),
     TransmissionQueue(Option<Rc<str>>),
     /// Whether something waits for one of these routes.
@@ -118,6 +120,7 @@ pub(crate) enum QueryResult {
     Stats(BrokerStats),
     Endpoints(Page<Endpoint>),
     Inspected(Vec<Option<InspectedConversation>>),
+    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
     GroupStates(Vec<Option<Body>>),
     Groups(Page<ConversationGroup>),
     TransmissionQueue(Page<Unsent>),

@@ -62,6 +62,7 @@ impl TransmissionRow {
 
 /// A row with what only the package shows. Programs may construct a [`TransmissionRow`], so that gets no new field.
 #[derive(Debug)]
+#[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
 pub(crate) struct Unsent {
     pub(crate) row: TransmissionRow,
     /// 16 bytes.
