@@ -128,6 +128,11 @@ impl Retry {
         self.attempts.max(self.postponed) >= 3
     }
 
+    /// When its back-off ends. A hold has no such time.
+    pub(crate) fn retry_at(&self) -> Option<Instant> {
+        if self.is_on_hold() { None } else { self.until.map(|(at, _)| at) }
+    }
+
     /// Whether it waits for the application instead of a time.
     pub(crate) fn is_on_hold(&self) -> bool {
         self.until.is_some_and(|(at, _)| at == NEVER)

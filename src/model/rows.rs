@@ -149,7 +149,7 @@ impl Rows {
 
     /// Of the first row: when it will be tried again.
     pub fn retry_at(&self) -> Option<Instant> {
-        self.retry.as_ref().filter(|retry| !retry.is_on_hold()).and_then(|retry| retry.until).map(|(at, _)| at)
+        self.retry.as_deref().and_then(Retry::retry_at)
     }
 
     /// Whether the first row is on hold: see [`Recovered::is_on_hold`](crate::model::Recovered::is_on_hold).

@@ -19,11 +19,9 @@ function parsed(text: string): unknown {
   } catch (cause) {
     throw new Error(`The body is not valid JSON. ${(cause as Error).message}`);
   }
-  const numbers =
-    text
-      .replace(/\\./g, "")
-      .replace(/"[^"]*"/g, "")
-      .match(/[\d.e+-]*\d/gi) ?? [];
+  // JSON.parse rounds a long id and reports nothing.
+  const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
+  const numbers = withoutStrings.match(/[\d.e+-]*\d/gi) ?? [];
   const isRounded = (digits: string): boolean =>
     !Number.isFinite(Number(digits)) || (/^-?\d{16,}$/.test(digits) && String(Number(digits)) !== digits);
   const rounded = numbers.find(isRounded);

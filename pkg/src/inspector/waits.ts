@@ -32,7 +32,7 @@ export const WAITS = {
 
 export type Wait = [word: keyof typeof WAITS, sentence: string];
 
-export const ENDED: Wait = ["Ended", "It has ended, and waits for nothing."];
+const ENDED: Wait = ["Ended", "It has ended, and waits for nothing."];
 const RANKS = Object.keys(WAITS);
 
 export const isStuck = (word: Wait[0]): boolean => WAITS[word] !== "quiet";
@@ -89,7 +89,7 @@ function forReader(side: Side, { snapshot, peers }: Monitor): Wait[] {
     return [["Queue off", `It waits for ${name} to be switched on.`]];
   if (side.ready === 0) return [];
   if (side.isBlocked) return [["Blocked", "It waits for the messages that its next message names in “after”."]];
-  if (side.isHeld) return [["Running", `It waits for a running reader of ${name}, which holds its group.`]];
+  if (side.isGroupLocked) return [["Running", `It waits for a running reader of ${name}, which holds its group.`]];
   const reader = `It waits for a reader of ${name}`;
   if (queue?.isActivationEnabled === false) return [["Paused", `${reader}, whose activation is paused.`]];
   if (!peers.isActivated(side.queue)) return [["No reader", `${reader}, which no open tab or worker has activated.`]];

@@ -49,12 +49,12 @@ struct InspectedSide {
     received_and_gone: u64,
     sent_and_gone: u64,
     /// A transaction holds its group.
-    is_held: bool,
+    is_group_locked: bool,
     is_blocked: bool,
     is_on_hold: bool,
     /// Why its next message was not handled, and why its next one was not transmitted.
-    handling: Option<Setback>,
-    transmission: Option<Setback>,
+    handling: Option<LastFailure>,
+    transmission: Option<LastFailure>,
     /// If none of its messages has ever been handed to a route: a name that the far service's may be a misspelling of.
     similar_service: Option<Rc<str>>,
     /// The code and the description of its last Error.
@@ -64,7 +64,7 @@ struct InspectedSide {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Setback {
+struct LastFailure {
     error: Rc<str>,
     retry_at: Option<Instant>,
 }
@@ -73,7 +73,10 @@ struct Setback {
 pub(crate) fn inspect(work: &mut Work<'_>, handles: &[Rc<str>]) -> VerbResult<Vec<Option<InspectedConversation>>> {
     let mut all = Vec::new();
     for_all(handles.iter(), &mut |handle| {
-        all.push(Decoded::parse(handle).map(|handle| conversation(work, handle)).transpose()?);
+        match Decoded::parse(handle) {
+            Some(handle) => all.push(Some(conversation(work, handle)?)),
+            None => all.push(None),
+        }
         Ok(())
     })?;
     // Reading the first queue's record detects a stale catalog.
@@ -91,10 +94,10 @@ pub(crate) fn group_states(work: &mut Work<'_>, groups: &[Rc<str>]) -> VerbResul
     Ok(states)
 }
 
-/// Sets `is_held` from the locks.
-pub(crate) fn fill_held(core: &Core, held: &[String], conversations: &mut [Option<InspectedConversation>]) {
+/// Sets `is_group_locked` from the locks.
+pub(crate) fn fill_group_locks(core: &Core, held: &[String], conversations: &mut [Option<InspectedConversation>]) {
     for side in conversations.iter_mut().flatten().flat_map(|conversation| &mut conversation.sides) {
-        side.is_held = holder(core, held, &side.endpoint.conversation_group_id).is_some();
+        side.is_group_locked = holder(core, held, &side.endpoint.conversation_group_id).is_some();
     }
 }
 
@@ -132,16 +135,13 @@ fn side(work: &Work<'_>, conversation: &Conversation, role: Role) -> Option<Insp
         delayed: side.delayed,
         received_and_gone: side.cursor.saturating_sub(base + side.kept + returned),
         sent_and_gone: sent.saturating_sub(side.copies),
-        is_held: false,
+        is_group_locked: false,
         is_blocked: side.is_blocked(),
         is_on_hold: retry.is_some_and(Retry::is_on_hold) || side.spans_on_hold().next().is_some(),
-        handling: retry.and_then(|retry| {
-            let retry_at = retry.until.filter(|_| !retry.is_on_hold()).map(|(at, _)| at);
-            Some(Setback { error: retry.error.clone()?, retry_at })
-        }),
+        handling: retry.and_then(|retry| Some(LastFailure { error: retry.error.clone()?, retry_at: retry.retry_at() })),
         transmission: outgoing
             .filter(|outgoing| !outgoing.reason.is_empty())
-            .map(|outgoing| Setback { error: Rc::clone(&outgoing.reason), retry_at: outgoing.retry_at }),
+            .map(|outgoing| LastFailure { error: Rc::clone(&outgoing.reason), retry_at: outgoing.retry_at }),
         similar_service: outgoing
             .filter(|outgoing| outgoing.handed == 0)
             .and_then(|_| unrouted::similar(work, &endpoint.far_service)),

@@ -28,7 +28,7 @@ use crate::features::views::archived::select_archive;
 use crate::features::views::delayed::{next_delayed, next_due, select_delayed, still_waiting};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
 use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
-use crate::features::views::inspection::{InspectedConversation, fill_held, group_states, inspect};
+use crate::features::views::inspection::{InspectedConversation, fill_group_locks, group_states, inspect};
 use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::pending::{PendingQuery, pending};
 use crate::features::views::pending_changes::{PendingChanges, changes};
@@ -199,7 +199,7 @@ async fn query_once(
     let mut result = result.await?;
     match &mut result {
         QueryResult::Groups(page) => fill_held_by(core, &mut page.rows).await,
-        QueryResult::Inspected(found) => fill_held(core, &core.locks.held_in_origin().await, found),
+        QueryResult::Inspected(found) => fill_group_locks(core, &core.locks.held_in_origin().await, found),
         QueryResult::Pending(Page { rows, .. }) | QueryResult::PendingChanges(PendingChanges { rows, .. }) => {
             waits::confirm_running(core, rows).await;
         }

@@ -1,7 +1,7 @@
 // Finds the endpoints of a timeline, open or archived. Their messages are read later, page by page.
 import type { ArchiveRow } from "../../body/messages.js";
 import type { InspectorHook } from "../../features/inspector-hook.js";
-import { type Broker, type GroupId, type Handle, SystemMessage } from "../../index.js";
+import { type Broker, type GroupId, type Handle, MessageStatus, SystemMessage } from "../../index.js";
 import type { RawInspected } from "../../wasm/raw.js";
 import type { Subject } from "../context.js";
 import { type Conversation, conversationsOf, isOpen, listConversations } from "../conversations.js";
@@ -26,6 +26,7 @@ export interface Archived {
   isInitiator: boolean;
 }
 
+/** All that a timeline shows besides its messages. */
 export interface Outline {
   conversations: Conversation[];
   archived: Archived[];
@@ -44,8 +45,9 @@ const LAST_ROWS = 32;
 
 type Found = Omit<Outline, "failures">;
 
-export const serviceOf = (row: ArchiveRow): string => (row.status === 3 ? row.fromService : row.serviceName);
-export const farServiceOf = (row: ArchiveRow): string => (row.status === 3 ? row.serviceName : row.fromService);
+const isSent = (row: ArchiveRow): boolean => row.status === MessageStatus.RetainedSent;
+export const serviceOf = (row: ArchiveRow): string => (isSent(row) ? row.fromService : row.serviceName);
+export const farServiceOf = (row: ArchiveRow): string => (isSent(row) ? row.serviceName : row.fromService);
 
 const onePer = <T>(items: T[], key: (item: T) => string): T[] => [
   ...new Map(items.map((item) => [key(item), item])).values(),
@@ -53,7 +55,8 @@ const onePer = <T>(items: T[], key: (item: T) => string): T[] => [
 const isError = (row: ArchiveRow): boolean => row.messageTypeName === SystemMessage.Error;
 export const hasState = ({ state, error }: Group): boolean => state !== undefined || error !== undefined;
 
-export class Outliner {
+/** Reads the outline of one subject, again after each change. */
+export class OutlineReader {
   readonly #broker: Broker;
   readonly #monitor: Monitor;
   readonly #hook: InspectorHook;
@@ -114,7 +117,10 @@ export class Outliner {
     return this.#handle === undefined ? found : this.#find(given);
   }
 
-  /** A conversation has two endpoints at most, so its first and its last row name them. An Error is among their last. */
+  /**
+   * The last rows of each archived endpoint, which include any Error. A conversation has two endpoints at most, so its
+   * first and its last archived row name them.
+   */
   async #archivedRows(found: RawInspected | null | undefined, given: string): Promise<ArchiveRow[]> {
     const first = (filter: Parameters<Broker["archive"]>[0]): Promise<ArchiveRow | undefined> =>
       this.#broker.archive(filter).first();

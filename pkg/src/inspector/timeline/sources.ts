@@ -26,7 +26,7 @@ function archivedParties({ row, handles }: Archived): [steps.Party, steps.Party]
 }
 
 /** The columns of the diagram. A group's own service comes first. */
-export function columnsOf({ conversations, archived, archivedRows, groups }: Outline): string[] {
+export function servicesIn({ conversations, archived, archivedRows, groups }: Outline): string[] {
   const own = archivedRows === undefined ? [] : groups.map(({ service }) => service);
   const ended = archived.flatMap(({ row, isInitiator }) =>
     isInitiator ? [serviceOf(row), farServiceOf(row)] : [farServiceOf(row), serviceOf(row)],

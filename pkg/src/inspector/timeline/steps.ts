@@ -1,6 +1,6 @@
 // The rows of a timeline, made from the rows of the broker's views.
 import type { ArchiveRow } from "../../body/messages.js";
-import { type DelayedMessage, type Message, SystemMessage, type TransmissionRow } from "../../index.js";
+import { type DelayedMessage, type Message, MessageStatus, SystemMessage, type TransmissionRow } from "../../index.js";
 import type { Side } from "../conversations.js";
 import { type Failure, isOutgoing } from "../failures.js";
 import { typeName } from "../format.js";
@@ -56,6 +56,8 @@ export interface Party {
 
 /** What the error queue adds to a message's own headers. */
 const FAILURE_HEADER = /^(ExceptionInfo\..*|FailedQ|TimeOfFailure|ProcessingEndpoint|Retries)$/;
+const { NotYetComplete, Ready, RetainedReceived, RetainedSent } = MessageStatus;
+/** By `Message.status`. */
 const STORED = ["Received", "Ready", "Early", "Sent"] as const;
 
 /** An endpoint gets one Error, which the timeline may know from its row and from the endpoint. */
@@ -63,7 +65,7 @@ const errorId = (handle: string): string => `${handle}/error`;
 
 function stored(row: Message, from: string, queue: string): Step {
   const { messageId, messageTypeName, conversationId, queuingOrder, headers, body } = row;
-  const isError = messageTypeName === SystemMessage.Error && row.status !== 3;
+  const isError = messageTypeName === SystemMessage.Error && row.status !== RetainedSent;
   return {
     id: isError ? errorId(row.conversationHandle) : messageId,
     type: typeName(messageTypeName),
@@ -81,8 +83,8 @@ function stored(row: Message, from: string, queue: string): Step {
 }
 
 export function ofQueue(row: Message, { own, far }: Party, side: Side): Step {
-  const step = stored(row, row.status === 3 ? own : far, side.queue ?? "");
-  if (row.status === 0 || row.status === 3) return { ...step, storedAs: "retained" };
+  const step = stored(row, row.status === RetainedSent ? own : far, side.queue ?? "");
+  if (row.status === RetainedReceived || row.status === RetainedSent) return { ...step, storedAs: "retained" };
   const { attempts, retryAt, lastError } = row;
   if (lastError === null) return step;
   const status = retryAt === null && side.isOnHold ? "On hold" : "Retrying";
@@ -91,7 +93,11 @@ export function ofQueue(row: Message, { own, far }: Party, side: Side): Step {
 
 export function ofArchive(row: ArchiveRow): Step {
   const step = stored(row, row.fromService, row.queue);
-  return { ...step, storedAs: "archived", ...((row.status === 1 || row.status === 2) && { status: "Never read" }) };
+  return {
+    ...step,
+    storedAs: "archived",
+    ...((row.status === Ready || row.status === NotYetComplete) && { status: "Never read" }),
+  };
 }
 
 export function ofTransmission(row: TransmissionRow, { conversationId }: Party, from: string, side: Side): Step {

@@ -12,8 +12,8 @@ import { print } from "../print.js";
 import { Table, type LiveSource } from "../table.js";
 import { Arrow, COLUMN_WIDTH, Services, STEP_HEIGHT } from "../timeline/diagram.js";
 import { lossesOf } from "../timeline/losses.js";
-import { type Group, hasState, type Outline, Outliner } from "../timeline/outline.js";
-import { columnsOf, stepsOf } from "../timeline/sources.js";
+import { type Group, hasState, type Outline, OutlineReader } from "../timeline/outline.js";
+import { servicesIn, stepsOf } from "../timeline/sources.js";
 import type { Step } from "../timeline/steps.js";
 import { endedBy, failureWaits, WAITS, type Wait, waitOf, worst } from "../waits.js";
 import { FailedButtons } from "./errors.js";
@@ -56,16 +56,16 @@ function columnsFor(services: string[]): Column<Step>[] {
 function useTimeline(subject: Subject, reverse: boolean): [LiveSource<Step>, Outline | undefined] {
   const { broker, monitor } = useInspection();
   const [outline, setOutline] = useState<Outline>();
-  const outliner = useMemo(() => new Outliner(broker, monitor, subject), [subject]);
+  const reader = useMemo(() => new OutlineReader(broker, monitor, subject), [subject]);
   useLayoutEffect(() => {
     const stop = new AbortController();
-    broker.addEventListener("changed", ({ detail }) => detail.archive && outliner.archiveChanged(), stop);
+    broker.addEventListener("changed", ({ detail }) => detail.archive && reader.archiveChanged(), stop);
     return (): void => stop.abort();
-  }, [outliner]);
+  }, [reader]);
   const source = useMemo<LiveSource<Step>>(() => {
     const live: LiveSource<Step> = {
       async *rows(): AsyncGenerator<Step> {
-        const found = await outliner.read();
+        const found = await reader.read();
         // A commit that only sets a group's state fires no event.
         live.isVolatile = found.conversations.length > 0;
         setOutline(found);
@@ -75,7 +75,7 @@ function useTimeline(subject: Subject, reverse: boolean): [LiveSource<Step>, Out
       isAffected: () => true,
     };
     return live;
-  }, [outliner, reverse]);
+  }, [reader, reverse]);
   return [source, outline];
 }
 
@@ -105,7 +105,7 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
   const { monitor, queues, back } = useInspection();
   const [reverse, setReverse] = useState(false);
   const [source, outline] = useTimeline(subject, reverse);
-  const services = outline === undefined ? [] : columnsOf(outline);
+  const services = outline === undefined ? [] : servicesIn(outline);
   const groups = outline?.groups ?? [];
   const isGroup = "group" in subject;
   const given = isGroup ? subject.group : subject.conversation;
