@@ -23,6 +23,7 @@ pub(crate) mod flush;
 pub(crate) mod index_entries;
 pub(crate) mod lane;
 pub(crate) mod lane_rows;
+pub(crate) mod lifetime;
 pub(crate) mod local_delivery;
 pub(crate) mod membership;
 pub(crate) mod message_reader;

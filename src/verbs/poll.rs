@@ -4,15 +4,14 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
+use crate::base::{Body, EndpointId, Error, Instant, Value};
 use crate::model::due::timer_countdown;
-use crate::model::{Due, DueKind, FIRST_QUEUE, State};
+use crate::model::{Due, DueKind, FIRST_QUEUE};
 use crate::rules::clock_skew::Scan;
 use crate::rules::delayed::due::{DueMessages, read_due};
 use crate::rules::local_delivery::Progress;
 use crate::rules::remote::closed;
-use crate::rules::send::change_state;
-use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, mistakes, outcomes, resume};
+use crate::rules::{arrival, clock_skew, dedupe, expiry, lifetime, local_delivery, outcomes, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::verbs::{Answer, Verb};
 use crate::work::{Interrupt, VerbResult, Work};
@@ -250,38 +249,12 @@ fn age_retained(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
     Ok(())
 }
 
-/// Ends a lifetime: both endpoints get an Error, can't send any more, and still have to END.
 fn end_lifetime(work: &mut Work<'_>, due: &Due) -> VerbResult<u64> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(0) };
     if conversation.lifetime != Some((due.at, Some(due.stamp))) {
         return Ok(0);
     }
-    conversation.lifetime = Some((due.at, None));
-    let description =
-        format!("The conversation's lifetime of {} ms has ended.", (due.at - conversation.created_at).round());
-    let mut moved = 0;
-    for role in [Role::Initiator, Role::Target] {
-        let state = conversation.side(role).map(|side| side.state);
-        if state == Some(State::DisconnectedOutbound) && conversation.local == Some(false) {
-            // The remote broker no longer accepts these messages.
-            local_delivery::drop_outgoing(
-                work,
-                &mut conversation,
-                role,
-                "the lifetime of the conversation was over before it had arrived",
-            )?;
-            arrival::finish_outbound(work, &mut conversation, role)?;
-            continue;
-        }
-        // An endpoint that has already ended or failed gets no Error.
-        if state.is_none_or(|state| matches!(state, State::DisconnectedOutbound | State::Error | State::Closed)) {
-            continue;
-        }
-        arrival::fail_anew(work, &mut conversation, role, mistakes::LIFETIME_ENDED, &description)?;
-        // ER at once, even if the Error is held because the queue is off: nothing may be sent after the lifetime.
-        change_state(work, &mut conversation, role, State::Error)?;
-        moved += 1;
-    }
+    let moved = lifetime::end(work, &mut conversation, due.at)?;
     work.save(conversation);
     Ok(moved)
 }

@@ -12,6 +12,7 @@ use crate::model::{
     Conversation, Due, EndpointRecord, MessageEnvelope, Number, Outgoing, ServiceDefinition, State, Verdict, due,
 };
 use crate::rules::dropped::HAS_ENDED;
+use crate::rules::lifetime;
 use crate::rules::remote::failing::{self, Fault};
 use crate::rules::remote::{arriving, closed};
 use crate::work::{Interrupt, VerbResult, Work};
@@ -97,9 +98,10 @@ impl Deliver {
     fn open(&self, work: &mut Work<'_>, service: &ServiceDefinition, message: &MessageEnvelope) -> VerbResult<()> {
         let role = Role::Target;
         let number = work.conversation_number()?;
+        let is_expired = message.lifetime.is_some_and(|left| left <= 0.0);
         let lifetime = match message.lifetime {
-            Some(left) => Some((work.now + left, Some(work.claim(Number::Stamp, 1)?))),
-            None => None,
+            Some(left) if !is_expired => Some((work.now + left, Some(work.claim(Number::Stamp, 1)?))),
+            _ => None,
         };
         let priority = work.catalog.priority(&message.contract, &message.to_service, &message.from_service);
         let via = self.context.via.as_ref().and_then(|routes| routes.first().cloned());
@@ -129,6 +131,10 @@ impl Deliver {
             work.put_due(&due, due::lifetime_record(number));
         }
         arriving::next(work, &mut conversation, role, row(work, message), Vec::new())?;
+        if is_expired {
+            // Left to the poller, a reader could get the message before the Error.
+            lifetime::end(work, &mut conversation, work.now)?;
+        }
         work.save(conversation);
         Ok(())
     }

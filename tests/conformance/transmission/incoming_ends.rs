@@ -292,8 +292,8 @@ async fn an_inbound_conversations_lifetime_expires_by_the_local_clock(shop: &Sho
     // One that is over when it comes.
     let far = Far::begins(shop, 2);
     assert_eq!(deliver_one(shop, far.message(0, "Order", "soup").with("lifetime", 0.0)).await, "stored, 0");
-    shop.pass(0.0).await;
-    assert_eq!(far.state(shop).await, "ER");
+    assert_eq!(far.state(shop).await, "ER", "no reader can get it before the Error");
+    assert_eq!(shop.receive("kitchen").await, ["0 Error 1 -8489", "0 Order 0 soup"]);
 }
 
 async fn b108_dropping_a_service_sends_an_error_to_its_remote_peers(shop: &Shop) {
