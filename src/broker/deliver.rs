@@ -36,7 +36,9 @@ impl Broker {
             .map(|given| match given.read() {
                 Ok(envelope) => {
                     let (shown, context) = (given.shown(), Rc::clone(&context));
-                    Ok(Deliver { envelope, shown, context, max: self.max_inbound })
+                    let is_early = given.has_flag("early");
+                    let refuses_early = given.has_flag("refusesEarly");
+                    Ok(Deliver { envelope, is_early, refuses_early, shown, context, max: self.max_inbound })
                 }
                 Err(refusal) => Err(refuse_given(&given, &refusal, &mut notification)),
             })

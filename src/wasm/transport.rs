@@ -15,6 +15,8 @@ use crate::model::record::float;
 use crate::model::{History, MessageEnvelope, Refusal, Reply, Report, SendResult, Transport};
 use crate::web::convert::{Opaque, read, write};
 
+type Sending = LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>>;
+
 /// The package's wrapper around the transport. It checks arguments and results.
 #[derive(Clone, Debug)]
 pub(super) struct GivenTransport(pub(super) JsValue);
@@ -24,21 +26,11 @@ impl GivenTransport {
     fn ask(&self, method: &str) -> JsValue {
         given::method(&self.0, method).and_then(|method| method.call0(&JsValue::UNDEFINED).ok()).unwrap_or_default()
     }
-}
 
-impl Transport for GivenTransport {
-    fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>> {
-        self.send_with_history(envelopes, History::default()).map(|sent| Ok(sent?.0)).boxed_local()
-    }
-
-    fn send_with_history(
-        &self,
-        envelopes: Vec<MessageEnvelope>,
-        earlier: History,
-    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
+    fn call(&self, method: &'static str, envelopes: &[MessageEnvelope], earlier: &History) -> Sending {
         let envelopes: Vec<_> = envelopes.iter().map(RawEnvelope::from).collect();
-        let arguments = write(&envelopes).and_then(|envelopes| Ok([envelopes, write(&RawHistory::from(&earlier))?]));
-        let call = arguments.map(|arguments| given::call(&self.0, "send", &arguments));
+        let arguments = write(&envelopes).and_then(|envelopes| Ok([envelopes, write(&RawHistory::from(earlier))?]));
+        let call = arguments.map(|arguments| given::call(&self.0, method, &arguments));
         async move {
             let answer = call?.await.map_err(|rejection| failed(rejection.message))?.unwrap_or_default();
             let RawAnswer { results } = read(&answer, "answer")?;
@@ -46,6 +38,24 @@ impl Transport for GivenTransport {
             Ok((results, history::report(&answer, "answer")?))
         }
         .boxed_local()
+    }
+}
+
+impl Transport for GivenTransport {
+    fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>> {
+        self.send_with_history(envelopes, History::default()).map(|sent| Ok(sent?.0)).boxed_local()
+    }
+
+    fn send_with_history(&self, envelopes: Vec<MessageEnvelope>, earlier: History) -> Sending {
+        self.call("send", &envelopes, &earlier)
+    }
+
+    fn takes_early(&self) -> bool {
+        self.ask("takesEarly").is_truthy()
+    }
+
+    fn send_early(&self, envelopes: Vec<MessageEnvelope>, earlier: History) -> Sending {
+        self.call("sendEarly", &envelopes, &earlier)
     }
 
     fn wants_pauses(&self) -> bool {

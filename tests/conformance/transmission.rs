@@ -2,6 +2,7 @@
 
 mod answers;
 mod bounds;
+mod early;
 mod election;
 mod failures;
 mod gaps;

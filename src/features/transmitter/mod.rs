@@ -236,6 +236,7 @@ fn pick(core: &Core, route: &Route, under_way: &[EndpointId], sides: usize) -> P
         sides,
         batch: route.batch,
         wants_pauses: route.transport.wants_pauses(),
+        takes_early: route.transport.takes_early(),
     }
 }
 
@@ -292,7 +293,11 @@ fn call(core: &Core, route: &Route, handed: Handed) -> LocalBoxFuture<'static, C
     let (side, first, count) = (handed.side, handed.first, handed.envelopes.len());
     let closed = route.closing.listen();
     let missed = MissedWakeUps::from_now(route);
-    let sending = route.transport.send_with_history(handed.envelopes, handed.history);
+    let sending = if handed.is_early {
+        route.transport.send_early(handed.envelopes, handed.history)
+    } else {
+        route.transport.send_with_history(handed.envelopes, handed.history)
+    };
     let (transport, timer) = (Rc::clone(&route.transport), Rc::clone(&core.host.pulse.timer));
     let clock = Rc::clone(&core.host.clock);
     let first_limit = timer.sleep(CALL);

@@ -22,10 +22,12 @@ pub(crate) mod attempted;
 pub(crate) mod endpoint;
 mod gaps;
 pub(crate) mod links;
+mod outgoing;
 pub(crate) mod record;
 pub(crate) mod reorder;
 mod state;
 
+pub(crate) use outgoing::Outgoing;
 pub use state::State;
 
 use std::rc::Rc;
@@ -81,59 +83,6 @@ pub(crate) struct Held {
     pub(crate) from: u64,
     /// The last of them is an EndDialog.
     pub(crate) ends: bool,
-}
-
-/// An endpoint's transmission state. The numbers are sequence numbers of the messages that it has sent.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Outgoing {
-    /// The next number that is not acknowledged.
-    pub(crate) acknowledged: u64,
-    /// When the wait began, as in its outgoing entry. `None`: it has no entry, because nothing waits or may be sent.
-    pub(crate) entry: Option<Instant>,
-    /// Consecutive failed attempts to transmit the next message.
-    pub(crate) attempts: u64,
-    /// The reason for the last failure, and the end of the back-off.
-    pub(crate) reason: Rc<str>,
-    pub(crate) retry_at: Option<Instant>,
-    /// The number after the highest that was ever handed over.
-    pub(crate) handed: u64,
-    /// A transport has accepted the messages below this number. Unless acknowledged, they are sent again at that time.
-    pub(crate) accepted: u64,
-    pub(crate) offer_again_at: Option<Instant>,
-    /// The remote broker has acknowledged something, so its identity is known.
-    pub(crate) is_confirmed: bool,
-    /// The route that was used last.
-    pub(crate) via: Option<Rc<str>>,
-    /// The waiting message is the endpoint's final Error. It is transmitted even in state ER, and after END in DO.
-    pub(crate) is_last_word: bool,
-    /// How many of the last messages that were handed over are known not to have been sent.
-    pub(crate) unsent: u64,
-    /// See [`History::refused_since`](crate::model::history::History::refused_since).
-    pub(crate) refused_since: Option<Instant>,
-}
-
-/// The most messages of a conversation that are handed over and not acknowledged.
-const WINDOW: u64 = 10_000;
-
-impl Outgoing {
-    /// The first number that is to be handed over next.
-    pub(crate) fn next(&self) -> u64 {
-        self.acknowledged.max(self.accepted)
-    }
-
-    /// The number after the last that may be handed over before more is acknowledged. The first message goes alone;
-    /// after that, the window bounds how much one acknowledgement has to read and delete.
-    pub(crate) fn window_end(&self, next_send: u64) -> u64 {
-        next_send.min(self.acknowledged + if self.is_confirmed { WINDOW } else { 1 })
-    }
-
-    /// The earliest time to transmit, given the back-off and the window. 0: now.
-    pub(crate) fn ready_at(&self, next_send: u64) -> Instant {
-        if let Some(at) = self.retry_at {
-            return at;
-        }
-        if self.next() < self.window_end(next_send) { 0.0 } else { self.offer_again_at.unwrap_or(0.0) }
-    }
 }
 
 /// A record of the store `conversations`.

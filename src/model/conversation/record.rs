@@ -185,7 +185,7 @@ impl EndpointRecord {
         side.push(optional(self.held_entry));
         side.extend(record::values(&[self.fence, self.runs, self.first_order, self.last_order]));
         side.extend([Value::from(self.has_bodies), Value::from(self.has_group_state)]);
-        side.push(self.outgoing.as_ref().map_or_else(Value::null, Outgoing::record));
+        side.push(self.outgoing.as_ref().map_or_else(Value::null, |outgoing| outgoing.record(self.next_send)));
         side.push(Value::list(self.timers.iter().map(Timer::record).collect()));
         side.push(self.attempt_counts.record());
         side.push(self.retry.as_ref().map_or_else(Value::null, |retry| retry.record()));
@@ -339,48 +339,5 @@ impl Timer {
     fn read(value: &Value) -> Read<Self> {
         let mut fields = Fields::part(value)?;
         Ok(Self { name: fields.text()?, at: fields.float()?, stamp: fields.number()? })
-    }
-}
-
-impl Outgoing {
-    fn record(&self) -> Value {
-        let time = |time: Option<Instant>| time.map_or_else(Value::null, Value::from);
-        Value::list(vec![
-            record::value(self.acknowledged),
-            time(self.entry),
-            record::value(self.attempts),
-            time(self.retry_at),
-            Value::from(&*self.reason),
-            record::value(self.handed),
-            record::value(self.accepted),
-            time(self.offer_again_at),
-            Value::from(self.is_confirmed),
-            record::optional(self.via.as_deref()),
-            Value::from(self.is_last_word),
-            record::value(self.unsent),
-            time(self.refused_since),
-        ])
-    }
-
-    fn read(value: &Value) -> Read<Option<Self>> {
-        if !value.is_list() {
-            return Ok(None);
-        }
-        let mut fields = Fields::part(value)?;
-        Ok(Some(Self {
-            acknowledged: fields.number()?,
-            entry: fields.any().number(),
-            attempts: fields.number()?,
-            retry_at: fields.any().number(),
-            reason: fields.text()?,
-            handed: fields.optional_number()?.unwrap_or_default(),
-            accepted: fields.optional_number()?.unwrap_or_default(),
-            offer_again_at: fields.any().number(),
-            is_confirmed: fields.any().boolean() == Some(true),
-            via: fields.optional_text()?,
-            is_last_word: fields.any().boolean() == Some(true),
-            unsent: fields.optional_number()?.unwrap_or_default(),
-            refused_since: fields.any().number(),
-        }))
     }
 }

@@ -70,6 +70,11 @@ impl GivenEnvelope {
         }
     }
 
+    /// Whether an optional field of the transport's is set.
+    pub(crate) fn has_flag(&self, field: &'static str) -> bool {
+        self.fields.entries().is_some() && self.fields.field(field).boolean() == Some(true)
+    }
+
     fn message(&self) -> Read<Envelope> {
         let fields = &self.fields;
         let (headers, header_bytes) = headers(fields)?;

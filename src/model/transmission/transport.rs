@@ -25,6 +25,21 @@ pub trait Transport {
         Box::pin(async move { Ok((sending.await?, Report::default())) })
     }
 
+    /// Whether the transport takes *early* messages: those that follow a conversation's first before it is acknowledged.
+    /// It must bring them to the broker that gets the first, with the field `early: true`. See docs/wire.md.
+    fn takes_early(&self) -> bool {
+        false
+    }
+
+    /// [`send_with_history`](Self::send_with_history) for early messages.
+    fn send_early(
+        &self,
+        envelopes: Vec<MessageEnvelope>,
+        history: History,
+    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
+        self.send_with_history(envelopes, history)
+    }
+
     /// Whether the history is to include [`History::pauses`]. That costs a read for each call.
     fn wants_pauses(&self) -> bool {
         false

@@ -1,7 +1,8 @@
 //! Takes in envelopes from remote brokers, following the table under "Receiving" in docs/wire.md row by row. Each envelope is
-//! one verb, and those that arrive together share a storage transaction. This file handles acknowledgements and known
+//! one verb, and those that arrive together share a storage transaction. This file handles the messages of known
 //! conversations; `opening.rs` handles unknown ones. Envelopes are untrusted. This folder must not await or call a transport.
 
+mod acknowledgements;
 pub(crate) mod delivery;
 pub(crate) mod fault;
 pub(crate) mod opening;
@@ -13,12 +14,11 @@ use crate::base::{Role, Value};
 use crate::model::message::system;
 use crate::model::transmission::inbound::{Refusal, refusal};
 use crate::model::{
-    Acknowledgement, Catalog, Conversation, Dropped, EndpointRecord, Envelope, MessageEnvelope, NEVER, Outgoing, Row,
-    State, Verdict, record,
+    Acknowledgement, Catalog, Conversation, Dropped, EndpointRecord, Envelope, MessageEnvelope, NEVER, Row, State,
+    Verdict, record,
 };
 use crate::rules::dropped::{HAS_ENDED, shared_columns};
 use crate::rules::local_delivery::drop_outgoing;
-use crate::rules::remote::acknowledge::acknowledge;
 use crate::rules::remote::arriving::{self, Number, SequencePosition};
 use crate::rules::remote::name::{find, key};
 use crate::rules::remote::{closed, failing};
@@ -31,6 +31,10 @@ use crate::work::{ReadSet, VerbResult, Work};
 #[derive(Debug)]
 pub(crate) struct Deliver {
     pub(crate) envelope: Envelope,
+    /// Of a message: it was sent before its conversation's first was acknowledged, and may have overtaken it.
+    pub(crate) is_early: bool,
+    /// Of an acknowledgement: its sender is a broker that refuses early messages.
+    pub(crate) refuses_early: bool,
     /// The envelope as it is reported if it is dropped.
     pub(crate) shown: Value,
     pub(crate) context: Rc<DeliverContext>,
@@ -43,10 +47,10 @@ impl Deliver {
         match &self.envelope {
             Envelope::Message(message, verdict) => self.message(work, message, verdict),
             Envelope::TooLarge(message, refusal) => {
-                Ok(match self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
+                match self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
                     Ok(()) => self.refuse_and_reply(work, message, refusal, -9615, &refusal.0),
-                    Err(refusal) => self.refuse(work, &refusal),
-                })
+                    Err(refusal) => Ok(self.refuse(work, &refusal)),
+                }
             }
             Envelope::Acknowledgement(acknowledgement) => self.acknowledgement(work, acknowledgement),
         }
@@ -233,40 +237,6 @@ impl Deliver {
             return Err(refusal("wrong transport", "the conversation goes through another transport"));
         }
         Ok(())
-    }
-
-    // ── acknowledgements ──
-
-    fn acknowledgement(&self, work: &mut Work<'_>, given: &Acknowledgement) -> VerbResult<Delivery> {
-        if let Err(refusal) = self.check_peer(work, &given.from_broker, Some(&given.to_broker)) {
-            return Ok(self.refuse(work, &refusal));
-        }
-        let role = if given.from_initiator { Role::Initiator } else { Role::Target };
-        let Some(mut conversation) = find(work, &given.conversation_id, role)? else {
-            let problem = refusal("no such conversation", "nothing that was handed over waits to be acknowledged");
-            return Ok(self.refuse(work, &problem));
-        };
-        if let Err(refusal) = self.check_partner(work, &conversation, role, &given.from_broker) {
-            return Ok(self.refuse(work, &refusal));
-        }
-        let is_pinned = conversation.far_broker.is_some();
-        let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(Delivery::Repeated(None)) };
-        if side.state == State::Closed {
-            return Ok(Delivery::Repeated(None));
-        }
-        let outgoing = side.outgoing.get_or_insert_with(Outgoing::default);
-        if given.sequence >= outgoing.handed {
-            let problem = refusal("not sent yet", format_args!("number {} was not handed over yet", given.sequence));
-            return Ok(self.refuse(work, &problem));
-        }
-        let is_new = given.sequence >= outgoing.acknowledged;
-        if !is_new && is_pinned && outgoing.is_confirmed {
-            return Ok(Delivery::Repeated(None));
-        }
-        pin(&mut conversation, &given.from_broker);
-        acknowledge(work, &mut conversation, role, given.sequence + 1)?;
-        work.save(conversation);
-        Ok(if is_new { Delivery::Stored(None) } else { Delivery::Repeated(None) })
     }
 
     // ── dropping ──

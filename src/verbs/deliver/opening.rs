@@ -1,4 +1,5 @@
-//! Messages of unknown conversations: a valid first message creates the target endpoint, and the rest are dropped or refused.
+//! Messages of unknown conversations: a valid first message creates the target endpoint, early ones wait for it,
+//! and the rest are dropped or refused.
 
 use std::rc::Rc;
 
@@ -28,6 +29,9 @@ impl Deliver {
         verdict: &Verdict,
     ) -> VerbResult<Delivery> {
         let is_first = message.from_initiator && message.sequence == 0;
+        if !is_first && self.is_early {
+            return self.overtaking(work, message);
+        }
         if !is_first {
             if message.from_initiator && is_error(message) {
                 // The first message may still be in transit, and would begin a conversation that is never ended.
@@ -44,11 +48,11 @@ impl Deliver {
         }
         let service = match self.accepting(work, message)? {
             Ok(service) => service,
-            Err(fault) => return Ok(self.refuse_with(work, message, &fault)),
+            Err(fault) => return self.refuse_with(work, message, &fault),
         };
         match fault(work, &message.contract, message, verdict)? {
             None => {}
-            Some(Ok(fault)) => return Ok(self.refuse_with(work, message, &fault)),
+            Some(Ok(fault)) => return self.refuse_with(work, message, &fault),
             Some(Err(later)) => return Ok(later),
         }
         if let Some(later) = is_off(work, service.number)? {
@@ -62,6 +66,17 @@ impl Deliver {
 
         self.open(work, &service, message)?;
         Ok(Delivery::Stored(acknowledgement(work, message, Some(0))))
+    }
+
+    /// An early message waits for its conversation's first. Its acknowledgement would cover that one too.
+    fn overtaking(&self, work: &mut Work<'_>, message: &MessageEnvelope) -> VerbResult<Delivery> {
+        if closed::is_remembered(work, &message.conversation_id)? {
+            return Ok(self.discard(work, message, None, HAS_ENDED));
+        }
+        if closed::was_refused(work, &message.conversation_id)? {
+            return Ok(self.refuse(work, &refusal("no such conversation", "its first message was refused")));
+        }
+        Ok(later(None, "the conversation's first message has not arrived"))
     }
 
     /// The service that a first message is for, if it accepts the contract.
@@ -140,7 +155,7 @@ impl Deliver {
     }
 
     /// Refuses a first message, and replies with the fault as an Error.
-    fn refuse_with(&self, work: &mut Work<'_>, message: &MessageEnvelope, fault: &Fault) -> Delivery {
+    fn refuse_with(&self, work: &mut Work<'_>, message: &MessageEnvelope, fault: &Fault) -> VerbResult<Delivery> {
         let name = match fault.code {
             -8490 => "no such service",
             -8409 => "contract not accepted",
@@ -150,7 +165,7 @@ impl Deliver {
         self.refuse_and_reply(work, message, &refusal(name, &fault.text), fault.code, &fault.text)
     }
 
-    /// Refuses a message, with an Error for its sender. Nothing is stored.
+    /// Refuses a message, with an Error for its sender. The message is not stored.
     pub(super) fn refuse_and_reply(
         &self,
         work: &mut Work<'_>,
@@ -158,8 +173,12 @@ impl Deliver {
         refusal: &Refusal,
         code: i32,
         text: &str,
-    ) -> Delivery {
+    ) -> VerbResult<Delivery> {
         let is_first = message.from_initiator && message.sequence == 0;
+        if is_first && work.context.transmission.takes_early() {
+            // Its early messages would wait for it for ever.
+            closed::remember_refusal(work, &message.conversation_id)?;
+        }
         let reply = MessageEnvelope {
             message_id: work.context.host.ids.uuid(),
             conversation_id: Rc::clone(&message.conversation_id),
@@ -179,6 +198,6 @@ impl Deliver {
             ])),
         };
         self.refuse(work, refusal);
-        Delivery::Refused { reason: Rc::clone(&refusal.0), reply: Some(Box::new(reply)) }
+        Ok(Delivery::Refused { reason: Rc::clone(&refusal.0), reply: Some(Box::new(reply)) })
     }
 }

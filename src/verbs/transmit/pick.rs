@@ -2,6 +2,7 @@
 //!
 //! A waiting row gains one level of priority every 30 s, so none starves. A conversation's rows go in order, one batch at a
 //! time. Until the remote broker has acknowledged something, only one row goes: the first message decides which broker it is.
+//! The others follow early if the transport brings them to the same broker.
 
 use std::rc::Rc;
 
@@ -19,6 +20,9 @@ use crate::work::{Interrupt, VerbResult, Work};
 const LEVEL: f64 = 30_000.0;
 /// The most bytes of bodies in one batch. A larger message goes alone.
 const BYTES: f64 = 4_194_304.0;
+/// The same for a transport that takes early messages. Its acknowledgements may come days later, so only the end of a
+/// call records progress.
+const QUEUED_BYTES: f64 = 524_288.0;
 /// The most services examined in one storage transaction, and how many extra entries with a retry time are read for each.
 const SERVICES: usize = 16;
 const WAITING: u32 = 64;
@@ -39,6 +43,7 @@ pub(crate) struct Pick {
     pub(crate) sides: usize,
     pub(crate) batch: u64,
     pub(crate) wants_pauses: bool,
+    pub(crate) takes_early: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -64,6 +69,7 @@ pub(crate) struct Handed {
     pub(crate) first: u64,
     pub(crate) envelopes: Vec<MessageEnvelope>,
     pub(crate) history: History,
+    pub(crate) is_early: bool,
 }
 
 impl Pick {
@@ -184,15 +190,18 @@ impl Pick {
     fn hand_over(&self, work: &mut Work<'_>, id: EndpointId) -> VerbResult<Option<Handed>> {
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
-        let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
+        let Some(before) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
             return Ok(None);
         };
+        let mut outgoing = before.clone();
+        outgoing.sends_early = self.takes_early && !outgoing.is_confirmed;
         // Accepted messages are offered again when their time has come, or when nothing new may be sent.
         let is_over = outgoing.offer_again_at.is_some_and(|at| at <= work.now);
-        let window_end = outgoing.window_end(side.next_send);
-        let offers_again = is_over || outgoing.next() >= window_end;
-        let first = if offers_again { outgoing.acknowledged } else { outgoing.next() };
-        let end = window_end.min(first.saturating_add(self.batch.max(1)));
+        if is_over || outgoing.next() >= outgoing.window_end(side.next_send) {
+            (outgoing.accepted, outgoing.offer_again_at) = (outgoing.acknowledged, None);
+        }
+        let first = outgoing.next();
+        let end = outgoing.window_end(side.next_send).min(first.saturating_add(self.batch.max(1)));
         if first >= end {
             return Ok(None);
         }
@@ -209,20 +218,17 @@ impl Pick {
         let history =
             History { sent: sent_end.saturating_sub(first), refused_since: outgoing.refused_since, pauses: pauses? };
         let handed = first + count(envelopes.len());
-        let Some(outgoing) = conversation.side_mut(id.role).as_mut().and_then(|side| side.outgoing.as_mut()) else {
-            return Ok(None);
-        };
-        let before = outgoing.clone();
-        if offers_again {
-            (outgoing.accepted, outgoing.offer_again_at) = (outgoing.acknowledged, None);
-        }
         outgoing.handed = outgoing.handed.max(handed);
         outgoing.unsent = outgoing.handed.saturating_sub(sent_end.max(handed));
         outgoing.via = Some(Rc::clone(&self.via));
-        if *outgoing != before {
+        let is_early = outgoing.is_early();
+        if outgoing != *before
+            && let Some(side) = conversation.side_mut(id.role)
+        {
+            side.outgoing = Some(outgoing);
             work.save(conversation);
         }
-        Ok(Some(Handed { side: id, first, envelopes, history }))
+        Ok(Some(Handed { side: id, first, envelopes, history, is_early }))
     }
 
     fn envelopes(
@@ -234,12 +240,13 @@ impl Pick {
         end: u64,
     ) -> VerbResult<Vec<MessageEnvelope>> {
         let runs = read_sent(work, id, first, end - first)?;
+        let most = if self.takes_early { QUEUED_BYTES } else { BYTES };
         let (mut envelopes, mut bytes, mut is_missing, mut next) = (Vec::new(), 0.0, false, first);
         'runs: for run in runs {
             // A missing run ends the batch.
             let Some(from) = next.checked_sub(run.first()).and_then(|from| from.to_usize()) else { break };
             for index in from..run.count {
-                if next >= end || (bytes > 0.0 && bytes + run.size_of(index) > BYTES) {
+                if next >= end || (bytes > 0.0 && bytes + run.size_of(index) > most) {
                     break 'runs;
                 }
                 bytes += run.size_of(index).max(1.0);

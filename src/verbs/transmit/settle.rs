@@ -160,7 +160,7 @@ fn accept(work: &Work<'_>, conversation: &mut Conversation, role: Role, number: 
     let Some(outgoing) = conversation.side_mut(role).as_mut().and_then(|side| side.outgoing.as_mut()) else { return };
     let at = work.now + if again.is_nan() { OFFER_AGAIN } else { again.clamp(SOONEST, LATEST) };
     outgoing.accepted = outgoing.accepted.max(number + 1);
-    outgoing.offer_again_at = Some(outgoing.offer_again_at.map_or(at, |other| other.min(at)));
+    outgoing.offer_again_by(at);
     (outgoing.attempts, outgoing.retry_at, outgoing.reason) = (0, None, "".into());
 }
 

@@ -8,7 +8,7 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use pocket_broker::error::{Error, Result};
-use pocket_broker::{MessageEnvelope, Refusal, SendResult, Transport};
+use pocket_broker::{History, MessageEnvelope, Refusal, Report, SendResult, Transport};
 
 use super::shop::{short, show_body};
 
@@ -38,9 +38,20 @@ pub(crate) struct Wire {
     waiting: Rc<RefCell<Vec<oneshot::Sender<()>>>>,
     is_slow: Rc<Cell<bool>>,
     needs_more_time: Rc<Cell<bool>>,
+    takes_early: bool,
+    early: Rc<RefCell<Vec<u64>>>,
 }
 
 impl Wire {
+    pub(crate) fn taking_early() -> Self {
+        Self { takes_early: true, ..Self::default() }
+    }
+
+    /// The sequence numbers of the early messages since this was asked last.
+    pub(crate) fn early(&self) -> Vec<u64> {
+        self.early.take()
+    }
+
     /// For the next call.
     pub(crate) fn next(&self, told: Told) {
         self.told.borrow_mut().push_back(told);
@@ -101,6 +112,19 @@ impl Transport for Wire {
             Told::Waits => self.wait_for(acknowledged(), count),
             Told::WaitsFor(result) => self.wait_for(result, count),
         }
+    }
+
+    fn takes_early(&self) -> bool {
+        self.takes_early
+    }
+
+    fn send_early(
+        &self,
+        envelopes: Vec<MessageEnvelope>,
+        history: History,
+    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
+        self.early.borrow_mut().extend(envelopes.iter().map(|envelope| envelope.sequence));
+        self.send_with_history(envelopes, history)
     }
 
     fn is_slow(&self) -> bool {
