@@ -5,6 +5,7 @@
 //! deduplicates by sequence number or idempotency key. A conversation has at most one call in flight.
 
 pub(crate) mod next;
+mod slots;
 
 use std::rc::{Rc, Weak};
 
@@ -16,6 +17,7 @@ use futures_util::{FutureExt, StreamExt};
 use crate::base::{EndpointId, Error, Instant, Result, doubled};
 use crate::context::route::{Route, role_of};
 use crate::context::route_claims::ASK_AGAIN;
+use crate::features::transmitter::slots::Slots;
 use crate::model::{Report, SendResult, Services};
 use crate::runtime::core::Core;
 use crate::runtime::election::lead;
@@ -25,8 +27,6 @@ use crate::verbs::transmit::reset_backoff::MissedWakeUps;
 use crate::verbs::transmit::settle::Settle;
 use crate::verbs::transmit::{Step, StepResult};
 
-/// The most conversations in flight. While the transport is slow (offline, say), it is one.
-const SIDES: usize = 6;
 /// The timeout of a transport call, in milliseconds of real time. The messages are then retried.
 const CALL: f64 = 120_000.0;
 /// The longest sleep, in milliseconds.
@@ -124,7 +124,8 @@ async fn next_to_transmit(core: &Core, route: &Route) -> Result<Option<Instant>>
 async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
     let mut called = 0;
     let mut calls: FuturesUnordered<LocalBoxFuture<'static, Called>> = FuturesUnordered::new();
-    let (mut under_way, mut settled): (Vec<EndpointId>, Vec<Settle>) = (Vec::new(), Vec::new());
+    let mut slots = Slots::default();
+    let mut settled: Vec<Settle> = Vec::new();
     let (mut repaired, mut wraps) = (None, 0);
     loop {
         if route.claims.is_any_stale(&core.transmission.services(route)) {
@@ -133,15 +134,9 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
         let goes_on = may_call(core, route) && route.role.leads();
         route.is_wanted.set(false);
         let is_slow = route.transport.is_slow();
-        let max = if route.transport.back_off() > 0.0 {
-            0
-        } else if is_slow {
-            1
-        } else {
-            SIDES
-        };
-        let free = max.saturating_sub(under_way.len());
-        let pick = (goes_on && free > 0).then(|| pick(core, route, &under_way, free));
+        let is_backing_off = route.transport.back_off() > 0.0;
+        let has_room = |slots: &Slots| !is_backing_off && slots.free(is_slow) > 0;
+        let pick = (goes_on && has_room(&slots)).then(|| pick(core, route, &slots, is_slow));
         let is_picking = pick.is_some();
         let picked = round(core, route, &mut settled, pick).await?;
         let sides: Vec<EndpointId> = picked.handed.iter().map(|handed| handed.side).collect();
@@ -162,11 +157,11 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
         // During the commit the route may have been removed or the broker closed. A call begun now would never be abandoned.
         // A leader that is handing over still calls: the pick has stored these messages as sent.
         for handed in picked.handed.into_iter().filter(|_| may_call(core, route)) {
-            under_way.push(handed.side);
+            slots.take(handed.side, handed.is_large);
             calls.push(call(core, route, handed));
             called += 1;
         }
-        if picks_again {
+        if slots.defer(&picked.deferred) || picks_again {
             continue;
         }
         wraps = 0;
@@ -177,7 +172,7 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
                 }
                 break;
             }
-            if route.is_wanted.get() && goes_on && under_way.len() < max {
+            if route.is_wanted.get() && goes_on && has_room(&slots) {
                 break;
             }
             let ask_again = if route.claims.is_any_denied() {
@@ -187,17 +182,17 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
             };
             match select(calls.next(), select(route.wake.listen(), ask_again)).await {
                 Either::Left((Some((side, outcome)), _)) => {
-                    under_way.retain(|other| *other != side);
+                    slots.release(side);
                     settled.extend(outcome);
                 }
                 Either::Left((None, _)) => break,
                 // Another conversation may have something to send.
-                Either::Right(_) if under_way.len() < max => break,
+                Either::Right(_) if has_room(&slots) => break,
                 Either::Right(_) => continue,
             }
             // Calls that have finished meanwhile are settled together.
             while let Some(Some((side, outcome))) = calls.next().now_or_never() {
-                under_way.retain(|other| *other != side);
+                slots.release(side);
                 settled.extend(outcome);
             }
             break;
@@ -220,7 +215,7 @@ fn may_call(core: &Core, route: &Route) -> bool {
     core.is_open() && !route.is_removed.get() && route.role.is_held()
 }
 
-fn pick(core: &Core, route: &Route, under_way: &[EndpointId], sides: usize) -> Pick {
+fn pick(core: &Core, route: &Route, slots: &Slots, is_slow: bool) -> Pick {
     let (mut services, mut claimed) = (core.transmission.services(route), None);
     if let Services::AllBut(others) = &mut services {
         others.append(&mut route.claims.denied(core.host.pulse.clock.now()));
@@ -232,8 +227,9 @@ fn pick(core: &Core, route: &Route, under_way: &[EndpointId], sides: usize) -> P
         claimed,
         after: route.after.borrow().clone(),
         via: Rc::clone(&route.name),
-        except: [under_way, &route.unreadable.borrow(), &route.probed.borrow()].concat(),
-        sides,
+        except: [slots.skipped().as_slice(), &route.unreadable.borrow(), &route.probed.borrow()].concat(),
+        sides: slots.free(is_slow),
+        large: slots.free_for_large(),
         batch: route.batch,
         wants_pauses: route.transport.wants_pauses(),
         takes_early: route.transport.takes_early(),

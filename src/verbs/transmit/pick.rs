@@ -4,13 +4,14 @@
 //! time. Until the remote broker has acknowledged something, only one row goes: the first message decides which broker it is.
 //! The others follow early if the transport brings them to the same broker.
 
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
 use crate::base::{EndpointId, Error, ErrorCode, Instant, Role, sort};
 use crate::model::message::count;
-use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry, Services};
+use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry, Run, Services};
 use crate::rules::pauses;
 use crate::rules::run_reader::{copy_row, missing, read_sent};
 use crate::store::{Bound, Key, StoreName};
@@ -23,6 +24,8 @@ const BYTES: f64 = 4_194_304.0;
 /// The same for a transport that takes early messages. Its acknowledgements may come days later, so only the end of a
 /// call records progress.
 const QUEUED_BYTES: f64 = 524_288.0;
+/// A batch with fewer bytes of bodies is small: it takes under a second on a slow link.
+const LARGE: f64 = 10_000.0;
 /// The most services examined in one storage transaction, and how many extra entries with a retry time are read for each.
 const SERVICES: usize = 16;
 const WAITING: u32 = 64;
@@ -42,6 +45,8 @@ pub(crate) struct Pick {
     /// The most conversations, and the most messages of each.
     pub(crate) sides: usize,
     pub(crate) batch: u64,
+    /// The most conversations with a large batch.
+    pub(crate) large: usize,
     pub(crate) wants_pauses: bool,
     pub(crate) takes_early: bool,
 }
@@ -49,6 +54,8 @@ pub(crate) struct Pick {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Picked {
     pub(crate) handed: Vec<Handed>,
+    /// Endpoints that were passed over, because no further large batch may go.
+    pub(crate) deferred: Vec<EndpointId>,
     /// The service examined last.
     pub(crate) after: Option<Rc<str>>,
     /// There may be services that were not looked at.
@@ -70,6 +77,7 @@ pub(crate) struct Handed {
     pub(crate) envelopes: Vec<MessageEnvelope>,
     pub(crate) history: History,
     pub(crate) is_early: bool,
+    pub(crate) is_large: bool,
 }
 
 impl Pick {
@@ -90,8 +98,9 @@ impl Pick {
         }
         work.need(entries.iter().map(|entry| entry.side.conversation), [])?;
         let mut is_missing = false;
+        let mut large = Vec::new();
         for entry in entries {
-            match self.hand_over(work, entry.side) {
+            match self.hand_over(work, entry.side, &mut large) {
                 Err(Interrupt::NeedsRead) => is_missing = true,
                 Err(Interrupt::Failed(error)) if error.is_corrupt() || error.code() == ErrorCode::VersionTooNew => {
                     picked.problem = Some((entry.side, error));
@@ -99,6 +108,7 @@ impl Pick {
                 handed => picked.handed.extend(handed?),
             }
         }
+        picked.deferred = large.into_iter().skip(self.large).collect();
         if is_missing { Err(Interrupt::NeedsRead) } else { Ok(picked) }
     }
 
@@ -186,8 +196,13 @@ impl Pick {
     }
 
     /// A conversation's next messages. The handover is committed before it happens, so that an acknowledgement of a
-    /// message that was never handed over can be refused.
-    fn hand_over(&self, work: &mut Work<'_>, id: EndpointId) -> VerbResult<Option<Handed>> {
+    /// message that was never handed over can be refused. `large` collects the endpoints whose batch is large.
+    fn hand_over(
+        &self,
+        work: &mut Work<'_>,
+        id: EndpointId,
+        large: &mut Vec<EndpointId>,
+    ) -> VerbResult<Option<Handed>> {
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
         let Some(before) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
@@ -211,9 +226,17 @@ impl Pick {
         } else {
             Ok(Vec::new())
         };
-        let envelopes = self
-            .envelopes(work, &conversation, id, first, end)
-            .map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))?;
+        let about = |interrupt: Interrupt| interrupt.about(&conversation.handle(id.role));
+        let runs = read_sent(work, id, first, end - first).map_err(about)?;
+        let rows = self.batch_in(&runs, first, end);
+        let is_large = rows.iter().map(|(run, index)| run.size_of(*index)).sum::<f64>() >= LARGE;
+        if is_large {
+            large.push(id);
+            if large.len() > self.large {
+                return Ok(None);
+            }
+        }
+        let envelopes = envelopes(work, &conversation, id, first, &rows).map_err(about)?;
         let sent_end = outgoing.handed.saturating_sub(outgoing.unsent);
         let history =
             History { sent: sent_end.saturating_sub(first), refused_since: outgoing.refused_since, pauses: pauses? };
@@ -228,47 +251,55 @@ impl Pick {
             side.outgoing = Some(outgoing);
             work.save(conversation);
         }
-        Ok(Some(Handed { side: id, first, envelopes, history, is_early }))
+        Ok(Some(Handed { side: id, first, envelopes, history, is_early, is_large }))
     }
 
-    fn envelopes(
-        &self,
-        work: &mut Work<'_>,
-        conversation: &Conversation,
-        id: EndpointId,
-        first: u64,
-        end: u64,
-    ) -> VerbResult<Vec<MessageEnvelope>> {
-        let runs = read_sent(work, id, first, end - first)?;
+    /// The rows from `first` to `end` that fit one batch, each as its run and its index there.
+    fn batch_in<'a>(&self, runs: &'a VecDeque<Rc<Run>>, first: u64, end: u64) -> Vec<(&'a Run, usize)> {
         let most = if self.takes_early { QUEUED_BYTES } else { BYTES };
-        let (mut envelopes, mut bytes, mut is_missing, mut next) = (Vec::new(), 0.0, false, first);
-        'runs: for run in runs {
+        let (mut rows, mut bytes, mut next) = (Vec::new(), 0.0, first);
+        for run in runs {
             // A missing run ends the batch.
             let Some(from) = next.checked_sub(run.first()).and_then(|from| from.to_usize()) else { break };
             for index in from..run.count {
                 if next >= end || (bytes > 0.0 && bytes + run.size_of(index) > most) {
-                    break 'runs;
+                    return rows;
                 }
                 bytes += run.size_of(index).max(1.0);
-                match copy_row(&run, work, index) {
-                    Ok(row) => envelopes.push(envelope(work, conversation, id.role, next, row)),
-                    // Keep going, so that all missing records are read in one phase.
-                    Err(Interrupt::NeedsRead) => is_missing = true,
-                    // The rows before an unreadable one can still go.
-                    Err(Interrupt::Failed(error)) if error.is_corrupt() && next > first => break 'runs,
-                    Err(interrupt) => return Err(interrupt),
-                }
+                rows.push((&**run, index));
                 next += 1;
             }
         }
-        if is_missing {
-            return Err(Interrupt::NeedsRead);
-        }
-        if envelopes.is_empty() {
-            return Err(missing((id, Class::Sent), first).into());
-        }
-        Ok(envelopes)
+        rows
     }
+}
+
+/// The envelopes of a batch's rows, of which the first has the number `first`.
+fn envelopes(
+    work: &mut Work<'_>,
+    conversation: &Conversation,
+    id: EndpointId,
+    first: u64,
+    rows: &[(&Run, usize)],
+) -> VerbResult<Vec<MessageEnvelope>> {
+    let (mut envelopes, mut is_missing) = (Vec::new(), false);
+    for (number, (run, index)) in (first..).zip(rows) {
+        match copy_row(run, work, *index) {
+            Ok(row) => envelopes.push(envelope(work, conversation, id.role, number, row)),
+            // Keep going, so that all missing records are read in one phase.
+            Err(Interrupt::NeedsRead) => is_missing = true,
+            // The rows before an unreadable one can still go.
+            Err(Interrupt::Failed(error)) if error.is_corrupt() && number > first => break,
+            Err(interrupt) => return Err(interrupt),
+        }
+    }
+    if is_missing {
+        return Err(Interrupt::NeedsRead);
+    }
+    if envelopes.is_empty() {
+        return Err(missing((id, Class::Sent), first).into());
+    }
+    Ok(envelopes)
 }
 
 /// An entry's priority, raised by the time that it has waited.

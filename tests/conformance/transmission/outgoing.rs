@@ -18,6 +18,7 @@ mount! {
     the_first_message_goes_alone_until_it_is_acknowledged,
     batches_are_as_large_as_the_route_says,
     at_most_six_conversations_are_transmitted_at_a_time,
+    a_small_message_does_not_wait_for_large_ones_of_other_conversations,
     one_conversation_is_transmitted_at_a_time_while_the_network_is_down,
     a_conversation_has_one_transport_call_at_a_time,
     the_higher_priority_goes_first,
@@ -150,6 +151,31 @@ async fn at_most_six_conversations_are_transmitted_at_a_time(shop: &Shop) {
     wire.answer();
     settle().await;
     assert_eq!((wire.calls(), wire.waiting()), (vec![vec!["Order 0 6".to_owned()]], 6));
+    while wire.waiting() > 0 {
+        wire.answer();
+        settle().await;
+    }
+    assert_eq!(shop.outside().await, [""; 0]);
+}
+
+async fn a_small_message_does_not_wait_for_large_ones_of_other_conversations(shop: &Shop) {
+    let wire = wire(shop, "Elsewhere");
+    wire.always(Told::Waits);
+    for number in 0..30 {
+        shop.send_large(&far(shop, "Elsewhere").await, &number.to_string()).await;
+    }
+    settle().await;
+    assert_eq!(wire.calls().len(), 6);
+    shop.send(&far(shop, "Elsewhere").await, "Order", "small").await;
+    settle().await;
+    assert_eq!(wire.calls(), [["Order 0 small"]]);
+    wire.answer();
+    settle().await;
+    assert_eq!(
+        (wire.calls(), wire.waiting()),
+        (vec![vec!["Note 0 6".to_owned()]], 7),
+        "the large ones keep their order"
+    );
     while wire.waiting() > 0 {
         wire.answer();
         settle().await;
