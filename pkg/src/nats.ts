@@ -8,19 +8,22 @@ import { describe } from "./util/check.js";
 import { checked } from "./checked.js";
 import { invalid, type BrokerError } from "./util/errors.js";
 import { denialReporter } from "./nats/denials.js";
-import { asError, Desk, idOf } from "./nats/listen.js";
-import { isId, Names, type Queue } from "./nats/names.js";
+import { asError, Desk } from "./nats/listen.js";
+import { Names } from "./nats/names.js";
 import { Outbox } from "./nats/outbox.js";
 import { readOn } from "./nats/reader.js";
-import { CLOSED, isTooLarge, Server, wordsFor } from "./nats/server.js";
-import type { MessageEnvelope, SendResult, Transport } from "./types/transmission.js";
+import { sendAll } from "./nats/send.js";
+import { CLOSED, Server } from "./nats/server.js";
+import type { Transport } from "./types/transmission.js";
+import { contextOf } from "./util/attempts.js";
+import { RESUME, TAKES_EARLY } from "./util/transport-hooks.js";
 import { keepZone, outsideAngular } from "./util/zones.js";
 
 /** What {@link natsTransport} works with. */
 export interface NatsOptions {
   /**
    * A connection of the application's own, of @nats-io/nats-core: in a browser `wsconnect({ servers: "wss://…", maxReconnectAttempts: -1 })`. It may be a promise, so
-   * that the route can be given while there is no network. It is never closed here.
+   * that the route can be given while there is no network. It is never closed here. If nothing comes from the server for 30 s, it is made to reconnect.
    */
   connection: NatsConnection | PromiseLike<NatsConnection>;
   /** The name of the JetStream stream that holds what is under way. The claims of conversations are in a second one, of this name and "-claims". What is missing is made. */
@@ -31,21 +34,11 @@ export interface NatsOptions {
   onError?: (error: Error) => void;
 }
 
-/** A message that the server has is offered again then, if it was not acknowledged: the server forgets ids after a while, and does not keep messages for ever. */
-const OFFER_AGAIN = 6 * 3_600_000;
-/**
- * One that the server says it had before is offered again soon, when it has forgotten the id (after two minutes by default): a server that was killed may know a message
- * that was taken, and have lost its acknowledgement.
- */
-const OFFER_SOON = 150_000;
-/** Of the header with the id, and to spare. */
-const HEADER = 256;
-
 /**
  * A transport over NATS JetStream. Messages wait at the server until the far broker has committed them. Several brokers may serve one service: a conversation lives on
  * exactly one of them. Needs the npm packages @nats-io/nats-core and @nats-io/jetstream, 3.4 or newer, and nats-server 2.9 or newer.
  *
- * What it proves about the sender is the last token of the subject: it is as good as the server's permissions. docs/nats.md says how to set them.
+ * What it proves about the sender is the last token of the subject: it is as good as the server's permissions. examples/nats shows how to set them.
  *
  * Errors: InvalidArgument.
  */
@@ -62,50 +55,41 @@ export function natsTransport(options: NatsOptions): Transport {
   });
   // It outlives a call of `listen`, which the broker repeats whenever its services change.
   const outbox = new Outbox((error) => report(asError(error, "Acknowledgements or other answers are waiting for room in the stream")));
-  return {
-    send: (envelopes, { signal }) => outsideAngular(() => until(signal, Promise.all(envelopes.map((envelope) => sendOne(server, envelope))))),
+  const transport: Transport = {
+    send: (envelopes, context) => outsideAngular(() => {
+      // From then on the transport has time limits of its own, which allow for a slow link.
+      void server.link().then(() => contextOf(context)?.extend?.(Infinity), () => {});
+      return until(context.signal, sendAll(server, envelopes, context.signal));
+    }),
     /** Rejects when the connection is closed: nobody listens any more then. */
-    listen: (deliver, { services, instanceId, signal, offerAgain }) => outsideAngular(async () => {
+    listen: (deliver, context) => outsideAngular(async () => {
+      const { services, instanceId, signal, offerAgain } = context;
+      const link = await until(signal, server.link()).catch((error: unknown) => { if (!signal.aborted) throw error; });
+      if (link === undefined) return;
       const desk = new Desk(server, outbox, deliver, instanceId, report);
       const queues = [server.names.brokerQueue(instanceId), ...services.map((service) => server.names.serviceQueue(service))];
-      // What was handed over before the connection broke may not have arrived. Without a connection there is nothing to watch: those who read say so.
-      void server.watch(signal, offerAgain, denialReporter(stream, queues, report)).catch(() => {});
-      await outbox.retryDuring(Promise.all(queues.map((queue) => read(server, queue, desk, signal, report))));
+      // What has failed for lack of a connection need not wait for its back-off.
+      const resume = (): void => (context as { [RESUME]?: () => void })[RESUME]?.();
+      resume();
+      // A closed connection can't be watched, and the readers say so.
+      void link.watch(signal, {
+        reconnected: (isNewServer) => {
+          if (isNewServer) offerAgain();
+          resume();
+        },
+        failed: denialReporter(stream, queues, report),
+        cut: (silence) => report(new Error(`Nothing has come from the NATS server for ${silence / 1_000} s, so the transport connects again.`)),
+      }).catch(() => {});
+      await outbox.retryDuring(Promise.all(queues.map((queue) => readOn({
+        link,
+        open: () => server.consumer(queue),
+        handle: (messages) => desk.handle(messages, queue),
+        report: (error) => report(asError(error, `The queue ${queue.durable} can't be read, which is tried again`)),
+        check: () => { if (link.connection.isClosed()) throw new Error(CLOSED); },
+      }, signal))));
     }),
   };
-}
-
-async function sendOne(server: Server, envelope: MessageEnvelope): Promise<SendResult> {
-  const { names } = server;
-  const { fromBroker, toBroker, toService } = envelope;
-  if (!isId(fromBroker) || !(toBroker === null || isId(toBroker))) return { status: "refused", code: 400, description: "The broker that the message is from or for has no id that can be part of a NATS subject.", then: "end" };
-  const subject = toBroker === null ? names.any(toService, fromBroker) : names.to(toBroker, fromBroker);
-  const payload = JSON.stringify(envelope);
-  const size = new TextEncoder().encode(payload).length;
-  try {
-    const connection = await server.connection();
-    if (await server.isConnecting()) return { status: "retry", reason: "there is no connection to the NATS server" };
-    const most = connection.info?.max_payload ?? Infinity;
-    // The far side waits for this number and gets no further: a message of its own must tell it.
-    if (size + HEADER > most) return { status: "refused", code: 413, description: `The message takes ${size} bytes, and the NATS server takes ${most - HEADER}: raise its max_payload, or send less.`, then: "end" };
-    const wasThere = await server.publish(subject, payload, idOf(envelope));
-    return { status: "accepted", retryAfter: wasThere ? OFFER_SOON : OFFER_AGAIN };
-  } catch (error) {
-    if (isTooLarge(error)) return { status: "refused", code: 413, description: `The message takes ${size} bytes plus headers, more than the NATS stream allows: raise its max_msg_size, or send less.`, then: "end" };
-    return { status: "retry", reason: wordsFor(error) };
-  }
-}
-
-function read(server: Server, queue: Queue, desk: Desk, signal: AbortSignal, report: (error: Error) => void): Promise<void> {
-  return readOn({
-    open: () => server.read(queue),
-    handle: (messages) => desk.handle(messages, queue.kind),
-    report: (error) => report(asError(error, `The queue ${queue.durable} can't be read, which is tried again`)),
-    check: async () => {
-      const connection = await server.connection();
-      if (connection.isClosed()) throw new Error(CLOSED);
-    },
-  }, signal);
+  return Object.assign(transport, { [TAKES_EARLY]: true });
 }
 
 /** The same, but not longer than somebody waits for it. */

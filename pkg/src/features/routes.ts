@@ -12,6 +12,7 @@ import { encodeBody } from "../body/encode.js";
 import { invalid, reading, safely, shown } from "../util/errors.js";
 import type { RawEnvelope, RawReply, RawSendResult, RawTransport } from "../wasm/raw.js";
 import { isOffline } from "../util/retry-later.js";
+import { RESUME, TAKES_EARLY } from "../util/transport-hooks.js";
 import type {} from "../types/disposable.js";
 import type { Delivery, MessageEnvelope, Route, SendResult, Transport } from "../types/transmission.js";
 import { validate } from "../client/validation.js";
@@ -137,7 +138,7 @@ export class Routes {
     void (async () => {
       await undefined;
       try {
-        if (!controller.signal.aborted) await transport.listen?.(deliver, { services, instanceId: core.raw.instanceId, signal: controller.signal, offerAgain });
+        if (!controller.signal.aborted) await transport.listen?.(deliver, { services, instanceId: core.raw.instanceId, signal: controller.signal, offerAgain, ...{ [RESUME]: () => resume(core) } });
       } catch (error) {
         if (controller.signal.aborted || core.closed !== undefined) return;
         const { name = "Error", message, code } = shown(error);
@@ -164,10 +165,13 @@ function readRoute(given: Route): Required<Route> {
   return { service, transport, batch };
 }
 
+/** Ends the back-off of failed transmissions. If this fails, the conversations are retried at their own times. */
+function resume(core: Core): void {
+  safely(() => openRaw(core).resumeTransmission().catch(() => {}));
+}
+
 function backoffsOf(core: Core): Backoffs {
-  // If this fails, the conversations are retried at their own times.
-  const resume = (): void => { safely(() => openRaw(core).resumeTransmission().catch(() => {})); };
-  return new Backoffs(core, { recovered: resume, resumed: resume });
+  return new Backoffs(core, { recovered: () => resume(core), resumed: () => resume(core) });
 }
 
 /** A transport of the application's, for the wasm side. Rejections are `{ message }`. */
@@ -175,27 +179,30 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
   const running = new Set<Attempt>();
   // A route with several destinations goes on, and the transport holds back the requests for the one that is down.
   const down = (): Backoff | undefined => (backoffs.all.size === 1 ? [...backoffs.all.values()].find(({ isDown }) => isDown) : undefined);
+  const call: RawTransport["send"] = keepZone(async (raws, history, signal) => {
+    // Outside of the wasm side.
+    await undefined;
+    // A conversation stores only how many messages were sent and not refused.
+    const applied = [...raws.keys()].slice(0, history.sent);
+    const attempt = new Attempt(backoffs, raws[0]?.fromService ?? "", raws, { history, precedents: { applied, serverFailures: 0, attemptsLeft: null, outages: [] } });
+    running.add(attempt);
+    try {
+      signal.throwIfAborted();
+      const results = await send(transport, core, raws, attempt, signal);
+      // The back-off decides when a probe's conversation is tried again. A short wait of its own would only cost storage transactions.
+      for (const result of results) if (result.status === "retry" && down() !== undefined) result.after ??= Math.round(LONGEST_WAIT * (1 - jitter()));
+      return { ...attempt.report(), results };
+    } catch (error) {
+      throw { message: shown(error).message };
+    } finally {
+      attempt.end();
+      running.delete(attempt);
+    }
+  });
   return {
-    send: keepZone(async (raws, history, signal) => {
-      // Outside of the wasm side.
-      await undefined;
-      // A conversation stores only how many messages were sent and not refused.
-      const applied = [...raws.keys()].slice(0, history.sent);
-      const attempt = new Attempt(backoffs, raws[0]?.fromService ?? "", raws, { history, precedents: { applied, serverFailures: 0, attemptsLeft: null, outages: [] } });
-      running.add(attempt);
-      try {
-        signal.throwIfAborted();
-        const results = await send(transport, core, raws, attempt, signal);
-        // The back-off decides when a probe's conversation is tried again. A short wait of its own would only cost storage transactions.
-        for (const result of results) if (result.status === "retry" && down() !== undefined) result.after ??= Math.round(LONGEST_WAIT * (1 - jitter()));
-        return { ...attempt.report(), results };
-      } catch (error) {
-        throw { message: shown(error).message };
-      } finally {
-        attempt.end();
-        running.delete(attempt);
-      }
-    }),
+    send: call,
+    sendEarly: (raws, history, signal) => call(raws.map((raw) => ({ ...raw, early: true })), history, signal),
+    takesEarly: () => TAKES_EARLY in transport,
     isSlow: () => isOffline() || down() !== undefined,
     backOff: () => down()?.probeIn ?? 0,
     needsMoreTime: () => [...running].some(({ deadline }) => deadline > performance.now()),

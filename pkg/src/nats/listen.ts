@@ -2,23 +2,33 @@
 // When the stream is full, the last two steps change places: removing the message makes room for its acknowledgement.
 import { doubled } from "../util/waiting.js";
 import type { JsMsg } from "@nats-io/jetstream";
-import { parseEnvelopes } from "../util/parse-json.js";
-import { isId, token, type Names } from "./names.js";
+import { aged } from "../util/lifetime.js";
+import { isId, token, type Names, type Queue } from "./names.js";
 import type { Outbox, Publication } from "./outbox.js";
+import { quietly } from "./reader.js";
 import { isFull, isOutOfStorage, isTooLarge, wordsFor, type Server } from "./server.js";
+import { decode, encode, idOf, isEarly, isForService } from "./wire.js";
 import type { Acknowledgement, Delivery, MessageEnvelope, Transport } from "../types/transmission.js";
 
 type Deliver = Parameters<NonNullable<Transport["listen"]>>[0];
 
-/** Well within the time after which the server takes a reader for dead. */
-const SIGN_OF_LIFE = 10_000;
 /** How often the rest of a conversation waits for its first message before it is delivered without. */
 const WAITS_FOR_FIRST = 6;
+/** An early message waits so often, for five to ten minutes in all, for a message that may never come. */
+const WAITS_OF_EARLY = 10;
 const LATER = 1_000;
 const LATEST = 60_000;
 
 /** A message that can be handed over. `envelope` may be anything. */
 interface Letter { readonly message: JsMsg; readonly envelope: unknown; readonly from: string }
+
+/** What the messages that are handled together ask the server only once. */
+interface Batch {
+  readonly queue: Queue;
+  /** By conversation. */
+  readonly owners: Map<string, Promise<string>>;
+  now?: Promise<number>;
+}
 
 export class Desk {
   readonly #server: Server;
@@ -27,6 +37,8 @@ export class Desk {
   readonly #deliver: Deliver;
   readonly #broker: string;
   readonly #report: (error: Error) => void;
+  /** How often each early message has waited, by its place in the stream. The server's count includes waits for other reasons. */
+  readonly #waits = new Map<number, number>();
 
   constructor(server: Server, outbox: Outbox, deliver: Deliver, broker: string, report: (error: Error) => void) {
     this.#server = server;
@@ -38,25 +50,30 @@ export class Desk {
   }
 
   /** Never rejects: what can't be done now is handed back to the server. */
-  async handle(messages: readonly JsMsg[], kind: "any" | "to"): Promise<void> {
-    const alive = setInterval(() => messages.forEach((message) => quietly(() => message.working())), SIGN_OF_LIFE);
-    try {
-      const opened = await Promise.all(messages.map((message) => this.#open(message, kind).catch((error: unknown) => this.#later(message, error))));
-      await Promise.all(groups(opened.filter((letter) => letter !== undefined)).map((letters) => this.#handOver(letters)));
-    } finally {
-      clearInterval(alive);
-    }
+  async handle(messages: readonly JsMsg[], queue: Queue): Promise<void> {
+    const batch: Batch = { queue, owners: new Map() };
+    const opened = await Promise.all(messages.map((message) => this.#open(message, batch).catch((error: unknown) => this.#later(message, error))));
+    await Promise.all(groups(opened.filter((letter) => letter !== undefined)).map((letters) => this.#handOver(letters)));
+  }
+
+  /** A message's envelope. If it begins a conversation, its lifetime has lost the time in the stream. */
+  async #envelopeOf(message: JsMsg, batch: Batch): Promise<unknown> {
+    const envelope = decode(message.string());
+    if (!isForService(envelope) || envelope.sequence > 0 || typeof envelope.lifetime !== "number") return envelope;
+    batch.now ??= this.#server.now(batch.queue);
+    return aged(envelope, await batch.now - message.time.getTime());
   }
 
   /** undefined: it was dealt with. */
-  async #open(message: JsMsg, kind: "any" | "to"): Promise<Letter | undefined> {
+  async #open(message: JsMsg, batch: Batch): Promise<Letter | undefined> {
+    const { kind } = batch.queue;
     const tail = this.#names.tail(message.subject);
     const from = tail.at(-1) ?? "";
-    const envelope = parsed(message);
+    const envelope = await this.#envelopeOf(message, batch);
     const letter = { message, envelope, from };
     const wasPassedOn = kind === "to" && tail.length > 2;
     if (kind === "to" && !wasPassedOn) return letter;
-    if (!isFirst(envelope)) {
+    if (!isForService(envelope)) {
       // The broker refuses it, so that it is counted and told. But under another's name come only messages that begin something.
       return wasPassedOn ? this.#refuse(message, "it was passed on, and is no message from an initiator to a service") : letter;
     }
@@ -65,7 +82,7 @@ export class Desk {
     if (wasPassedOn || envelope.fromBroker !== from) return letter;
     let winner: string | undefined;
     try {
-      winner = await this.#winner(message, envelope);
+      winner = await this.#winner(message, envelope, batch);
     } catch (error) {
       if (!isOutOfStorage(error)) throw error;
       // The claim needs the room that the message takes. Afterwards the message goes to the owner's queue, even if this broker is the owner.
@@ -82,21 +99,27 @@ export class Desk {
 
   /** Forwards a first message to the owner of its conversation. Without `owner`, it claims the conversation first. */
   #forwarding(message: JsMsg, envelope: MessageEnvelope, owner?: string): Publication {
-    const payload = message.string();
+    const since = performance.now();
+    const size = message.data.length;
     const subjectFor = (broker: string): string => this.#names.passedOn(broker, token(envelope.toService), envelope.fromBroker);
     const publish = async (): Promise<void> => {
       const winner = owner ?? await this.#server.claim(envelope.conversationId, this.#broker);
       if (!isId(winner)) return this.#refuse(message, "its conversation was claimed for what is no broker");
-      await this.#publish(subjectFor(winner), payload, `${idOf(envelope)}.${winner}`);
+      await this.#server.uploads.run(size, async () => {
+        // The copy gets a new timestamp, so its lifetime must be up to date.
+        const payload = envelope.lifetime === null ? message.string() : encode(aged(envelope, performance.now() - since));
+        await this.#publish(subjectFor(winner), payload, `${idOf(envelope)}.${winner}`);
+        return true;
+      });
     };
     const subject = subjectFor(owner ?? this.#broker);
-    return { key: `${subject} ${idOf(envelope)}`, sequence: 0, subject, size: payload.length, publish };
+    return { key: `${subject} ${idOf(envelope)}`, sequence: 0, subject, size, publish };
   }
 
   /** An acknowledgement or an Error reply for the broker `to`. */
   #answer(to: string, answer: Acknowledgement | MessageEnvelope): Publication {
     const subject = this.#names.to(to, this.#broker);
-    const payload = JSON.stringify(answer);
+    const payload = encode(answer);
     const publish = (): Promise<void> => this.#publish(subject, payload, answer.kind === "message" ? idOf(answer) : undefined);
     const key = `${subject} ${answer.kind} ${answer.conversationId} ${answer.fromInitiator}`;
     return { key, sequence: answer.sequence, subject, size: payload.length, publish };
@@ -133,14 +156,19 @@ export class Desk {
   }
 
   /** The broker that has the conversation; undefined: not known yet. */
-  async #winner(message: JsMsg, envelope: MessageEnvelope): Promise<string | undefined> {
-    if (envelope.sequence > 0) {
-      // Where its first message is will be known: the conversation is claimed for that.
-      const winner = await this.#server.claimed(envelope.conversationId);
+  async #winner(message: JsMsg, envelope: MessageEnvelope, { owners }: Batch): Promise<string | undefined> {
+    const { conversationId, sequence } = envelope;
+    const known = owners.get(conversationId);
+    if (known !== undefined) return known;
+    // An early message may claim, because its owner waits for the first. An Error would end the conversation instead.
+    if (sequence > 0 && !isEarly(envelope)) {
+      const winner = await this.#server.claimed(conversationId);
       if (winner !== undefined) return winner;
       if (message.info.deliveryCount < WAITS_FOR_FIRST) return void this.#later(message);
     }
-    return this.#server.claim(envelope.conversationId, this.#broker);
+    const claim = this.#server.claim(conversationId, this.#broker);
+    owners.set(conversationId, claim);
+    return claim;
   }
 
   async #handOver(letters: readonly Letter[]): Promise<void> {
@@ -156,9 +184,12 @@ export class Desk {
     /** Acknowledgements are cumulative: of several to the same side the highest will do. */
     const answers = new Map<string, { acknowledgement: Acknowledgement; messages: JsMsg[] }>();
     const sent: Promise<void>[] = [];
-    letters.forEach(({ message }, at) => {
+    letters.forEach(({ message, envelope }, at) => {
       const delivery = deliveries[at];
-      if (delivery === undefined || delivery.status === "later") this.#later(message, undefined, delivery?.after);
+      const waits = this.#waits.get(message.seq) ?? 0;
+      this.#waits.delete(message.seq);
+      if (delivery?.status === "later" && delivery.after !== undefined && isForService(envelope) && isEarly(envelope)) this.#waitForEarlier(message, waits);
+      else if (delivery === undefined || delivery.status === "later") this.#later(message, undefined, delivery?.after);
       else if (delivery.status === "refused") sent.push(this.#sendBack(message, from, delivery.reply));
       else if (delivery.acknowledgement === null) quietly(() => message.ack());
       else {
@@ -195,6 +226,13 @@ export class Desk {
     quietly(() => message.term());
   }
 
+  /** Without a limit, early messages could fill the stream and keep out the one that they wait for. */
+  #waitForEarlier(message: JsMsg, waits: number): void {
+    if (waits >= WAITS_OF_EARLY) return this.#refuse(message, "an earlier message of its conversation has not been stored. Its sender still has both");
+    this.#waits.set(message.seq, waits + 1);
+    this.#later(message);
+  }
+
   #refuse(message: JsMsg, reason: string): undefined {
     quietly(() => message.term());
     this.#report(new Error(`A message on the subject ${message.subject} was refused: ${reason}.`));
@@ -221,42 +259,6 @@ function groups(letters: readonly Letter[]): Letter[][] {
     }
   }
   return all;
-}
-
-/** The envelope, or the text where it is none. */
-function parsed(message: JsMsg): unknown {
-  const text = message.string();
-  try {
-    const envelope = parseEnvelopes(text);
-    if (typeof envelope !== "object" || envelope === null) return envelope;
-    // The broker takes ids in capitals for the same ones, and so does who claims for it.
-    for (const name of ["conversationId", "fromBroker", "toBroker"] as const) {
-      const id = (envelope as Partial<Record<string, unknown>>)[name];
-      if (typeof id === "string") (envelope as Record<string, unknown>)[name] = id.toLowerCase();
-    }
-    return envelope;
-  } catch {
-    return text; // The broker refuses it, and says why.
-  }
-}
-
-/** Whether it is an initiator's message to a service, as far as it concerns where it goes. */
-function isFirst(envelope: unknown): envelope is MessageEnvelope {
-  if (typeof envelope !== "object" || envelope === null) return false;
-  const { conversationId, sequence, fromInitiator, toService } = envelope as Partial<MessageEnvelope>;
-  return isId(conversationId) && Number.isSafeInteger(sequence) && fromInitiator === true && typeof toService === "string";
-}
-
-/** The same for every attempt to send a message. */
-export const idOf = ({ conversationId, fromInitiator, sequence }: MessageEnvelope): string => `${conversationId}.${fromInitiator ? "i" : "t"}.${sequence}`;
-
-/** Tells the server what became of a message. Where the connection is gone, the server will hand the message out again by itself. */
-function quietly(tell: () => void): void {
-  try {
-    tell();
-  } catch {
-    // As above.
-  }
 }
 
 export function asError(error: unknown, what: string): Error {

@@ -1,37 +1,42 @@
 // Reads one queue of the server for as long as it is listened to.
-import type { ConsumerMessages, JsMsg } from "@nats-io/jetstream";
+import type { Consumer, JsMsg } from "@nats-io/jetstream";
 import { doubled, sleep } from "../util/waiting.js";
+import { BROKEN, type Link } from "./link.js";
+import { BATCH, pull } from "./pull.js";
+import { Window } from "./window.js";
 
-/** As many as the server has under way to one reader. */
-const BATCH = 100;
 const RETRY = 1_000;
 const SLOWEST_RETRY = 30_000;
-/** What is on its way has come by then. */
-const DRAINED = 2_000;
+/** A pull asks for about so many milliseconds of downloads. The link is idle for a round trip after each. */
+const PULL_PERIOD = 2_000;
+/** Well within the time after which the server takes a reader for dead. */
+const SIGN_OF_LIFE = 10_000;
 
 export interface Reading {
-  /** Begins to fetch. */
-  open(): Promise<ConsumerMessages>;
+  readonly link: Link;
+  open(): Promise<Consumer>;
   /** Deals with messages: one call at a time, with all that have come by then. Must not reject. */
   handle(messages: JsMsg[]): Promise<void>;
   /** Told what went wrong; it goes on by itself. */
   report(error: unknown): void;
-  /** Rejects when there is no point in going on. */
-  check(): Promise<void>;
+  /** Throws when there is no point in going on. */
+  check(): void;
 }
 
 /** Resolves when the signal has aborted and what is in hand has been dealt with. Rejects when there is no point in going on. */
 export async function readOn(reading: Reading, signal: AbortSignal): Promise<void> {
   for (let failures = 0; !signal.aborted;) {
     try {
-      const messages = await reading.open();
+      const consumer = await reading.open();
       failures = 0;
-      await inBatches(messages, reading, signal);
-      if (signal.aborted) return;
-      await reading.check();
+      await inBatches(consumer, reading, signal);
     } catch (error) {
       if (signal.aborted) return;
-      await reading.check();
+      reading.check();
+      if ((error as Error | undefined)?.name === BROKEN) {
+        await reading.link.restored(signal);
+        continue;
+      }
       reading.report(error);
     }
     await sleep(doubled(RETRY, failures, SLOWEST_RETRY), signal);
@@ -39,55 +44,49 @@ export async function readOn(reading: Reading, signal: AbortSignal): Promise<voi
   }
 }
 
-async function inBatches(messages: ConsumerMessages, { handle }: Reading, signal: AbortSignal): Promise<void> {
-  const waiting: JsMsg[] = [];
-  let [wake, makeRoom] = [(): void => {}, (): void => {}];
-  const stop = (): void => { void drained(messages); };
-  let ended = false;
-  const fetching = (async () => {
-    for await (const message of messages) {
-      waiting.push(message);
-      wake();
-      // Not reading on keeps the client from asking for more.
-      if (waiting.length >= BATCH && !signal.aborted) await new Promise<void>((resolve) => { makeRoom = resolve; });
-    }
-  })().finally(() => { ended = true; wake(); });
-  fetching.catch(() => {}); // Awaited below, when what has come is dealt with.
-  signal.addEventListener("abort", stop);
-  if (signal.aborted) stop();
+/** Pulls the next messages while the last are handled. */
+async function inBatches(consumer: Consumer, { link, handle, check }: Reading, signal: AbortSignal): Promise<void> {
+  const window = new Window(PULL_PERIOD);
+  let waiting: JsMsg[] = [];
+  let inHand: JsMsg[] = [];
+  let handled = Promise.resolve();
+  /** Resolves when `waiting` is taken in hand. */
+  let taken = handled;
+  const handleWaiting = async (): Promise<void> => {
+    inHand = waiting;
+    waiting = [];
+    if (!signal.aborted) await handle(inHand);
+    // So that another context gets them at once.
+    else for (const message of inHand) quietly(() => message.nak());
+    inHand = [];
+  };
+  const take = (message: JsMsg): void => {
+    window.add(message.data.length);
+    if (waiting.push(message) > 1) return;
+    taken = handled;
+    handled = handled.then(handleWaiting);
+  };
+  const alive = setInterval(() => {
+    for (const message of [...inHand, ...waiting]) quietly(() => message.working());
+  }, SIGN_OF_LIFE);
   try {
-    while (!ended || waiting.length > 0) {
-      if (waiting.length === 0) await new Promise<void>((resolve) => { wake = resolve; });
-      const batch = waiting.splice(0);
-      makeRoom();
-      if (signal.aborted) batch.forEach(handBack);
-      else if (batch.length > 0) await handle(batch);
+    // A pull that brought nothing may have been too small for the next message.
+    for (let count = 0; !signal.aborted;) {
+      count = await pull(consumer, link, { bytes: count > 0 ? window.size() : undefined, signal, take });
+      if (!signal.aborted) check();
+      if (waiting.length >= BATCH || waiting.reduce((sum, { data }) => sum + data.length, 0) > window.size()) await taken;
     }
-    await fetching;
   } finally {
-    signal.removeEventListener("abort", stop);
+    await handled;
+    clearInterval(alive);
   }
 }
 
-/** Fetches no more. What the server has sent meanwhile still comes, and is handed back: otherwise it would wait until we are taken for dead. */
-async function drained(messages: ConsumerMessages): Promise<void> {
-  // The client has no method for it, but ends the iterator when its subscription was drained.
-  const { sub } = messages as ConsumerMessages & { sub?: { drain?(): Promise<void> } };
-  const late = new AbortController();
+/** Tells the server what became of a message. Where the connection is gone, the server will hand the message out again by itself. */
+export function quietly(tell: () => void): void {
   try {
-    await Promise.race([sub?.drain?.(), sleep(DRAINED, late.signal)]);
+    tell();
   } catch {
-    // Without a connection nothing comes any more.
-  }
-  late.abort();
-  await messages.close();
-}
-
-/** So that another context gets it at once. */
-function handBack(message: JsMsg): void {
-  try {
-    message.nak();
-  } catch {
-    // The connection is gone: the server hands the message out again by itself.
+    // As above.
   }
 }

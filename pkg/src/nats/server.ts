@@ -1,12 +1,12 @@
 // The server's side: streams and consumers that are made when they are absent, publishing, claims.
-import { jetstream, jetstreamManager, type ConsumerConfig, type ConsumerMessages, type JetStreamClient, type JetStreamManager, type JsMsg, type StreamConfig } from "@nats-io/jetstream";
+import { jetstream, jetstreamManager, type Consumer, type ConsumerConfig, type JetStreamClient, type JetStreamManager, type JsMsg, type StreamConfig } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/nats-core";
+import { BROKEN, Link, TIMEOUT } from "./link.js";
 import type { Names, Queue } from "./names.js";
+import { Uploads } from "./window.js";
 
-/** How long an answer of the server may take. */
-const TIMEOUT = 10_000;
-/** The name of the error that those get who waited for an answer when the connection broke. */
-const BROKEN = "ConnectionBroken";
+/** The client's own time limit for a request. It is only a last resort, because it counts the time on the link. */
+const LONGEST_REQUEST = 1_800_000;
 const NANOS = 1_000_000;
 /** As long as brokers remember what they have ended. What is older is offered again by its sender, who keeps it until it is acknowledged. */
 const KEPT = 30 * 86_400_000 * NANOS;
@@ -16,8 +16,6 @@ const ACK_WAIT = 30_000 * NANOS;
 const CLAIMS = 3;
 /** How long a cluster gets to store a competing claim before it is read, in milliseconds per attempt. */
 const REPLICATION = 100;
-/** Messages per reader that the server may have under way. */
-const FETCHED = 100;
 /** Every broker needs a consumer. From nats-server 2.15, a stream that sets no positive limit allows only 1 000. */
 const MAX_CONSUMERS = 1_000_000;
 
@@ -36,7 +34,7 @@ const WRONG_LAST_SEQUENCE = 10071;
 /** The same conflict in a replicated stream, while the other write to the subject is not stored yet. */
 const WRITE_IN_FLIGHT = 10164;
 
-interface Client { readonly connection: NatsConnection; readonly js: JetStreamClient; readonly manager: JetStreamManager }
+interface Client { readonly link: Link; readonly js: JetStreamClient; readonly manager: JetStreamManager }
 
 function numberOf(error: unknown): number | undefined {
   const code = (error as { code?: unknown } | null | undefined)?.code;
@@ -79,56 +77,18 @@ export function wordsFor(error: unknown): string {
 
 export class Server {
   readonly names: Names;
+  readonly uploads: Uploads = new Uploads();
   readonly #connection: NatsConnection | PromiseLike<NatsConnection>;
-  readonly #waiting = new Set<(reason: Error) => void>();
   #client: Promise<Client> | undefined;
-  #isBroken = false;
 
   constructor(connection: NatsConnection | PromiseLike<NatsConnection>, names: Names) {
     this.#connection = connection;
     this.names = names;
   }
 
-  async connection(): Promise<NatsConnection> { return (await this.#clients()).connection; }
+  async link(): Promise<Link> { return (await this.#clients()).link; }
 
-  /** What is published while the client connects again waits in it, and goes when nobody waits for it any more, or never. */
-  async isConnecting(): Promise<boolean> {
-    const connection = await this.connection();
-    return !connection.isClosed() && (this.#isBroken || connection.info === undefined);
-  }
-
-  /** Until the signal aborts it is known when the connection breaks; who waits for an answer then waits no longer. `failed` gets the errors that the server sends. */
-  async watch(signal: AbortSignal, reconnected: () => void, failed: (error: Error) => void): Promise<void> {
-    const connection = await this.connection();
-    if (signal.aborted) return;
-    const events = connection.status() as ReturnType<NatsConnection["status"]> & { stop?(): void };
-    // A `return` of the iterator would wait for the next event; this is how the client ends them itself.
-    const stop = (): void => events.stop?.();
-    signal.addEventListener("abort", stop);
-    try {
-      for await (const event of events) {
-        const { type } = event;
-        if (signal.aborted) return;
-        if (type === "disconnect") {
-          this.#isBroken = true;
-          for (const fail of [...this.#waiting]) fail(Object.assign(new Error("the connection broke"), { name: BROKEN }));
-        } else if (type === "reconnect") {
-          this.#isBroken = false;
-          reconnected();
-        } else if (type === "error") failed(event.error);
-      }
-    } finally {
-      this.#isBroken = false;
-      signal.removeEventListener("abort", stop);
-    }
-  }
-
-  #answer<T>(request: Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      this.#waiting.add(reject);
-      request.finally(() => this.#waiting.delete(reject)).then(resolve, reject);
-    });
-  }
+  async #answer<T>(request: Promise<T>): Promise<T> { return (await this.link()).answer(request); }
 
   /** Stores a message, once per id within the stream's window. Resolves when the server has it for good, with whether it had it before. */
   async publish(subject: string, payload: string, msgID?: string): Promise<boolean> {
@@ -179,20 +139,29 @@ export class Server {
     }
   }
 
-  /** Begins to fetch what is in a queue. It ends with an error when the queue is deleted. */
-  async read(queue: Queue): Promise<ConsumerMessages> {
+  /** The consumer of a queue. It is made if it is missing. */
+  async consumer(queue: Queue): Promise<Consumer> {
     const { js, manager } = await this.#clients();
     const { stream } = this.names;
-    const look = () => manager.consumers.info(stream, queue.durable);
+    const look = () => this.#answer(manager.consumers.info(stream, queue.durable));
     const info = await look().catch(async (error: unknown) => {
       if (numberOf(error) === STREAM_NOT_FOUND) await this.#makeStreams();
       else if (numberOf(error) !== CONSUMER_NOT_FOUND) throw error;
-      return manager.consumers.add(stream, consumerConfig(queue)).catch((second: unknown) => {
+      return this.#answer(manager.consumers.add(stream, consumerConfig(queue))).catch((second: unknown) => {
         if (CONSUMER_EXISTS.includes(numberOf(second) ?? 0)) return look(); // Somebody else was faster.
         throw second;
       });
     });
-    return js.consumers.getConsumerFromInfo(info).consume({ max_messages: FETCHED, abort_on_missing_resource: true });
+    return js.consumers.getConsumerFromInfo(info);
+  }
+
+  /** The time by the server's clock, in epoch milliseconds. nats-server 2.9 tells only when the queue last delivered a message. */
+  async now(queue: Queue): Promise<number> {
+    const { manager } = await this.#clients();
+    const { ts, delivered } = await this.#answer(manager.consumers.info(this.names.stream, queue.durable));
+    const now = Date.parse(String(ts ?? delivered.last_active));
+    if (Number.isNaN(now)) throw new Error("the NATS server did not tell its time, which a conversation's lifetime depends on");
+    return now;
   }
 
   async #makeStreams(): Promise<void> {
@@ -211,13 +180,13 @@ export class Server {
   async #makeStream(config: Partial<StreamConfig> & { name: string }): Promise<void> {
     const { manager } = await this.#clients();
     try {
-      await manager.streams.info(config.name);
+      await this.#answer(manager.streams.info(config.name));
     } catch (error) {
       if (numberOf(error) !== STREAM_NOT_FOUND) throw error;
-      await manager.streams.add(config).catch((second: unknown) => {
+      await this.#answer(manager.streams.add(config)).catch((second: unknown) => {
         if (numberOf(second) === STREAM_EXISTS) return; // Somebody else was faster.
         // In that race, nats-server 2.9 may instead say that the subjects overlap.
-        return manager.streams.info(config.name).catch(() => Promise.reject(second));
+        return this.#answer(manager.streams.info(config.name)).catch(() => Promise.reject(second));
       });
     }
   }
@@ -226,7 +195,7 @@ export class Server {
     this.#client ??= (async () => {
       const connection = await this.#connection;
       // checkAPI asks for the account, which a browser has no business to see.
-      return { connection, js: jetstream(connection, { timeout: TIMEOUT }), manager: await jetstreamManager(connection, { timeout: TIMEOUT, checkAPI: false }) };
+      return { link: new Link(connection), js: jetstream(connection, { timeout: LONGEST_REQUEST }), manager: await jetstreamManager(connection, { timeout: LONGEST_REQUEST, checkAPI: false }) };
     })();
     return this.#client;
   }

@@ -111,6 +111,9 @@ export type RawSendResult =
 /** A transport of the application's, for the wasm side. Rejections are `{ message }`. */
 export interface RawTransport {
   send(envelopes: RawEnvelope[], history: Rust.RawHistory, signal: AbortSignal): Promise<Rust.RawReport & { results: RawSendResult[] }>;
+  /** Whether it takes messages that follow an unacknowledged first one. They come by `sendEarly`. */
+  takesEarly(): boolean;
+  sendEarly: RawTransport["send"];
   /** For how many milliseconds nothing is to be handed over. */
   backOff(): number;
   /** Whether a call is still within a time limit of its own. */

@@ -1,0 +1,106 @@
+// The state of the connection: whether it is up, and when an answer is overdue.
+import type { NatsConnection } from "@nats-io/nats-core";
+import { sleep } from "../util/waiting.js";
+import { Watchdog } from "./watchdog.js";
+
+/** How long the server may take to answer, in milliseconds. Time on the link does not count. */
+export const TIMEOUT = 10_000;
+/** The name of the error that a request gets when the connection breaks. */
+export const BROKEN = "ConnectionBroken";
+
+const named = (name: string, message: string): Error => Object.assign(new Error(message), { name });
+const broken = (): Error => named(BROKEN, "the connection broke");
+
+export interface LinkEvents {
+  /** `isNewServer`: it is another server, or it has restarted. Only then can it have lost what it had accepted. */
+  reconnected(isNewServer: boolean): void;
+  /** The server has sent an error. */
+  failed(error: Error): void;
+  /** The link was dropped after so many milliseconds of silence. */
+  cut(silence: number): void;
+}
+
+export class Link {
+  readonly connection: NatsConnection;
+  readonly #waiting = new Set<(reason: Error) => void>();
+  /** While the connection is broken. It is aborted when that ends. */
+  #outage: AbortController | undefined;
+
+  constructor(connection: NatsConnection) {
+    this.connection = connection;
+  }
+
+  /** What is published while the client connects again waits in it, and goes when nobody waits for it any more, or never. */
+  get isConnecting(): boolean {
+    return !this.connection.isClosed() && (this.#outage !== undefined || this.connection.info === undefined);
+  }
+
+  /** Resolves when the connection is no longer known to be broken, or the signal aborts. */
+  restored(signal: AbortSignal): Promise<void> {
+    const outage = this.#outage?.signal;
+    return new Promise((resolve) => {
+      if (outage === undefined) return resolve();
+      outage.addEventListener("abort", () => resolve());
+      signal.addEventListener("abort", () => resolve(), { signal: outage });
+    });
+  }
+
+  /** Follows the connection until the signal aborts. */
+  async watch(signal: AbortSignal, { reconnected, failed, cut }: LinkEvents): Promise<void> {
+    if (signal.aborted) return;
+    const events = this.connection.status() as ReturnType<NatsConnection["status"]> & { stop?(): void };
+    // A `return` of the iterator would wait for the next event; this is how the client ends them itself.
+    const stop = (): void => events.stop?.();
+    signal.addEventListener("abort", stop);
+    // A server gets a new id whenever it starts.
+    const servers = new Set([this.connection.info?.server_id]);
+    const stopWatchdog = new Watchdog(this.connection).start(() => !this.isConnecting, cut);
+    try {
+      for await (const event of events) {
+        if (signal.aborted) return;
+        if (event.type === "disconnect") {
+          this.#outage ??= new AbortController();
+          for (const fail of [...this.#waiting]) fail(broken());
+        } else if (event.type === "reconnect") {
+          this.#endOutage();
+          const id = this.connection.info?.server_id;
+          reconnected(!servers.has(id));
+          servers.add(id);
+        } else if (event.type === "error") failed(event.error);
+      }
+    } finally {
+      stopWatchdog();
+      this.#endOutage();
+      signal.removeEventListener("abort", stop);
+    }
+  }
+
+  /** Waits for the answer to a request. Rejects when the connection breaks, or the server has had it for about `timeout` ms. */
+  answer<T>(request: Promise<T>, timeout: number = TIMEOUT): Promise<T> {
+    const over = new AbortController();
+    return new Promise<T>((resolve, reject) => {
+      request.then(resolve, reject);
+      if (this.#outage !== undefined) return reject(broken());
+      this.#waiting.add(reject);
+      over.signal.addEventListener("abort", () => this.#waiting.delete(reject));
+      this.#overdue(timeout, over.signal).then(
+        () => reject(named("TimeoutError", "timeout")),
+        () => reject(broken()),
+      );
+    }).finally(() => over.abort());
+  }
+
+  /** The first ping shows that the server has read the request. The second shows that no answer is still on its way. */
+  async #overdue(timeout: number, signal: AbortSignal): Promise<void> {
+    for (const wait of [TIMEOUT / 2, timeout - TIMEOUT / 2]) {
+      await sleep(wait, signal);
+      if (signal.aborted) return;
+      await this.connection.flush();
+    }
+  }
+
+  #endOutage(): void {
+    this.#outage?.abort();
+    this.#outage = undefined;
+  }
+}

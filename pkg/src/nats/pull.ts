@@ -1,0 +1,75 @@
+// One pull request to a consumer. The client's `consume` would ask for a fixed amount, however slow the link is.
+import type { Consumer, ConsumerMessages, JsMsg } from "@nats-io/jetstream";
+import { sleep } from "../util/waiting.js";
+import { type Link, TIMEOUT } from "./link.js";
+
+/** The most messages of one pull. The client sets this number for every pull that is limited by bytes. */
+export const BATCH = 100;
+/** How long the server keeps a pull open, in milliseconds. */
+const EXPIRES = 30_000;
+/** What is on its way has come by then. */
+const DRAINED = 2_000;
+/** The status with which the server ends a pull early, for example because the next message does not fit. */
+const CONFLICT = 409;
+
+/** What the client has no documented way to do. */
+type Messages = ConsumerMessages & {
+  sub?: { drain?(): Promise<void> };
+  pending?: { bytes: number };
+  clearTimers?(): void;
+};
+
+export interface Pull {
+  /** Undefined asks for one message of any size. */
+  readonly bytes: number | undefined;
+  readonly signal: AbortSignal;
+  take(message: JsMsg): void;
+}
+
+/** Resolves with the number of messages that have come. Rejects if the consumer is gone or the connection breaks. */
+export async function pull(consumer: Consumer, link: Link, { bytes, signal, take }: Pull): Promise<number> {
+  const limit = bytes === undefined ? { max_messages: 1 } : { max_bytes: bytes };
+  const messages: Messages = await consumer.fetch({ ...limit, expires: EXPIRES });
+  // The client gives up when it misses heartbeats, but they may only be queued behind a large message.
+  messages.clearTimers?.();
+  const stop = (): void => void drain(messages);
+  signal.addEventListener("abort", stop);
+  if (signal.aborted) stop();
+  const isDeleted = hearsOfDeletion(messages);
+  let count = 0;
+  const reading = async (): Promise<void> => {
+    for await (const message of messages) {
+      take(message);
+      count += 1;
+      // The server may end a pull without a word when it has reached one of its two limits.
+      if (count === BATCH || messages.pending?.bytes === 0) void messages.close();
+    }
+  };
+  try {
+    await link.answer(reading(), EXPIRES + TIMEOUT);
+  } catch (error) {
+    const isFull = bytes !== undefined && (error as { code?: unknown }).code === CONFLICT && !(await isDeleted);
+    if (!isFull) throw error;
+  } finally {
+    signal.removeEventListener("abort", stop);
+    void messages.close();
+  }
+  return count;
+}
+
+async function hearsOfDeletion(messages: Messages): Promise<boolean> {
+  for await (const { type } of messages.status()) if (type === "consumer_deleted") return true;
+  return false;
+}
+
+/** Asks for no more. What the server has sent meanwhile still comes: otherwise it would wait until we are taken for dead. */
+async function drain(messages: Messages): Promise<void> {
+  const late = new AbortController();
+  try {
+    await Promise.race([messages.sub?.drain?.(), sleep(DRAINED, late.signal)]);
+  } catch {
+    // Without a connection nothing comes any more.
+  }
+  late.abort();
+  await messages.close();
+}
