@@ -10,29 +10,16 @@ const KEPT = 4_096;
 /** How much of it is in the description, in characters. */
 const QUOTED = 1_000;
 
-export type Answer =
-  | { readonly kind: "done" }
-  | { readonly kind: "retry"; readonly after: number | undefined; readonly reason: string }
-  | { readonly kind: "refused"; readonly status: number; readonly description: string; readonly body: string };
-
 /** A response, and the way to cut its connection: some browsers keep one on which a body was only cancelled. */
 export interface Arrived {
   readonly response: Response;
   cut(): void;
+  /** Begins the request's time limit again. */
+  readonly restart?: () => void;
 }
 
 /** Laravel answers 419 to a stale CSRF token, where others answer 403. */
 export const isForbidden = (status: number): boolean => status === 403 || status === 419;
-
-/** For the envelope protocol; verdict.ts has the table for plain requests. Reads the body of a refusal, and no other. */
-export async function judge(arrived: Arrived): Promise<Answer> {
-  const { response } = arrived;
-  if (response.ok) return { kind: "done" };
-  const { status, headers, type } = response;
-  if (status >= 400 && status < 500 && ![401, 403, 408, 419, 425, 429].includes(status)) return { kind: "refused", status, ...await readRefusal(arrived) };
-  drain(arrived);
-  return { kind: "retry", after: retryAfter(headers), reason: waiting(status, type, named(response)) };
-}
 
 /** The start of the body, and a sentence with the status that quotes it. */
 export async function readRefusal(arrived: Arrived): Promise<{ description: string; body: string; isPage: boolean }> {
@@ -61,13 +48,6 @@ export function copyOf(response: Response, redirected: boolean = response.redire
 
 export function named({ status, statusText }: Response): string {
   return statusText === "" ? String(status) : `${status} (${clip(statusText, 100)})`;
-}
-
-function waiting(status: number, type: ResponseType, name: string): string {
-  if (type === "opaque") return "The answer can't be read, since the request has the mode \"no-cors\". Let the server allow this page (CORS).";
-  if (type === "opaqueredirect" || (status >= 300 && status < 400)) return "The server redirected the request, and redirects are not followed. Give the address that it leads to.";
-  if (status === 401 || isForbidden(status)) return `The server answered ${name}: it is sent again, with the headers that are given then.`;
-  return `The server answered ${name}.`;
 }
 
 /** Milliseconds; undefined when the server asks for nothing, or for nothing that can be read. Of several values, the longest counts. */
@@ -113,17 +93,18 @@ export interface Content {
 }
 
 /** The body's first bytes. Of one that breaks off, what there is if `isLenient`; else that rejects. */
-export async function readUpTo({ response, cut }: Arrived, most: number, isLenient = false): Promise<Content> {
+export async function readUpTo({ response, cut }: Arrived, most: number, isLenient = false, onBytes?: () => void): Promise<Content> {
   const parts: Uint8Array[] = [];
   let left = most;
-  let isWhole = false;
-  if (response.body !== null) {
+  let isWhole = !response.body;
+  if (response.body) {
     const reader = response.body.getReader();
     try {
       while (!isWhole && left >= 0) {
         const { done, value } = await reader.read();
         isWhole = done;
         if (value !== undefined) {
+          onBytes?.();
           parts.push(value.subarray(0, left));
           left -= value.length;
         }
@@ -133,8 +114,6 @@ export async function readUpTo({ response, cut }: Arrived, most: number, isLenie
     }
     // The rest is nobody's.
     if (!isWhole) cut();
-  } else {
-    isWhole = true;
   }
   const bytes = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));
   let at = 0;

@@ -8,7 +8,7 @@ import { isUnsure, thrownReason } from "../util/reasons.js";
 import { copyOf, drain, named, pauseOf, retryAfter, type Arrived } from "./answer.js";
 import { type Exchange, mayBeBlocked, unlessBlocked, watchLeaving } from "./blocked.js";
 import { fetchWithin, limited, textOf, TimedOut, tookLonger, uploadOf } from "./call.js";
-import { blocked, conclude, hasServerFailed, lastUnanswered, type Policy, statusOf } from "./conclusion.js";
+import { blocked, conclude, hasServerFailed, lastUnanswered, type Policy, type Sent, statusOf } from "./conclusion.js";
 import { neverLeft } from "./send.js";
 import type { RequestSettings } from "./settings.js";
 import { type EarlierAnswer, restore } from "./stored-answer.js";
@@ -220,8 +220,13 @@ async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Ask
   );
 }
 
-function askedIn<T>(
-  { call, past, context, wantsNoAnswer = false }: Turn<T>,
+export function askedIn(
+  {
+    call,
+    past,
+    context,
+    wantsNoAnswer = false,
+  }: Omit<Sent, keyof Policy> & Pick<Job<unknown>, "call" | "wantsNoAnswer">,
   arrived: Arrived,
   { isFetchGiven }: RequestSettings,
 ): Promise<Asked> {

@@ -3,7 +3,7 @@ import { describe, LONGEST_TIMER } from "../util/check.js";
 import type { Arrived } from "./answer.js";
 import { goesNative, withRedirect } from "./capacitor.js";
 import { announced, mayBeIntercepted } from "./own-attempts.js";
-import { inTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
+import { uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
 import { send, Unanswered } from "./send.js";
 import { timeLimit, timeToUpload, type RequestSettings } from "./settings.js";
 import { originOf, type Call } from "./target.js";
@@ -53,12 +53,6 @@ export async function limited<T>(ms: number, signal: AbortSignal, text: string, 
   }
 }
 
-/** Sends a request when it is its turn, and reads its answer. Rejects when there is none in time, or with the signal's reason. */
-export async function exchange<T>(call: Call, settings: RequestSettings, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
-  const upload = await uploadOf(call, settings);
-  return inTurn(upload, signal, () => fetchWithin(call, settings, upload, signal, read));
-}
-
 /** Sends a request now, and reads its answer within its time limit. */
 export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Upload, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
   const began = performance.now();
@@ -71,7 +65,7 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     if (response.ok && !own.signal.aborted) uploadSucceeded(upload, began);
     if (goesNative(call, settings)) response = await withRedirect(response, call, settings);
-    return read({ response, cut: () => own.abort() });
+    return read({ response, cut: () => own.abort(), restart });
   }).catch((error: unknown) => {
     if (error instanceof TimedOut) uploadTimedOut(upload);
     if (error instanceof Unanswered && upload.size >= LARGE && !isOffline()) error.message += REFUSED_UNREAD;
