@@ -6,6 +6,7 @@ import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, tookLonger } from "./call.js";
 import { forCapacitor } from "./capacitor-limits.js";
 import { KEY_HEADER, setKey } from "./key.js";
+import { following, liftCallLimit, notDone } from "./send-results.js";
 import { uuid } from "../util/uuid.js";
 import { toHeaders } from "./settings.js";
 import type { Call } from "./target.js";
@@ -16,7 +17,7 @@ import { decodeBody, SystemMessage, UnrecoverableError } from "../index.js";
 import { jsonProblem } from "../body/json.js";
 import type { MessageEnvelope, SendResult, Transport } from "../types/transmission.js";
 
-/** The broker gives a call up after 120 s: nothing is begun that might not have its answer by then. */
+/** Results are stored only when a call ends, so no request is begun that might not have its answer within this time. */
 const LONGEST_CALL = 110_000;
 /** An answer that is longer is no message. */
 const LONGEST_REPLY = 4 * 1024 * 1024;
@@ -39,6 +40,7 @@ export function plainTransport(settings: TransportSettings): Transport {
     async send(envelopes, context) {
       const { signal } = context;
       const hook = contextOf(context) ?? standalone;
+      liftCallLimit(hook, settings);
       const last = performance.now() + Math.max(0, LONGEST_CALL - settings.timeout);
       const results: SendResult[] = [];
       const conversations = new Map<string, number[]>();
@@ -53,19 +55,12 @@ export function plainTransport(settings: TransportSettings): Transport {
           // The first is sent whatever the time.
           const result: SendResult = rest ?? await sendOne(settings, envelopes[index] as MessageEnvelope, hook, signal, () => place > 0 && performance.now() > last) ?? NOT_BEGUN;
           results[index] = result;
-          rest ??= following(result);
+          rest ??= result === NOT_BEGUN ? result : following(result);
         }
       }));
       return results;
     },
   };
-}
-
-/** What the result of one message means for those behind it; undefined when they may be sent. */
-function following(result: SendResult): SendResult | undefined {
-  if (result.status === "retry") return result === NOT_BEGUN ? result : { ...result, reason: "Waits for the message before it." };
-  if (result.status === "refused" && result.then === "end") return { status: "retry", reason: "Not sent: a message before it was refused, which ends the conversation." };
-  return undefined;
 }
 
 /** undefined when it was too late to begin. */
@@ -103,10 +98,7 @@ function keyHeaders(envelope: MessageEnvelope, keepsKey: boolean, mayBeApplied: 
 
 function resultOf(outcome: AttemptResult<Reply>, { onRefused }: TransportSettings): SendResult {
   if (outcome.kind === "done") return { status: "acknowledged", ...(outcome.value !== undefined && { reply: outcome.value }) };
-  if (outcome.kind === "retry") return { status: "retry", ...(outcome.after !== undefined && { after: outcome.after }), reason: outcome.reason };
-  const { reason: description, headers: { HttpStatus, HttpBody: body = "" } } = outcome;
-  const status = Number(HttpStatus);
-  return { status: "refused", code: status, description, then: onRefused, httpStatus: status, httpBody: body };
+  return notDone(outcome, onRefused);
 }
 
 // ── the request ──
@@ -227,7 +219,7 @@ async function replyIn(arrived: Arrived, envelope: MessageEnvelope, { reply }: T
     return { ...(messageType !== undefined && { messageType }), ...(body !== undefined && { body }) };
   }
   if (!/^application\/([\w.+-]+\+)?json\b/i.test(response.headers.get("content-type") ?? "")) return undefined;
-  const content = await readUpTo(arrived, LONGEST_REPLY);
+  const content = await readUpTo(arrived, LONGEST_REPLY, false, arrived.restart);
   if (!content.isWhole) return undefined;
   let value: unknown;
   try {

@@ -12,7 +12,10 @@ export interface HttpOptions {
    * and may return `undefined` as the value of a header to leave out. If it throws, the request is retried.
    */
   headers?: HeadersInit | ((request: Request) => HeadersInit | Record<string, string | undefined> | Promise<HeadersInit | Record<string, string | undefined>>);
-  /** Milliseconds for one request and its answer. Default: 30 000, and 1 000 more for each 10 kB of the body. Infinity: no limit, except 120 s for a call of a route. */
+  /**
+   * Milliseconds for one request and its answer. Default: 30 000, and 1 000 more for each 10 kB of the body. Infinity: no limit, except 120 s for a call of a route.
+   * While `httpTransport` itself reads envelopes or a reply, the time starts again whenever bytes arrive. With several envelopes in a request, the default is at most 50 000.
+   */
   timeout?: number;
   /** In place of the global `fetch`. */
   fetch?: typeof fetch;
