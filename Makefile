@@ -64,6 +64,12 @@ rest-app: build ## build and serve examples/rest-app on json-server (PORT=8083; 
 	@cd examples/rest-app && $(INSTALL_EXAMPLE)
 	@PORT="$(PORT)" npm --prefix examples/rest-app --silent start
 
+.PHONY: nats
+nats: build ## build and serve examples/nats with nats-server (PORT=8084, and the next port for NATS; PORT=0 picks free ones)
+	@.ci/tools nats
+	@cd examples/nats && $(INSTALL_EXAMPLE)
+	@PORT="$(PORT)" npm --prefix examples/nats --silent start
+
 test: ## the quick suite, which CI runs, with the time of each step and a count at the end
 	@.ci/test
 
@@ -181,7 +187,7 @@ test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) 
 	$(NODE_TEST) $(PACKAGING_TESTS)
 
 test-integrations: build ## the tarball with real frameworks, plugins and servers, in Chromium (FILES="name …" narrows it down)
-	@.ci/tools npm-js npm-packaging npm-integrations python rails laravel minio chromium
+	@.ci/tools npm-js npm-packaging npm-integrations python rails laravel minio nats chromium
 	@$(VERSIONS)
 	SUITE=integrations $(NODE_TEST) $(if $(FILES),$(FILES:%=tests/integrations/*%*.test.mjs),tests/integrations/*.test.mjs)
 

@@ -56,15 +56,19 @@ export function workspace(suite, ...programs) {
     return folder;
   }
 
-  /** Runs a server until the test ends. Resolves with its `url`, and `printed(pattern)`, which waits for a match in its output. */
-  async function start(t, cwd, command) {
+  /**
+   * Runs a server until the test ends or calls `stop()`, which send it `signal`. Also resolves with its `url`, and
+   * `printed(pattern)`, which waits for a match in its output.
+   */
+  async function start(t, cwd, command, signal = "SIGKILL") {
     const server = spawn("bash", ["--norc", "-c", `exec ${command} 2>&1`], { cwd, env });
     const closed = once(server, "close");
-    t.after(() => {
-      server.kill("SIGKILL");
+    function stop() {
+      server.kill(signal);
       server.stdout.destroy();
       return closed;
-    });
+    }
+    t.after(stop);
     let output = "";
     server.stdout.on("data", (chunk) => {
       output += stripVTControlCharacters(String(chunk));
@@ -81,7 +85,7 @@ export function workspace(suite, ...programs) {
       return output.match(pattern);
     }
     const [origin] = await printed(/http:\/\/127\.0\.0\.1:\d+(?=\D)/);
-    return { url: `${origin}/`, printed };
+    return { url: `${origin}/`, printed, stop };
   }
 
   return { run, copy, project, start };

@@ -1,0 +1,190 @@
+// examples/nats with a real nats-server, started as `make nats` starts it. NATS_SERVER selects another server.
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { mkdtemp } from "node:fs/promises";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { test } from "node:test";
+import { decode } from "@nats-io/jwt";
+import { permissions } from "../../examples/nats/server/permissions.js";
+import { WEBSOCKET_ERRORS } from "../js/support/nats.mjs";
+import { MARKUP, press, shows, showsMarkupAsText } from "../js/support/on-page.mjs";
+import { open } from "../packaging/support/browser.mjs";
+import { project, run, start } from "./support/project.mjs";
+
+/** @import { TestContext } from "node:test" */
+/** @import { Server } from "node:net" */
+
+const LIMIT = { timeout: 120_000 };
+const folder = await project("../../examples/nats");
+await run(folder, "tsc");
+
+const newData = () => mkdtemp(join(folder, "data-"));
+
+/** @type {(variables: Record<string, string | number>) => string} */
+const command = (variables) =>
+  `env ${Object.entries(variables)
+    .map(([name, value]) => `${name}="${value}"`)
+    .join(" ")} node start.js`;
+
+/** SIGINT, as from Ctrl-C, lets the example end its nats-server. */
+const startExample = (t, variables) => start(t, folder, command(variables), "SIGINT");
+
+/** @type {(port: number | string) => Promise<Server>} */
+async function listen(port) {
+  const server = createServer().listen(Number(port), "127.0.0.1");
+  await once(server, "listening");
+  return server;
+}
+
+/** @type {(server: Server) => Promise<unknown>} */
+const close = (server) => once(server.close(), "close");
+
+/**
+ * A free port whose successor is free too, because the example takes both.
+ * @type {() => Promise<number>}
+ */
+async function freePorts() {
+  const first = await listen(0);
+  const { port } = first.address();
+  const isFree = await listen(port + 1)
+    .then(close)
+    .catch(() => false);
+  await close(first);
+  return isFree ? port : freePorts();
+}
+
+/** @type {(url: string, account: string, id: string) => Promise<Response>} */
+const ask = (url, account, id) =>
+  fetch(`${url}api/credentials/${id}`, {
+    method: "POST",
+    headers: { Authorization: `Bearer ${account}`, Connection: "close" },
+  });
+
+/** Opens one of the pages with storage of its own. */
+async function device(t, url, before) {
+  const page = await open(t, url, { allow: [...WEBSOCKET_ERRORS, "/api/credentials/"], before });
+  const states = (selector) => () => page.$$eval(selector, (all) => all.map(({ dataset }) => dataset.state));
+  return {
+    page,
+    connection: (state) => shows(states("#connection"), [state]),
+    orders: (...expected) => shows(states("li"), expected),
+    getsCredentials: () =>
+      page.waitForResponse((response) => response.url().includes("/api/credentials/") && response.ok(), LIMIT),
+    markReady: () => press(page, "li button"),
+    async order(dishes) {
+      await page.waitForSelector("form button:enabled");
+      await page.type("#dishes", `${dishes}\n`);
+    },
+  };
+}
+
+test("a basket goes from the device over the server to the kitchen, which answers each order", LIMIT, async (t) => {
+  const { url } = await startExample(t, { PORT: 0, DATA: await newData() });
+  let isServiceDown = true;
+  const customer = await device(t, url, async (page) => {
+    await page.setRequestInterception(true);
+    page.on("request", (request) =>
+      isServiceDown && request.url().includes("/api/") ? request.abort() : request.continue(),
+    );
+  });
+  await customer.connection("closed");
+  await customer.order(`soup, ${MARKUP}`);
+  await customer.orders("device", "device");
+
+  isServiceDown = false;
+  await customer.page.waitForSelector("li:first-child[data-state=server]");
+  await customer.page.reload();
+  await customer.page.waitForSelector("li:first-child[data-state=server]");
+
+  const kitchen = await device(t, `${url}kitchen.html`);
+  await kitchen.orders("kitchen", "kitchen");
+  await customer.orders("kitchen", "kitchen");
+  for (const { page } of [customer, kitchen]) await showsMarkupAsText(page, "#baskets");
+  await kitchen.markReady();
+  await customer.orders("ready", "kitchen");
+  await kitchen.markReady();
+  await customer.orders("ready", "ready");
+
+  await press(customer.page, "section header button");
+  for (const { orders, page } of [customer, kitchen]) {
+    await orders();
+    page.check();
+  }
+});
+
+test("the pages replace their route after a closed connection, and a restart keeps the streams", LIMIT, async (t) => {
+  const variables = { PORT: await freePorts(), DATA: await newData() };
+  const first = await startExample(t, { ...variables, CREDENTIALS_SECONDS: 3 });
+  // The kitchen connects once, so that it has a route to replace.
+  const kitchen = await device(t, `${first.url}kitchen.html`);
+  const customer = await device(t, first.url);
+  for (const { connection } of [kitchen, customer]) await connection("connected");
+  // A page asks again only after its connection has closed, here because the credentials have expired.
+  await Promise.all([kitchen.getsCredentials(), customer.getsCredentials()]);
+
+  await first.stop();
+  await customer.order("soup");
+  await customer.orders("device");
+  const renewed = Promise.all([kitchen.getsCredentials(), customer.getsCredentials()]);
+  const second = await startExample(t, variables);
+  await renewed;
+  await kitchen.orders("kitchen");
+  await kitchen.markReady();
+  await customer.orders("ready");
+
+  for (const { page } of [customer, kitchen]) page.check();
+  await kitchen.page.close();
+  await customer.order("tea");
+  await customer.orders("server", "ready");
+  await customer.page.close();
+  await second.stop();
+  const { url } = await startExample(t, variables);
+  await (await device(t, `${url}kitchen.html?account=kitchen-2`)).orders("kitchen");
+});
+
+test("an instance id stays with the account that registered it, and only kitchens may serve", LIMIT, async (t) => {
+  const variables = { PORT: 0, DATA: await newData() };
+  const [customerId, kitchenId] = [randomUUID(), randomUUID()];
+  const first = await startExample(t, variables);
+  let nats;
+  for (const [account, id, services] of [
+    ["customer-1", customerId, []],
+    ["kitchen-1", kitchenId, ["Kitchen"]],
+  ]) {
+    const { jwt, server } = await (await ask(first.url, account, id)).json();
+    const { pub, sub } = decode(jwt).nats;
+    assert.deepEqual({ publish: pub, subscribe: sub }, permissions(id, services));
+    nats = new URL(server);
+  }
+  assert.equal(nats.hostname, "127.0.0.1");
+  assert.equal((await ask(first.url, "customer-2", customerId)).status, 403);
+  await first.stop();
+  // The port is free again, so no nats-server is left.
+  await close(await listen(nats.port));
+
+  const { url } = await startExample(t, variables);
+  for (const [account, id, status] of [
+    ["customer-2", customerId, 403],
+    ["customer-1", kitchenId, 403],
+    ["kitchen-2", kitchenId, 403],
+    ["customer-1", customerId, 200],
+    ["unknown", randomUUID(), 401],
+    ["customer-2", customerId.toUpperCase(), 400],
+    ["customer-2", "*", 400],
+    ["customer-2", `${randomUUID()}.x`, 400],
+  ]) {
+    assert.equal((await ask(url, account, id)).status, status, `${account} asks for ${id}`);
+  }
+});
+
+test("the example does not start on a busy port or without nats-server, and names the cause", LIMIT, async () => {
+  const [PORT, DATA] = [await freePorts(), await newData()];
+  for (const port of [PORT, PORT + 1]) {
+    const other = await listen(port);
+    const starting = run(folder, command({ PORT, DATA })).finally(() => close(other));
+    await assert.rejects(starting, new RegExp(`${port}\\b.*already in use`));
+  }
+  await assert.rejects(run(folder, command({ PORT, DATA, NATS_SERVER: "./absent" })), /absent was not found/);
+});
