@@ -28,7 +28,11 @@ const command = (variables) =>
     .map(([name, value]) => `${name}="${value}"`)
     .join(" ")} node start.js`;
 
-/** SIGINT, as from Ctrl-C, lets the example end its nats-server. */
+/**
+ * SIGINT, as from Ctrl-C, lets the example end its nats-server.
+ * @param {TestContext} t
+ * @param {Record<string, string | number>} variables
+ */
 const startExample = (t, variables) => start(t, folder, command(variables), "SIGINT");
 
 /** @type {(port: number | string) => Promise<Server>} */
@@ -62,7 +66,12 @@ const ask = (url, account, id) =>
     headers: { Authorization: `Bearer ${account}`, Connection: "close" },
   });
 
-/** Opens one of the pages with storage of its own. */
+/**
+ * Opens one of the pages with storage of its own.
+ * @param {TestContext} t
+ * @param {string} url
+ * @param {(page: import("puppeteer-core").Page) => Promise<void>} [before]
+ */
 async function device(t, url, before) {
   const page = await open(t, url, { allow: [...WEBSOCKET_ERRORS, "/api/credentials/"], before });
   const states = (selector) => () => page.$$eval(selector, (all) => all.map(({ dataset }) => dataset.state));
@@ -117,7 +126,6 @@ test("a basket goes from the device over the server to the kitchen, which answer
 test("the pages replace their route after a closed connection, and a restart keeps the streams", LIMIT, async (t) => {
   const variables = { PORT: await freePorts(), DATA: await newData() };
   const first = await startExample(t, { ...variables, CREDENTIALS_SECONDS: 3 });
-  // The kitchen connects once, so that it has a route to replace.
   const kitchen = await device(t, `${first.url}kitchen.html`);
   const customer = await device(t, first.url);
   for (const { connection } of [kitchen, customer]) await connection("connected");

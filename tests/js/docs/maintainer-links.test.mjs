@@ -25,6 +25,7 @@ function isDead(page, link) {
 const PAGES = [
   ".github/RELEASING.md",
   "bench/README.md",
+  "examples/nats/README.md",
   "pkg/src/README.md",
   "site/README.md",
   "src/README.md",

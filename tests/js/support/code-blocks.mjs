@@ -13,7 +13,7 @@ export const read = (path) => readFileSync(join(ROOT, path), "utf8");
 /** Every page whose code is tested, by its path from the repository's root. */
 export function pages() {
   const docs = readdirSync(join(ROOT, "docs"), { recursive: true }).filter((name) => name.endsWith(".md"));
-  return ["README.md", "pkg/npm-readme.md", ...docs.sort().map((name) => `docs/${name}`)];
+  return ["README.md", "pkg/npm-readme.md", "examples/nats/README.md", ...docs.sort().map((name) => `docs/${name}`)];
 }
 
 /** The blocks of a page in order, hidden ones included. `marker` is the text of the comment directly above a block. */

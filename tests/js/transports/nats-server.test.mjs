@@ -1,11 +1,9 @@
 /** The NATS transport and what the server does to it: it is killed and comes back, and it lets nobody speak for another. */
-import { readFile } from "node:fs/promises";
-import { join } from "node:path";
 import { test, before } from "node:test";
 import assert from "node:assert/strict";
+import { permissions } from "../../../examples/nats/server/permissions.js";
 import { allowErrors, newPage, scripts } from "../fixtures/harness.mjs";
 import { natsClient, olderThan, startNats, WEBSOCKET_ERRORS } from "../support/nats.mjs";
-import { ROOT } from "../support/paths.mjs";
 
 allowErrors(...WEBSOCKET_ERRORS);
 
@@ -79,10 +77,10 @@ withServer("a server that is killed and started again loses nothing and delivers
   });
 });
 
-/** The lists of docs/nats.md, and somebody who may do everything. */
+/** The lists of examples/nats, and somebody who may do everything. */
 async function documentedUsers() {
-  const user = async (name, file) => `{ user: ${name}, password: secret, permissions: { ${await readFile(join(ROOT, "tests/js/fixtures", file), "utf8")} } }`;
-  const lists = [await user("customer", "nats-customer.conf"), await user("kitchen", "nats-kitchen.conf")];
+  const user = (name, id, services) => JSON.stringify({ user: name, password: "secret", permissions: permissions(id, services) }, null, 2);
+  const lists = [user("customer", "11111111-1111-4111-8111-111111111111", []), user("kitchen", "22222222-2222-4222-8222-222222222222", ["Kitchen"])];
   return `authorization { users: [ { user: admin, password: secret }\n${lists.join("\n")} ] }`;
 }
 
