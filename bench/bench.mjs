@@ -13,6 +13,7 @@ import { LINES as GROWTH } from "./growth.mjs";
 import { LINES as GUARANTEES } from "./guarantees.mjs";
 import { BACKLOG_LINES, LINES as HANDLERS } from "./handlers.mjs";
 import { LINES as AGAINST_ITSELF } from "./lines.mjs";
+import { LINES as NATS } from "./nats.mjs";
 import { LINES as OUTBOX } from "./outbox.mjs";
 import { LINES as PENDING } from "./pending.mjs";
 import { LINES as RIVALS } from "./rivals.mjs";
@@ -22,7 +23,7 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 const ROUNDS = 9;
 const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
-const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...RUST];
+const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...RUST, ...NATS];
 const ALL = [...FETCH, ...FETCH_LINK, ...FETCH_BACKLOG, ...HANDLERS, ...GUARANTEES, ...BATCHES, ...DAYS_BACKLOG, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
 const here = (ratio) => ratio?.[BROWSER] ?? ratio ?? null;
 /**

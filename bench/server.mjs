@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { ROOT } from "../tests/js/support/paths.mjs";
 import { handleLink } from "./first-visit/link-server.mjs";
 import { handleFirstVisit } from "./first-visit/server.mjs";
+import { handleNats } from "./nats-server.mjs";
 
 const { build } = createRequire(join(ROOT, "pkg/package.json"))("esbuild");
 
@@ -11,6 +12,7 @@ const PEERS = new Map(Object.entries({
   "/bench/peers/dexie.js": 'export { Dexie, liveQuery } from "dexie"',
   "/bench/peers/idb.js": 'export { openDB } from "idb"',
   "/bench/peers/localforage.js": 'export { default as localForage } from "localforage"',
+  "/bench/peers/nats.js": 'export { natsTransport } from "../../pkg/dist/nats.js"; export { wsconnect } from "@nats-io/nats-core"',
   "/bench/peers/tanstack.js": 'export { IndexedDBAdapter, OutboxManager } from "@tanstack/offline-transactions"',
   "/bench/peers/workbox.js": 'export { Queue, QueueStore } from "workbox-background-sync"',
 }));
@@ -21,7 +23,7 @@ const WAITS = new Map([["/bench-slow", 20], ["/bench-bulk", 100]]);
 /** As an application would ship it: minified, for production. */
 async function bundle(contents) {
   const stdin = { contents, resolveDir: join(ROOT, "tests/js") };
-  const { outputFiles } = await build({ stdin, bundle: true, minify: true, format: "esm", conditions: ["production"], write: false });
+  const { outputFiles } = await build({ stdin, nodePaths: [join(ROOT, "pkg/node_modules")], bundle: true, minify: true, format: "esm", conditions: ["production"], write: false });
   return outputFiles[0].text;
 }
 
@@ -54,7 +56,7 @@ export function handleBench(request, response) {
     setTimeout(() => response.writeHead(200, { "Content-Type": "application/json" }).end("{}"), WAITS.get(url));
     return true;
   }
-  if (!PEERS.has(url)) return handleFirstVisit(url, response) || handleLink(request, response);
+  if (!PEERS.has(url)) return handleFirstVisit(url, response) || handleLink(request, response) || handleNats(request, response);
   if (!bundles.has(url)) bundles.set(url, bundle(PEERS.get(url)));
   bundles.get(url).then(
     (code) => response.writeHead(200, { "Content-Type": "text/javascript", "Cache-Control": "no-store" }).end(code),

@@ -188,6 +188,7 @@ const SLOW = [
   "nats-conversations",
   "nats-full",
   "nats-limits",
+  "nats-link",
   "nats-server",
   "outbox",
   "docs-tus",
@@ -312,7 +313,17 @@ const STORES_DIFFER = [
 const ONLY_ON = { "lost-files": "leveldb", "damaged-sqlite": "sqlite" };
 
 /** The files that start nats-server. */
-const WITH_NATS = ["docs-nats", "nats", "nats-conversations", "nats-full", "nats-limits", "nats-server", "zones"];
+const WITH_NATS = [
+  "docs-nats",
+  "nats",
+  "nats-apart",
+  "nats-conversations",
+  "nats-full",
+  "nats-limits",
+  "nats-link",
+  "nats-server",
+  "zones",
+];
 
 const LISTS = "tests/js/support/suites.mjs";
 const SUFFIX = ".test.mjs";
