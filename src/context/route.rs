@@ -187,11 +187,6 @@ impl Transmission {
         self.routes.borrow().iter().any(|route| *route.name == *name)
     }
 
-    /// Whether early messages may arrive here.
-    pub(crate) fn takes_early(&self) -> bool {
-        self.routes().iter().any(|route| route.transport.takes_early())
-    }
-
     /// Whether there is a route to a service.
     pub(crate) fn leads_to(&self, service: &str) -> bool {
         self.routes.borrow().iter().any(|route| *route.name == *service || *route.name == *ANY)

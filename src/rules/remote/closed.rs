@@ -20,19 +20,6 @@ fn dedupe_key(id: &str) -> DedupeKey {
     DedupeKey { queue: 0, id: format!("c:{id}").into() }
 }
 
-fn refusal_key(id: &str) -> DedupeKey {
-    DedupeKey { queue: 0, id: format!("r:{id}").into() }
-}
-
-/// Whether the conversation's first message was refused here.
-pub(crate) fn was_refused(work: &mut Work<'_>, id: &str) -> VerbResult<bool> {
-    Ok(refusal_key(id).find(work)?.is_some())
-}
-
-pub(crate) fn remember_refusal(work: &mut Work<'_>, id: &str) -> VerbResult<()> {
-    refusal_key(id).take(work, Uuid::try_parse(id).unwrap_or_default(), REMEMBERED).map(drop)
-}
-
 /// Whether the conversation had a target here that is finished.
 pub(crate) fn is_remembered(work: &mut Work<'_>, id: &str) -> VerbResult<bool> {
     Ok(dedupe_key(id).find(work)?.is_some())

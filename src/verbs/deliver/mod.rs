@@ -47,10 +47,10 @@ impl Deliver {
         match &self.envelope {
             Envelope::Message(message, verdict) => self.message(work, message, verdict),
             Envelope::TooLarge(message, refusal) => {
-                match self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
+                Ok(match self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
                     Ok(()) => self.refuse_and_reply(work, message, refusal, -9615, &refusal.0),
-                    Err(refusal) => Ok(self.refuse(work, &refusal)),
-                }
+                    Err(refusal) => self.refuse(work, &refusal),
+                })
             }
             Envelope::Acknowledgement(acknowledgement) => self.acknowledgement(work, acknowledgement),
         }

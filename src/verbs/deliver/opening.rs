@@ -20,6 +20,8 @@ use crate::work::{Interrupt, VerbResult, Work};
 
 /// The retry delay, in milliseconds, when remote brokers have too many conversations open.
 const WAIT: f64 = 60_000.0;
+/// The same for an early message that has overtaken the first.
+const OVERTAKEN: f64 = 1_000.0;
 
 impl Deliver {
     pub(super) fn unknown(
@@ -30,7 +32,7 @@ impl Deliver {
     ) -> VerbResult<Delivery> {
         let is_first = message.from_initiator && message.sequence == 0;
         if !is_first && self.is_early {
-            return self.overtaking(work, message);
+            return self.early(work, message);
         }
         if !is_first {
             if message.from_initiator && is_error(message) {
@@ -48,35 +50,45 @@ impl Deliver {
         }
         let service = match self.accepting(work, message)? {
             Ok(service) => service,
-            Err(fault) => return self.refuse_with(work, message, &fault),
+            Err(fault) => return Ok(self.refuse_with(work, message, &fault)),
         };
         match fault(work, &message.contract, message, verdict)? {
             None => {}
-            Some(Ok(fault)) => return self.refuse_with(work, message, &fault),
+            Some(Ok(fault)) => return Ok(self.refuse_with(work, message, &fault)),
             Some(Err(later)) => return Ok(later),
         }
-        if let Some(later) = is_off(work, service.number)? {
+        if let Some(later) = self.held_up(work, &service)? {
             return Ok(later);
-        }
-        let queue = work.queue_of(service.number)?.number;
-        if work.queue(queue)?.total(|counters| counters.from_outside) >= self.max {
-            let reason = format!("{} conversations that were begun from outside are open", self.max);
-            return Ok(later(Some(WAIT), reason));
         }
 
         self.open(work, &service, message)?;
         Ok(Delivery::Stored(acknowledgement(work, message, Some(0))))
     }
 
-    /// An early message waits for its conversation's first. Its acknowledgement would cover that one too.
-    fn overtaking(&self, work: &mut Work<'_>, message: &MessageEnvelope) -> VerbResult<Delivery> {
+    /// An early message waits for its conversation's first, because its acknowledgement would cover that one too. It is
+    /// given a time only if nothing here holds the first up, which may then never come.
+    fn early(&self, work: &mut Work<'_>, message: &MessageEnvelope) -> VerbResult<Delivery> {
         if closed::is_remembered(work, &message.conversation_id)? {
             return Ok(self.discard(work, message, None, HAS_ENDED));
         }
-        if closed::was_refused(work, &message.conversation_id)? {
-            return Ok(self.refuse(work, &refusal("no such conversation", "its first message was refused")));
+        let service = match self.accepting(work, message)? {
+            Ok(service) => service,
+            // The first message gets the Error.
+            Err(fault) => return Ok(self.refuse(work, &refusal_for(&fault))),
+        };
+        let after = self.held_up(work, &service)?.is_none().then_some(OVERTAKEN);
+        Ok(later(after, "the conversation's first message is not stored yet"))
+    }
+
+    /// Why a service takes no new conversation now.
+    fn held_up(&self, work: &mut Work<'_>, service: &ServiceDefinition) -> VerbResult<Option<Delivery>> {
+        if let Some(later) = is_off(work, service.number)? {
+            return Ok(Some(later));
         }
-        Ok(later(None, "the conversation's first message has not arrived"))
+        let queue = work.queue_of(service.number)?.number;
+        let is_full = work.queue(queue)?.total(|counters| counters.from_outside) >= self.max;
+        Ok(is_full
+            .then(|| later(Some(WAIT), format!("{} conversations that were begun from outside are open", self.max))))
     }
 
     /// The service that a first message is for, if it accepts the contract.
@@ -155,17 +167,11 @@ impl Deliver {
     }
 
     /// Refuses a first message, and replies with the fault as an Error.
-    fn refuse_with(&self, work: &mut Work<'_>, message: &MessageEnvelope, fault: &Fault) -> VerbResult<Delivery> {
-        let name = match fault.code {
-            -8490 => "no such service",
-            -8409 => "contract not accepted",
-            -9615 => "invalid body",
-            _ => "not in the contract",
-        };
-        self.refuse_and_reply(work, message, &refusal(name, &fault.text), fault.code, &fault.text)
+    fn refuse_with(&self, work: &mut Work<'_>, message: &MessageEnvelope, fault: &Fault) -> Delivery {
+        self.refuse_and_reply(work, message, &refusal_for(fault), fault.code, &fault.text)
     }
 
-    /// Refuses a message, with an Error for its sender. The message is not stored.
+    /// Refuses a message, with an Error for its sender. Nothing is stored.
     pub(super) fn refuse_and_reply(
         &self,
         work: &mut Work<'_>,
@@ -173,12 +179,8 @@ impl Deliver {
         refusal: &Refusal,
         code: i32,
         text: &str,
-    ) -> VerbResult<Delivery> {
+    ) -> Delivery {
         let is_first = message.from_initiator && message.sequence == 0;
-        if is_first && work.context.transmission.takes_early() {
-            // Its early messages would wait for it for ever.
-            closed::remember_refusal(work, &message.conversation_id)?;
-        }
         let reply = MessageEnvelope {
             message_id: work.context.host.ids.uuid(),
             conversation_id: Rc::clone(&message.conversation_id),
@@ -198,6 +200,16 @@ impl Deliver {
             ])),
         };
         self.refuse(work, refusal);
-        Ok(Delivery::Refused { reason: Rc::clone(&refusal.0), reply: Some(Box::new(reply)) })
+        Delivery::Refused { reason: Rc::clone(&refusal.0), reply: Some(Box::new(reply)) }
     }
+}
+
+fn refusal_for(fault: &Fault) -> Refusal {
+    let name = match fault.code {
+        -8490 => "no such service",
+        -8409 => "contract not accepted",
+        -9615 => "invalid body",
+        _ => "not in the contract",
+    };
+    refusal(name, &fault.text)
 }
