@@ -103,9 +103,9 @@ test("a basket goes from the device over the server to the kitchen, which answer
   await customer.orders("device", "device");
 
   isServiceDown = false;
-  await customer.page.waitForSelector("li:first-child[data-state=server]");
+  await customer.orders("server", "server");
   await customer.page.reload();
-  await customer.page.waitForSelector("li:first-child[data-state=server]");
+  await customer.orders("server", "server");
 
   const kitchen = await device(t, `${url}kitchen.html`);
   await kitchen.orders("kitchen", "kitchen");

@@ -50,8 +50,6 @@ export async function stayConnected(
       void showInterruptions(connection, onState);
       const transport = wrap(natsTransport({ connection, stream: "POCKET", onError: console.warn }));
       const route = await broker.route({ service: "*", transport });
-      // Messages that failed on the old route would otherwise wait for their next retry, up to a minute.
-      broker.transmit().catch(console.warn);
       wait = 1000;
       const error = await connection.closed();
       await route.remove();
