@@ -46,7 +46,16 @@ async fn arrive(world: Rc<World>, tab: Rc<Tab>, broker: Rc<Broker>, packet: Pack
     for (item, delivery) in items.into_iter().zip(deliveries) {
         world.tell(|| format!("place {to} tab {} has delivered {}: {delivery:?}", tab.id, shown(&item)));
         answers.push(match item {
-            Item::Message(envelope) => world.take(from, to, *envelope, delivery, answer.is_some()),
+            // Its first message may have been refused, so the transport gives up at some time.
+            Item::Message { is_early: true, .. } if matches!(delivery, Delivery::Later { .. }) => {
+                if !world.one_in(4) {
+                    world.carry_again(from, to, item, 1_000.0);
+                }
+                continue;
+            }
+            Item::Message { envelope, is_early } => {
+                world.take(from, to, *envelope, is_early, delivery, answer.is_some())
+            }
             Item::Acknowledgement(given) => world.take_acknowledgement(from, to, given, delivery),
         });
     }
@@ -57,7 +66,15 @@ async fn arrive(world: Rc<World>, tab: Rc<Tab>, broker: Rc<Broker>, packet: Pack
 
 impl World {
     /// What a message has come to. `is_asked`: somebody waits for it.
-    fn take(&self, from: usize, to: usize, envelope: MessageEnvelope, delivery: Delivery, is_asked: bool) -> Answer {
+    fn take(
+        &self,
+        from: usize,
+        to: usize,
+        envelope: MessageEnvelope,
+        is_early: bool,
+        delivery: Delivery,
+        is_asked: bool,
+    ) -> Answer {
         if matches!(delivery, Delivery::Stored(_)) {
             self.places[to].stored.update(|stored| stored + 1);
         }
@@ -74,12 +91,12 @@ impl World {
             }
             Delivery::Later { after, reason } => {
                 if !is_asked && !self.misfortune() {
-                    self.carry_again(from, to, Item::Message(Box::new(envelope)), after.unwrap_or(1_000.0));
+                    self.carry_again(from, to, Item::message(envelope), after.unwrap_or(1_000.0));
                 }
                 Answer::Later(after, reason)
             }
             Delivery::Refused { reason, reply } => {
-                let is_meant = envelope.sequence == 0
+                let is_meant = (envelope.sequence == 0 || is_early)
                     && (envelope.to_service.starts_with(NOWHERE)
                         || *envelope.contract == *STRANGE
                         || *envelope.message_type == *SOUR);
@@ -88,7 +105,7 @@ impl World {
                 }
                 let code = reply.as_ref().and_then(|reply| reply.body.value.value().field("code").number());
                 if let Some(reply) = reply.filter(|_| !is_asked) {
-                    self.carry(to, from, &[Item::Message(reply)]);
+                    self.carry(to, from, &[Item::message(*reply)]);
                 }
                 Answer::Refused(reason, code)
             }
@@ -131,7 +148,7 @@ impl World {
     fn begin_sabotage(&self, items: &[Item]) {
         let Some(saboteur) = &self.saboteur else { return };
         saboteur.delivering.set(saboteur.delivering.get() + 1);
-        if let [Item::Message(envelope)] = items {
+        if let [Item::Message { envelope, .. }] = items {
             let passed = self.net.passed.borrow();
             let stored = passed.get(&key(envelope)).map(|passed| &passed.stored);
             let last = stored.and_then(|stored| stored.iter().max()).copied();
@@ -150,7 +167,7 @@ impl World {
 
 fn shown(item: &Item) -> String {
     match item {
-        Item::Message(envelope) => {
+        Item::Message { envelope, .. } => {
             let body = envelope.body.value.value().text().unwrap_or_default();
             format!("{} {} {body} of {:?}", envelope.sequence, envelope.message_type, key(envelope))
         }
@@ -161,13 +178,13 @@ fn shown(item: &Item) -> String {
 /// An envelope as it comes from outside. `is_unsure`: the receiver can't check bodies for now.
 fn given(item: &Item, is_unsure: bool) -> GivenEnvelope {
     match item {
-        Item::Message(envelope) => {
+        Item::Message { envelope, is_early } => {
             let body = match &*envelope.message_type {
                 SOUR => GivenBody::Invalid("too sour".into()),
                 WORD if is_unsure => GivenBody::Unchecked("nobody can tell".into()),
                 _ => GivenBody::Fine(envelope.body.clone()),
             };
-            GivenEnvelope { fields: message(envelope), body }
+            GivenEnvelope { fields: message(envelope, *is_early), body }
         }
         Item::Acknowledgement(given) => GivenEnvelope {
             fields: Value::object(vec![
@@ -184,7 +201,7 @@ fn given(item: &Item, is_unsure: bool) -> GivenEnvelope {
     }
 }
 
-fn message(envelope: &MessageEnvelope) -> Value {
+fn message(envelope: &MessageEnvelope, is_early: bool) -> Value {
     let headers = envelope.headers.as_ref().map_or_else(|| Value::object(Vec::new()), Part::value);
     Value::object(vec![
         ("v", 1u32.into()),
@@ -202,6 +219,7 @@ fn message(envelope: &MessageEnvelope) -> Value {
         ("lifetime", envelope.lifetime.map_or_else(Value::null, Value::from)),
         ("headers", headers),
         ("bodyEncoding", "json".into()),
+        ("early", is_early.into()),
     ])
 }
 

@@ -8,7 +8,7 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use pocket_broker::error::{Error, Result};
-use pocket_broker::{Acknowledgement, MessageEnvelope, Refusal, SendResult, Transport};
+use pocket_broker::{Acknowledgement, History, MessageEnvelope, Refusal, Report, SendResult, Transport};
 
 use super::broken::Sabotage;
 use super::ledger::{INITIATOR, TARGET};
@@ -26,8 +26,14 @@ const TOO_LATE: f64 = 130_000.0;
 /// What travels.
 #[derive(Clone)]
 pub(crate) enum Item {
-    Message(Box<MessageEnvelope>),
+    Message { envelope: Box<MessageEnvelope>, is_early: bool },
     Acknowledgement(Acknowledgement),
+}
+
+impl Item {
+    pub(crate) fn message(envelope: MessageEnvelope) -> Self {
+        Self::Message { envelope: Box::new(envelope), is_early: false }
+    }
 }
 
 /// What became of one envelope, for who waits for an answer.
@@ -189,11 +195,37 @@ impl Drop for Live {
 
 impl Transport for Line {
     fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>> {
+        self.call(envelopes, false)
+    }
+
+    fn takes_early(&self) -> bool {
+        matches!(self.style, Style::Stream) && self.world.has_early
+    }
+
+    fn send_early(
+        &self,
+        envelopes: Vec<MessageEnvelope>,
+        _: History,
+    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
+        self.call(envelopes, true).map(|results| Ok((results?, Report::default()))).boxed_local()
+    }
+
+    fn is_slow(&self) -> bool {
+        self.world.misfortune()
+    }
+}
+
+impl Line {
+    fn call(
+        &self,
+        envelopes: Vec<MessageEnvelope>,
+        is_early: bool,
+    ) -> LocalBoxFuture<'static, Result<Vec<SendResult>>> {
         let world = Rc::clone(&self.world);
         world.net.calls.set(world.net.calls.get() + 1);
         world.net.live.set(world.net.live.get() + 1);
         let live = Live(Rc::clone(&world));
-        self.check(&envelopes);
+        self.check(&envelopes, is_early);
         let first = &envelopes[0];
         world.tell(|| {
             let kinds = envelopes.iter().map(|envelope| format!("{} {}", envelope.sequence, envelope.message_type));
@@ -203,7 +235,7 @@ impl Transport for Line {
         let (place, tab, to) = (self.place, self.tab, place_of(&first.to_service));
         match self.style {
             Style::Stream => async move {
-                let results = stream(&world, place, to, envelopes);
+                let results = stream(&world, place, to, envelopes, is_early);
                 world.sleep(tab, world.below(30) as f64).await;
                 drop(live);
                 Ok(results)
@@ -218,13 +250,7 @@ impl Transport for Line {
         }
     }
 
-    fn is_slow(&self) -> bool {
-        self.world.misfortune()
-    }
-}
-
-impl Line {
-    fn check(&self, envelopes: &[MessageEnvelope]) {
+    fn check(&self, envelopes: &[MessageEnvelope], is_early: bool) {
         let (world, first) = (&self.world, &envelopes[0]);
         let mut passed = world.net.passed.borrow_mut();
         let known = passed.entry(key(first)).or_default();
@@ -235,7 +261,7 @@ impl Line {
             world.report(Kind::OutOfOrder, format!("these are handed over together: {envelopes:#?}"));
         }
         // What is broken on purpose the model is to notice.
-        if first.from_initiator && !known.is_acknowledged && envelopes.len() > 1 && !world.is_trusting {
+        if first.from_initiator && !known.is_acknowledged && envelopes.len() > 1 && !is_early && !world.is_trusting {
             world.report(Kind::OutOfOrder, format!("nobody has acknowledged anything, and these go: {envelopes:#?}"));
         }
         let mut seen = world.net.seen.borrow_mut();
@@ -249,9 +275,10 @@ impl Line {
 }
 
 /// Each goes its own way, or some go together.
-fn stream(world: &World, place: usize, to: usize, envelopes: Vec<MessageEnvelope>) -> Vec<SendResult> {
+fn stream(world: &World, place: usize, to: usize, envelopes: Vec<MessageEnvelope>, is_early: bool) -> Vec<SendResult> {
     let mut results = Vec::new();
-    let mut items: Vec<Item> = envelopes.into_iter().map(|envelope| Item::Message(Box::new(envelope))).collect();
+    let mut items: Vec<Item> =
+        envelopes.into_iter().map(|envelope| Item::Message { envelope: Box::new(envelope), is_early }).collect();
     let together = world.one_in(2);
     let count = items.len();
     if world.one_in(8) && world.misfortune() {
@@ -285,7 +312,7 @@ async fn post(
     envelopes: Vec<MessageEnvelope>,
 ) -> Result<Vec<SendResult>> {
     let numbers: Vec<u64> = envelopes.iter().map(|envelope| envelope.sequence).collect();
-    let items: Vec<Item> = envelopes.into_iter().map(|envelope| Item::Message(Box::new(envelope))).collect();
+    let items: Vec<Item> = envelopes.into_iter().map(Item::message).collect();
     let lost = |what: &str| Err(Error::invalid_argument("network", what));
     if world.misfortune() {
         world.net.lost.set(world.net.lost.get() + 1);

@@ -61,7 +61,7 @@ impl Run {
         let has_arrived = |key: &(Rc<str>, usize)| passed.get(key).is_some_and(|passed| passed.stored.contains(&0));
         for envelope in seen.into_iter().filter(|envelope| has_arrived(&key(envelope)) || !envelope.from_initiator) {
             let (from, to) = (place_of(&envelope.from_service), place_of(&envelope.to_service));
-            let items = vec![Item::Message(Box::new(envelope))];
+            let items = vec![Item::message(envelope)];
             world.net.post(Packet { at: world.now() + 1.0, from, to, items, answer: None });
         }
     }

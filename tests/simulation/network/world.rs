@@ -47,6 +47,8 @@ pub(crate) struct World {
     /// Nobody asks the databases whether they are sound: what is broken on purpose is to be noticed all the same.
     pub(crate) is_trusting: bool,
     violation: RefCell<Option<Violation>>,
+    /// The transports that stream take early messages.
+    pub(crate) has_early: bool,
     is_told: bool,
     ids: Rc<dyn Ids>,
     /// Hints that have not arrived: of which place, from which tab.
@@ -105,6 +107,7 @@ impl World {
             places,
             is_calm: Cell::new(false),
             ends_all: Cell::new(false),
+            has_early: seed % 2 == 1 && saboteur.is_none(),
             is_trusting: saboteur.is_some(),
             saboteur,
             violation: RefCell::default(),
