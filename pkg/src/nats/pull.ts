@@ -4,7 +4,7 @@ import { sleep } from "../util/waiting.js";
 import { type Link, TIMEOUT } from "./link.js";
 
 /** The most messages of one pull. The client sets this number for every pull that is limited by bytes. */
-export const BATCH = 100;
+const BATCH = 100;
 /** How long the server keeps a pull open, in milliseconds. */
 const EXPIRES = 30_000;
 /** What is on its way has come by then. */

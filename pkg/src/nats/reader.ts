@@ -2,13 +2,16 @@
 import type { Consumer, JsMsg } from "@nats-io/jetstream";
 import { doubled, sleep } from "../util/waiting.js";
 import { BROKEN, type Link } from "./link.js";
-import { BATCH, pull } from "./pull.js";
+import { pull } from "./pull.js";
 import { Window } from "./window.js";
 
 const RETRY = 1_000;
 const SLOWEST_RETRY = 30_000;
 /** A pull asks for about so many milliseconds of downloads. The link is idle for a round trip after each. */
 const PULL_PERIOD = 2_000;
+/** Handling takes round trips, which queue behind the downloads. So much may wait for it before the reader stops pulling. */
+const MOST_WAITING = 500;
+const WAITING_BYTES = 4 * 1024 * 1024;
 /** Well within the time after which the server takes a reader for dead. */
 const SIGN_OF_LIFE = 10_000;
 
@@ -74,7 +77,7 @@ async function inBatches(consumer: Consumer, { link, handle, check }: Reading, s
     for (let count = 0; !signal.aborted;) {
       count = await pull(consumer, link, { bytes: count > 0 ? window.size() : undefined, signal, take });
       if (!signal.aborted) check();
-      if (waiting.length >= BATCH || waiting.reduce((sum, { data }) => sum + data.length, 0) > window.size()) await taken;
+      if (waiting.length >= MOST_WAITING || waiting.reduce((sum, { data }) => sum + data.length, 0) > WAITING_BYTES) await taken;
     }
   } finally {
     await handled;
