@@ -21,6 +21,7 @@ const refused = (code: number, description: string): SendResult => ({
   status: "refused",
   code,
   description,
+  // biome-ignore lint/suspicious/noThenProperty: it is a field of SendResult, and no function
   then: "end",
 });
 
