@@ -10,7 +10,7 @@ use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State};
 use crate::rules::delayed::schedule;
 use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
 use crate::rules::local_delivery::drop_outgoing;
-use crate::rules::remote::closed;
+use crate::rules::remote::{closed, failing};
 use crate::rules::send::{append_last_word, change_state};
 use crate::rules::{archive, arrival, finish, mistakes, poison, recoverability, reuse, sweep};
 use crate::store::{Change, StoreName};
@@ -174,7 +174,8 @@ impl End {
         if conversation.transmits(role) {
             let notifies = notifies && (conversation.local == Some(false) || peer_is_here);
             let row = notifies.then_some(self.last_row(work));
-            append_last_word(work, conversation, role, row, !notifies || is_error, self.why_dropped())?;
+            let reason = if side.state == State::Error && !cleanup { failing::FAILED } else { self.why_dropped() };
+            append_last_word(work, conversation, role, row, !notifies || is_error, reason)?;
             return Ok(if notifies { Outbound::Waiting } else { Outbound::Drained });
         }
         // An EndDialog for a peer that is gone is no loss, but an Error is reported as dropped.

@@ -8,7 +8,7 @@ use crate::rules::send::append_last_word;
 use crate::work::{VerbResult, Work};
 
 /// The reason reported for dropped rows that awaited transmission.
-const FAILED: &str = "the conversation has failed before it had arrived";
+pub(crate) const FAILED: &str = "the conversation has failed before it had arrived";
 /// The code of the Error for a message that can never arrive.
 const LOST: f64 = -9672.0;
 /// The sequence number of an Error whose sender no longer knows which numbers it has used.

@@ -21,7 +21,10 @@ impl Deliver {
         }
         let role = if given.from_initiator { Role::Initiator } else { Role::Target };
         let Some(mut conversation) = find(work, &given.conversation_id, role)? else {
-            let problem = refusal("no such conversation", "nothing that was handed over waits to be acknowledged");
+            let problem = refusal(
+                "no such conversation",
+                "an acknowledgement has come for a conversation that is over here, or never began",
+            );
             return Ok(self.refuse(work, &problem));
         };
         if let Err(refusal) = self.check_partner(work, &conversation, role, &given.from_broker) {

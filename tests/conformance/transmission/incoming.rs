@@ -295,7 +295,10 @@ async fn the_first_broker_to_answer_becomes_the_peer_and_others_are_refused(shop
     }
     let far = Far::target_of(shop, &begun);
     let unknown = deliver_one(shop, far.acknowledges(0)).await;
-    assert_eq!(unknown, "refused: no such conversation: nothing that was handed over waits to be acknowledged");
+    assert_eq!(
+        unknown,
+        "refused: no such conversation: an acknowledgement has come for a conversation that is over here, or never began"
+    );
     assert_eq!(deliver_one(shop, far.message(0, "Confirm", "guessed")).await, "repeated, 0", "it goes nowhere");
     shop.broker.route("*", Rc::new(wire.clone()), 50).expect("there is none yet");
     settle().await;

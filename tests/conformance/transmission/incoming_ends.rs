@@ -113,7 +113,10 @@ async fn d11_a_target_is_closed_when_its_end_is_acknowledged(shop: &Shop) {
     shop.pass(HALF_AN_HOUR).await;
     assert_eq!(shop.state(&handle).await, "");
     let late = deliver_one(shop, far.acknowledges(1)).await;
-    assert_eq!(late, "refused: no such conversation: nothing that was handed over waits to be acknowledged");
+    assert_eq!(
+        late,
+        "refused: no such conversation: an acknowledgement has come for a conversation that is over here, or never began"
+    );
 }
 
 async fn d10_a_failed_target_closes_once_it_is_ended_and_its_error_is_acknowledged(shop: &Shop) {
