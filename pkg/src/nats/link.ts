@@ -6,10 +6,14 @@ import { Watchdog } from "./watchdog.js";
 /** How long the server may take to answer, in milliseconds. Time on the link does not count. */
 export const TIMEOUT = 10_000;
 /** The name of the error that a request gets when the connection breaks. */
-export const BROKEN = "ConnectionBroken";
+const BROKEN = "ConnectionBroken";
+/** After so long, the server gives what a reader holds to another. */
+const OUTAGE = 30_000;
 
 const named = (name: string, message: string): Error => Object.assign(new Error(message), { name });
 const broken = (): Error => named(BROKEN, "the connection broke");
+
+export const isBroken = (error: unknown): boolean => (error as Error | undefined)?.name === BROKEN;
 
 export interface LinkEvents {
   /** `isNewServer`: it is another server, or it has restarted. Only then can it have lost what it had accepted. */
@@ -22,12 +26,14 @@ export interface LinkEvents {
 
 export class Link {
   readonly connection: NatsConnection;
+  readonly watchdog: Watchdog;
   readonly #waiting = new Set<(reason: Error) => void>();
   /** While the connection is broken. It is aborted when that ends. */
   #outage: AbortController | undefined;
 
   constructor(connection: NatsConnection) {
     this.connection = connection;
+    this.watchdog = new Watchdog(connection);
   }
 
   /** What is published while the client connects again waits in it, and goes when nobody waits for it any more, or never. */
@@ -39,10 +45,23 @@ export class Link {
   restored(signal: AbortSignal): Promise<void> {
     const outage = this.#outage?.signal;
     return new Promise((resolve) => {
-      if (outage === undefined) return resolve();
+      if (outage === undefined || signal.aborted) return resolve();
       outage.addEventListener("abort", () => resolve());
       signal.addEventListener("abort", () => resolve(), { signal: outage });
     });
+  }
+
+  /** Runs `work` again after a short outage, so that a message that has come need not be downloaded again. */
+  async acrossOutages<T>(work: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await work();
+      } catch (error) {
+        if (!isBroken(error) || this.#outage === undefined) throw error;
+        await sleep(OUTAGE, this.#outage.signal);
+        if (this.isConnecting) throw error;
+      }
+    }
   }
 
   /** Follows the connection until the signal aborts. */
@@ -54,7 +73,7 @@ export class Link {
     signal.addEventListener("abort", stop);
     // A server gets a new id whenever it starts.
     const servers = new Set([this.connection.info?.server_id]);
-    const stopWatchdog = new Watchdog(this.connection).start(() => !this.isConnecting, cut);
+    this.watchdog.start(() => !this.isConnecting, cut);
     try {
       for await (const event of events) {
         if (signal.aborted) return;
@@ -69,7 +88,7 @@ export class Link {
         } else if (event.type === "error") failed(event.error);
       }
     } finally {
-      stopWatchdog();
+      this.watchdog.stop();
       this.#endOutage();
       signal.removeEventListener("abort", stop);
     }

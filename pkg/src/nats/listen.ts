@@ -16,17 +16,19 @@ type Deliver = Parameters<NonNullable<Transport["listen"]>>[0];
 const WAITS_FOR_FIRST = 6;
 /** An early message waits so often, for five to ten minutes in all, for a message that may never come. */
 const WAITS_OF_EARLY = 10;
+/** The most conversations whose owner is remembered. */
+const OWNERS = 1_000;
 const LATER = 1_000;
 const LATEST = 60_000;
 
-/** A message that can be handed over. `envelope` may be anything. */
-interface Letter { readonly message: JsMsg; readonly envelope: unknown; readonly from: string }
+/** A message that can be handed over. `envelope` may be anything. `since`: when its lifetime was right, by `performance.now()`. */
+interface Letter { readonly message: JsMsg; readonly envelope: unknown; readonly from: string; readonly since: number }
 
 /** What the messages that are handled together ask the server only once. */
 interface Batch {
   readonly queue: Queue;
   /** By conversation. */
-  readonly owners: Map<string, Promise<string>>;
+  readonly claims: Map<string, Promise<string>>;
   now?: Promise<number>;
 }
 
@@ -39,6 +41,8 @@ export class Desk {
   readonly #report: (error: Error) => void;
   /** How often each early message has waited, by its place in the stream. The server's count includes waits for other reasons. */
   readonly #waits = new Map<number, number>();
+  /** By conversation. Asking the server takes round trips, which queue behind a download. */
+  readonly #owners = new Map<string, string>();
 
   constructor(server: Server, outbox: Outbox, deliver: Deliver, broker: string, report: (error: Error) => void) {
     this.#server = server;
@@ -51,7 +55,7 @@ export class Desk {
 
   /** Never rejects: what can't be done now is handed back to the server. */
   async handle(messages: readonly JsMsg[], queue: Queue): Promise<void> {
-    const batch: Batch = { queue, owners: new Map() };
+    const batch: Batch = { queue, claims: new Map() };
     const opened = await Promise.all(messages.map((message) => this.#open(message, batch).catch((error: unknown) => this.#later(message, error))));
     await Promise.all(groups(opened.filter((letter) => letter !== undefined)).map((letters) => this.#handOver(letters)));
   }
@@ -60,7 +64,7 @@ export class Desk {
   async #envelopeOf(message: JsMsg, batch: Batch): Promise<unknown> {
     const envelope = decode(message.string());
     if (!isForService(envelope) || envelope.sequence > 0 || typeof envelope.lifetime !== "number") return envelope;
-    batch.now ??= this.#server.now(batch.queue);
+    batch.now ??= this.#acrossOutages(() => this.#server.now(batch.queue));
     return aged(envelope, await batch.now - message.time.getTime());
   }
 
@@ -70,7 +74,7 @@ export class Desk {
     const tail = this.#names.tail(message.subject);
     const from = tail.at(-1) ?? "";
     const envelope = await this.#envelopeOf(message, batch);
-    const letter = { message, envelope, from };
+    const letter = { message, envelope, from, since: performance.now() };
     const wasPassedOn = kind === "to" && tail.length > 2;
     if (kind === "to" && !wasPassedOn) return letter;
     if (!isForService(envelope)) {
@@ -86,20 +90,19 @@ export class Desk {
     } catch (error) {
       if (!isOutOfStorage(error)) throw error;
       // The claim needs the room that the message takes. Afterwards the message goes to the owner's queue, even if this broker is the owner.
-      await this.#makeRoom([message], this.#forwarding(message, envelope));
+      await this.#makeRoom([message], this.#forwarding(letter, envelope));
       return undefined;
     }
     if (winner === this.#broker) return letter;
     if (winner === undefined) return undefined;
     if (!isId(winner)) return this.#refuse(message, "its conversation was claimed for what is no broker");
-    await this.#publishFor([message], this.#forwarding(message, envelope, winner));
+    await this.#publishFor([message], this.#forwarding(letter, envelope, winner));
     quietly(() => message.ack());
     return undefined;
   }
 
-  /** Forwards a first message to the owner of its conversation. Without `owner`, it claims the conversation first. */
-  #forwarding(message: JsMsg, envelope: MessageEnvelope, owner?: string): Publication {
-    const since = performance.now();
+  /** Forwards a first or early message to the owner of its conversation. Without `owner`, it claims the conversation first. */
+  #forwarding({ message, since }: Letter, envelope: MessageEnvelope, owner?: string): Publication {
     const size = message.data.length;
     const subjectFor = (broker: string): string => this.#names.passedOn(broker, token(envelope.toService), envelope.fromBroker);
     const publish = async (): Promise<void> => {
@@ -140,7 +143,7 @@ export class Desk {
   /** Publishes what these messages call for. When it resolves, they may leave the stream, or have left it. When it rejects, they must stay. */
   async #publishFor(messages: readonly JsMsg[], publication: Publication): Promise<void> {
     try {
-      await publication.publish();
+      await this.#acrossOutages(publication.publish);
       this.#outbox.forget(publication);
     } catch (error) {
       if (!isFull(error)) throw error;
@@ -156,26 +159,34 @@ export class Desk {
   }
 
   /** The broker that has the conversation; undefined: not known yet. */
-  async #winner(message: JsMsg, envelope: MessageEnvelope, { owners }: Batch): Promise<string | undefined> {
+  async #winner(message: JsMsg, envelope: MessageEnvelope, { claims }: Batch): Promise<string | undefined> {
     const { conversationId, sequence } = envelope;
-    const known = owners.get(conversationId);
+    // A first message always claims, in case the server has lost the claim.
+    const known = claims.get(conversationId) ?? (sequence > 0 ? this.#owners.get(conversationId) : undefined);
     if (known !== undefined) return known;
     // An early message may claim, because its owner waits for the first. An Error would end the conversation instead.
     if (sequence > 0 && !isEarly(envelope)) {
-      const winner = await this.#server.claimed(conversationId);
+      const winner = await this.#acrossOutages(() => this.#server.claimed(conversationId));
       if (winner !== undefined) return winner;
       if (message.info.deliveryCount < WAITS_FOR_FIRST) return void this.#later(message);
     }
-    const claim = this.#server.claim(conversationId, this.#broker);
-    owners.set(conversationId, claim);
-    return claim;
+    const claim = this.#acrossOutages(() => this.#server.claim(conversationId, this.#broker));
+    claims.set(conversationId, claim);
+    const owner = await claim;
+    if (this.#owners.size >= OWNERS) this.#owners.clear();
+    this.#owners.set(conversationId, owner);
+    return owner;
+  }
+
+  async #acrossOutages<T>(work: () => Promise<T>): Promise<T> {
+    return (await this.#server.link()).acrossOutages(work);
   }
 
   async #handOver(letters: readonly Letter[]): Promise<void> {
     const [{ from }] = letters as [Letter];
     let deliveries: readonly Delivery[];
     try {
-      deliveries = await this.#deliver(letters.map(({ envelope }) => envelope), { from });
+      deliveries = await this.#deliver(letters.map(({ envelope, since }) => aged(envelope, performance.now() - since)), { from });
     } catch (error) {
       for (const { message } of letters) this.#later(message);
       this.#report(asError(error, "What arrived could not be delivered, which is tried again"));
@@ -241,7 +252,7 @@ export class Desk {
   #later(message: JsMsg, error?: unknown, after?: number): undefined {
     const delay = after ?? doubled(LATER, message.info.deliveryCount - 1, LATEST);
     quietly(() => message.nak(Math.max(1, Math.round(delay))));
-    if (error !== undefined) this.#report(asError(error, "What arrived could not be dealt with, which is tried again"));
+    if (error !== undefined) this.#report(asError(error, `A message on the subject ${message.subject} could not be claimed, forwarded or answered, so the server delivers it again`));
   }
 }
 

@@ -2,6 +2,7 @@
 import type { Consumer, ConsumerMessages, JsMsg } from "@nats-io/jetstream";
 import { sleep } from "../util/waiting.js";
 import { type Link, TIMEOUT } from "./link.js";
+import type { Limit } from "./pull-size.js";
 
 /** The most messages of one pull. The client sets this number for every pull that is limited by bytes. */
 const BATCH = 100;
@@ -20,15 +21,14 @@ type Messages = ConsumerMessages & {
 };
 
 export interface Pull {
-  /** Undefined asks for one message of any size. */
-  readonly bytes: number | undefined;
+  readonly limit: Limit;
   readonly signal: AbortSignal;
   take(message: JsMsg): void;
 }
 
-/** Resolves with the number of messages that have come. Rejects if the consumer is gone or the connection breaks. */
-export async function pull(consumer: Consumer, link: Link, { bytes, signal, take }: Pull): Promise<number> {
-  const limit = bytes === undefined ? { max_messages: 1 } : { max_bytes: bytes };
+/** Resolves with whether the next message did not fit. Rejects if the consumer is gone or the connection breaks. */
+export async function pull(consumer: Consumer, link: Link, { limit, signal, take }: Pull): Promise<boolean> {
+  const isByBytes = "max_bytes" in limit;
   const messages: Messages = await consumer.fetch({ ...limit, expires: EXPIRES });
   // The client gives up when it misses heartbeats, but they may only be queued behind a large message.
   messages.clearTimers?.();
@@ -42,19 +42,20 @@ export async function pull(consumer: Consumer, link: Link, { bytes, signal, take
       take(message);
       count += 1;
       // The server may end a pull without a word when it has reached one of its two limits.
-      if (count === BATCH || messages.pending?.bytes === 0) void messages.close();
+      if (isByBytes && (count === BATCH || messages.pending?.bytes === 0)) void messages.close();
     }
   };
   try {
     await link.answer(reading(), EXPIRES + TIMEOUT);
+    return false;
   } catch (error) {
-    const isFull = bytes !== undefined && (error as { code?: unknown }).code === CONFLICT && !(await isDeleted);
+    const isFull = isByBytes && (error as { code?: unknown }).code === CONFLICT && !(await isDeleted);
     if (!isFull) throw error;
+    return true;
   } finally {
     signal.removeEventListener("abort", stop);
     void messages.close();
   }
-  return count;
 }
 
 async function hearsOfDeletion(messages: Messages): Promise<boolean> {

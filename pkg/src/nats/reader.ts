@@ -1,14 +1,13 @@
 // Reads one queue of the server for as long as it is listened to.
 import type { Consumer, JsMsg } from "@nats-io/jetstream";
 import { doubled, sleep } from "../util/waiting.js";
-import { BROKEN, type Link } from "./link.js";
+import { isBroken, type Link } from "./link.js";
 import { pull } from "./pull.js";
-import { Window } from "./window.js";
+import { PullSize } from "./pull-size.js";
+import { SMALLEST } from "./window.js";
 
 const RETRY = 1_000;
 const SLOWEST_RETRY = 30_000;
-/** A pull asks for about so many milliseconds of downloads. The link is idle for a round trip after each. */
-const PULL_PERIOD = 2_000;
 /** Handling takes round trips, which queue behind the downloads. So much may wait for it before the reader stops pulling. */
 const MOST_WAITING = 500;
 const WAITING_BYTES = 4 * 1024 * 1024;
@@ -36,7 +35,7 @@ export async function readOn(reading: Reading, signal: AbortSignal): Promise<voi
     } catch (error) {
       if (signal.aborted) return;
       reading.check();
-      if ((error as Error | undefined)?.name === BROKEN) {
+      if (isBroken(error)) {
         await reading.link.restored(signal);
         continue;
       }
@@ -49,7 +48,7 @@ export async function readOn(reading: Reading, signal: AbortSignal): Promise<voi
 
 /** Pulls the next messages while the last are handled. */
 async function inBatches(consumer: Consumer, { link, handle, check }: Reading, signal: AbortSignal): Promise<void> {
-  const window = new Window(PULL_PERIOD);
+  const size = new PullSize((await consumer.info(true)).num_ack_pending > 0);
   let waiting: JsMsg[] = [];
   let inHand: JsMsg[] = [];
   let handled = Promise.resolve();
@@ -64,7 +63,8 @@ async function inBatches(consumer: Consumer, { link, handle, check }: Reading, s
     inHand = [];
   };
   const take = (message: JsMsg): void => {
-    window.add(message.data.length);
+    size.received(message.data.length);
+    if (message.data.length > SMALLEST) link.watchdog.largeArrived();
     if (waiting.push(message) > 1) return;
     taken = handled;
     handled = handled.then(handleWaiting);
@@ -73,10 +73,13 @@ async function inBatches(consumer: Consumer, { link, handle, check }: Reading, s
     for (const message of [...inHand, ...waiting]) quietly(() => message.working());
   }, SIGN_OF_LIFE);
   try {
-    // A pull that brought nothing may have been too small for the next message.
-    for (let count = 0; !signal.aborted;) {
-      count = await pull(consumer, link, { bytes: count > 0 ? window.size() : undefined, signal, take });
+    while (!signal.aborted) {
+      const began = performance.now();
+      const pulling = pull(consumer, link, { limit: size.next(), signal, take });
+      size.ended(await (size.expectsLarge ? link.watchdog.expectLarge(pulling) : pulling));
       if (!signal.aborted) check();
+      // A message that took long may be due for redelivery, unless it is acknowledged before the next pull.
+      if (performance.now() - began > 2 * SIGN_OF_LIFE) await handled;
       if (waiting.length >= MOST_WAITING || waiting.reduce((sum, { data }) => sum + data.length, 0) > WAITING_BYTES) await taken;
     }
   } finally {

@@ -1,9 +1,9 @@
 // The server's side: streams and consumers that are made when they are absent, publishing, claims.
 import { jetstream, jetstreamManager, type Consumer, type ConsumerConfig, type JetStreamClient, type JetStreamManager, type JsMsg, type StreamConfig } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/nats-core";
-import { BROKEN, Link, TIMEOUT } from "./link.js";
+import { isBroken, Link, TIMEOUT } from "./link.js";
 import type { Names, Queue } from "./names.js";
-import { Uploads } from "./window.js";
+import { SMALLEST, Uploads } from "./window.js";
 
 /** The client's own time limit for a request. It is only a last resort, because it counts the time on the link. */
 const LONGEST_REQUEST = 1_800_000;
@@ -70,7 +70,7 @@ export function wordsFor(error: unknown): string {
   if (nobodyAnswered(error)) return "no stream takes the message: JetStream is off at the NATS server, or the stream is missing and may not be made with these permissions";
   if (numberOf(error) === CONSUMER_LIMIT) return "the NATS server has reached its limit on consumers, and every broker needs one: raise max_consumers of the stream or the account (from nats-server 2.15 the default is 1000)";
   if (name === "TimeoutError") return `the NATS server did not answer within ${TIMEOUT / 1_000} s`;
-  if (name === BROKEN) return "the connection to the NATS server broke before it answered";
+  if (isBroken(error)) return "the connection to the NATS server broke before it answered";
   if (name === "ClosedConnectionError" || name === "DrainingConnectionError") return CLOSED;
   return numberOf(error) !== undefined || /permissions violation/i.test(message) ? `the NATS server says: ${message}` : message;
 }
@@ -92,6 +92,14 @@ export class Server {
 
   /** Stores a message, once per id within the stream's window. Resolves when the server has it for good, with whether it had it before. */
   async publish(subject: string, payload: string, msgID?: string): Promise<boolean> {
+    if (payload.length <= SMALLEST) return this.#publish(subject, payload, msgID);
+    const { watchdog } = await this.link();
+    const wasThere = await watchdog.expectLarge(this.#publish(subject, payload, msgID));
+    watchdog.largeArrived();
+    return wasThere;
+  }
+
+  async #publish(subject: string, payload: string, msgID?: string): Promise<boolean> {
     const { js } = await this.#clients();
     const options = msgID === undefined ? {} : { msgID };
     try {

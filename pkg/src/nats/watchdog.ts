@@ -5,42 +5,63 @@ import type { NatsConnection } from "@nats-io/nats-core";
 const TICK = 5_000;
 /** Longer than the heartbeat of a pull, so that an idle connection needs no pings. */
 const PING_AFTER = 20_000;
-const FIRST_LIMIT = 30_000;
-/** A large message on a slow link looks like silence too. The limit grows until that message gets through. */
+const LIMIT = 30_000;
+/** A large message on a slow link looks like silence too. Its limit grows by this factor until one gets through. */
 const GROWTH = 5 / 3;
-/** After so long without a long silence, the limit is the first one again. */
-const CALM = 60_000;
 
 export class Watchdog {
   readonly #connection: NatsConnection;
-  #limit = FIRST_LIMIT;
   #silence = 0;
-  #calm = 0;
   #received = 0;
+  /** How many large messages may be on their way. */
+  #large = 0;
+  #limitForLarge = LIMIT;
+  #users = 0;
+  #timer: ReturnType<typeof setInterval> | undefined;
 
   constructor(connection: NatsConnection) {
     this.#connection = connection;
   }
 
-  /** Returns a function that stops it. `cut` is told after how many milliseconds of silence it has dropped the link. */
-  start(isConnected: () => boolean, cut: (silence: number) => void): () => void {
-    const timer = setInterval((): void => {
+  /** Call `stop` as often. `cut` is told after how many milliseconds of silence it has dropped the link. */
+  start(isConnected: () => boolean, cut: (silence: number) => void): void {
+    this.#users += 1;
+    this.#timer ??= setInterval((): void => {
       if (isConnected()) this.#tick(cut);
       else this.#silence = 0;
     }, TICK);
-    return () => clearInterval(timer);
+  }
+
+  stop(): void {
+    this.#users -= 1;
+    if (this.#users > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+
+  /** Until `transfer` settles, a large message may be on its way. */
+  async expectLarge<T>(transfer: Promise<T>): Promise<T> {
+    this.#large += 1;
+    try {
+      return await transfer;
+    } finally {
+      this.#large -= 1;
+    }
+  }
+
+  /** A large message has got through. The next may take as long. */
+  largeArrived(): void {
+    this.#limitForLarge = Math.max(LIMIT, this.#silence * GROWTH);
   }
 
   #tick(cut: (silence: number) => void): void {
     const { inMsgs } = this.#connection.stats();
     this.#silence = inMsgs === this.#received ? this.#silence + TICK : 0;
     this.#received = inMsgs;
-    this.#calm = this.#silence > PING_AFTER ? 0 : this.#calm + TICK;
-    if (this.#calm >= CALM) this.#limit = FIRST_LIMIT;
     if (this.#silence === PING_AFTER) void this.#ping();
-    if (this.#silence < this.#limit) return;
+    if (this.#silence < (this.#large > 0 ? Math.round(this.#limitForLarge) : LIMIT)) return;
     cut(this.#silence);
-    this.#limit = Math.round(this.#limit * GROWTH);
+    if (this.#large > 0) this.#limitForLarge *= GROWTH;
     this.#silence = 0;
     reconnect(this.#connection);
   }

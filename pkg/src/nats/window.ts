@@ -1,7 +1,7 @@
 // Flow control. The connection is one queue in each direction, so whatever is put into it delays everything behind it.
 
-/** The size of a window before anything is measured, in bytes. */
-const SMALLEST = 32 * 1024;
+/** The size of a window before anything is measured, in bytes. A message that does not fit it is large. */
+export const SMALLEST = 32 * 1024;
 const LARGEST = 4 * 1024 * 1024;
 
 /** How many bytes may be in flight: as many as the link has carried in the last `period` milliseconds, and a few more. */

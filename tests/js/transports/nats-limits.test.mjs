@@ -115,3 +115,20 @@ inPage("the transport sets max_consumers on its stream, unless the account has a
     h.equal((await streams.info(names.stream)).config.max_consumers, expected, user);
   }
 });
+
+inPage("a new reader gets a large message at once that is due for redelivery", async (h) => {
+  const n = await import("/fixtures/nats.mjs");
+  const { names, connection } = await n.server();
+  const customer = new n.Peer(connection, names);
+  const busy = new n.Peer(connection, names, {
+    answer: () => {
+      busy.stop();
+      return { status: "later", after: 100, reason: "busy" };
+    },
+  }).listen();
+  await customer.send(customer.first("Kitchen", { toBroker: busy.id, body: "x".repeat(200_000) }));
+  await h.until(() => busy.ends.length === 1, "the first reader's end");
+  const next = new n.Peer(connection, names, { id: busy.id }).listen();
+  await h.until(() => next.messages.length === 1, "the redelivery");
+  h.equal(next.errors, []);
+});

@@ -128,34 +128,112 @@ onLink("what the server has accepted is not sent again after a reconnect", {}, a
   assert.ok(relay.counts().up <= 1.2 * 1_000_000, `${relay.counts().up} bytes were sent`);
 });
 
-onLink("a silent cut ends within a minute, although the socket still holds an upload", {}, async (page, relay) => {
+onLink(
+  "a silent cut ends within a minute each time, although the socket still holds an upload",
+  {},
+  async (page, relay) => {
+    await page.step(async (h) => {
+      const { device, send, tick } = h.state;
+      const [customer, kitchen] = [await device("Counter", "slow"), await device("Kitchen", "fast")];
+      await send(customer, "Kitchen", 1, 10);
+      await h.until(customer.isDrained, "a first message");
+      for (let seconds = 0; seconds < 300; seconds += 5) {
+        tick();
+        await customer.connection.flush();
+      }
+      h.equal(customer.errors, [], "a link that is only idle stays");
+      Object.assign(h.state, { customer, kitchen });
+    });
+    for (const arrived of [2, 3, 4, 5]) {
+      relay.cut();
+      await page.step(async (h, _, arrived) => {
+        const { customer, kitchen, send, count, tick } = h.state;
+        const { connection, errors } = customer;
+        const { outMsgs } = connection.stats();
+        await send(customer, "Kitchen", 1, 100_000);
+        await h.until(
+          () => connection.stats().outBytes > 100_000 && connection.stats().outMsgs > outMsgs,
+          "the upload",
+        );
+        // More than the operating system takes.
+        for (let megabytes = 0; megabytes < 20; megabytes += 1) connection.publish("filler", new Uint8Array(1_000_000));
+        errors.length = 0;
+        for (let seconds = 0; seconds < 40 && errors.length === 0; seconds += 5) tick();
+        h.match(errors[0], /Nothing has come from the NATS server/);
+        await h.until(async () => (await count(kitchen)) === arrived, "the message, over a new connection");
+      }, arrived);
+    }
+    assert.equal(relay.counts().opened, 5);
+  },
+);
+
+onLink("the limit for silence grows while a large message does not get through", {}, async (page, relay) => {
   await page.step(async (h) => {
-    const { device, send, tick } = h.state;
+    const { device, send } = h.state;
     const [customer, kitchen] = [await device("Counter", "slow"), await device("Kitchen", "fast")];
     await send(customer, "Kitchen", 1, 10);
     await h.until(customer.isDrained, "a first message");
-    for (let seconds = 0; seconds < 300; seconds += 5) {
-      tick();
-      await customer.connection.flush();
-    }
-    h.equal(customer.errors, [], "a link that is only idle stays");
+    // The server's answer to a large message never comes, as if the message took too long.
+    h.state.uploads = 0;
+    h.patch(
+      customer.connection,
+      "request",
+      (original) =>
+        function (subject, payload, options) {
+          if (!(payload?.length > 100_000)) return original.call(this, subject, payload, options);
+          h.state.uploads += 1;
+          return new Promise(() => {});
+        },
+    );
+    await send(customer, "Kitchen", 1, 100_000);
     Object.assign(h.state, { customer, kitchen });
   });
-  for (const arrived of [2, 3]) {
+  const silences = [];
+  for (const uploads of [1, 2, 3]) {
+    await page.step((h, _, uploads) => h.until(() => h.state.uploads === uploads, "an attempt"), uploads);
     relay.cut();
-    await page.step(async (h, _, arrived) => {
-      const { customer, kitchen, send, count, tick } = h.state;
-      const { connection, errors } = customer;
-      const { outMsgs } = connection.stats();
-      await send(customer, "Kitchen", 1, 100_000);
-      await h.until(() => connection.stats().outBytes > 100_000 && connection.stats().outMsgs > outMsgs, "the upload");
-      // More than the operating system takes.
-      for (let megabytes = 0; megabytes < 20; megabytes += 1) connection.publish("filler", new Uint8Array(1_000_000));
-      errors.length = 0;
-      for (let seconds = 0; seconds < 55 && errors.length === 0; seconds += 5) tick();
-      h.match(errors[0], /Nothing has come from the NATS server/);
-      await h.until(async () => (await count(kitchen)) === arrived, "the message, over a new connection");
-    }, arrived);
+    silences.push(
+      await page.step(async (h) => {
+        const { errors } = h.state.customer;
+        errors.length = 0;
+        let seconds = 0;
+        for (; errors.length === 0; seconds += 5) h.state.tick();
+        return seconds;
+      }),
+    );
   }
-  assert.equal(relay.counts().opened, 3);
+  assert.ok(silences[0] <= 35 && silences[1] > 45 && silences[2] > 80, `it waited ${silences} s`);
 });
+
+onLink(
+  "a message that has come is not downloaded again because the link drops before its claim",
+  {},
+  async (page, relay) => {
+    await page.step(async (h) => {
+      const { device, send } = h.state;
+      const [customer, kitchen] = [await device("Counter", "fast"), await device("Kitchen", "slow")];
+      const claiming = new Promise((resolve) => {
+        const restore = h.patch(
+          kitchen.connection,
+          "request",
+          (original) =>
+            function (subject, ...more) {
+              if (!subject.includes(".claim.")) return original.call(this, subject, ...more);
+              restore();
+              resolve();
+              return new Promise(() => {});
+            },
+        );
+      });
+      await send(customer, "Kitchen", 1, 500_000);
+      await claiming;
+      Object.assign(h.state, { customer, kitchen });
+    });
+    relay.drop();
+    await page.step(async (h) => {
+      await h.until(h.state.customer.isDrained, "the acknowledgement");
+      h.equal(h.state.kitchen.errors, []);
+    });
+    assert.ok(relay.counts().down <= 1.2 * 500_000, `${relay.counts().down} bytes have come`);
+  },
+);
