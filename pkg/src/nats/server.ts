@@ -79,6 +79,8 @@ export class Server {
   readonly names: Names;
   readonly uploads: Uploads = new Uploads();
   readonly #connection: NatsConnection | PromiseLike<NatsConnection>;
+  /** The ids of the messages that were on their way when the link dropped, each with the id of its server. */
+  readonly #interrupted = new Map<string | undefined, string | undefined>();
   #client: Promise<Client> | undefined;
 
   constructor(connection: NatsConnection | PromiseLike<NatsConnection>, names: Names) {
@@ -90,13 +92,25 @@ export class Server {
 
   async #answer<T>(request: Promise<T>): Promise<T> { return (await this.link()).answer(request); }
 
-  /** Stores a message, once per id within the stream's window. Resolves when the server has it for good, with whether it had it before. */
+  /**
+   * Stores a message, once per id within the stream's window. Resolves when the server has it for good, with whether it had it before.
+   * A copy does not count if this very server got it just before the link dropped: nothing can have been lost since.
+   */
   async publish(subject: string, payload: string, msgID?: string): Promise<boolean> {
-    if (payload.length <= SMALLEST) return this.#publish(subject, payload, msgID);
-    const { watchdog } = await this.link();
-    const wasThere = await watchdog.expectLarge(this.#publish(subject, payload, msgID));
-    watchdog.largeArrived();
-    return wasThere;
+    const { watchdog, connection } = await this.link();
+    const server = connection.info?.server_id;
+    const isLarge = payload.length > SMALLEST;
+    const publishing = this.#publish(subject, payload, msgID);
+    try {
+      const wasThere = await (isLarge ? watchdog.expectLarge(publishing) : publishing);
+      if (isLarge) watchdog.largeArrived();
+      const isExpected = this.#interrupted.get(msgID) === server;
+      this.#interrupted.delete(msgID);
+      return wasThere && !isExpected;
+    } catch (error) {
+      if (isBroken(error)) this.#interrupted.set(msgID, server);
+      throw error;
+    }
   }
 
   async #publish(subject: string, payload: string, msgID?: string): Promise<boolean> {

@@ -237,3 +237,36 @@ onLink(
     assert.ok(relay.counts().down <= 1.2 * 500_000, `${relay.counts().down} bytes have come`);
   },
 );
+
+onLink(
+  "a message whose answer is lost with the link does not bring the next resend forward",
+  {},
+  async (page, relay) => {
+    await page.step(async (h, _, url) => {
+      const n = await import("/fixtures/nats.mjs");
+      const connection = await n.connect(url);
+      const customer = new n.Peer(connection, n.freshNames()).listen();
+      await customer.send(customer.first("Kitchen"));
+      const order = customer.first("Kitchen");
+      await new Promise((stored) => {
+        const restore = h.patch(connection, "request", (original) => async (subject, ...more) => {
+          const answer = await original.call(connection, subject, ...more);
+          if (!subject.includes(".any.")) return answer;
+          restore();
+          stored();
+          return new Promise(() => {});
+        });
+        Object.assign(h.state, { customer, order, sending: customer.send(order) });
+      });
+    }, relay.url);
+    relay.drop();
+    await page.step(async (h) => {
+      const { customer, order, sending } = h.state;
+      h.equal((await sending)[0].status, "retry");
+      const { retryAfter } = await h.until(async () =>
+        (await customer.send(order)).find(({ status }) => status === "accepted"),
+      );
+      h.equal(retryAfter, 6 * 3_600_000);
+    });
+  },
+);
