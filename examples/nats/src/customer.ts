@@ -83,11 +83,9 @@ async function main(): Promise<void> {
   // Another tab may be the one that transmits.
   addEventListener("storage", draw);
 
-  const [form, input, submit] = [
-    find<HTMLFormElement>("form"),
-    find<HTMLInputElement>("input"),
-    find<HTMLButtonElement>("form button"),
-  ];
+  const form = find<HTMLFormElement>("form");
+  const input = find<HTMLInputElement>("input");
+  const submit = find<HTMLButtonElement>("form button");
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     const dishes = input.value

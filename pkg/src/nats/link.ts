@@ -36,7 +36,7 @@ export class Link {
     this.watchdog = new Watchdog(connection);
   }
 
-  /** What is published while the client connects again waits in it, and goes when nobody waits for it any more, or never. */
+  /** While the client reconnects, it buffers what is published, and may send it late or never. */
   get isConnecting(): boolean {
     return !this.connection.isClosed() && (this.#outage !== undefined || this.connection.info === undefined);
   }

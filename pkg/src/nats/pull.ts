@@ -8,7 +8,7 @@ import type { Limit } from "./pull-size.js";
 const BATCH = 100;
 /** How long the server keeps a pull open, in milliseconds. */
 const EXPIRES = 30_000;
-/** What is on its way has come by then. */
+/** How long a stopped pull waits for the messages that are on their way. */
 const DRAINED = 2_000;
 /** The status with which the server ends a pull early, for example because the next message does not fit. */
 const CONFLICT = 409;
@@ -41,7 +41,7 @@ export async function pull(consumer: Consumer, link: Link, { limit, signal, take
     for await (const message of messages) {
       take(message);
       count += 1;
-      // The server may end a pull without a word when it has reached one of its two limits.
+      // The server may end a pull without a status when it has reached one of its two limits.
       if (isByBytes && (count === BATCH || messages.pending?.bytes === 0)) void messages.close();
     }
   };
@@ -63,7 +63,7 @@ async function hearsOfDeletion(messages: Messages): Promise<boolean> {
   return false;
 }
 
-/** Asks for no more. What the server has sent meanwhile still comes: otherwise it would wait until we are taken for dead. */
+/** Asks for no more. What the server has sent meanwhile still comes: otherwise it would wait for the server's ack timeout. */
 async function drain(messages: Messages): Promise<void> {
   const late = new AbortController();
   try {

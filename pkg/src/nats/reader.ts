@@ -11,7 +11,7 @@ const SLOWEST_RETRY = 30_000;
 /** Handling takes round trips, which queue behind the downloads. So much may wait for it before the reader stops pulling. */
 const MOST_WAITING = 500;
 const WAITING_BYTES = 4 * 1024 * 1024;
-/** Well within the time after which the server takes a reader for dead. */
+/** Well within the consumer's `ack_wait`, after which the server delivers a message again. */
 const SIGN_OF_LIFE = 10_000;
 
 export interface Reading {

@@ -1,4 +1,4 @@
-// Notices a link that was cut without a word, as on a change of network. The client's own pings take minutes for that.
+// Notices a link that was cut silently, as on a change of network. The client's own pings take minutes for that.
 import type { NatsConnection } from "@nats-io/nats-core";
 
 /** Time is counted in ticks, so that a page that was frozen does not take its sleep for silence. In milliseconds. */
@@ -23,7 +23,7 @@ export class Watchdog {
     this.#connection = connection;
   }
 
-  /** Call `stop` as often. `cut` is told after how many milliseconds of silence it has dropped the link. */
+  /** Each call needs a call of `stop`. `cut` is told after how many milliseconds of silence it has dropped the link. */
   start(isConnected: () => boolean, cut: (silence: number) => void): void {
     this.#users += 1;
     this.#timer ??= setInterval((): void => {

@@ -1,4 +1,4 @@
-// An envelope carries the time that its conversation has left, so whoever holds it must subtract the wait.
+// An envelope's `lifetime` is the time that its conversation has left, so a transport that delays it must subtract the delay.
 
 /** The envelope as it is `ms` milliseconds later. It may be anything: the broker validates it. */
 export function aged<T>(envelope: T, ms: number): T {

@@ -39,7 +39,11 @@ impl Slots {
 
     pub(super) fn take(&mut self, side: EndpointId, is_large: bool) {
         self.deferred.retain(|other| *other != side);
-        if is_large { &mut self.large } else { &mut self.small }.push(side);
+        if is_large {
+            self.large.push(side);
+        } else {
+            self.small.push(side);
+        }
     }
 
     pub(super) fn release(&mut self, side: EndpointId) {

@@ -257,7 +257,9 @@ impl Pick {
     /// The rows from `first` to `end` that fit one batch, each as its run and its index there.
     fn batch_in<'a>(&self, runs: &'a VecDeque<Rc<Run>>, first: u64, end: u64) -> Vec<(&'a Run, usize)> {
         let most = if self.takes_early { QUEUED_BYTES } else { BYTES };
-        let (mut rows, mut bytes, mut next) = (Vec::new(), 0.0, first);
+        let mut rows = Vec::new();
+        let mut bytes = 0.0;
+        let mut next = first;
         for run in runs {
             // A missing run ends the batch.
             let Some(from) = next.checked_sub(run.first()).and_then(|from| from.to_usize()) else { break };
@@ -282,7 +284,8 @@ fn envelopes(
     first: u64,
     rows: &[(&Run, usize)],
 ) -> VerbResult<Vec<MessageEnvelope>> {
-    let (mut envelopes, mut is_missing) = (Vec::new(), false);
+    let mut envelopes = Vec::new();
+    let mut is_missing = false;
     for (number, (run, index)) in (first..).zip(rows) {
         match copy_row(run, work, *index) {
             Ok(row) => envelopes.push(envelope(work, conversation, id.role, number, row)),
