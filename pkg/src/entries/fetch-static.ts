@@ -9,6 +9,6 @@ import { openEngine } from "./fetch-engine.js";
 export { isQueued } from "./fetch-core.js";
 
 /** The main entry's `init` knows where the wasm is. */
-const open: OpenEngine = (host) => init(host.settings.wasm).then(() => openEngine(host));
+const open: OpenEngine = (host) => openEngine(host, () => init(host.settings.wasm));
 
 export const createOfflineFetch = (name: string, options: unknown): OfflineFetch => create(name, options, open);

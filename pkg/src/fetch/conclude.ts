@@ -111,7 +111,7 @@ function postponed({ past, maxServerFailures }: Sent, changes: Changes, result: 
  * The record keeps an `answer` that fails it again, because builds up to 0.3.0 hand it over as a waiting request.
  * They have no count of its server failures, and would retry the answer that has reached the limit.
  */
-function failed({ failure }: RequestRecord, changes: Changes, { reason, why, headers, health }: Fail): Changes {
+export function failed({ failure }: RequestRecord, changes: Changes, { reason, why, headers, health }: Fail): Changes {
   return {
     ...changes,
     ...(health === "down" && { answer: { error: reason, isBlocked: true } }),

@@ -3,6 +3,7 @@ import { isMarked } from "../http/own-attempts.js";
 import type { Broker } from "../types/broker.js";
 import type { OfflineFetch } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
+import { ENGINE_ERROR } from "../util/engine-problem.js";
 import { BrokerError } from "../util/errors.js";
 import { FORMS, type FormsHook } from "../util/forms-hook.js";
 import { check, checkOptions, MILLISECONDS, NAME } from "../util/rules.js";
@@ -45,7 +46,10 @@ export function create(name: string, given: unknown, open: OpenEngine): OfflineF
   return api;
 }
 
-function apiOf(host: Coordinator, closing: AbortController): OfflineFetch & { [FORMS]: unknown } {
+function apiOf(
+  host: Coordinator,
+  closing: AbortController,
+): OfflineFetch & { [FORMS]: unknown; [ENGINE_ERROR]: unknown } {
   const { store, loader, closed } = host;
   const intake = new Intake(host);
   const whileOpen = async <T>(work: () => Promise<T>): Promise<T> => {
@@ -64,6 +68,9 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch & { [F
       }),
     get [FORMS](): FormsHook | undefined {
       return host.settings.forms;
+    },
+    get [ENGINE_ERROR](): unknown {
+      return loader.error;
     },
     unsent: host.unsent.live,
     retry: (given): Promise<number> => whileOpen(() => retry(host, readFilter(given ?? {})).finally(host.refresh)),

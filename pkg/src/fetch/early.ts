@@ -11,13 +11,12 @@ import { conclude, isForEngine } from "./conclude.js";
 import type { EngineLoader } from "./engine-loader.js";
 import type { Host } from "./host.js";
 import { isLive, leaseLength } from "./leases.js";
-import { isBacklog, isLeased, type Listed, pauseLeft, sizeOf } from "./record.js";
+import { isBacklog, isFailed, isLeased, type Listed, pauseLeft, sizeOf } from "./record.js";
 
 /** Milliseconds from one attempt to the next. The wait doubles up to the longest. */
 const FIRST_WAIT = 1_000;
 const LONGEST_WAIT = 10_000;
 
-const isSendable = ({ phase, answer, isDone }: Listed): boolean => phase === "queued" && (isDone || !answer);
 const lastAttemptOf = ({ id, tries }: Listed): string => id + tries;
 const originOf = ({ request }: Listed): string => new URL(request.url).origin;
 
@@ -55,24 +54,33 @@ export class EarlyAttempts {
   readonly lacksEngine = ({ key }: Listed): boolean => this.#loader.engine?.hasRefused(key) ?? true;
 
   canSend(record: Listed): boolean {
-    return isSendable(record) && this.lacksEngine(record) && !isForEngine(this.#host.settings);
+    return this.#isSendable(record) && this.lacksEngine(record) && !this.#isForEngine;
+  }
+
+  get #isForEngine(): boolean {
+    return isForEngine(this.#host.settings) && !this.#host.attemptForm;
+  }
+
+  /** `attemptForm` also judges a stored answer. */
+  #isSendable(record: Listed): boolean {
+    const { phase, answer, isDone } = record;
+    return phase === "queued" && (isDone || !answer || (this.#host.attemptForm !== undefined && !isFailed(record)));
   }
 
   /** Whether no early attempt will send the request soon. */
   readonly needsEngine = (record: Listed): boolean =>
     isBacklog(record) &&
-    (isForEngine(this.#host.settings) ||
-      (!isLeased(record) && (!isSendable(record) || this.#pauseLeft(record) > LONGEST_WAIT)));
+    (this.#isForEngine || (!isLeased(record) && (!this.#isSendable(record) || this.#pauseLeft(record) > LONGEST_WAIT)));
 
   /** Takes all the records, begins the attempts that are due, and returns whether there are any. */
   start(records: Listed[]): boolean {
-    const { settings, closed, left } = this.#host;
+    const { closed, left } = this.#host;
     const seenAt = (id: string): number => (this.#toEnd ? -Infinity : (this.#seenAt.get(id) ?? performance.now()));
     this.#seenAt = new Map(records.map(lastAttemptOf).map((id) => [id, seenAt(id)]));
     if (this.#toEnd === "pauses")
       this.#endedPauses = new Set(records.filter(({ retryAfter }) => retryAfter).map(lastAttemptOf));
     this.#toEnd = undefined;
-    if (isForEngine(settings) || closed.aborted || left.aborted) return false;
+    if (this.#isForEngine || closed.aborted || left.aborted) return false;
     const due = performance.now() < this.#resumeAt ? [] : this.#due(records);
     for (const record of due) void this.#run(record);
     return due.length > 0;
@@ -127,7 +135,7 @@ export class EarlyAttempts {
 
   /** Resolves with whether the request has failed repeatedly. */
   async #attempt(seen: Listed, abort: AbortController, over: AbortSignal): Promise<boolean> {
-    const { store, left, settings } = this.#host;
+    const { store, left, settings, attemptForm } = this.#host;
     if (seen.isDone) return store.finish(seen).then(() => false);
     const leaseId = uuid();
     const tries = (seen.tries ?? 0) + 1;
@@ -155,9 +163,13 @@ export class EarlyAttempts {
       abort,
       retryKey: past.failure?.["HttpRetryKey"],
     };
-    const attempted = await attempt(outgoing, stored, () => !left.aborted && isLive(lease, began), past);
     const leased = { ...past, lease, tries };
-    const conclusion = await conclude(settings, leased, attempted, past.mayBeApplied);
+    const maySend = (): boolean => !left.aborted && isLive(lease, began);
+    // The lease ends when the page is left.
+    if (attemptForm) left.addEventListener("abort", () => abort.abort(), { signal: over });
+    const conclusion = attemptForm
+      ? await attemptForm(settings, past, stored, left.aborted ? left : abort.signal)
+      : await conclude(settings, leased, await attempt(outgoing, stored, maySend, past), past.mayBeApplied);
     await store.update(leased, conclusion);
     return tries > 1 && !conclusion.isDone;
   }

@@ -10,6 +10,14 @@ export const QUEUE = "requests";
 
 export type Row = PendingMessage<StoredRequest>;
 
+/** `record` is from before the attempt. Resolves with the changes to it. */
+export type AttemptForm = (
+  settings: Settings,
+  record: RequestRecord,
+  request: StoredRequest,
+  signal: AbortSignal,
+) => Promise<Partial<RequestRecord>>;
+
 /** The state of one offline fetch. */
 export interface Host {
   /** The package's version. The rest of this interface may differ between versions. */
@@ -23,6 +31,8 @@ export interface Host {
   readonly left: AbortSignal;
   /** `isUsed`: the application reads the list, and so learns of failed requests. */
   readonly unsent: { readonly isUsed: boolean };
+  /** Set if the engine's script has loaded, but the engine has not started. It makes an early attempt of a form. */
+  attemptForm?: AttemptForm | undefined;
   /** Reads what has changed, and acts on it. Never rejects. */
   readonly refresh: () => Promise<void>;
   /** The same, but with a long list it may wait for more changes. */

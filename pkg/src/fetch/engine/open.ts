@@ -3,6 +3,7 @@ import { MOST_AT_ONCE } from "../../http/gates.js";
 import { BrokerError, init, openBroker } from "../../index.js";
 import type { StoredRequest } from "../../types/http.js";
 import { coalesced } from "../../util/coalesce.js";
+import { isLasting } from "../../util/engine-problem.js";
 import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../util/fetch-hooks.js";
 import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
@@ -10,19 +11,42 @@ import { VERSION } from "../../util/version.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
 import { isFailed, isRelayed, isSelected, KEEP_OUTCOMES } from "../record.js";
 import { adopt, isRequest } from "./adopt.js";
+import { announceWorkerEngine, attemptForm, failRelayed } from "./fallback.js";
 import { HandOver } from "./hand-over.js";
 import { moveOutcomes } from "./outcomes.js";
 import { reconcile } from "./reconcile.js";
 import { sender } from "./sender.js";
 
-export async function openEngine(host: Host, wasm: string | URL | undefined = host.settings.wasm): Promise<Engine> {
+/** Its URL, or a function that loads it. */
+type Wasm = string | URL | (() => Promise<void>) | undefined;
+
+export async function openEngine(host: Host, wasm: Wasm = host.settings.wasm): Promise<Engine> {
   // A tab that was opened before a deployment can get the new script from the old URL.
   if (host.version !== VERSION) {
     const text = `The engine's script is from pocket-broker ${VERSION}, but this page runs another version. Reload the page.`;
     throw new BrokerError("LoadFailed", text, { details: { needsReload: true } });
   }
+  try {
+    const engine = await start(host, wasm);
+    host.attemptForm = undefined;
+    return engine;
+  } catch (error) {
+    if (host.settings.forms && globalThis.document) await goOnWithoutEngine(host, error);
+    throw error;
+  }
+}
+
+async function goOnWithoutEngine(host: Host, error: unknown): Promise<void> {
+  host.attemptForm = attemptForm;
+  if (!isLasting(error)) return;
+  report("The engine can't start", error, "Queued forms are sent only while a page is open.");
+  // The next load repeats it.
+  await failRelayed(host).catch(() => {});
+}
+
+async function start(host: Host, wasm: Wasm): Promise<Engine> {
   const { name, store, closed } = host;
-  await init(wasm);
+  await (typeof wasm === "function" ? wasm() : init(wasm));
   const definitions = { queues: { [QUEUE]: { keepOutcomes: KEEP_OUTCOMES } } };
   const broker = await openBroker(name, { definitions, signal: closed });
   const hook: FetchHook = Reflect.get(broker, FETCH);
@@ -41,6 +65,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
     await syncHookOf(broker)
       ?.resume()
       .catch(() => {});
+  if (host.settings.forms && !globalThis.document) announceWorkerEngine(host, activation.done);
   // The host opens another broker when this one has closed.
   activation.done.finally(() => broker.close()).catch(() => {});
   broker.addEventListener("changed", ({ detail }): void => {

@@ -1,0 +1,107 @@
+// What a page does with queued forms if the engine can't start. Every later form of the site would otherwise wait behind them.
+import { replayWith } from "../../http/replay.js";
+import { type StoredResponse, toStoredResponse } from "../../http/stored-answer.js";
+import { askedBy } from "../../http/verdict.js";
+import type { Transaction } from "../../types/broker.js";
+import type { ReplayResult, StoredRequest } from "../../types/http.js";
+import type { Message } from "../../types/messages.js";
+import { ATTEMPT, type AttemptContext, type AttemptResult, type Retry } from "../../util/attempts.js";
+import { failed } from "../conclude.js";
+import type { Host } from "../host.js";
+import { isFailed, type RequestRecord } from "../record.js";
+import type { Settings } from "../settings.js";
+
+type Changes = Partial<RequestRecord>;
+
+/** What `replay` keeps of a request that is done. */
+interface Kept {
+  copy?: Response;
+  result?: ReplayResult;
+}
+
+const GIVEN_UP = "The engine has taken this form and can no longer start, so it may or may not have been saved.";
+
+/** Makes an early attempt with the engine's own handler. Rejects only if the signal aborts. */
+export async function attemptForm(
+  settings: Settings,
+  record: RequestRecord,
+  body: StoredRequest,
+  signal: AbortSignal,
+): Promise<Changes> {
+  const { id: messageId, key, failure: headers = {}, reason, answer, refusedSince, serverFailures = 0 } = record;
+  let result = undefined as AttemptResult<unknown> | undefined;
+  const context: AttemptContext = {
+    now: Date.now,
+    hasTimedOut: () => false,
+    replayed: new Map(),
+    async run(_id, _destination, send) {
+      const ended = await send({ mayBeApplied: record.mayBeApplied, refusedSince, serverFailures });
+      result = ended;
+      return ended;
+    },
+  };
+  const handler = replayWith(
+    () => settings,
+    async () => ({ earlier: answer && { answer, discard(): void {} } }),
+  ) as (messages: Message[], tx: Transaction) => Promise<unknown>;
+  // `forms` uses no other member of the message or of the transaction.
+  const message = { messageId, key, body, headers, reason, messageEnqueueTime: new Date(0) } as Message;
+  const error = await handler([message], { signal, [ATTEMPT]: context } as unknown as Transaction).catch((why) => why);
+  if (!result) throw error;
+
+  const mayBeApplied = record.mayBeApplied || result.effect === "possible";
+  const changes = { lease: undefined, answer: undefined, triedAt: Date.now(), mayBeApplied };
+  if (result.kind === "retry") return { ...changes, ...postponed(result, serverFailures) };
+  if (result.kind === "done") return { ...changes, isDone: true, answer: await answerOf(body, Object(result.value)) };
+  return failed(record, { ...changes, answer: { error: result.reason, isBlocked: true } }, result);
+}
+
+function postponed({ reason, why, refusedSince, isServerFailure, isFirm, after }: Retry, failures: number): Changes {
+  const isPause = after !== undefined && (isFirm || why?.kind === "failing");
+  return {
+    lastError: reason,
+    reason: why,
+    refusedSince,
+    serverFailures: failures + (isServerFailure ? 1 : 0),
+    retryAfter: isPause ? { value: String(after / 1_000), date: "", at: Date.now() } : undefined,
+  };
+}
+
+/** For its outcome. Its body has only what `replay` would have stored. */
+async function answerOf({ url }: StoredRequest, { copy = new Response(), result }: Kept): Promise<StoredResponse> {
+  const body = result?.body ?? "";
+  const known = { wantsNoAnswer: false, isRepeated: false, refusedFor: 0 };
+  return toStoredResponse(
+    copy,
+    new TextEncoder().encode(typeof body === "string" ? body : JSON.stringify(body)),
+    await askedBy({ input: url, init: {} }, new Response(), false, known),
+  );
+}
+
+const lockOf = ({ name }: Host): string => `pocket-broker-worker-engine:${name}`;
+
+/** A worker has a policy of its own, so its engine may run although no page's does. */
+export function announceWorkerEngine(host: Host, over: Promise<unknown>): void {
+  navigator.locks?.request(lockOf(host), { mode: "shared" }, () => over).catch(() => {});
+}
+
+/**
+ * Fails the forms that only an engine may send, so that their user can enter them again.
+ * Their `answer` keeps an engine that starts later from sending them as well.
+ */
+export async function failRelayed(host: Host): Promise<void> {
+  if ((await navigator.locks?.query())?.held?.some(({ name }) => name === lockOf(host))) return;
+  const stuck = (await host.store.list()).filter((each) => !isFailed(each) && /offered|relayed/.test(each.phase));
+  if (stuck.length === 0) return;
+  const changes = { lease: undefined, mayBeApplied: true, answer: { error: GIVEN_UP, isBlocked: true } };
+  const failure = {
+    kind: "fail",
+    reason: GIVEN_UP,
+    why: { kind: "unsure" },
+    effect: "possible",
+    health: "up",
+  } as const;
+  await host.store.edit("strict", stuck, ({ record }, { requests }) =>
+    requests.put({ ...record, ...failed(record, changes, { ...failure, headers: {} }) }),
+  );
+}
