@@ -110,7 +110,12 @@ export class Coordinator implements Host {
     });
     const problem =
       error === undefined ? undefined : `The engine ${engine ? "has failed" : "can't load"}. ${shown(error).message}`;
-    return { records, pending: this.pending, problemOf: (id) => problem ?? engine?.problemOf(id) };
+    const { pending } = this;
+    const withQuote = await this.settings.forms?.readQuotes([
+      ...records.filter((record) => isFailed(record) && !(pending && isRelayed(record))).map(({ id }) => id),
+      ...(pending ?? []).filter(({ state }) => state === "failed").map(({ messageId }) => messageId),
+    ]);
+    return { records, pending, problemOf: (id) => problem ?? engine?.problemOf(id), withQuote };
   }
 
   queued(record: RequestRecord): void {

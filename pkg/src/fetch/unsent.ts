@@ -13,6 +13,8 @@ export interface Found {
   pending: Row[] | undefined;
   /** Why the engine does not take a request, if so. */
   problemOf(id: string): string | undefined;
+  /** `forms` may store the server's words apart. */
+  withQuote: ((row: Row) => Row) | undefined;
 }
 
 export class Unsent {
@@ -50,7 +52,7 @@ export class Unsent {
   async update(read: () => Promise<Found>): Promise<void> {
     this.#added = [];
     try {
-      const { records, pending, problemOf } = await read();
+      const { records, pending, problemOf, withQuote = (row: Row): Row => row } = await read();
       const requests = new Map<string, StoredRequest>();
       const others: Listed[] = [];
       for (const record of records.filter((each) => isBacklog(each) && !(pending && isRelayed(each)))) {
@@ -64,7 +66,7 @@ export class Unsent {
         others.push({ ...record, request: request ?? record.request });
       }
       this.#requests = requests;
-      this.#publish(joined(pending ?? [], [...others, ...this.#added], problemOf));
+      this.#publish(joined(pending ?? [], [...others, ...this.#added], problemOf).map(withQuote));
     } catch (error) {
       this.#publish(undefined, error);
     }

@@ -7,10 +7,10 @@ import { isDownload } from "./content.js";
 import { isForm } from "./fields.js";
 import type { Html } from "./html.js";
 import type { Reply } from "./reply.js";
-import { isSignIn, type Site } from "./site.js";
+import { hasUsers, isSignIn, type Site } from "./site.js";
 import { asksAgain, echoesIn, formIn, hasFields, isForLaravel, isSamePath, type Submission } from "./submission.js";
 import { NOT_ALLOWED, type Visit } from "./visit.js";
-import { quote } from "./words.js";
+import { newMessages, quote } from "./words.js";
 
 export interface Context {
   readonly site: Site;
@@ -19,6 +19,7 @@ export interface Context {
   readonly before?: Visit | undefined;
   /** Loads the form's page now. Gives undefined if a form could not be sent. */
   readonly revisit?: () => Promise<Visit | undefined>;
+  readonly reload?: (url: string) => Promise<Html | undefined>;
 }
 
 const SENT: Decision = { verdict: "done", isFinal: true };
@@ -29,12 +30,12 @@ export const unsure = (why: string): Decision => ({
   description: `${why}, so the form may or may not have been saved.`,
 });
 
-const refused = (body: string, isUnapplied = true): Decision => ({
+const refused = (body: string): Decision => ({
   verdict: "fail",
   kind: "refused",
-  description: `The server refused the form${body ? `: ${body}` : "."}`,
+  description: "The server refused the form.",
   body,
-  isUnapplied,
+  isUnapplied: true,
 });
 
 export async function decideForm(reply: Reply, context: Context): Promise<Decision | undefined> {
@@ -62,9 +63,8 @@ export async function decideForm(reply: Reply, context: Context): Promise<Decisi
 /** The browser hides where a navigation is redirected to. */
 async function afterHiddenRedirect({ site, sent, revisit }: Context): Promise<Decision> {
   // A session that is valid now may have begun after the answer.
-  const hasUsers = site.signIn !== undefined || Boolean(site.user);
-  if (!hasUsers && !isForLaravel(sent) && (await revisit?.())) return SENT;
-  return unsure("The server's redirect came after `wait`, and the browser hides whether it leads to a sign-in");
+  if (!hasUsers(site) && !isForLaravel(sent) && (await revisit?.())) return SENT;
+  return unsure("The browser hides whether the server's redirect leads to a sign-in");
 }
 
 async function afterSignIn({ site, before, revisit }: Context): Promise<Decision> {
@@ -73,23 +73,25 @@ async function afterSignIn({ site, before, revisit }: Context): Promise<Decision
   return { verdict: "retry", kind: "signIn", reason: `Not saved yet: ${SIGNED_OUT}.`, isUnapplied: true };
 }
 
-async function afterRedirect({ response, html, end, hasError, said }: Reply, context: Context): Promise<Decision> {
+/** Markup never proves a refusal here, because a saved record may be red too. */
+async function afterRedirect({ response, html, end, errors }: Reply, context: Context): Promise<Decision> {
   const { url, ok, status } = response;
-  const { site, sent, before, revisit } = context;
+  const { site, sent, before, reload } = context;
   // After a 307 or 308, this is the answer to the form itself.
   if (!ok) return unsure(`The server redirected to ${url}, which answered ${status}`);
-  const isBack = [sent.page, sent.request.url].some((own) => isSamePath(url, own));
-  const form = formIn(html, sent);
-  const showsInput = (page?: Html): boolean => !!before && echoesIn(page, sent) > echoesIn(before.html, sent);
-  // Some servers refuse a form by redirecting to it, and show the errors or the input there once.
-  if (hasError && (isBack || form)) return refused(said, showsInput(html));
   if (html && site.signIn === undefined && showsSignIn(html, context)) return afterSignIn(context);
-  if (!isBack) return SENT;
+  const back = unsure("The server redirected back to the form");
+  const echoes = echoesIn(html, sent);
+  if (![sent.page, sent.request.url].some((own) => isSamePath(url, own))) return errors[0] && echoes > 0 ? back : SENT;
+  const form = formIn(html, sent);
   const onlyAddsSlash = form && url === `${sent.request.url}/` && url !== sent.page;
   const isNotDeleted = url === sent.request.url && /\b(delete|remove|destroy)\b/i.test(new URL(url).pathname);
-  const mayBeRefusal = before ? showsInput(html) && !showsInput((await revisit?.())?.html) : form && isForLaravel(sent);
-  const isInDoubt = end === "broken" || onlyAddsSlash || isNotDeleted || mayBeRefusal;
-  return isInDoubt ? unsure("The server redirected back to the form") : SENT;
+  if (end === "broken" || onlyAddsSlash || isNotDeleted) return back;
+  if (!before) return errors[0] || (form && isForLaravel(sent)) ? back : SENT;
+  if (!errors[0] && echoes <= echoesIn(before.html, sent)) return SENT;
+  // A server that refuses by redirecting shows the errors or the input only once.
+  const again = await reload?.(url);
+  return newMessages(errors, again).length > 0 || echoesIn(again, sent) < echoes ? back : SENT;
 }
 
 /** In the JSON of a SvelteKit action, `data` is a JSON array of all the values that the action has returned. */
@@ -106,12 +108,12 @@ async function afterJson(
   return refused(quote(values.filter((value) => typeof value === "string" && !typed.has(value))));
 }
 
-function afterPage({ response, end, hasError, said }: Reply, html: Html, context: Context): Decision {
+function afterPage({ response, end, errors, said }: Reply, html: Html, context: Context): Decision {
   const { sent } = context;
   const form = formIn(html, sent);
-  if (hasError && form) return refused(said);
-  if (hasError && (html.isFragment || html.forms.some(({ controls }) => hasFields(sent, controls))))
-    return unsure("The server answered with an error, but without the form");
+  if (form && errors.some((error) => (error.form?.controls ?? html.loose) === form)) return refused(said);
+  if (errors.length > 0 && (html.isFragment || html.forms.some(({ controls }) => hasFields(sent, controls))))
+    return unsure("The server answered with an error");
   if (end !== "whole") return unsure("The answer is too large to read");
   if (response.headers.get("content-type")?.includes("turbo-stream")) return SENT;
   if (form && (!html.isFragment || asksAgain(html, sent))) return unsure("The server answered with the same form");

@@ -33,12 +33,17 @@ export function bytesToRead(response: Response): number {
 }
 
 /** Never rejects. The body counts as broken after `pause` milliseconds without a byte, or after `timeout` in all. */
-export async function readContent(response: Response, pause: number, timeout: number): Promise<Content> {
-  const reader = response.body?.getReader();
+export async function readBytes(
+  { body }: Response,
+  most: number,
+  pause: number,
+  timeout: number,
+): Promise<[Blob, Content["end"]]> {
+  const reader = body?.getReader();
   const deadline = performance.now() + timeout;
   const chunks: BlobPart[] = [];
   let end: Content["end"] = reader ? "tooLarge" : "whole";
-  for (let left = bytesToRead(response); reader && left > 0; ) {
+  for (let left = most; reader && left > 0; ) {
     const next = await within(Math.min(pause, deadline - performance.now()), reader.read()).catch(() => undefined);
     if (!next?.value) {
       end = next ? "whole" : "broken";
@@ -49,7 +54,12 @@ export async function readContent(response: Response, pause: number, timeout: nu
   }
   // Otherwise a clone would buffer all that the caller reads, and keep the download going if the caller cancels.
   reader?.cancel().catch(() => {});
-  return { ...decode(new Uint8Array(await new Blob(chunks).arrayBuffer()), typeOf(response)), end };
+  return [new Blob(chunks), end];
+}
+
+export async function readContent(response: Response, pause: number, timeout: number): Promise<Content> {
+  const [bytes, end] = await readBytes(response, bytesToRead(response), pause, timeout);
+  return { ...decode(new Uint8Array(await bytes.arrayBuffer()), typeOf(response)), end };
 }
 
 /** In the order of the HTML standard: the byte order mark, the header, then the page's own tag. */

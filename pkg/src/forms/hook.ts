@@ -4,6 +4,7 @@ import { copyOf, withFields } from "../http/answer.js";
 import { isServiceWorker } from "../http/own-attempts.js";
 import { markedQueued, QUEUED_HEADER } from "../http/queued.js";
 import type { StoredRequest } from "../types/http.js";
+import { broadcast } from "../util/broadcast.js";
 import {
   type FormsHook,
   type FormCall,
@@ -18,6 +19,7 @@ import { bytesToRead, isDownload } from "./content.js";
 import { fieldsOf, isForm, isSecret } from "./fields.js";
 import { forgetAnswer, sendAndNote } from "./lost-answers.js";
 import { mustKeep, panelFor } from "./panel.js";
+import { readQuotes } from "./quotes.js";
 import { readReply } from "./reply.js";
 import { beginPress } from "./second-press.js";
 import type { Site } from "./site.js";
@@ -31,10 +33,7 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
     (await decideForm(await readReply(response), { site, sent: await submissionOf(request) }))?.verdict === "done";
   const announce = async (request: StoredRequest, response: Response): Promise<void> => {
     if (!(await isSaved(request, response))) return;
-    const fields = await fieldsOf(request);
-    const channel = new BroadcastChannel(SAVED_FORMS);
-    channel.postMessage([request.url, fields.filter(([name]) => !isSecret(name))]);
-    channel.close();
+    broadcast(SAVED_FORMS, [request.url, (await fieldsOf(request)).filter(([name]) => !isSecret(name))]);
   };
   const begin = ({ id, request, init: given }: Write, over: AbortSignal): FormCall => {
     const { client, isStale, endOfWait } = given[SUBMITTED] ?? {};
@@ -56,7 +55,7 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
       ...(isStale && { renew }),
       endOfWait,
       onAnswer(stored, response): void {
-        forgetAnswer(id);
+        forgetAnswer(site, id);
         if (request.mode === "navigate" && response.type !== "opaqueredirect") notePostedPage(stored).catch(() => {});
         // If this fails, a refused form stays listed although it was corrected.
         if (response.ok && isForm(stored) && !isDownload(response)) announce(stored, copyOf(response)).catch(() => {});
@@ -66,6 +65,7 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
   return {
     receipts,
     panel: panelFor(queue, site.user),
+    readQuotes: (ids) => readQuotes(site, ids),
     mustKeep,
     visitedPage,
     bytesToRead,

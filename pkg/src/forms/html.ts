@@ -20,6 +20,9 @@ export interface Message {
   kind: "error" | "alert" | "heading" | undefined;
   /** Of the field that an error is about. */
   label?: Pick<Message, "text"> | undefined;
+  form?: Form | undefined;
+  /** It is a label, a button or a link, or it is outside the page's main text. */
+  isAside?: boolean | undefined;
 }
 
 export interface Html {
@@ -27,6 +30,8 @@ export interface Html {
   /** The rest of the source was not read. */
   isTooDeep: boolean;
   user?: string;
+  /** Its policy has `upgrade-insecure-requests`. */
+  upgrades?: boolean;
   /** The encoding in which its forms are submitted. */
   charset?: string | undefined;
   /** Without those that only read, such as a search. */
@@ -35,7 +40,6 @@ export interface Html {
   loose: Control[];
   /** Those for the whole page come first. */
   tokens: Field[];
-  /** Without those that consist of links. */
   messages: Message[];
 }
 
@@ -48,6 +52,8 @@ interface Scope {
   label?: Message["label"];
   textarea?: Control;
   isHidden?: boolean;
+  isAside?: boolean;
+  /** Or in a button. */
   isInLink?: boolean;
   /** How many labels, and how many errors without one, there were at its start. */
   labelCount: number;
@@ -59,7 +65,8 @@ export const USER_TAG = "pocket-broker-user";
 /** The parser's work for each tag grows with its depth. */
 const DEEPEST = 1_024;
 const ACTION = /^((form)?action|(data-)?hx-(post|put|patch|delete|action))$/;
-const NO_MESSAGE = /^(title|script|style|noscript|textarea|select|button|label)$/;
+const NO_MESSAGE = /^(title|script|style|noscript|textarea|select)$/;
+const ASIDE = /^(nav|footer|aside|label|button)$/;
 const INLINE = /^(a|abbr|b|bdi|code|em|i|mark|q|small|span|strong|sub|sup|time|u|wbr)$/;
 
 export const collapsed = (text: string): string => text.replace(/\s+/g, " ").trim();
@@ -81,6 +88,7 @@ export function readHtml(source: string): Html {
   const hidden: Field[] = [];
   const readingForms = new Set<Form>();
   const messages = new Set<Message>();
+  const withPlainText = new Set<Message>();
   const labels: Message["label"][] = [];
   const unlabelled: Message[] = [];
   const around: Scope[] = [];
@@ -109,13 +117,15 @@ export function readHtml(source: string): Html {
   const beginText = (tag: string, attributes: Attributes): void => {
     scope.isHidden ||=
       NO_MESSAGE.test(tag) || "hidden" in attributes || /display:\s*none/.test(attributes["style"] ?? "");
-    scope.isInLink ||= tag === "a";
+    scope.isInLink ||= tag === "a" || tag === "button";
+    scope.isAside ||= ASIDE.test(tag);
     scope.label = tag === "label" ? { text: "" } : undefined;
     if (scope.label) labels.push(scope.label);
     const kind = scope.isInLink ? undefined : kindOf(tag, attributes, scope);
     const isBlock = !INLINE.test(tag);
     if (isBlock) scope.message.text += " ";
-    if (kind || (isBlock && !scope.message.kind)) scope.message = { text: "", kind };
+    if (kind || ASIDE.test(tag) || (isBlock && !scope.message.kind))
+      scope.message = { text: "", kind, form: scope.form, isAside: scope.isAside };
     if (kind === "error") unlabelled.push(scope.message);
   };
 
@@ -132,7 +142,9 @@ export function readHtml(source: string): Html {
       if (scope.label) scope.label.text += text;
       if (scope.isHidden) return;
       scope.message.text += text;
-      if (!scope.isInLink && /[\p{L}\p{N}]/u.test(text)) messages.add(scope.message);
+      if (!/[\p{L}\p{N}\p{So}]/u.test(text)) return;
+      messages.add(scope.message);
+      if (!scope.isInLink) withPlainText.add(scope.message);
     },
     onclosetag(tag): void {
       // An error gets the only label of the nearest part of its form that has any.
@@ -144,10 +156,16 @@ export function readHtml(source: string): Html {
     },
   });
   parser.end(source);
+  for (const message of messages) {
+    message.text = collapsed(message.text);
+    message.isAside ||= !withPlainText.has(message);
+    // A red link is no error.
+    if (message.kind === "error" && !withPlainText.has(message)) message.kind = "alert";
+  }
   return {
     ...html,
     forms: html.forms.filter((form) => !readingForms.has(form) || form.actions.length > 1),
     tokens: [...html.tokens, ...hidden].filter(([name, value]) => isToken(name) && value),
-    messages: [...messages].map((message) => ({ ...message, text: collapsed(message.text) })),
+    messages: [...messages],
   };
 }

@@ -2,16 +2,17 @@
 // The service worker outlives the page, so it notes the results of the attempts that pass through it.
 import { KEY_HEADER } from "../http/key.js";
 import { isServiceWorker, mayBeIntercepted } from "../http/own-attempts.js";
-import { toStoredRequest } from "../http/to-stored-request.js";
+import { withBodyOf, withoutBody } from "../http/to-stored-request.js";
 import type { Decision } from "../http/verdict.js";
 import { isUnsure } from "../util/reasons.js";
 import { within } from "../util/waiting.js";
 import { decideForm } from "./answer.js";
+import { keepQuote, quotesOf } from "./quotes.js";
 import { readReply } from "./reply.js";
 import type { Site } from "./site.js";
 import { awaitAnswer } from "./slow.js";
 import { submissionOf } from "./submission.js";
-import { deleteNote, readNote, writeNote } from "./worker-notes.js";
+import { notes } from "./worker-notes.js";
 
 /** `at` is when its attempt began, in epoch milliseconds. */
 type Noted = Decision & { at?: number };
@@ -24,7 +25,7 @@ export function sendAndNote(site: Site, request: Request, send: typeof fetch): P
   const key = headers.get(KEY_HEADER);
   if (key === null) return send(request);
   const at = Date.now();
-  const reading = toStoredRequest(request);
+  const reading = withBodyOf(request, withoutBody(request));
   const givenUp = new AbortController();
   const answer = send(request, { signal: givenUp.signal, referrer, referrerPolicy });
   const reply = answer.then((response) => readReply(response.clone())).catch(() => undefined);
@@ -43,30 +44,38 @@ export function sendAndNote(site: Site, request: Request, send: typeof fetch): P
       return undefined;
     });
     // It is safe to repeat a form that was not applied.
-    if (decision && !decision.isUnapplied) await writeNote(nameOf(key), JSON.stringify({ ...decision, at }));
+    if (!decision || decision.isUnapplied) return;
+    const isApart = await keepQuote(site, nameOf(key), decision.body ?? "");
+    await notes.write(nameOf(key), JSON.stringify({ ...decision, at, ...(isApart && { body: "" }) }));
   };
   navigator.locks.request(nameOf(key), { mode: "shared" }, note).catch(() => {});
   return answer;
 }
 
 /** Waits for an earlier attempt that the worker is still sending. `wasJudged`: a sender has seen the answer to one, and has judged it better than the worker could. */
-export async function lostAnswer(key: string, wasJudged: boolean, signal: AbortSignal): Promise<Decision | undefined> {
+export async function lostAnswer(
+  site: Site,
+  key: string,
+  wasJudged: boolean,
+  signal: AbortSignal,
+): Promise<Decision | undefined> {
   const name = nameOf(key);
-  const text = await globalThis.navigator?.locks?.request(name, { signal }, () => readNote(name)).catch(() => {});
+  const text = await globalThis.navigator?.locks?.request(name, { signal }, () => notes.read(name)).catch(() => {});
   if (typeof text !== "string") return undefined;
   // The notes of 0.3.0 are empty, and mean success.
   const noted: Noted = JSON.parse(text || '{"verdict":"done"}');
-  const isOfRetry = Number(noted.at) > Number((await readNote(`${name}&failed`)) ?? 0);
-  return !wasJudged || isOfRetry ? noted : undefined;
+  const isOfRetry = Number(noted.at) > Number((await notes.read(`${name}&failed`)) ?? 0);
+  if (wasJudged && !isOfRetry) return undefined;
+  return { ...noted, body: noted.body || ((await quotesOf(site).read(name)) ?? "") };
 }
 
 /** A sender has judged the attempts so far, so their note must not end a retry. */
 export async function noteFailure(key: string): Promise<void> {
-  if (isServiceWorker() || mayBeIntercepted())
-    await writeNote(`${nameOf(key)}&failed`, String(Date.now())).catch(() => {});
+  if (isServiceWorker() || mayBeIntercepted()) await notes.write(`${nameOf(key)}&failed`, String(Date.now()));
 }
 
 /** The note quotes a page, so it goes as soon as it is needless. */
-export function forgetAnswer(key: string): void {
-  globalThis.navigator?.locks?.request(nameOf(key), () => deleteNote(nameOf(key))).catch(() => {});
+export function forgetAnswer(site: Site, key: string): void {
+  const forget = (): unknown => Promise.all([notes, quotesOf(site)].map((each) => each.delete(nameOf(key))));
+  globalThis.navigator?.locks?.request(nameOf(key), forget).catch(() => {});
 }

@@ -1,4 +1,5 @@
 // Takes a note of each form at its submit. Only that of a queued form is stored, so an online form leaves nothing on disk.
+import { broadcast } from "../util/broadcast.js";
 import type { Note } from "../util/panel-hook.js";
 import { readMap, writeMap } from "../util/stored-map.js";
 import { controlsOf, isProse, onNewElements } from "./controls.js";
@@ -91,7 +92,5 @@ export function keepNote(key: string, id: string, url: string, body: unknown): v
 /** Call it before the "queued" answer, which makes the form's page go away. */
 export async function announceQueued(request: Request, id: string): Promise<void> {
   const body = request.headers.get("content-type")?.includes("urlencoded") && (await request.clone().text());
-  const channel = new BroadcastChannel(QUEUED_FORMS);
-  channel.postMessage([id, request.url, body]);
-  channel.close();
+  broadcast(QUEUED_FORMS, [id, request.url, body]);
 }

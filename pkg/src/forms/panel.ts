@@ -51,9 +51,7 @@ export function panelFor(queue: string, user = ""): OpenPanel {
       // A later call may know of a request that this one does not.
       if (kept.length < notes.size && lastUnsent === ids) writeMap(key, kept, MOST_NOTES);
       for (const id of current) listed.add(id);
-      // Any other page may show the record, even if its fields are empty.
-      const addsRecord = /\/(add|new|create)\/?$/.test(location.pathname);
-      return { entries, fromHere: addsRecord ? [] : fromHere };
+      return { entries, fromHere };
     };
   };
 }

@@ -1,5 +1,6 @@
 // No rule can know that a form was saved, so its input and the server's words are kept until its user dismisses them.
 import type { StoredRequest } from "../types/http.js";
+import { broadcast } from "../util/broadcast.js";
 import { BrokerError } from "../util/errors.js";
 import { type Receipt, type Receipts, receiptDatabase } from "../util/forms-hook.js";
 import { completion, resultOf } from "../util/indexed-db.js";
@@ -41,12 +42,13 @@ export async function receiptOf(id: string, request: StoredRequest, said: string
   return { id, at: Date.now(), request: head, fields, droppedFiles: [], said };
 }
 
-const withoutFiles = (stored: Stored): Stored => ({
+export const withoutFiles = <R extends Receipt>(stored: R): R => ({
   ...stored,
   fields: stored.fields.filter(([, value]) => typeof value === "string"),
-  droppedFiles: stored.fields.flatMap(([name, value]) =>
-    value instanceof File && value.name ? [[name, value.name]] : [],
-  ),
+  droppedFiles: [
+    ...stored.droppedFiles,
+    ...stored.fields.flatMap(([name, value]) => (value instanceof File && value.name ? [[name, value.name]] : [])),
+  ],
   filesUntil: undefined,
 });
 
@@ -80,13 +82,24 @@ async function transact<T>(name: string, work: (store: IDBObjectStore) => Promis
 const keysOf = (store: IDBObjectStore, index: "id" | "user", value: string): Promise<IDBValidKey[]> =>
   resultOf(store.index(index).getAllKeys(value));
 
+/** In every queue. The words to a visitor who was not signed in are not private. */
+export async function dropOthersQuotes(user: string): Promise<void> {
+  const drop = async (store: IDBObjectStore): Promise<void> => {
+    for (const range of [IDBKeyRange.upperBound(user, true), IDBKeyRange.lowerBound(user, true)])
+      for (const other of await resultOf<Stored[]>(store.index("user").getAll(range)))
+        if (other.user && other.said) store.put({ ...other, said: "" });
+  };
+  const names = (await indexedDB.databases()).map(({ name = "" }) => name);
+  await Promise.allSettled(
+    names.filter((name) => name.startsWith(receiptDatabase(""))).map((name) => transact(name, drop)),
+  );
+}
+
 export function receiptStore(queue: string, user = ""): ReceiptStore {
   const name = receiptDatabase(queue);
   const change = async (work: (store: IDBObjectStore) => Promise<void>): Promise<void> => {
     await transact(name, work);
-    const channel = new BroadcastChannel(name);
-    channel.postMessage(0);
-    channel.close();
+    broadcast(name, 0);
   };
   const add = (stored: Stored): Promise<void> =>
     change(async (store): Promise<void> => {

@@ -1,8 +1,8 @@
 // A server's answer to a form, read once for the rules and for the user.
 import { safely } from "../util/errors.js";
 import { type Content, isHtml, READ_TIMEOUT, readContent } from "./content.js";
-import { type Html, readHtml } from "./html.js";
-import { newMessages, wordsIn, wordsOfText } from "./words.js";
+import { type Html, type Message, readHtml } from "./html.js";
+import { newMessages, wordsOfPage, wordsOfText } from "./words.js";
 
 /** Milliseconds to wait for a page once its form is answered. An attempt that reaches its own time limit would be repeated. */
 export const PAGE_TIMEOUT = 5_000;
@@ -12,8 +12,9 @@ export interface Reply {
   readonly end: Content["end"];
   readonly json?: unknown;
   readonly html?: Html;
-  /** It has an error that the form's page did not have. */
-  readonly hasError?: boolean;
+  readonly text: string;
+  /** Those that the form's page did not have. */
+  readonly errors: Message[];
   readonly said: string;
 }
 
@@ -21,11 +22,11 @@ export interface Reply {
 export async function readReply(response: Response, page?: Html): Promise<Reply> {
   const { text, end } = await readContent(response, response.redirected ? PAGE_TIMEOUT : READ_TIMEOUT, READ_TIMEOUT);
   const json = safely(() => JSON.parse(text));
-  if (json !== undefined || !isHtml(response)) return { response, end, json, said: wordsOfText(text) };
+  if (json !== undefined || !isHtml(response))
+    return { response, end, text, json, errors: [], said: wordsOfText(text) };
   const html = readHtml(text);
-  const messages = newMessages(html, page);
-  const hasError = messages.some(({ kind }) => kind === "error");
-  const said = wordsIn(messages.length > 0 ? messages : html.messages.filter(({ kind }) => kind));
+  const errors = newMessages(html.messages, page, (each) => each.text).filter(({ kind }) => kind === "error");
+  const reply = { response, end: html.isTooDeep ? "tooLarge" : end, text, errors, said: wordsOfPage(html, page) };
   // Some servers label "OK" as HTML.
-  return { response, end: html.isTooDeep ? "tooLarge" : end, ...(text.includes("<") && { html }), hasError, said };
+  return text.includes("<") ? { ...reply, html } : reply;
 }

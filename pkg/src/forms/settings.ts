@@ -7,6 +7,7 @@ import { isUnsure } from "../util/reasons.js";
 import { attemptOf } from "./attempt.js";
 import { hookFor } from "./hook.js";
 import { noteFailure } from "./lost-answers.js";
+import { deleteOthersQuotes } from "./quotes.js";
 import { type ReceiptStore, receiptStore } from "./receipts.js";
 import { isSignIn, type Site } from "./site.js";
 import { awaitAnswer, LONGEST_WAIT } from "./slow.js";
@@ -22,6 +23,7 @@ export const adapterFor = (options: Site): FormsAdapter => ({
   forFetch(settings, name): typeof settings {
     const site = withTimeout(options, settings);
     const receipts = receiptStore(name, site.user);
+    if (globalThis.document && site.user !== undefined) void deleteOthersQuotes(site.user);
     return {
       ...forSender(site, settings, receipts),
       matches: (url, request) => !isSignIn(site, url, url) && settings.matches(url, request),

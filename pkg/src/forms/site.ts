@@ -29,6 +29,8 @@ const OPTIONS: Record<keyof FormsOptions, Rule> = {
 
 export const readSite = (given: unknown): Site => checkOptions(given, OPTIONS);
 
+export const hasUsers = ({ signIn, user }: Site): boolean => signIn !== undefined || Boolean(user);
+
 export function isSignIn({ signIn }: Site, url: string, page: string): boolean {
   if (signIn === undefined) return USUAL_SIGN_IN.test(url);
   // Some sites name their pages in the query, as in "/index.php?page=login".

@@ -10,6 +10,9 @@ const FROM_COOKIE = "x-xsrf-token";
 /** A name that `isToken` does not know is renewed only from the same hidden field of the same form. */
 export const mayBeToken = (name: string): boolean => isToken(name) || /^(form_?)?token$|nonce$/i.test(name);
 
+export const hasToken = ({ fields, request: { url, headers } }: Submission): boolean =>
+  [...fields, ...new URL(url).searchParams, ...Object.entries(headers)].some(([name]) => mayBeToken(name));
+
 type TokenFor = (name: string) => string | undefined;
 
 /** The names of a form's tokens that only a page can renew. */

@@ -3,6 +3,7 @@ import { retryAfter } from "../http/answer.js";
 import { mayBeIntercepted } from "../http/own-attempts.js";
 import { TIMEOUT } from "../http/settings.js";
 import type { Reason } from "../types/pending.js";
+import { isChromium } from "../util/chromium.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
 import { withReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
@@ -11,7 +12,7 @@ import { sleep } from "../util/waiting.js";
 import { isHtml, readContent } from "./content.js";
 import { isToken } from "./fields.js";
 import { type Html, readHtml, USER_TAG } from "./html.js";
-import { isSignIn, type Site } from "./site.js";
+import { hasUsers, isSignIn, type Site } from "./site.js";
 import { formIn, isSamePath, type Submission } from "./submission.js";
 import { pageTokensOf } from "./tokens.js";
 import { visitedPage } from "./worker-notes.js";
@@ -45,6 +46,9 @@ const retryLater = (kind: Reason["kind"], why: string, after?: number): Error =>
 /** Fails a form without sending it. `said` is for its user. */
 export const unrecoverable = (kind: Reason["kind"], why: string, said?: string): Error =>
   withReason(kind, Object.assign(new Error(why), { name: "UnrecoverableError", said }));
+
+/** Under `upgrade-insecure-requests`, Chromium follows a script's redirect with https, even on localhost. */
+export const mayUpgrade = (url: string): boolean => isChromium() && url.startsWith("http:");
 
 /** Throws if the form must not be sent now. */
 export async function visit(site: Site, sent: Submission, signal: AbortSignal): Promise<Visit> {
@@ -96,26 +100,29 @@ export async function load(site: Site, sent: Submission, address: string, signal
   const credentials = sent.request.credentials ?? "same-origin";
   const over = new AbortController();
   void sleep(site.timeout ?? TIMEOUT, signal).then(() => over.abort());
-  const get = (redirect: RequestRedirect): Promise<Response> =>
-    fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, redirect, signal: over.signal });
+  const get = (init?: RequestInit): Promise<Response> =>
+    fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, signal: over.signal, ...init });
   const unreachable = (): never => {
     throw retryLater("unanswered", "the form's page can't be reached", isOffline() ? undefined : RECONNECT);
   };
 
   // A redirect to a sign-in on another site looks like a network error.
-  const response = await get("follow").catch(() => (isOffline() ? unreachable() : get("manual").catch(unreachable)));
+  const response = await get().catch(() =>
+    isOffline() ? unreachable() : get({ redirect: "manual" }).catch(unreachable),
+  );
   const { ok, status, redirected, headers, type } = response;
   const { text, end, charset } = await readContent(response, Infinity, Infinity);
   if (end === "broken") unreachable();
+  // So does one that the browser has upgraded, but that leads nowhere.
+  const leadsAway = async (): Promise<boolean> =>
+    hasUsers(site) || !mayUpgrade(url.href) || get({ mode: "no-cors" }).then(Boolean, () => false);
   const wantsSignIn =
-    type === "opaqueredirect" || status === 401 || (redirected && isSignIn(site, response.url, sent.page));
+    (type === "opaqueredirect" && (await leadsAway())) ||
+    status === 401 ||
+    (redirected && isSignIn(site, response.url, sent.page));
   if (!wantsSignIn && (status > 501 || status === 408 || status === 429))
     throw retryLater("failing", `the form's page answered ${status}`, retryAfter(headers));
-  return {
-    status,
-    url: response.url,
-    wantsSignIn,
-    isPage: ok && !wantsSignIn && isHtml(response),
-    html: { ...readHtml(text), charset },
-  };
+  const upgrades = /<meta[^<>]*upgrade-insecure/i.test(`<meta ${headers.get("content-security-policy")}>${text}`);
+  const html = { ...readHtml(text), charset, upgrades };
+  return { status, url: response.url, wantsSignIn, isPage: ok && !wantsSignIn && isHtml(response), html };
 }

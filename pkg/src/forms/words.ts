@@ -1,42 +1,48 @@
-// What a server has said, as text for its user.
+// What a server has said, as text for its user. Markup only orders it.
 import { isSecret, valuesOf } from "./fields.js";
 import type { Html, Message } from "./html.js";
 
 /** In characters. */
-const LONGEST = 500;
+const LONGEST = 5_000;
 
-/** Leaves no half character at the end. */
-export const quote = (lines: string[]): string =>
-  [...new Set(lines)]
-    .join("\n")
-    .trim()
-    .slice(0, LONGEST)
-    .replace(/[\ud800-\udbff]$/, "");
-
-/** The messages that the form's page did not have. */
-export function newMessages({ messages }: Html, page: Html | undefined): Message[] {
-  const old = new Set(page?.messages.map(({ kind, text }) => kind + text));
-  return messages.filter(({ kind, text }) => !old.has(kind + text));
+export function quote(lines: string[]): string {
+  const text = [...new Set(lines)].filter(Boolean).join("\n").trim();
+  // No half character is left at the end.
+  return text.length > LONGEST ? `${text.slice(0, LONGEST - 1).replace(/[\ud800-\udbff]$/, "")}…` : text;
 }
 
-/** The alerts and the heading. Without an alert, the news may be anywhere, so the other text follows the heading. */
+const withLabel = ({ label, text }: Message): string =>
+  label?.text && !text.includes(label.text) ? `${label.text}: ${text}` : text;
+
+/** The messages that `page` does not have. */
+export function newMessages(messages: Message[], page: Html | undefined, textOf = withLabel): Message[] {
+  const old = new Set(page?.messages.map((message) => message.kind + textOf(message)));
+  return messages.filter((message) => !old.has(message.kind + textOf(message)));
+}
+
+/** Errors, alerts, the heading, the other text, and last the links and buttons. */
 export function wordsIn(messages: Message[]): string {
-  const textsOf = (wanted: Message["kind"]): string[] =>
-    messages
-      .filter(({ kind }) => kind === wanted)
-      .slice(0, LONGEST)
-      .map(({ label, text }) => (label?.text && !text.includes(label.text) ? `${label.text}: ${text}` : text));
-  const alerts = [...textsOf("error"), ...textsOf("alert")];
-  const [heading = ""] = textsOf("heading");
-  if (alerts.length > 0) return quote([...alerts, heading]);
-  return quote([heading, messages.flatMap(({ text }) => (text === heading ? [] : text)).join(" · ")]);
+  const textsOf = (isWanted: (message: Message) => unknown): string[] => messages.filter(isWanted).map(withLabel);
+  const first = [
+    ...textsOf(({ kind }) => kind === "error"),
+    ...textsOf(({ kind }) => kind === "alert"),
+    ...textsOf(({ kind, isAside }) => kind === "heading" && !isAside).slice(0, 1),
+  ];
+  const rest = new Set([...textsOf(({ isAside }) => !isAside), ...textsOf(({ isAside }) => isAside)]);
+  for (const text of first) rest.delete(text);
+  return quote([...first, [...rest].join(" · ")]);
+}
+
+/** What is new on a page, or else its main text. */
+export function wordsOfPage({ messages }: Html, before: Html | undefined): string {
+  const main = messages.filter(({ kind, isAside }) => kind || !isAside);
+  return wordsIn(newMessages(messages, before)) || wordsIn(main) || wordsIn(messages);
 }
 
 /** For JSON or plain text. */
 export const wordsOfText = (text: string): string =>
   quote(
     valuesOf(text)
-      ?.slice(0, LONGEST)
-      .filter(([name]) => !isSecret(name))
+      ?.filter(([name]) => !isSecret(name))
       .map(([name, value]) => (name ? `${name}: ${value}` : String(value))) ?? [text],
   );

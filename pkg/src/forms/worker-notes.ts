@@ -2,33 +2,43 @@
 import type { StoredRequest } from "../types/http.js";
 import { pageOf } from "./fields.js";
 
-const CACHE = "pocket-broker:receipts";
-/** So many of the newest are kept. */
-const KEPT = 100;
-
-export async function writeNote(name: string, text: string): Promise<void> {
-  const cache = await caches.open(CACHE);
-  await cache.put(name, new Response(text));
-  for (const old of (await cache.keys()).slice(0, -KEPT)) await cache.delete(old);
+/** A name is a path. */
+export interface Notes {
+  /** Resolves with whether it has stored the note. */
+  write(name: string, text: string): Promise<boolean>;
+  read(name: string): Promise<string | undefined>;
+  delete(name: string): Promise<void>;
 }
 
-export const readNote = async (name: string): Promise<string | undefined> =>
-  (await globalThis.caches?.match(name, { cacheName: CACHE }).catch(() => undefined))?.text();
-
-export async function deleteNote(name: string): Promise<void> {
-  if (await caches.has(CACHE)) await (await caches.open(CACHE)).delete(name);
+/** Keeps so many of the newest. */
+export function notesIn(cacheName: string, kept: number): Notes {
+  const write = async (name: string, text: string): Promise<boolean> => {
+    const cache = await caches.open(cacheName);
+    await cache.put(name, new Response(text));
+    for (const old of (await cache.keys()).slice(0, -kept)) await cache.delete(old);
+    return true;
+  };
+  return {
+    write: (name, text) => write(name, text).catch(() => false),
+    read: async (name) => (await globalThis.caches?.match(name, { cacheName }).catch(() => undefined))?.text(),
+    async delete(name): Promise<void> {
+      if (await caches.has(cacheName)) await (await caches.open(cacheName)).delete(name);
+    },
+  };
 }
+
+export const notes: Notes = /* @__PURE__ */ notesIn("pocket-broker:receipts", 100);
 
 const nameOf = (url: string): string => `/pocket-broker-posted?${encodeURIComponent(url)}`;
 
 /** A navigation with this form has got a page. That page has the URL of the form's action, which a GET may run again. */
 export async function notePostedPage(request: StoredRequest): Promise<void> {
   const page = await visitedPage(request);
-  if (page && page !== request.url) await writeNote(nameOf(request.url), page);
+  if (page && page !== request.url) await notes.write(nameOf(request.url), page);
 }
 
 /** The form's page or, if that was the answer to a POST, the last page before it that was loaded with GET. */
 export async function visitedPage(request: StoredRequest): Promise<string | undefined> {
   const page = pageOf({ ...request, url: "" });
-  return page ? ((await readNote(nameOf(page))) ?? page) : undefined;
+  return page ? ((await notes.read(nameOf(page))) ?? page) : undefined;
 }

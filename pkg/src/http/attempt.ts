@@ -14,7 +14,7 @@ import type { RequestSettings } from "./settings.js";
 import { type EarlierAnswer, restore } from "./stored-answer.js";
 import { targetOf, type Call } from "./target.js";
 import { inTurn, mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
-import { askedBy, decide, decideForeign, effectOf, headerRedirectOf, type Asked, type Decision } from "./verdict.js";
+import { askedBy, decide, decideForeign, effectOf, headerRedirectOf, type Asked, type Ruling } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
 
 /** An upload that is about to get the link to itself waits so many milliseconds, however long its back-off has become. */
@@ -110,7 +110,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     const orElse = (partial: T): void => {
       unread = done(partial);
     };
-    const conclusion = async (own: Ruling): Promise<AttemptResult<T>> => {
+    const conclusion = async (own: Ruling | undefined): Promise<AttemptResult<T>> => {
       const decision = own?.verdict ? own : { ...own, ...(await decide(arrived, asked)) };
       if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
       const value = await turn.read(
@@ -197,18 +197,15 @@ async function concludeThrown<T>(
   };
 }
 
-/** `forms` may give the server's words and leave the verdict to the table. */
-type Ruling = Decision | { verdict?: undefined; body?: string } | undefined;
-
 /** The application's verdict, if it gives one. It gets a copy, so that the body can still be read here. */
-async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Asked): Promise<Ruling> {
+async function ask<T>({ onResponse, call }: Job<T>, arrived: Arrived, asked: Asked): Promise<Ruling | undefined> {
   const foreign = decideForeign(arrived, asked);
   if (foreign !== undefined || onResponse === undefined) return foreign;
   const { response } = arrived;
   const place = headerRedirectOf(response, targetOf(call).url);
   const copy = copyOf(response, asked.isRedirected || place !== undefined, place);
   const verdict = await onResponse(copy);
-  const detailed: Ruling = Reflect.get(copy, DECISION);
+  const detailed: Ruling | undefined = Reflect.get(copy, DECISION);
   if (detailed?.verdict === verdict) return detailed;
   if (verdict === undefined || verdict === null) return undefined;
   if (verdict === "done") return { verdict };

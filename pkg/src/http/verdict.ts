@@ -43,6 +43,9 @@ export type Decision = {
     }
 );
 
+/** `forms` may give the server's words and leave the verdict to the table. */
+export type Ruling = Decision | { verdict?: undefined; body?: string; description?: string };
+
 /** What the table needs to know about the request. It is stored as a part of `StoredResponse`. */
 export interface Asked {
   readonly method: string;

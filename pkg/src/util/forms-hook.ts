@@ -1,5 +1,6 @@
 // How the fetch entry and `<pocket-unsent>` reach `forms`: by a symbol, because they are bundled apart.
 import type { StoredRequest } from "../types/http.js";
+import type { PendingMessage } from "../types/pending.js";
 import type { MustKeep, OpenPanel } from "./panel-hook.js";
 
 /** What is left of a form that was sent. The storage promise covers it. */
@@ -85,6 +86,8 @@ export interface FormsHook {
   /** The page at which a form can be opened with GET. */
   visitedPage(request: StoredRequest): Promise<string | undefined>;
   readonly receipts: Receipts;
+  /** Takes the ids of failed requests, and gives the function that adds the server's words to their rows. */
+  readQuotes(ids: string[]): Promise<(row: PendingMessage<StoredRequest>) => PendingMessage<StoredRequest>>;
   /** How much of a late answer has to be stored for its judgement. */
   bytesToRead(response: Response): number;
   /** `over` aborts when the call has ended. */

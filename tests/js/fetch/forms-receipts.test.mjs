@@ -7,25 +7,30 @@ import { form, formSite, layout, RECEIPTS, redirect } from "../fixtures/form-sit
 import { onlyInTestAll } from "../support/quick.mjs";
 
 const typed = (type, body) => ({ headers: { "Content-Type": type }, body });
+const BANNER = "<p role=alert>Maintenance</p>";
 const latin = (text) => Buffer.from(text, "latin1");
 
 test("each result has the server's words", async (t) => {
   const site = await formSite(t);
-  const warning = layout("<ul><li class=warning>Note <a href=/>5</a> is gone.</ul><h1>Home</h1>");
+  const warning = layout(`<ul><li class=warning>Note <a href=/>5</a> is gone.</ul><h1>Home</h1>${BANNER}`);
+  const gone = { "GET /new": redirect("/"), "GET /": warning };
+  const why = `<h1>Delete</h1><p>It has books.</p>${BANNER}`;
   const back = () => layout((site.writes[0] ? "<p class=alert>Locked</p>" : "") + form());
   const rows = form('<p class=text-danger><a class="text-red error" href=/>Delete</a></p>'.repeat(10_000));
   const like = "<form hx-post=/save><button name=title class=btn-danger><i class=text-red>1</i></button></form>";
   for (const [name, answer, expected, routes] of [
     ["a confirmation", layout("<h1>Delete</h1><p>Are you sure?"), "sent: Delete\nAre you sure?"],
-    ["a deleted record", redirect("/"), "sent: Home\nNote 5 is gone.", { "GET /new": redirect("/"), "GET /": warning }],
+    ["a deleted record", redirect("/"), "sent: Maintenance\nHome\nNote 5 is gone. · New", gone],
+    ["nothing new", layout(why), "sent: Maintenance\nDelete\nIt has books.", { "GET /new": layout(why) }],
+    ["only a link", layout("<div class=error><a href=#title>Enter a title</a></div>"), "sent: Enter a title"],
     ["a redirect back", redirect("/new"), "sent: Locked", { "GET /new": back }],
     ["HX-Redirect", { headers: { "HX-Redirect": "/new" } }, "sent: Locked", { "GET /new": back }],
-    ["an alert on a list", layout("<h1>Notes</h1><p>Tea<p role=alert>Thanks"), "sent: Thanks\nNotes"],
+    ["an alert on a list", layout("<h1>Notes</h1><p>Tea<p role=alert>Thanks"), "sent: Thanks\nNotes\nTea"],
     ["a red fragment", "<p class=text-red-600>Too late", "sent: Too late"],
-    ["a stream of red links", typed("text/vnd.turbo-stream.html", rows), "sent: "],
-    ["a button that swaps itself", like, "sent: "],
+    ["a stream of red links", typed("text/vnd.turbo-stream.html", rows), "sent: Title: Delete"],
+    ["a button that swaps itself", like, "sent: 1"],
     ["JSON", typed("application/json", '{"note":"Late","token":"x"}'), "sent: note: Late"],
-    ["a long text", `<p>a${"😀".repeat(600)}`, `sent: a${"😀".repeat(249)}`],
+    ["a long text", `<p>${"😀".repeat(3_000)}`, `sent: ${"😀".repeat(2_499)}…`],
     ["the same form", layout(form("<p class=flash>Taken")), "unsure: Taken"],
     ["an export", typed("text/csv", "a,b"), "unsure: "],
     ["a redirect to an export", redirect("/"), "unsure: ", { "GET /": typed("application/pdf", "%PDF") }],

@@ -6,6 +6,7 @@ import { form, formSite, layout, redirect } from "../fixtures/form-site.mjs";
 
 const ERROR = '<ul class="errorlist"><li>No &lt;b&gt; or caf&eacute;.</li></ul>';
 const REASON = "Title: No <b> or café.";
+const BADGE = '<span class="badge text-bg-danger">Urgent</span>';
 const SIGN_IN = layout("<form method=post><input name=p type=password></form>");
 const json = (value) => ({ body: JSON.stringify(value), headers: { "Content-Type": "application/json" } });
 
@@ -41,12 +42,17 @@ test("the answer to a queued form", async (t) => {
       expiring,
     ],
     ["a redirect to an error", redirect("/"), "in doubt", { "GET /": { status: 500 } }],
-    ["a 307 to a refusal", redirect("/v2", 307), `refused: ${REASON}`, { "POST /v2": layout(form(ERROR, "Milk")) }],
+    ["a 307 to a refusal", redirect("/v2", 307), "in doubt", { "POST /v2": layout(form(ERROR, "Milk")) }],
     ["a redirect that adds a slash", redirect("/save/", 301), "in doubt", { "GET /save/": layout(form()) }],
     ["a redirect back", redirect("/new"), "done"],
     ["a redirect back to the saved input", redirect("/new"), "done", afterWrite(form("", "Milk"), 2)],
     ["a redirect back to input that shows once", redirect("/new"), "in doubt", afterWrite(form("", "Milk"), 1)],
     ["a redirect back to errors", redirect("/new"), "in doubt", afterWrite(form(ERROR), 1)],
+    ["a redirect back to a red badge", redirect("/new"), "done", afterWrite(form(BADGE), 2)],
+    ["a redirect to a list with that form", redirect("/save"), "done", { "GET /save": layout(form(ERROR)) }],
+    ["a redirect back to errors and the input", redirect("/new"), "in doubt", afterWrite(form(ERROR, "Milk"), 1)],
+    ["the same form beside an error", layout(ERROR + form("", "Milk")), "in doubt"],
+    ["an error in a label", layout(form().replace("</label>", "<b class=error>Taken</b>$&")), "refused: Title: Taken"],
     ["the same form", layout(form(ERROR, "Milk")), `refused: ${REASON}`],
     ["the same form after a long head", layout(`<!--${" ".repeat(99_000)}-->${form(ERROR)}`), `refused: ${REASON}`],
     ["the inside of the form", "<input name=title><i class=error>Taken</i>", "refused: Taken"],
@@ -148,6 +154,37 @@ test("the form's page before an attempt", async (t) => {
       assert.deepEqual(await site.page.evaluate(call), ["InvalidArgument", name]);
     }
   });
+});
+
+test("a run of forms loads its page again only if a token or the user may have changed", async (t) => {
+  const site = await formSite(t);
+  const withToken = (token) => form().replace("n&#x2B;w", token);
+  /** Each form uses up its token. */
+  const oneTime = () => layout(withToken(site.writes.length));
+  const shared = () => oneTime().replace("other", site.writes.length);
+  const list = () => shared().replace("/save", "/search");
+  const bobs = () => layout(form(), site.writes[0] ? "bob" : "ann");
+  for (const [name, routes, loads, tokens] of [
+    ["the same token each time", {}, 2, ["n+w", "n+w", "n+w", "n+w"]],
+    ["a new token, and the form on the next page", { "GET /new": oneTime, "GET /": oneTime }, 1, ["0", "1", "2", "3"]],
+    ["a new token for all forms", { "GET /new": shared, "GET /": list }, 1, ["0", "1", "2", "3"]],
+    ["a new token for each form", { "GET /new": oneTime }, 4, ["0", "1", "2", "3"]],
+    ["an answer to another user", { "GET /new": bobs, "GET /": bobs }, undefined, ["n+w"]],
+  ]) {
+    await t.test(name, async () => {
+      // While the page is unavailable, the whole backlog builds up.
+      site.routes = { "GET /new": { status: 503 } };
+      for (const title of "abcd") await site.queue(`{ body: new URLSearchParams("_csrf=old&title=${title}") }`);
+      await site.flush();
+      Object.assign(site, { routes, writes: [], reads: [] });
+      await site.flush();
+      assert.deepEqual(
+        site.writes.map(({ body }) => new URLSearchParams(body).get("_csrf")),
+        tokens,
+      );
+      if (loads) assert.equal(site.reads.filter((path) => path === "/new").length, loads);
+    });
+  }
 });
 
 test("a worker's copy of the page is no evidence of its user, and a late redirect none of a save", async (t) => {
