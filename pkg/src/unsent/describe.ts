@@ -1,6 +1,6 @@
 // A row of `unsent` as its user needs it. `lastError` is for developers, so `reason` selects the words.
 import type { Row } from "../fetch/host.js";
-import { valuesOf } from "../forms/fields.js";
+import { type Field, valuesOf } from "../forms/fields.js";
 import { isForbidden } from "../http/answer.js";
 import type { Reason } from "../types/pending.js";
 import type { UnsentState } from "../types/unsent.js";
@@ -78,11 +78,28 @@ export function labelOf({ row, fields, note }: Entry, deletion: string): string 
 export function reasonOf({ headers: { HttpBody: body, HttpStatus: status }, lastError, reason }: Row): string {
   // A callback has failed the request, in its own words. Any `HttpBody` is then from before a retry.
   if (body === undefined || reason?.kind === "thrown") return String(lastError);
-  const lines = valuesOf(body)?.map(([name, value]) =>
+  const text = linesOfJson(body)?.join("\n") ?? (reason?.isPage ? textIn(body) : body);
+  return text.trim() || (status === "200" ? "" : `HTTP ${status}`);
+}
+
+/** The field and the message of a validation error. Its other members are for programs, and one repeats the input. */
+const FIELD_ERROR = /"loc":\s*\[[^\]]*\],\s*"msg":\s*"(?:[^"\\]|\\.)*"/g;
+
+/** `loc` begins with the part of the request that has the field. */
+function withoutCodes(_: string, value: { loc?: unknown; msg?: unknown } | null): unknown {
+  if (!Array.isArray(value?.loc) || !value.msg) return value;
+  return `${value.loc.join(".").replace(/^(body|query|path)(\.|$)/, "")}: ${value.msg}`;
+}
+
+/** Gives undefined for any other text. */
+function linesOfJson(json: string): string[] | undefined {
+  const read = (text: string): Field[] | undefined =>
+    safely(() => valuesOf(JSON.stringify(JSON.parse(text, withoutCodes))));
+  // Only the start of a long answer is stored.
+  const found = json.match(FIELD_ERROR)?.map((members) => `{${members}}`);
+  return (read(json) ?? (found && read(`[${found}]`)))?.map(([name, value]) =>
     `${name}: ${value}`.replace(/^((errors?|message|detail)\b[.:] ?|: )+/, ""),
   );
-  const text = lines?.join("\n") ?? (reason?.isPage ? textIn(body) : body);
-  return clipped(text?.trim() || (status === "200" ? "" : `HTTP ${status}`), 500);
 }
 
 /** `forms` knows every entity. Its table alone is larger than this entry. */

@@ -63,7 +63,11 @@ export function fill(form: HTMLFormElement, entry: Entry, mustKeep?: MustKeep): 
     }
     control.dispatchEvent(new Event("input", { bubbles: true }));
   }
-  controls.find((control) => control.offsetHeight)?.focus();
+  const visible = controls.filter((control) => control.offsetHeight);
+  const first = visible.find((control) => lacked.some(([name]) => name === control.name)) ?? visible[0];
+  first?.focus();
+  // The panel is drawn next, and pushes the form down.
+  requestAnimationFrame(() => first?.scrollIntoView({ block: "center" }));
   const left = missingIn(form, entry);
   setLeft(entry, [...left, ...lacked.filter((field) => isUnseen(form, field))]);
   return left;

@@ -16,6 +16,18 @@ export function part(parent: ParentNode, tag: keyof HTMLElementTagNameMap, name:
   return child;
 }
 
+/** So many characters of a quote show until the user opens it. */
+const SHOWN = 500;
+
+export function drawQuote(parent: HTMLElement, words: string, caption: string): void {
+  const end = words.length > SHOWN ? SHOWN - (/\S{0,30}$/u.exec(words.slice(0, SHOWN))?.[0].length ?? 0) : SHOWN;
+  part(parent, "p", "reason", words.slice(0, end));
+  const details = part(parent, "details", "quote");
+  details.hidden = words.length <= SHOWN;
+  part(details, "summary", "open", details.hidden ? "" : caption);
+  part(details, "p", "rest", words.slice(end));
+}
+
 export function drawValues(parent: HTMLElement, caption: string, fields: Field[]): void {
   const shown = showable(fields);
   part(parent, "p", "left", shown.length > 0 ? caption : "");

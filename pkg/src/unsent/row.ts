@@ -5,7 +5,7 @@ import { FORMS } from "../util/forms-hook.js";
 import type { Entry, HookedFetch } from "../util/panel-hook.js";
 import { reasonOf } from "./describe.js";
 import { openForm } from "./fix.js";
-import { drawValues, part } from "./parts.js";
+import { drawQuote, drawValues, part } from "./parts.js";
 import { leftOf } from "./values.js";
 
 export interface Context {
@@ -30,7 +30,7 @@ export function drawRow(item: HTMLElement, entry: Entry, state: UnsentState | "s
   part(item, "p", "label", label);
   // Each retry changes the words of a row that waits.
   part(item, "p", "status", texts[state] + doubt).setAttribute("aria-live", isFailed ? "polite" : "off");
-  part(item, "p", "reason", hasReason ? reasonOf(row) : (receipt?.said ?? ""));
+  drawQuote(item, hasReason ? reasonOf(row) : (receipt?.said ?? ""), texts.more);
   drawValues(item, texts.left, leftOf(entry));
   if (item.dataset["state"] !== state) notify("");
   item.dataset["state"] = state;

@@ -27,12 +27,23 @@ export function staleOf(fromHere: Entry[]): Stale | undefined {
     if (!form) continue;
     let verdict = verdicts.get(form);
     if (verdict?.entry.row.messageId !== entry.row.messageId) {
-      verdict = { entry, form, isLacking: !used.has(form) && differs(form, entry) };
+      verdict = { entry, form, isLacking: !used.has(form) && !addsRecord(form, entry) && differs(form, entry) };
       verdicts.set(form, verdict);
     }
     if (verdict.isLacking) return verdict;
   }
   return undefined;
+}
+
+/** A form that came empty adds a record. Its choices may have defaults, and no stored record lacks a required value. */
+function addsRecord(form: HTMLFormElement, { fields }: Entry): boolean {
+  const controls = controlsOf(form).filter(({ type }) => !/hidden|submit|button|reset|file|password/.test(type));
+  const texts = controls.filter(({ type }) => !/checkbox|radio|select|range|color/.test(type));
+  const isBlank = ({ type, checked, value }: HTMLInputElement): boolean =>
+    /checkbox|radio/.test(type) ? !checked : value.trim() === "";
+  const wasTyped = ({ name }: HTMLInputElement): boolean => fields.some((field) => field[0] === name && field[1]);
+  if (texts.some((control) => control.required && isBlank(control))) return true;
+  return (texts.some(wasTyped) ? texts : controls).every(isBlank);
 }
 
 function differs(form: HTMLFormElement, entry: Entry): boolean {

@@ -41,7 +41,8 @@ export const STYLE: string =
   "p{margin:.25em 0;white-space:pre-line}" +
   "dd{margin:0;padding:.5em;max-height:9em;overflow:auto;white-space:pre-wrap;background:#8882}" +
   "[part=label]{font-weight:600}" +
-  "[part=reason],[part=stale]{padding:0 .5em;border-inline-start:3px solid #e44}" +
+  "[part=reason],[part=rest],[part=problem],[part=stale]{padding:0 .5em;border-inline-start:3px solid #e44}" +
+  "summary{padding:.5em;cursor:pointer}" +
   "[part=stale]{margin:.5em 0}" +
   "[part~=sent] p{border-color:#888}" +
   "button{margin:.25em .5em 0 0;padding:0 1em;min-height:44px;font:inherit;color:inherit;background:#8882;border:1px solid #888;border-radius:.5em}" +

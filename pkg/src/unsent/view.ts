@@ -3,6 +3,7 @@ import type { Row } from "../fetch/host.js";
 import { onNewElements } from "../forms/controls.js";
 import { type Field, fieldsOf } from "../forms/fields.js";
 import type { UnsentTexts } from "../types/unsent.js";
+import { ENGINE_ERROR, isLasting } from "../util/engine-problem.js";
 import { safely } from "../util/errors.js";
 import { FORMS } from "../util/forms-hook.js";
 import type { Entry, HookedFetch } from "../util/panel-hook.js";
@@ -72,6 +73,8 @@ function follow(live: HTMLElement, offline: HookedFetch, properties: Properties,
     if (entries.length === 0 && !stale) return live.replaceChildren();
     const panel = part(live, "section", "panel");
     drawWarning(panel, stale, context);
+    const error: unknown = Reflect.get(offline, ENGINE_ERROR);
+    part(panel, "p", "problem", isLasting(error) ? error.message : "");
     drawList(panel, entries, context);
   }
 

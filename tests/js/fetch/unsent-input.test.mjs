@@ -64,6 +64,22 @@ test("a correction", async (t) => {
   });
 });
 
+test("at phone width, Fix scrolls to its field below three rows", async (t) => {
+  const site = await panelSite(t);
+  await site.page.setViewport({ width: 360, height: 500 });
+  site.routes["POST /save"] = { status: 422, body: "Too short. ".repeat(20) };
+  for (let count = 0; count < 3; count += 1) await site.queue();
+  await site.send();
+  await site.shows("refused,refused,refused");
+  await site.fix();
+  await site.shows("refused,refused,refused");
+  await site.until(() => {
+    const { title } = document.forms[0];
+    const { top, bottom } = title.getBoundingClientRect();
+    return title.value === "Milk" && top >= 0 && bottom <= innerHeight;
+  });
+});
+
 test("Fix and leaving keeps a form, although another has the same values", async (t) => {
   const site = await panelSite(t);
   site.routes["POST /save"] = { status: 422 };
@@ -100,8 +116,14 @@ test("the warning that a page lacks a change", async (t) => {
   site.routes = {
     "GET /notes/1": layout(editor),
     "GET /notes/2": layout(
-      form("<input type=hidden name=row-0-id value=7><input name=row-0-text><input name=row-1-text>"),
+      form("<input type=hidden name=row-0-id value=7><input name=row-0-text><input name=row-1-text>").replace(
+        "<button",
+        "<input name=size value=M>$&",
+      ),
     ),
+    "GET /": layout(form("<input type=checkbox name=open checked><select name=to><option>All</select>")),
+    "GET /today": layout(form("<input name=day value=today>").replace('<input name="title"', "$& required")),
+    "GET /notes/new": layout(editor),
   };
   await site.addWorker();
   const warns = (count) => site.until(`${visible("stale")}.length === ${count}`);
@@ -117,10 +139,13 @@ test("the warning that a page lacks a change", async (t) => {
     await site.until(`${visible("values")}.length`);
     assert.deepEqual([await text(), await site.left()], ["online", ["row"]]);
   });
-  await t.test("is absent where a record is added, and after a submit in place", async () => {
-    await site.go("/new");
-    await site.saveQueued('f.title.value = "Milk"');
-    assert.deepEqual(await site.texts("stale"), []);
+  await t.test("is absent on a form that came empty, and after a submit in place", async () => {
+    for (const path of ["/", "/today"]) {
+      await page.evaluate("offline.cancel({})");
+      await site.go(path);
+      await site.saveQueued('f.title.value = "Milk"');
+      assert.deepEqual(await site.texts("stale"), [], path);
+    }
     await site.go("/notes/1");
     await site.until(`${visible("row")}.length`);
     await page.evaluate(`{ const f = document.forms[0]; f.text.value = "first";
@@ -141,7 +166,10 @@ test("the warning that a page lacks a change", async (t) => {
     await site.shows("sent,sent,sent");
     await warns(1);
   });
-  await t.test("is shown for a record whose fields were empty", async () => {
+  await t.test("is shown whatever the URL is, and for fields of a record that were empty", async () => {
+    await site.go("/notes/new");
+    await site.saveQueued('f.title.value = "Milk"');
+    await warns(1);
     await site.go("/notes/2");
     await site.saveQueued('f.title.value = f["row-0-text"].value = f["row-1-text"].value = "Milk"');
     await warns(1);
@@ -155,6 +183,7 @@ test("the warning that a page lacks a change", async (t) => {
       "7",
       "Milk",
       "",
+      "M",
     ]);
   });
 });

@@ -85,6 +85,33 @@ test("an unsure row quotes the server, and opens its form", async (t) => {
   await site.until('document.forms[0].title.value === "Milk"');
 });
 
+test("a row shows the start of a long quote, and opens to the rest", async (t) => {
+  const site = await panelSite(t);
+  const words = `${"word ".repeat(150)}end`;
+  site.routes["POST /save"] = `<p>${words}`;
+  await site.queue();
+  await site.send();
+  await site.shows("sent");
+  const [start] = await site.texts("reason");
+  const isOpen = () => site.page.evaluate(`${ELEMENT}.shadowRoot.querySelector("[part=rest]").checkVisibility()`);
+  assert.deepEqual([start.length, await isOpen()], [500, false]);
+  await site.press("open");
+  assert.deepEqual([start + (await site.texts("rest")), await isOpen()], [words, true]);
+});
+
+test("a list of validation errors shows each field and its message, also if it is cut off", async (t) => {
+  const site = await panelSite(t);
+  const error = (field, input) => ({ type: "string_too_long", loc: ["body", field], msg: 'At most "3"', input });
+  for (const input of ["Milk", "x".repeat(9_000)]) {
+    const body = JSON.stringify({ detail: [error("title", "Milk"), error("text", input)] });
+    site.routes["POST /save"] = { status: 422, headers: { "Content-Type": "application/json" }, body };
+    await site.queue();
+    await site.send();
+  }
+  await site.shows("refused,refused");
+  assert.deepEqual(await site.texts("reason"), Array(2).fill('title: At most "3"\ntext: At most "3"'));
+});
+
 test("only passwords, tokens and card numbers are secret", async (t) => {
   const site = await panelSite(t);
   const plain =
