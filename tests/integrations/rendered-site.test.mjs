@@ -294,7 +294,7 @@ test("the first page and the page after a sign-in are kept with their assets, un
   assert.equal(await site.page.evaluate(() => caches.match("/welcome").then(Boolean)), false);
 });
 
-test("redirects and fragments are kept apart from their pages, and no-store gets no copy", async (t) => {
+test("fragments are kept apart from their pages, and no-store gets no copy", async (t) => {
   const site = await signedIn(t);
   const get = (url, init) =>
     site.page.evaluate(
@@ -308,15 +308,12 @@ test("redirects and fragments are kept apart from their pages, and no-store gets
     );
   const htmx = { headers: { "HX-Request": "true" } };
   await site.go("/");
-  await get("/old");
   await get("/about", { headers: { "HX-Request": "true", "HX-Boosted": "true", "X-Fragment": "true" } });
   await get("/about", htmx);
-  await site.kept("/", "/old", "/pocket-broker-fragment");
+  await site.kept("/about", "/pocket-broker-fragment");
   site.network.cut();
-  for (const path of ["/", "/old", "/about"]) {
-    await site.go(path);
-    await site.at("/about", "About");
-  }
+  await site.go("/about");
+  await site.at("/about", "About");
   assert.deepEqual(
     [await get("/about", htmx), await get("/notes", htmx), await get("/about", { cache: "no-store" })],
     ["<h1>About</h1>", "failed", "failed"],

@@ -1,5 +1,6 @@
 // The forms that were sent from each page, so that an older copy of it does not pass for current.
 import { pageOf } from "../forms/fields.js";
+import { withoutFiles } from "../forms/receipts.js";
 import type { Receipt } from "../util/forms-hook.js";
 import { findCopy, keepCopy, keyFor } from "./copies.js";
 import { memory, now } from "./memory.js";
@@ -36,15 +37,6 @@ function newest(receipts: Receipt[]): Receipt[] {
     byPage.set(page, [...(byPage.get(page) ?? []), receipt].slice(-PER_PAGE));
   }
   return [...byPage.values()].flat().sort((one, other) => one.at - other.at);
-}
-
-function withoutFiles(receipt: Receipt): Receipt {
-  const copy: Receipt = { ...receipt, fields: [], droppedFiles: [...receipt.droppedFiles] };
-  for (const [name, value] of receipt.fields) {
-    if (typeof value === "string") copy.fields.push([name, value]);
-    else if (value.name) copy.droppedFiles.push([name, value.name]);
-  }
-  return copy;
 }
 
 /** The forms that a copy of `url` from the instant `at` lacks, oldest first. */

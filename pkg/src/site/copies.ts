@@ -1,6 +1,6 @@
 // The cache of the current user's pages and files, and its limits. Sizes are bytes.
+import { readBytes } from "../forms/content.js";
 import { coalesced } from "../util/coalesce.js";
-import { within } from "../util/waiting.js";
 import { memory } from "./memory.js";
 
 const CACHE = "pocket-broker:site-copies";
@@ -24,6 +24,8 @@ export interface Entry {
   /** When the server was asked for it. */
   at: number;
   size: number;
+  /** The request's values of the headers that the response's `Vary` names. */
+  varies?: [name: string, value: string | null][];
 }
 
 /** The key of something that is about a URL, but is not its page. */
@@ -36,12 +38,14 @@ const sizeOf = (entries: Entry[]): number => entries.reduce((sum, { size }) => s
 /** Oldest first. */
 export const listCopies = async (): Promise<Entry[]> => (await (await caches.open(CACHE)).keys()).map(entryOf);
 
-export async function findCopy(key: string): Promise<(Entry & { response: Response }) | undefined> {
+/** With `asked`, only if that has the headers of the request that the copy was made for. */
+export async function findCopy(key: string, asked?: Request): Promise<(Entry & { response: Response }) | undefined> {
   try {
     const cache = await caches.open(CACHE);
     const [request] = await cache.keys(key, { ignoreVary: true });
     const response = request && (await cache.match(key, { ignoreVary: true }));
-    return request && response && { ...entryOf(request), response };
+    const copy = request && response && { ...entryOf(request), response };
+    return asked && copy?.varies?.some(([name, value]) => asked.headers.get(name) !== value) ? undefined : copy;
   } catch {
     // The site must work online without its cache.
     return undefined;
@@ -53,32 +57,19 @@ export const deleteCopy = async (key: string): Promise<unknown> => (await caches
 export const deleteCopies = (): Promise<unknown> => caches.delete(CACHE).catch(() => {});
 
 /** Consumes the body. Gives undefined if it is too large, does not end or breaks off. */
-export async function readBody({ body }: Response): Promise<Blob | undefined> {
-  const reader = body?.getReader();
-  if (!reader) return new Blob();
-  const read = async (): Promise<Blob | undefined> => {
-    const chunks: BlobPart[] = [];
-    for (let size = 0; size <= LARGEST_COPY; ) {
-      const { value } = await reader.read();
-      if (!value) return new Blob(chunks);
-      chunks.push(value);
-      size += value.length;
-    }
-    return undefined;
-  };
-  const whole = await within(READ_TIMEOUT, read()).catch(() => undefined);
-  // That of a clone settles only when the page has finished with the original.
-  reader.cancel().catch(() => {});
-  return whole;
+export async function readBody(response: Response): Promise<Blob | undefined> {
+  const [body, end] = await readBytes(response, LARGEST_COPY + 1, READ_TIMEOUT, READ_TIMEOUT);
+  return end === "whole" ? body : undefined;
 }
 
 const waiting = new Map<string, [Entry, Response]>();
 
-/** Never rejects. `body` is what `readBody` gave. Without it, the response is stored as it is. */
+/** Never rejects. `body` is what `readBody` gave. A response whose body is unread is stored as it is. */
 export function keepCopy(entry: Omit<Entry, "size">, response: Response, body?: Blob): Promise<void> {
   // Navigations and Turbo check `redirected`, which the browser sets anew only for a new Response.
-  const copy = body ? new Response(body, response) : response;
-  if (body) copy.headers.delete("vary");
+  const isRebuilt = body && (response.bodyUsed || !response.body);
+  const copy = isRebuilt ? new Response(body, response) : response;
+  if (isRebuilt) copy.headers.delete("vary");
   waiting.set(entry.key, [{ ...entry, size: entry.kind === "opaque" ? PADDING : (body?.size ?? 0) }, copy]);
   // Without a copy, the page still works online.
   return storeWaiting().catch(() => {});

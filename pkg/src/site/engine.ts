@@ -2,6 +2,7 @@
 import { init } from "../index.js";
 import { coalesced } from "../util/coalesce.js";
 import { report } from "../util/unheard.js";
+import { isUsable } from "./network.js";
 
 /** In base64. build.mjs defines it. */
 declare const WASM_SHA256: string;
@@ -21,7 +22,7 @@ export const engineKeeper = (urlOf: () => string | undefined): (() => Promise<vo
     const url = urlOf();
     if (!url || (await cached())) return;
     const response = await fetch(versioned(url), { cache: "no-cache" });
-    if (response.status >= 500) return;
+    if (!isUsable(response) || response.status >= 500) return;
     const bytes = await response.arrayBuffer();
     const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
     if (btoa(String.fromCharCode(...hash)) !== WASM_SHA256)

@@ -1,12 +1,14 @@
 // Scripts, styles, fonts and images: from the network while the site answers, otherwise from their copies.
+import { withoutHash } from "../http/target.js";
 import { within } from "../util/waiting.js";
-import { findCopy, keepCopy, readBody } from "./copies.js";
+import { deleteCopy, findCopy, keepCopy, readBody } from "./copies.js";
 import { GRACE, isSilent } from "./link.js";
 import { importsIn, isHtml } from "./markup.js";
 import { memory, now } from "./memory.js";
-import { fetchUnlessSilent, inBackground, isUsable } from "./network.js";
+import { fetchUnlessSilent, inBackground, isGone, isUsable } from "./network.js";
+import { mayFetch, mayFetchAll } from "./policy.js";
 import type { FetchEvent } from "./scope.js";
-import { isOwn, withoutHash } from "./settings.js";
+import { isOwn } from "./settings.js";
 
 /** For one page, with all that they import. */
 const MOST_FILES = 300;
@@ -18,13 +20,17 @@ const FOREIGN_AGE = 86_400_000;
 /** The files that the server has answered for, each with its `userSince`. One that can't be kept is not requested for every page. */
 const answered = new Map<string, number>();
 
+/** The files that the worker has failed to load, perhaps because they redirect to an origin that its policy forbids. */
+const leftToBrowser = new Set<string>();
+
+export const mayAnswerFile = (url: string): boolean => mayFetch(url) && !leftToBrowser.has(withoutHash(url));
+
 export async function answerFile(event: FetchEvent): Promise<Response> {
   const { request } = event;
   const url = withoutHash(request.url);
   const at = now();
-  const finding = findCopy(url).then((copy) =>
-    copy?.kind === "opaque" && request.mode !== "no-cors" ? undefined : copy,
-  );
+  const kinds = ["file", "image", ...(request.mode === "no-cors" ? ["opaque"] : [])];
+  const finding = findCopy(url).then((copy) => (copy && kinds.includes(copy.kind) ? copy : undefined));
   // The page has waited already. A script without a copy would keep it blank.
   if (isSilent()) {
     const copy = await finding;
@@ -33,6 +39,11 @@ export async function answerFile(event: FetchEvent): Promise<Response> {
       return within(GRACE, fetch(request)).catch(() => Response.error());
   }
   const response = await fetchUnlessSilent(request, finding);
+  if (response.type === "error" && !(await finding) && !mayFetchAll()) {
+    // The browser then asks again, and loads it under the page's policy.
+    leftToBrowser.add(url);
+    return Response.redirect(request.url);
+  }
   if (!isUsable(response)) return (await finding)?.response ?? response;
   if (response.type !== "opaque") inBackground(event, keepFile(url, response.clone(), at));
   else if (request.destination !== "image" && at - ((await finding)?.at ?? 0) > FOREIGN_AGE)
@@ -42,14 +53,18 @@ export async function answerFile(event: FetchEvent): Promise<Response> {
 
 async function keepFile(key: string, response: Response, at: number): Promise<void> {
   if (response.type === "opaque") return keepCopy({ key, kind: "opaque", at }, response);
-  const body = await readBody(response);
+  // The imports of a file that was redirected are relative to its final URL, which only the original has.
+  const body = await readBody(response.redirected ? response.clone() : response);
   const kind = response.headers.get("content-type")?.startsWith("image/") ? "image" : "file";
+  if (isGone(response)) await deleteCopy(key);
   // A script that needs a session may be answered by the sign-in page.
-  if (body && response.status === 200 && !isHtml(response)) await keepCopy({ key, kind, at }, response, body);
+  if (!body || response.status !== 200 || isHtml(response)) return response.body?.cancel().catch(() => {});
+  await keepCopy({ key, kind, at }, response, body);
+  leftToBrowser.delete(key);
 }
 
 async function download(url: string, init?: RequestInit): Promise<void> {
-  if (answered.get(url) === memory.userSince) return;
+  if (answered.get(url) === memory.userSince || !mayFetch(url)) return;
   const { userSince } = memory;
   const at = now();
   let response = await fetchUnlessSilent(new Request(url, init));
@@ -69,7 +84,7 @@ export async function copyFiles(urls: string[]): Promise<void> {
     const response = (await findCopy(url))?.response;
     const type = response?.headers.get("content-type") ?? "";
     if (!response || !/css|script/.test(type)) return;
-    for (const other of importsIn(await response.text(), type, url)) found.add(other);
+    for (const other of importsIn(await response.text(), type, response.url || url)) found.add(other);
   };
   for (let done = 0; done < Math.min(found.size, MOST_FILES) && !isSilent(); ) {
     const next = [...found].slice(done, done + AT_ONCE);

@@ -1,14 +1,17 @@
-// Deletes the pages that version 0.3.0 and its copied worker have stored.
+// Deletes what earlier versions, and the worker that sites copied from 0.3.0, have stored.
 import { Database } from "../fetch/database.js";
 import { QUEUE } from "../fetch/host.js";
 import { KEEP_OUTCOMES } from "../fetch/record.js";
 import { openBroker } from "../index.js";
 import { fetchDatabase } from "../util/fetch-hooks.js";
+import { deleteCopy, listCopies } from "./copies.js";
 import { loadEngine } from "./engine.js";
 import { memory } from "./memory.js";
 import { queueName } from "./queue.js";
 
-export async function deleteOldCaches(): Promise<void> {
+export async function deleteOldCopies(ahead: string[]): Promise<void> {
+  for (const { key, kind } of await listCopies())
+    if (kind === "redirect" && !ahead.includes(key)) await deleteCopy(key);
   for (const name of await caches.keys()) {
     if (/^offline (pages|engine) /.test(name)) await caches.delete(name);
   }

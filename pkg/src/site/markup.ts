@@ -1,8 +1,7 @@
-// What the worker needs from a page, a style sheet or a script: its user, and the files that it loads.
+// What the worker needs from a page, a style sheet or a script: the files that it loads.
 import { Parser } from "htmlparser2";
-import { USER_TAG } from "../forms/html.js";
+import { withoutHash } from "../http/target.js";
 import { safely } from "../util/errors.js";
-import { withoutHash } from "./settings.js";
 
 const CSS_URL = /(?:@import\s*["']|url\(\s*["']?)([^"'()\s]{1,2000})/g;
 const IMPORT = /\b(?:from|import)\s*(?:\(\s*)?["']((?:\.{0,2}\/|https?:)[^"'\s]{1,2000})["']/g;
@@ -10,21 +9,6 @@ const IMPORT = /\b(?:from|import)\s*(?:\(\s*)?["']((?:\.{0,2}\/|https?:)[^"'\s]{
 export const isHtml = ({ headers }: Response): boolean =>
   /^(text\/html|application\/xhtml)/i.test(headers.get("content-type") ?? "") &&
   !/^attachment/i.test(headers.get("content-disposition") ?? "");
-
-export const isWholePage = (html: string): boolean => /<(!doctype|html|head|body)\b/i.test(html);
-
-export function userIn(html: string): string | undefined {
-  let user: string | undefined;
-  const parser = new Parser({
-    onopentag(tag, { name, content = "" }): void {
-      if (tag !== "meta" || name !== USER_TAG) return;
-      user = content;
-      parser.pause();
-    },
-  });
-  if (html.includes(USER_TAG)) parser.write(html);
-  return user;
-}
 
 const resolved = (urls: string[], base: string): string[] =>
   urls

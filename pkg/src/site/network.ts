@@ -6,8 +6,14 @@ import type { WorkerEvent } from "./scope.js";
 
 const copying = new Set<Promise<unknown>>();
 
+export const TOO_MANY_REQUESTS = 429;
+
 /** From 502 on, a gateway says that it can't reach the site. */
-export const isUsable = ({ type, status }: Response): boolean => type !== "error" && status < 502;
+export const isUsable = ({ type, status }: Response): boolean =>
+  type !== "error" && status < 502 && status !== TOO_MANY_REQUESTS;
+
+/** The user may no longer see it. */
+export const isGone = ({ status }: Response): boolean => [403, 404, 410].includes(status);
 
 /** Gives `Response.error()` if the request fails, or if the site falls silent and `mayGiveUp`. */
 export function fetchUnlessSilent(request: Request, mayGiveUp: Promise<unknown> | boolean = true): Promise<Response> {

@@ -1,6 +1,7 @@
 // The page's half: it registers the worker, tells it whose page this is, and connects the panels.
 import { USER_TAG } from "../forms/html.js";
 import { pageUser } from "../forms/page-user.js";
+import { withoutHash } from "../http/target.js";
 import type { OfflineFetch } from "../types/fetch.js";
 import { defineElement } from "../unsent/element.js";
 import { isChromium } from "../util/chromium.js";
@@ -8,9 +9,10 @@ import { safely } from "../util/errors.js";
 import { FORMS, type FormsHook, MISSED_FORMS, type MissedForms } from "../util/forms-hook.js";
 import { report } from "../util/unheard.js";
 import { within } from "../util/waiting.js";
+import { loadEngine } from "./engine.js";
 import { type FromPage, type FromWorker, type News, SITE } from "./messages.js";
 import { openQueue } from "./queue.js";
-import { type SiteSettings, withoutHash } from "./settings.js";
+import { type SiteSettings } from "./settings.js";
 
 /** Turbo and htmx run the scripts of a body again after each visit. */
 const STARTED = /* @__PURE__ */ Symbol.for(SITE);
@@ -18,6 +20,7 @@ const STARTED = /* @__PURE__ */ Symbol.for(SITE);
 const REPLY_TIMEOUT = 5_000;
 /** Milliseconds between messages to a worker that has work. Browsers stop one that gets no event for 30 s. */
 const PING = 10_000;
+const NOT_OFFLINE = "The site will not work offline";
 
 const userTag = (): HTMLMetaElement | null => document.querySelector(`meta[name="${USER_TAG}"]`);
 const currentUser = (): string => userTag()?.content ?? "";
@@ -28,7 +31,7 @@ export function startPage(settings: SiteSettings, type: WorkerType): void {
   defineElement();
   const begin = (): void => new Page(settings).start(type);
   if (!safely(() => navigator.serviceWorker))
-    report("The site will not work offline", "this page can't have a service worker", "It needs HTTPS or localhost.");
+    report(NOT_OFFLINE, "this page can't have a service worker", "It needs HTTPS or localhost.");
   else if (document.readyState === "loading") document.addEventListener("DOMContentLoaded", begin);
   else begin();
 }
@@ -64,7 +67,9 @@ class Page {
       if (this.#hasWaiting || !isChromium()) workers.controller?.postMessage([]);
     }, PING);
     this.#register(type).catch((error: unknown): void => {
-      if (!workers.controller) report("The site will not work offline", error, "Check the option `worker`.");
+      // A worker that is installed goes on working.
+      if (workers.controller?.scriptURL !== this.#settings.worker)
+        report(NOT_OFFLINE, error, "Check the option `worker`, and the site's Content Security Policy.");
     });
   }
 
@@ -77,6 +82,10 @@ class Page {
       type === "module" ? register("classic") : Promise.reject(error),
     );
     if (!workers.controller) this.#announce();
+    const installing = this.#registration?.installing;
+    await new Promise((resolve) => installing?.addEventListener("statechange", resolve));
+    if (installing?.state === "redundant")
+      throw new Error("The worker can't reach the site. It needs connect-src 'self'.");
   }
 
   /** Turbo and htmx change the user, the URL and the panels without a new document. */
@@ -93,7 +102,7 @@ class Page {
 
   #open(user: string): OfflineFetch {
     const offline = openQueue(this.#settings, user, {
-      wasm: () => this.#settings.wasm,
+      loadWasm: () => loadEngine(this.#settings.wasm),
       onVisit: () => this.#tell({ kind: "visited" }),
     });
     const over = new AbortController();

@@ -1,14 +1,15 @@
 // The pages that the worker loads by itself. Such a load may renew a token or take a flash message, so none overlaps a form.
+import { readHtml } from "../forms/html.js";
 import { unlessAborted } from "../util/abort.js";
 import { within } from "../util/waiting.js";
 import { changesKey, changesSince } from "./changes.js";
 import { deleteCopy, keepCopy, keyFor, listCopies, readBody } from "./copies.js";
 import { copyFiles } from "./files.js";
 import { isSilent } from "./link.js";
-import { filesIn, isHtml, userIn } from "./markup.js";
+import { filesIn, isHtml } from "./markup.js";
 import { memory, noteVisit, now } from "./memory.js";
-import { fetchUnlessSilent, isUsable } from "./network.js";
-import { isGone, keepPage } from "./pages.js";
+import { fetchUnlessSilent, isGone, isUsable, TOO_MANY_REQUESTS } from "./network.js";
+import { keepPage } from "./pages.js";
 import { isOwn, type SiteSettings } from "./settings.js";
 import { noteUser } from "./tabs.js";
 
@@ -49,6 +50,7 @@ export async function refreshPages(settings: SiteSettings): Promise<void> {
     const visit = visitPage(url);
     loading = visit;
     const response = await visit;
+    if (response.status === TOO_MANY_REQUESTS) return;
     if (!isUsable(response)) continue;
     await copyPage(url, response, at, settings.ahead.includes(url));
     memory.wanted = memory.wanted.filter((other) => other !== url);
@@ -71,13 +73,17 @@ async function duePages({ ahead, ofForms }: SiteSettings): Promise<string[]> {
 async function copyPage(url: string, response: Response, at: number, mayRedirect: boolean): Promise<void> {
   const body = isHtml(response) && isOwn(response.url) ? await readBody(response) : undefined;
   if (!response.bodyUsed) await response.body?.cancel();
-  const html = (await body?.text()) ?? "";
-  await noteUser(userIn(html) ?? memory.user, at);
+  const source = (await body?.text()) ?? "";
+  const { user } = readHtml(source);
+  await noteUser(user ?? memory.user, at);
   // The editor of a deleted record may redirect, with a warning that no copy should repeat.
   const hasMoved = response.redirected && !mayRedirect;
   if (isGone(response) || hasMoved) await deleteCopy(url);
   if (!body || hasMoved || response.status !== 200)
     return keepCopy({ key: keyFor("refused", url), kind: "note", at }, new Response());
-  await copyFiles(filesIn(html, response.url));
-  await keepPage(url, response, body, at);
+  await copyFiles(filesIn(source, response.url));
+  await keepPage(new Request(url), response, body, at);
+  // Only a URL of `ahead` is known to change nothing. A redirect to a sign-in without our tags must not replace its page.
+  if (response.redirected && url !== response.url && (user ?? "") === memory.user)
+    await keepCopy({ key: url, kind: "redirect", at }, Response.redirect(response.url));
 }

@@ -27,6 +27,7 @@ interface Events {
 
 interface Scope {
   clients: { claim(): Promise<void>; matchAll(): Promise<Client[]>; get(id: string): Promise<Client | undefined> };
+  registration: Partial<ServiceWorkerRegistration>;
   skipWaiting(): Promise<void>;
   addEventListener<T extends keyof Events>(type: T, listener: (event: Events[T]) => void): void;
 }

@@ -1,6 +1,7 @@
 // The checked options of `offlineSite`.
 import { readSettings } from "../fetch/settings.js";
 import { isPage } from "../forms/site.js";
+import { withoutHash } from "../http/target.js";
 import type { OfflineFetchOptions } from "../types/fetch.js";
 import type { OfflineSiteOptions } from "../types/site.js";
 import { checkOptions, type Rule, urlText } from "../util/rules.js";
@@ -19,7 +20,6 @@ export interface SiteSettings {
   readonly wasm: string | undefined;
 }
 
-export const withoutHash = (url: string): string => url.replace(/#.*/s, "");
 export const withoutQuery = (url: string): string => url.replace(/[?#].*/s, "");
 
 const root = (): string =>

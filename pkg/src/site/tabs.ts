@@ -1,10 +1,11 @@
 // Which tab a form comes from, and who is signed in.
+import { deleteOthersQuotes } from "../forms/quotes.js";
+import { withoutHash } from "../http/target.js";
 import { sleep } from "../util/waiting.js";
 import { deleteCopies } from "./copies.js";
 import { type Load, memory, remember, type Tab } from "./memory.js";
 import type { FromPage } from "./messages.js";
 import { type FetchEvent, scope, tell } from "./scope.js";
-import { withoutHash } from "./settings.js";
 
 const LOADS_PER_TAB = 20;
 /** They may be loading, or return from the back/forward cache. */
@@ -35,7 +36,7 @@ export async function noteUser(user: string, at: number): Promise<void> {
   if (user === memory.user || at <= memory.userSince) return;
   Object.assign(memory, { user, userSince: at, signedAt: at, wanted: [], receiptsUntil: 0 });
   for (const tab of Object.values(memory.tabs)) tab.loads = tab.loads.filter((load) => load.at >= at);
-  await deleteCopies();
+  await Promise.all([deleteCopies(), deleteOthersQuotes(user)]);
   await remember();
 }
 

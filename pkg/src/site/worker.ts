@@ -4,12 +4,13 @@ import { coalesced } from "../util/coalesce.js";
 import { changesSince, noteChanges } from "./changes.js";
 import { listCopies } from "./copies.js";
 import { engineKeeper } from "./engine.js";
-import { answerFile, copyFiles, copyImages } from "./files.js";
-import { deleteOldCaches, deleteOthersOutcomes } from "./leftovers.js";
+import { answerFile, copyFiles, copyImages, mayAnswerFile } from "./files.js";
+import { deleteOldCopies, deleteOthersOutcomes } from "./leftovers.js";
 import { type Load, memory, noteVisit, recall, remember } from "./memory.js";
 import { type FromPage, type Shown, SITE } from "./messages.js";
 import { untilCopied } from "./network.js";
 import { answerPage } from "./pages.js";
+import { readPolicy } from "./policy.js";
 import { refreshPages } from "./refresh.js";
 import { type FetchEvent, scope } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
@@ -18,10 +19,21 @@ import { answerWrite, needsWorker, queueOf } from "./writes.js";
 
 export function startWorker(settings: SiteSettings): void {
   const inbox = new Inbox(settings);
-  scope.addEventListener("install", () => void scope.skipWaiting());
-  scope.addEventListener("activate", (event) => event.waitUntil(scope.clients.claim().then(deleteOldCaches)));
+  let policy: string | undefined;
+  const install = async (): Promise<void> => {
+    policy = await readPolicy();
+    void scope.skipWaiting();
+  };
+  const activate = async (): Promise<void> => {
+    // The site's former worker may have enabled it, and each page would then be requested twice.
+    await Promise.allSettled([scope.registration.navigationPreload?.disable(), recall()]);
+    memory.policy = policy ?? (await readPolicy().catch(() => memory.policy));
+    await Promise.all([remember(), scope.clients.claim(), deleteOldCopies(settings.ahead)]);
+  };
+  scope.addEventListener("install", (event) => event.waitUntil(install()));
+  scope.addEventListener("activate", (event) => event.waitUntil(activate()));
   scope.addEventListener("fetch", (event): void => {
-    const answer = handlerFor(settings, event.request);
+    const answer = handlerFor(settings, event);
     if (answer) event.respondWith(recall().then(() => answer(event)));
   });
   scope.addEventListener("message", (event): void => {
@@ -32,16 +44,18 @@ export function startWorker(settings: SiteSettings): void {
 }
 
 /** Undefined leaves the request to the browser. */
-function handlerFor(settings: SiteSettings, request: Request): ((event: FetchEvent) => Promise<Response>) | undefined {
-  const { url, method, mode, destination, headers, cache, referrer } = request;
+function handlerFor(settings: SiteSettings, event: FetchEvent): ((event: FetchEvent) => Promise<Response>) | undefined {
+  const { url, method, mode, destination, headers, cache, credentials, referrer } = event.request;
   if (method === "HEAD" || method === "OPTIONS" || !url.startsWith("http")) return undefined;
   if (method !== "GET") {
     // Firefox would resend another site's form with this site's Origin, which defeats CSRF checks.
     if (mode === "navigate" && !isOwn(referrer)) return undefined;
-    return needsWorker(settings, request) ? (event) => answerWrite(settings, event) : undefined;
+    return needsWorker(settings, event) ? () => answerWrite(settings, event) : undefined;
   }
   if (cache === "no-store" || cache === "only-if-cached" || headers.has("range")) return undefined;
-  if (/^(script|style|image|font)$/.test(destination)) return answerFile;
+  if (/^(script|style|image|font)$/.test(destination)) return mayAnswerFile(url) ? answerFile : undefined;
+  // The copies are the signed-in user's.
+  if (credentials === "omit" || headers.has("authorization")) return undefined;
   const mayBeHtml = destination === "" && /html|^\*\/\*$/.test(headers.get("accept") ?? "*/*");
   return isOwn(url) && (mode === "navigate" || mayBeHtml) ? answerPage : undefined;
 }

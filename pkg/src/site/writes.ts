@@ -6,21 +6,24 @@ import { pageUser } from "../forms/page-user.js";
 import { receiptOf } from "../forms/receipts.js";
 import { isSignIn } from "../forms/site.js";
 import { type Submission, submissionOf } from "../forms/submission.js";
-import { mayBeToken, renewTokens } from "../forms/tokens.js";
+import { hasToken, renewTokens } from "../forms/tokens.js";
 import { visitedPage } from "../forms/worker-notes.js";
 import { isAnnounced } from "../http/own-attempts.js";
 import { isQueued } from "../http/queued.js";
 import { toStoredRequest, withoutBody } from "../http/to-stored-request.js";
 import type { OfflineFetch } from "../types/fetch.js";
 import type { StoredRequest } from "../types/http.js";
+import { BrokerError } from "../util/errors.js";
 import { SUBMITTED, type Submitted } from "../util/forms-hook.js";
 import { uuid } from "../util/uuid.js";
 import { noteChanges } from "./changes.js";
 import { findCopy, readBody } from "./copies.js";
+import { loadEngine } from "./engine.js";
 import { isSilent, watchingLink } from "./link.js";
-import { memory, noteVisit, now, remember, type Tab } from "./memory.js";
+import { memory, noteVisit, now, recall, remember, type Tab } from "./memory.js";
 import { isUsable } from "./network.js";
 import { notePage } from "./pages.js";
+import { allowsWasm } from "./policy.js";
 import { openQueue } from "./queue.js";
 import { visitPage, withoutRefreshes } from "./refresh.js";
 import type { FetchEvent } from "./scope.js";
@@ -45,8 +48,12 @@ interface Write extends Source {
 const queues = new Map<string, OfflineFetch>();
 
 export function queueOf(settings: SiteSettings, user: string): OfflineFetch {
-  const queue =
-    queues.get(user) ?? openQueue(settings, user, { wasm: () => settings.wasm ?? memory.wasm, onVisit: noteVisit });
+  const loadWasm = async (): Promise<void> => {
+    // A page without the engine could neither retry nor discard a form that the worker's engine has taken.
+    if (memory.pagesAllowWasm && allowsWasm(memory.policy)) return loadEngine(settings.wasm ?? memory.wasm);
+    throw new BrokerError("LoadFailed", "The Content Security Policy lacks 'wasm-unsafe-eval' in script-src.");
+  };
+  const queue = queues.get(user) ?? openQueue(settings, user, { loadWasm, onVisit: noteVisit });
   queues.set(user, queue);
   return queue;
 }
@@ -60,14 +67,22 @@ const changesSession = ({ ofForms }: SiteSettings, { url }: Request): boolean =>
 const hasPassword = ({ fields }: Submission, { passwords }: Tab): boolean =>
   fields.some(([name, value]) => value !== "" && (PASSWORD.test(name) || passwords?.includes(name)));
 
-const hasToken = ({ fields, request: { url, headers } }: Submission): boolean =>
-  [...fields, ...new URL(url).searchParams, ...Object.entries(headers)].some(([name]) => mayBeToken(name));
-
 /** Outside `match`, only a write that may have a token or change the session needs the worker. */
-export function needsWorker(settings: SiteSettings, request: Request): boolean {
+export function needsWorker(settings: SiteSettings, { request, clientId }: FetchEvent): boolean {
+  const { url, mode, headers } = request;
   if (isMatched(settings, request)) return true;
-  if (!isOwn(request.url) || request.mode === "no-cors") return false;
-  return isForm(withoutBody(request)) || [...request.headers.keys()].some(isToken) || changesSession(settings, request);
+  if (!isOwn(url) || mode === "no-cors") return false;
+  if (changesSession(settings, request)) return true;
+  if (!isForm(withoutBody(request)) && ![...headers.keys()].some(isToken)) return false;
+  const type = headers.get("content-type");
+  const mayBeUpload = type ? !/urlencoded|json/i.test(type) : Boolean(request.body);
+  // Through a worker, XMLHttpRequest gets no progress events. But the token of a copy has probably expired.
+  const mayBeXhr = mode !== "navigate" && !headers.has("x-turbo-request-id");
+  if (!mayBeUpload || !mayBeXhr || memory.tabs[clientId]?.loads[0]?.from === "copy") return true;
+  void recall().then((): void => {
+    memory.mayHaveFlash = true;
+  });
+  return false;
 }
 
 export async function answerWrite(settings: SiteSettings, event: FetchEvent): Promise<Response> {

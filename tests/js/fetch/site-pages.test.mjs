@@ -81,6 +81,82 @@ test("an editor's fragment is withheld once a form was sent from its page", SLOW
   await loads(false);
 });
 
+test("a copy answers only the request that it was made for", SLOW, async (t) => {
+  const to = (path) => (response) => response.writeHead(302, { Location: path }).end();
+  const varying = (Vary) => (response) => response.writeHead(200, { "Content-Type": "text/html", Vary }).end("<p>");
+  const site = await offlineSite(t, {
+    options: { ahead: ["/edit", "/home"] },
+    routes: {
+      "GET /toggle": to("/list"),
+      "GET /home": to("/list"),
+      "GET /own": varying("X-Tenant"),
+      "GET /any": varying("*"),
+    },
+  });
+  const get = (path, init = {}) =>
+    site.page.evaluate(
+      (...call) =>
+        fetch(...call).then(
+          ({ status }) => status,
+          () => 0,
+        ),
+      path,
+      init,
+    );
+  const htmx = (headers) => ({ headers: { "HX-Request": "true", ...headers } });
+  for (const path of ["/moved", "/forbidden"]) {
+    await site.go(path);
+    await site.kept(path);
+  }
+  site.routes["GET /moved"] = to("/list");
+  site.routes["GET /forbidden"] = (response) => response.writeHead(403).end("No");
+  for (const path of ["/toggle", "/moved", "/forbidden", "/any", "/last"]) await site.go(path);
+  await get("/toggle", htmx());
+  await get("/part", htmx({ "HX-Target": "one" }));
+  await get("/own", htmx({ "X-Tenant": "a" }));
+  await get("/text");
+  await site.kept("/last");
+
+  site.network.cut();
+  for (const [expected, path, init] of [
+    [0, "/toggle", htmx()],
+    [200, "/part", htmx({ "HX-Target": "one" })],
+    [0, "/part", htmx({ "HX-Target": "two" })],
+    [200, "/own", htmx({ "X-Tenant": "a" })],
+    [0, "/own", htmx({ "X-Tenant": "b" })],
+    [200, "/text"],
+    [0, "/text", { cache: "reload" }],
+    [0, "/text", { credentials: "omit" }],
+    [0, "/list"],
+    [200, "/list", htmx({ "HX-Boosted": "true" })],
+  ])
+    assert.equal(await get(path, init), expected, JSON.stringify([path, init]));
+  await site.go("/home");
+  await site.at("/list");
+  for (const path of ["/toggle", "/moved", "/forbidden", "/any", "/text"]) await assert.rejects(site.go(path), path);
+});
+
+test("the copy of a module that was redirected finds its imports", SLOW, async (t) => {
+  const site = await offlineSite(t, {
+    markup: { "/edit": '<script type="module" src="/a.js"></script>' },
+    routes: {
+      "GET /a.js": (response) => response.writeHead(302, { Location: "/v2/a.js" }).end(),
+      "GET /v2/a.js": script('import { b } from "./b.js"; window.sum = b'),
+      "GET /v2/b.js": script("export const b = 1"),
+    },
+  });
+  site.network.cut();
+  await site.go("/edit");
+  await site.reads("sum", 1);
+});
+
+test("a page that a rate limit refuses is shown from its copy", SLOW, async (t) => {
+  const site = await offlineSite(t);
+  site.routes["GET /edit"] = (response) => response.writeHead(429).end("Too many");
+  await site.go("/edit");
+  await site.at("/edit");
+});
+
 test("a slow page is waited for while the site answers", SLOW, async (t) => {
   const site = await offlineSite(t);
   site.flash = "Fresh";
@@ -161,6 +237,31 @@ test("after a sign-out, no page is left in a cache or in an outcome of 0.3.0", S
   await site.submit("logout");
   await site.at("/login");
   await shows(found, [false, false]);
+});
+
+test("a sign-out deletes the quotes of sent and failed forms, and keeps their input", SLOW, async (t) => {
+  const site = await offlineSite(t, { markup: { "/list": "Ann's list" } });
+  const refusals = [
+    (response) => response.writeHead(422, { "Content-Type": "text/html" }).end("<p>Ann's page"),
+    (response) => response.writeHead(409, { "Content-Type": "text/plain" }).end("Ann's text"),
+  ];
+  site.network.cut();
+  await site.go("/edit");
+  for (const text of ["milk", "tea", "rice"]) await site.post("save", text);
+  site.routes["POST /save"] = (response) => refusals.shift()?.(response);
+  await site.network.restore();
+  const quotes = async () => (await site.parts("reason")).map((words) => /Ann's \w+/.exec(words)?.[0] ?? "");
+  await shows(quotes, ["Ann's page", "Ann's text", "Ann's list"]);
+  site.routes["GET /list"] = file("text/html", "");
+  await site.submit("logout");
+  await site.at("/login");
+  await shows(() => site.page.evaluate(isOnDisk, "Ann's"), false);
+  site.user = "ann";
+  await site.go("/edit");
+  await shows(
+    async () => (await site.parts("label")).map((label) => /milk|tea|rice/.exec(label)?.[0]),
+    ["milk", "tea", "rice"],
+  );
 });
 
 test("the cached engine of another version is replaced, and never loaded", SLOW, async (t) => {
