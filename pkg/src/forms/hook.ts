@@ -18,7 +18,7 @@ import { decideForm } from "./answer.js";
 import { bytesToRead, isDownload } from "./content.js";
 import { fieldsOf, isForm, isSecret } from "./fields.js";
 import { forgetAnswer, sendAndNote } from "./lost-answers.js";
-import { mustKeep, panelFor } from "./panel.js";
+import { panelFor } from "./panel.js";
 import { readQuotes } from "./quotes.js";
 import { readReply } from "./reply.js";
 import { beginPress } from "./second-press.js";
@@ -66,7 +66,6 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
     receipts,
     panel: panelFor(queue, site.user),
     readQuotes: (ids) => readQuotes(site, ids),
-    mustKeep,
     visitedPage,
     bytesToRead,
     pass: (request, send) => (isServiceWorker() ? sendAndNote(site, request, send) : send(request)),

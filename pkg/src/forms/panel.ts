@@ -1,6 +1,6 @@
 // Gives `<pocket-unsent>` the receipts and the notes of its user.
 import { FORMS, MISSED_FORMS, notesPrefix, type Receipt } from "../util/forms-hook.js";
-import type { Entry, MustKeep, Note, OpenPanel } from "../util/panel-hook.js";
+import type { Entry, Note, OpenPanel } from "../util/panel-hook.js";
 import { readMap, writeMap } from "../util/stored-map.js";
 import { pageOf, typeOf } from "./fields.js";
 import { keepNote, MOST_NOTES, takeNotes } from "./notes.js";
@@ -55,13 +55,6 @@ export function panelFor(queue: string, user = ""): OpenPanel {
     };
   };
 }
-
-/** What the user has just typed stays. A numbered row without an id is new, and sending it again would add it twice. */
-export const mustKeep: MustKeep = ({ name, value, defaultValue = value, type }, { fields }) => {
-  const row = /.*\W\d+\W(?=.)/.exec(name)?.[0];
-  const isNewRow = row && !fields.some(([other, id]) => id && /^\W?id\W?$/i.test(other.replace(row, "")));
-  return isNewRow || (!/checkbox|radio/.test(type) && value !== defaultValue);
-};
 
 const idOf = ({ row }: Entry): string => row.messageId;
 

@@ -1,7 +1,7 @@
 // Finds a stored form in the page, and puts its values back.
 import { controlsOf, isProse } from "../forms/controls.js";
 import type { Field } from "../forms/fields.js";
-import type { Entry, MustKeep } from "../util/panel-hook.js";
+import type { Entry } from "../util/panel-hook.js";
 import { isInput, setLeft, textOf, textsOf } from "./values.js";
 
 /** Of the forms with its fields, the one that has the most, the same action and the same hidden values. */
@@ -38,8 +38,16 @@ export const isUnseen = (form: HTMLFormElement, [name]: Field): boolean =>
     (control) => control.name !== name || (/hidden|textarea/.test(control.type) && !control.offsetHeight),
   );
 
+/** What the user has just typed stays. A numbered row without an id is new, and sending it again would add it twice. */
+export function isKeptOnStalePage(control: HTMLInputElement, { fields }: Entry): boolean {
+  const { name, value, defaultValue = value, type } = control;
+  const row = /.*\W\d+\W(?=.)/.exec(name)?.[0];
+  const isNewRow = row && !fields.some(([other, id]) => id && /^\W?id\W?$/i.test(other.replace(row, "")));
+  return isNewRow || (!/checkbox|radio/.test(type) && value !== defaultValue);
+}
+
 /** Returns the input that it could not put back. */
-export function fill(form: HTMLFormElement, entry: Entry, mustKeep?: MustKeep): Field[] {
+export function fill(form: HTMLFormElement, entry: Entry, mustKeep?: typeof isKeptOnStalePage): Field[] {
   const lacked = missingIn(form, entry);
   const unused = new Set(entry.fields);
   const controls = controlsOf(form).filter(({ type }) => !/submit|button|output/.test(type));

@@ -2,7 +2,7 @@
 import { FORMS } from "../util/forms-hook.js";
 import type { Entry } from "../util/panel-hook.js";
 import { outageStates, stateOf } from "./describe.js";
-import { fill } from "./fill.js";
+import { fill, isKeptOnStalePage } from "./fill.js";
 import { correction } from "./fix.js";
 import { drawValues, part } from "./parts.js";
 import { type Context, drawRow } from "./row.js";
@@ -20,7 +20,7 @@ export function drawWarning(panel: HTMLElement, stale: Stale | undefined, contex
   part(warning, "p", "warning", `${texts.stale}\n${context.label(entry)}`);
   drawValues(warning, texts.left, isFilled ? leftOf(entry) : []);
   part(warning, "button", "fill", isFilled ? "" : texts.fill).onclick = (): void => {
-    fill(form, entry, context.offline[FORMS]?.mustKeep);
+    fill(form, entry, isKeptOnStalePage);
     stale.isFilled = true;
     stale.isLacking = leftOf(entry).length > 0;
     context.redraw();

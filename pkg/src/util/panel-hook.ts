@@ -33,6 +33,3 @@ export type Complete = (unsent: Entry[]) => Promise<{ entries: Entry[]; fromHere
 
 /** Calls `onChange` when the result of `Complete` has changed, until the signal aborts. */
 export type OpenPanel = (offline: HookedFetch, onChange: () => void, signal: AbortSignal) => Complete;
-
-/** Whether a control of an outdated page must not get its value from the change that the page lacks. */
-export type MustKeep = (control: HTMLInputElement, entry: Entry) => boolean;
