@@ -18,7 +18,7 @@ import type { Site } from "./site.js";
 import { isForLaravel, submissionOf } from "./submission.js";
 import { renewTokens } from "./tokens.js";
 import { load, mayUpgrade, unrecoverable, type Visit, visit } from "./visit.js";
-import { quote, wordsOfPage } from "./words.js";
+import { newMessages, quote, wordsIn, wordsOfPage } from "./words.js";
 
 export interface Attempt {
   readonly site: Site;
@@ -91,7 +91,9 @@ export async function judge(
   // htmx would go to this page, which has the server's message.
   const place = decision?.verdict === "done" && attempt.receipts && headerRedirectOf(response);
   const next = place && !isCrossOrigin(place) && (await reload(place));
-  const body = next ? wordsOfPage(next, before?.page) : reply.said;
+  // After a redirect that the browser has hidden, our next load has taken the message.
+  const unseen = !reply.html && newest && before && wordsIn(newMessages(newest.messages, before.page));
+  const body = next ? wordsOfPage(next, before?.page) : reply.said || unseen || "";
   const result = decision
     ? await record(attempt, message, { body, ...decision }, revisit)
     : await quoteForTable(attempt, message, reply);

@@ -41,8 +41,8 @@ class Memory {
   /** The `userSince` for which the outcomes of other users were deleted. */
   cleanedFor = -1;
   wasm: string | undefined;
-  /** The worker's Content Security Policy. Until it is known, files of other origins are left to the browser. */
-  policy = "default-src 'self'";
+  /** The worker's Content Security Policy. */
+  policy = "";
   /** The policy of the newest page does not forbid the engine. */
   pagesAllowWasm = true;
   /** By client id, oldest first. */

@@ -15,7 +15,7 @@ import { refreshPages } from "./refresh.js";
 import { type FetchEvent, scope } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
 import { loadOf, noteMessage, tabOf } from "./tabs.js";
-import { answerWrite, needsWorker, queueOf } from "./writes.js";
+import { answerWrite, needsWorker, noteUnseenWrite, queueOf } from "./writes.js";
 
 export function startWorker(settings: SiteSettings): void {
   const inbox = new Inbox(settings);
@@ -45,12 +45,12 @@ export function startWorker(settings: SiteSettings): void {
 
 /** Undefined leaves the request to the browser. */
 function handlerFor(settings: SiteSettings, event: FetchEvent): ((event: FetchEvent) => Promise<Response>) | undefined {
-  const { url, method, mode, destination, headers, cache, credentials, referrer } = event.request;
+  const { url, method, mode, destination, headers, cache, credentials } = event.request;
   if (method === "HEAD" || method === "OPTIONS" || !url.startsWith("http")) return undefined;
   if (method !== "GET") {
-    // Firefox would resend another site's form with this site's Origin, which defeats CSRF checks.
-    if (mode === "navigate" && !isOwn(referrer)) return undefined;
-    return needsWorker(settings, event) ? () => answerWrite(settings, event) : undefined;
+    if (needsWorker(settings, event)) return () => answerWrite(settings, event);
+    event.waitUntil(noteUnseenWrite(event));
+    return undefined;
   }
   if (cache === "no-store" || cache === "only-if-cached" || headers.has("range")) return undefined;
   if (/^(script|style|image|font)$/.test(destination)) return mayAnswerFile(url) ? answerFile : undefined;

@@ -28,7 +28,7 @@ import { openQueue } from "./queue.js";
 import { visitPage, withoutRefreshes } from "./refresh.js";
 import type { FetchEvent } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
-import { loadOf, noteUser, submitterOf, tabOf } from "./tabs.js";
+import { loadOf, noteLoad, noteUser, submitterOf, tabOf } from "./tabs.js";
 
 const SIGN_OUT = /[/=]((log|sign)[-_]?out|log[-_]?off|session)(\.\w+)?\/?([;?&#]|$)/i;
 const PASSWORD = /pass(word|wd|phrase)(\d|_?confirm\w*)?\]?$/i;
@@ -69,20 +69,27 @@ const hasPassword = ({ fields }: Submission, { passwords }: Tab): boolean =>
 
 /** Outside `match`, only a write that may have a token or change the session needs the worker. */
 export function needsWorker(settings: SiteSettings, { request, clientId }: FetchEvent): boolean {
-  const { url, mode, headers } = request;
+  const { url, mode, headers, referrer } = request;
+  // Firefox would resend another site's form with this site's Origin, which defeats CSRF checks.
+  if (mode === "navigate" && !isOwn(referrer)) return false;
   if (isMatched(settings, request)) return true;
   if (!isOwn(url) || mode === "no-cors") return false;
-  if (changesSession(settings, request)) return true;
-  if (!isForm(withoutBody(request)) && ![...headers.keys()].some(isToken)) return false;
   const type = headers.get("content-type");
   const mayBeUpload = type ? !/urlencoded|json/i.test(type) : Boolean(request.body);
-  // Through a worker, XMLHttpRequest gets no progress events. But the token of a copy has probably expired.
   const mayBeXhr = mode !== "navigate" && !headers.has("x-turbo-request-id");
-  if (!mayBeUpload || !mayBeXhr || memory.tabs[clientId]?.loads[0]?.from === "copy") return true;
-  void recall().then((): void => {
-    memory.mayHaveFlash = true;
-  });
-  return false;
+  // Through a worker, XMLHttpRequest gets no progress events. But the token of a copy has probably expired.
+  const needsProgress = mayBeUpload && mayBeXhr && memory.tabs[clientId]?.loads[0]?.from !== "copy";
+  const mayHaveToken = isForm(withoutBody(request)) || [...headers.keys()].some(isToken);
+  return (mayHaveToken && !needsProgress) || changesSession(settings, request);
+}
+
+/** No load of ours may take the message of a form that the browser sends, or request its action. */
+export async function noteUnseenWrite({ request, resultingClientId = "" }: FetchEvent): Promise<void> {
+  if (!isOwn(request.url) || request.mode === "no-cors" || !isForm(withoutBody(request))) return;
+  await recall();
+  memory.mayHaveFlash = true;
+  noteLoad(tabOf(resultingClientId), { url: request.url, at: now(), from: "form" });
+  await remember();
 }
 
 export async function answerWrite(settings: SiteSettings, event: FetchEvent): Promise<Response> {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 import { browserName } from "../fixtures/fetch-origins.mjs";
+import { stopWorker } from "../fixtures/fetch-site.mjs";
 import { file, offlineSite } from "../fixtures/offline-site.mjs";
 import { shows, until } from "../support/on-page.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
@@ -148,6 +149,15 @@ test("the copy of a module that was redirected finds its imports", SLOW, async (
   site.network.cut();
   await site.go("/edit");
   await site.reads("sum", 1);
+});
+
+test("a worker that has just started leaves a CDN's files to the page's policy", IN_CHROMIUM, async (t) => {
+  const headers = { "Content-Type": "text/javascript", "Access-Control-Allow-Origin": "*" };
+  const cdn = await serve({ handle: (_, response) => response.writeHead(200, headers).end("export default 7") });
+  t.after(cdn.close);
+  const site = await offlineSite(t, { policy: () => `default-src 'self'; script-src 'self' ${cdn.url}` });
+  await stopWorker(site.context, site.network.url);
+  assert.equal(await site.page.evaluate(`import("${cdn.url}late.js").then((module) => module.default)`), 7);
 });
 
 test("a page that a rate limit refuses is shown from its copy", SLOW, async (t) => {

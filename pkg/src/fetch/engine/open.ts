@@ -39,7 +39,7 @@ export async function openEngine(host: Host, wasm: Wasm = host.settings.wasm): P
 async function goOnWithoutEngine(host: Host, error: unknown): Promise<void> {
   host.attemptForm = attemptForm;
   if (!isLasting(error)) return;
-  report("The engine can't start", error, "Queued forms are sent only while a page is open.");
+  report("The engine can't start", error.message, "Queued forms are sent only while a page is open.");
   // The next load repeats it.
   await failRelayed(host).catch(() => {});
 }
