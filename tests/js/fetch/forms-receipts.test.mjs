@@ -65,7 +65,10 @@ test("each result has the server's words", async (t) => {
     let closed;
     const write = (response) => {
       closed = once(response, "close");
-      response.write("a".repeat(9_000));
+      // Firefox closes a cancelled download only when more of it arrives.
+      const more = () => response.write("a".repeat(1e6));
+      response.on("drain", more);
+      more();
     };
     site.routes = { "POST /save": { ...typed("text/csv"), write } };
     await site.page.evaluate(
