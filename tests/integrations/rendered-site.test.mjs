@@ -323,11 +323,11 @@ test("fragments are kept apart from their pages, and no-store gets no copy", asy
 test("the server's answer comes first, unless it is a gateway's error", async (t) => {
   const routes = {};
   const site = await signedIn(t, {}, routes);
-  routes["/notes"] = (_, response) => response.sendStatus(404);
-  assert.equal((await site.go("/notes")).status(), 404);
   routes["/notes"] = (_, response) => response.sendStatus(503);
   await site.go("/notes");
   await site.at("/notes", "Notes");
+  routes["/notes"] = (_, response) => response.sendStatus(404);
+  assert.equal((await site.go("/notes")).status(), 404);
 });
 
 test("the worker leaves a form without this site's referrer to the browser", async (t) => {
