@@ -61,10 +61,10 @@ export async function decideForm(reply: Reply, context: Context): Promise<Decisi
 }
 
 /** The browser hides where a navigation is redirected to. */
-async function afterHiddenRedirect({ site, sent, revisit }: Context): Promise<Decision> {
+async function afterHiddenRedirect({ site, sent, before, revisit }: Context): Promise<Decision> {
   // A session that is valid now may have begun after the answer.
-  if (!hasUsers(site) && !isForLaravel(sent) && (await revisit?.())) return SENT;
-  return unsure("The browser hides whether the server's redirect leads to a sign-in");
+  if (!hasUsers(site) && !before?.isGone && !isForLaravel(sent) && (await revisit?.())) return SENT;
+  return unsure("The browser hides where the server's redirect leads");
 }
 
 async function afterSignIn({ site, before, revisit }: Context): Promise<Decision> {

@@ -17,7 +17,7 @@ import { continueRun, joinRun, type Run } from "./run.js";
 import type { Site } from "./site.js";
 import { isForLaravel, submissionOf } from "./submission.js";
 import { renewTokens } from "./tokens.js";
-import { load, mayUpgrade, unrecoverable, type Visit, visit } from "./visit.js";
+import { load, unrecoverable, type Visit, visit } from "./visit.js";
 import { newMessages, quote, wordsIn, wordsOfPage } from "./words.js";
 
 export interface Attempt {
@@ -65,7 +65,7 @@ export async function prepare(attempt: Attempt, request: Request, message: Queue
   if (isForLaravel(sent)) headers.set("accept", "application/json, text/html");
   const init: RequestInit = { ...fetchSettingsOf(sent.request), method, headers, body };
   // A redirect that fails would look like a lost request, and the form would be saved again.
-  if (mayUpgrade(url) && run.visit.html.upgrades) init.redirect = "manual";
+  if (run.visit.failsRedirects) init.redirect = "manual";
   return new Request(url, init);
 }
 

@@ -30,8 +30,6 @@ export interface Html {
   /** The rest of the source was not read. */
   isTooDeep: boolean;
   user?: string;
-  /** Its policy has `upgrade-insecure-requests`. */
-  upgrades?: boolean;
   /** The encoding in which its forms are submitted. */
   charset?: string | undefined;
   /** Without those that only read, such as a search. */

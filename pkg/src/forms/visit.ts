@@ -24,6 +24,8 @@ export interface Visit {
   readonly page: Html | undefined;
   /** The form's page no longer exists for its user. */
   readonly isGone: boolean;
+  /** The browser would fail the form's redirect. */
+  readonly failsRedirects: boolean;
 }
 
 interface Loaded {
@@ -32,6 +34,7 @@ interface Loaded {
   readonly html: Html;
   readonly isPage?: boolean;
   readonly wantsSignIn: boolean;
+  readonly failsRedirects: boolean;
 }
 
 export const NOT_ALLOWED = "The site asks for a sign-in, although you are signed in. You may lack a permission.";
@@ -46,9 +49,6 @@ const retryLater = (kind: Reason["kind"], why: string, after?: number): Error =>
 /** Fails a form without sending it. `said` is for its user. */
 export const unrecoverable = (kind: Reason["kind"], why: string, said?: string): Error =>
   withReason(kind, Object.assign(new Error(why), { name: "UnrecoverableError", said }));
-
-/** Under `upgrade-insecure-requests`, Chromium follows a script's redirect with https, even on localhost. */
-export const mayUpgrade = (url: string): boolean => isChromium() && url.startsWith("http:");
 
 /** Throws if the form must not be sent now. */
 export async function visit(site: Site, sent: Submission, signal: AbortSignal): Promise<Visit> {
@@ -89,6 +89,7 @@ export async function visit(site: Site, sent: Submission, signal: AbortSignal): 
     html: lacksToken ? await findToken() : html,
     page: own.isPage && (isSamePath(own.url, address, sent.page) || formIn(html, sent)) ? html : undefined,
     isGone: isGone || (own.status === 403 && Boolean(site.user)),
+    failsRedirects: own.failsRedirects,
   };
 }
 
@@ -113,16 +114,25 @@ export async function load(site: Site, sent: Submission, address: string, signal
   const { ok, status, redirected, headers, type } = response;
   const { text, end, charset } = await readContent(response, Infinity, Infinity);
   if (end === "broken") unreachable();
-  // So does one that the browser has upgraded, but that leads nowhere.
-  const leadsAway = async (): Promise<boolean> =>
-    hasUsers(site) || !mayUpgrade(url.href) || get({ mode: "no-cors" }).then(Boolean, () => false);
+  // Under `upgrade-insecure-requests`, Chromium follows a script's redirect with https, even on localhost.
+  const mayUpgrade = isChromium() && url.protocol === "http:";
+  const isHidden = type === "opaqueredirect";
+  const failsRedirects =
+    mayUpgrade &&
+    (isHidden
+      ? !hasUsers(site) && !(await get({ mode: "no-cors" }).catch(() => false))
+      : /<meta[^<>]*upgrade-insecure/i.test(`<meta ${headers.get("content-security-policy")}>${text}`));
   const wantsSignIn =
-    (type === "opaqueredirect" && (await leadsAway())) ||
-    status === 401 ||
-    (redirected && isSignIn(site, response.url, sent.page));
+    (isHidden && !failsRedirects) || status === 401 || (redirected && isSignIn(site, response.url, sent.page));
   if (!wantsSignIn && (status > 501 || status === 408 || status === 429))
     throw retryLater("failing", `the form's page answered ${status}`, retryAfter(headers));
-  const upgrades = /<meta[^<>]*upgrade-insecure/i.test(`<meta ${headers.get("content-security-policy")}>${text}`);
-  const html = { ...readHtml(text), charset, upgrades };
-  return { status, url: response.url, wantsSignIn, isPage: ok && !wantsSignIn && isHtml(response), html };
+  const html = { ...readHtml(text), charset };
+  return {
+    status,
+    url: response.url,
+    wantsSignIn,
+    failsRedirects,
+    isPage: ok && !wantsSignIn && isHtml(response),
+    html,
+  };
 }
