@@ -19,7 +19,8 @@ export type UnsentTexts = Record<
       | "stale"
       | "fill"
       | "discarding"
-      | "held",
+      | "held"
+      | "engine",
       string
     >
   >;

@@ -30,6 +30,7 @@ export const TEXTS: Required<UnsentTexts> = {
   fill: "Fill it in",
   discarding: "Discarding…",
   held: "It is being sent. Try again later.",
+  engine: "This site's offline support can't start.",
 };
 
 export const STYLE: string =

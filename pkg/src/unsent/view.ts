@@ -74,7 +74,7 @@ function follow(live: HTMLElement, offline: HookedFetch, properties: Properties,
     const panel = part(live, "section", "panel");
     drawWarning(panel, stale, context);
     const error: unknown = Reflect.get(offline, ENGINE_ERROR);
-    part(panel, "p", "problem", isLasting(error) ? error.message : "");
+    part(panel, "p", "problem", isLasting(error) ? `${texts.engine} ${error.details["advice"] ?? error.message}` : "");
     drawList(panel, entries, context);
   }
 

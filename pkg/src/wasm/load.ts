@@ -162,7 +162,7 @@ interface Temporary { reason: NetworkFailure | "unavailable"; madeProgress?: boo
 
 function failed(from: string, problem: string, cause?: unknown, advice = adviceFor(cause), temporary?: Temporary): BrokerError {
   const message = `The WebAssembly of pocket-broker could not be loaded from ${from}: ${problem}. ${advice}`;
-  return new BrokerError("LoadFailed", message, { retryable: true, cause, details: { from, ...temporary } });
+  return new BrokerError("LoadFailed", message, { retryable: true, cause, details: { from, advice, ...temporary } });
 }
 
 function adviceFor(cause: unknown): string {

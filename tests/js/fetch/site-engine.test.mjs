@@ -1,11 +1,14 @@
 // Queued forms on a site whose policy forbids the engine, or keeps scripts from following redirects.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { browserName } from "../fixtures/fetch-origins.mjs";
 import { offlineSite } from "../fixtures/offline-site.mjs";
 import { helmetPolicy } from "../fixtures/policies.mjs";
 import { shows } from "../support/on-page.mjs";
 
 const NO_WASM = "script-src 'self'";
+const WITH_HELMET = { user: "", options: { signIn: undefined }, policy: () => helmetPolicy() };
+const IN_CHROMIUM = { skip: browserName !== "chromium" && "other browsers follow the redirect" };
 const statesOf = (site) => () =>
   site.page.$eval("pocket-unsent", ({ shadowRoot }) =>
     [...shadowRoot.querySelectorAll("li")].map(({ dataset }) => dataset.state),
@@ -66,8 +69,29 @@ test("a form of an engine that can no longer start is given back, and no later e
   assert.deepEqual(site.saved, ["ann: tea"]);
 });
 
+test("a form does not wait for an engine whose download is slow", async (t) => {
+  const site = await offlineSite(t, { options: { wasm: "/pkg/wasm/pocket_broker_bg.wasm?slow" } });
+  site.stalled = "?slow";
+  await site.page.evaluate(() => caches.delete("pocket-broker:site-engine"));
+  site.routes["POST /save"] = (response) => site.count("POST /save") === 1 && response.writeHead(503).end();
+  assert.equal(await site.post("save", "milk"), 202);
+  await shows(statesOf(site), ["sent"]);
+  assert.deepEqual([site.saved, await site.parts("problem")], [["ann: milk"], [""]]);
+});
+
+test("under Helmet's policy on http, a form whose page is gone is sent once, and is unsure", IN_CHROMIUM, async (t) => {
+  const site = await offlineSite(t, WITH_HELMET);
+  await queue(site, "milk");
+  site.routes["GET /edit"] = (response) => response.writeHead(404).end();
+  site.routes["GET /list"] = site.routes["POST /save"] = (response) =>
+    response.writeHead(302, { Location: "/home" }).end();
+  await site.network.restore();
+  await shows(statesOf(site), ["unsure"]);
+  assert.equal(site.count("POST /save"), 1);
+});
+
 test("under Helmet's policy on http, each form is saved once, and none waits for a sign-in", async (t) => {
-  const site = await offlineSite(t, { user: "", options: { signIn: undefined }, policy: () => helmetPolicy() });
+  const site = await offlineSite(t, WITH_HELMET);
   await queue(site, "milk", "tea");
   // As after a delete.
   site.routes["GET /edit"] = (response) => site.saved[0] && response.writeHead(302, { Location: "/list" }).end();

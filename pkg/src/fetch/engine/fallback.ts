@@ -1,4 +1,4 @@
-// What a page does with queued forms if the engine can't start. Every later form of the site would otherwise wait behind them.
+// What a page does with queued forms while the engine does not start. Every later form would otherwise wait behind them.
 import { replayWith } from "../../http/replay.js";
 import { type StoredResponse, toStoredResponse } from "../../http/stored-answer.js";
 import { askedBy } from "../../http/verdict.js";
@@ -6,8 +6,10 @@ import type { Transaction } from "../../types/broker.js";
 import type { ReplayResult, StoredRequest } from "../../types/http.js";
 import type { Message } from "../../types/messages.js";
 import { ATTEMPT, type AttemptContext, type AttemptResult, type Retry } from "../../util/attempts.js";
+import { isLasting } from "../../util/engine-problem.js";
+import { report } from "../../util/unheard.js";
 import { failed } from "../conclude.js";
-import type { Host } from "../host.js";
+import type { Engine, Host } from "../host.js";
 import { isFailed, type RequestRecord } from "../record.js";
 import type { Settings } from "../settings.js";
 
@@ -21,8 +23,30 @@ interface Kept {
 
 const GIVEN_UP = "The engine has taken this form and can no longer start, so it may or may not have been saved.";
 
+/** Milliseconds for which forms wait for the engine. Each new page begins its download again. */
+const SLOW_START = 2_000;
+
+export async function withFallback(host: Host, starting: Promise<Engine>): Promise<Engine> {
+  const slow = setTimeout((): void => {
+    host.attemptForm = attemptForm;
+    void host.refresh();
+  }, SLOW_START);
+  try {
+    const engine = await starting.finally(() => clearTimeout(slow));
+    host.attemptForm = undefined;
+    return engine;
+  } catch (error) {
+    host.attemptForm = attemptForm;
+    if (!isLasting(error)) throw error;
+    report("The engine can't start", error.message, "Queued forms are sent only while a page is open.");
+    // The next load repeats it.
+    await failRelayed(host).catch(() => {});
+    throw error;
+  }
+}
+
 /** Makes an early attempt with the engine's own handler. Rejects only if the signal aborts. */
-export async function attemptForm(
+async function attemptForm(
   settings: Settings,
   record: RequestRecord,
   body: StoredRequest,
@@ -89,7 +113,7 @@ export function announceWorkerEngine(host: Host, over: Promise<unknown>): void {
  * Fails the forms that only an engine may send, so that their user can enter them again.
  * Their `answer` keeps an engine that starts later from sending them as well.
  */
-export async function failRelayed(host: Host): Promise<void> {
+async function failRelayed(host: Host): Promise<void> {
   if ((await navigator.locks?.query())?.held?.some(({ name }) => name === lockOf(host))) return;
   const stuck = (await host.store.list()).filter((each) => !isFailed(each) && /offered|relayed/.test(each.phase));
   if (stuck.length === 0) return;

@@ -3,7 +3,6 @@ import { MOST_AT_ONCE } from "../../http/gates.js";
 import { BrokerError, init, openBroker } from "../../index.js";
 import type { StoredRequest } from "../../types/http.js";
 import { coalesced } from "../../util/coalesce.js";
-import { isLasting } from "../../util/engine-problem.js";
 import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../util/fetch-hooks.js";
 import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
@@ -11,7 +10,7 @@ import { VERSION } from "../../util/version.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
 import { isFailed, isRelayed, isSelected, KEEP_OUTCOMES } from "../record.js";
 import { adopt, isRequest } from "./adopt.js";
-import { announceWorkerEngine, attemptForm, failRelayed } from "./fallback.js";
+import { announceWorkerEngine, withFallback } from "./fallback.js";
 import { HandOver } from "./hand-over.js";
 import { moveOutcomes } from "./outcomes.js";
 import { reconcile } from "./reconcile.js";
@@ -26,22 +25,8 @@ export async function openEngine(host: Host, wasm: Wasm = host.settings.wasm): P
     const text = `The engine's script is from pocket-broker ${VERSION}, but this page runs another version. Reload the page.`;
     throw new BrokerError("LoadFailed", text, { details: { needsReload: true } });
   }
-  try {
-    const engine = await start(host, wasm);
-    host.attemptForm = undefined;
-    return engine;
-  } catch (error) {
-    if (host.settings.forms && globalThis.document) await goOnWithoutEngine(host, error);
-    throw error;
-  }
-}
-
-async function goOnWithoutEngine(host: Host, error: unknown): Promise<void> {
-  host.attemptForm = attemptForm;
-  if (!isLasting(error)) return;
-  report("The engine can't start", error.message, "Queued forms are sent only while a page is open.");
-  // The next load repeats it.
-  await failRelayed(host).catch(() => {});
+  const starting = start(host, wasm);
+  return host.settings.forms && globalThis.document ? withFallback(host, starting) : starting;
 }
 
 async function start(host: Host, wasm: Wasm): Promise<Engine> {
