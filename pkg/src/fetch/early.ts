@@ -168,7 +168,7 @@ export class EarlyAttempts {
     // The lease ends when the page is left.
     if (attemptForm) left.addEventListener("abort", () => abort.abort(), { signal: over });
     const conclusion = attemptForm
-      ? await attemptForm(settings, past, stored, left.aborted ? left : abort.signal)
+      ? await attemptForm(outgoing.settings, past, stored, left.aborted ? left : abort.signal)
       : await conclude(settings, leased, await attempt(outgoing, stored, maySend, past), past.mayBeApplied);
     await store.update(leased, conclusion);
     return tries > 1 && !conclusion.isDone;

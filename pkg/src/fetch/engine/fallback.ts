@@ -1,4 +1,4 @@
-// What a page does with queued forms while the engine does not start. Every later form would otherwise wait behind them.
+// What becomes of queued forms while the engine does not start. Every later form would otherwise wait behind them.
 import { replayWith } from "../../http/replay.js";
 import { type StoredResponse, toStoredResponse } from "../../http/stored-answer.js";
 import { askedBy } from "../../http/verdict.js";
@@ -36,8 +36,9 @@ export async function withFallback(host: Host, starting: Promise<Engine>): Promi
     host.attemptForm = undefined;
     return engine;
   } catch (error) {
-    host.attemptForm = attemptForm;
-    if (!isLasting(error)) throw error;
+    // A worker leaves a lasting failure to the pages, whose engine may work.
+    host.attemptForm = globalThis.document || !isLasting(error) ? attemptForm : undefined;
+    if (!globalThis.document || !isLasting(error)) throw error;
     report("The engine can't start", error.message, "Queued forms are sent only while a page is open.");
     // The next load repeats it.
     await failRelayed(host).catch(() => {});

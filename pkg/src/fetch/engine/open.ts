@@ -26,7 +26,7 @@ export async function openEngine(host: Host, wasm: Wasm = host.settings.wasm): P
     throw new BrokerError("LoadFailed", text, { details: { needsReload: true } });
   }
   const starting = start(host, wasm);
-  return host.settings.forms && globalThis.document ? withFallback(host, starting) : starting;
+  return host.settings.forms ? withFallback(host, starting) : starting;
 }
 
 async function start(host: Host, wasm: Wasm): Promise<Engine> {
