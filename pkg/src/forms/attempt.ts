@@ -58,7 +58,7 @@ export async function prepare(attempt: Attempt, request: Request, message: Queue
     if (result.verdict === "fail") throw unrecoverable("unsure", String(result.description), result.body);
     return "done";
   }
-  const [run, html] = await joinRun(site, sent, message.messageEnqueueTime, signal);
+  const [run, html] = await joinRun(site, sent, message, signal);
   attempt.run = run;
   const [url, body] = await renewTokens(headers, sent, html);
   // Otherwise Laravel redirects after a refusal as it does after a success.

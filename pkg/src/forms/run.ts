@@ -1,4 +1,5 @@
 // A run of forms from one page shares a visit, as long as each answer shows that another visit would give nothing new.
+import type { Message } from "../types/messages.js";
 import type { Html } from "./html.js";
 import type { Site } from "./site.js";
 import { formIn, type Submission } from "./submission.js";
@@ -31,11 +32,17 @@ function tokensIn(html: Html, sent: Submission): unknown[] {
 }
 
 /** Gives the form's run, and the page that has its token. Throws as `visit` does. */
-export async function joinRun(site: Site, sent: Submission, queuedAt: Date, signal: AbortSignal): Promise<[Run, Html]> {
+export async function joinRun(
+  site: Site,
+  sent: Submission,
+  { messageEnqueueTime, headers }: Message,
+  signal: AbortSignal,
+): Promise<[Run, Html]> {
   const last = open.get(site);
   open.delete(site);
-  const isSame = last?.page === sent.page && performance.now() < last.until && Number(queuedAt) <= last.at;
-  const old = isSame && !sent.wasForbidden ? tokensIn(last.visit.html, sent) : undefined;
+  const isSame = last?.page === sent.page && performance.now() < last.until && Number(messageEnqueueTime) <= last.at;
+  // A form that the user retries was not waiting during the run.
+  const old = isSame && !sent.wasForbidden && !("HttpStatus" in headers) ? tokensIn(last.visit.html, sent) : undefined;
   if (last && old) {
     if (last.isStable || !hasToken(sent)) return [last, last.visit.html];
     // Some servers give each form a token that is valid for no other.
