@@ -12,7 +12,7 @@ import { within } from "../util/waiting.js";
 import { loadEngine } from "./engine.js";
 import { type FromPage, type FromWorker, type News, SITE } from "./messages.js";
 import { openQueue } from "./queue.js";
-import { type SiteSettings } from "./settings.js";
+import type { SiteSettings } from "./settings.js";
 
 /** Turbo and htmx run the scripts of a body again after each visit. */
 const STARTED = /* @__PURE__ */ Symbol.for(SITE);

@@ -76,7 +76,7 @@ async function startSite(t, headersFor, hasPackage) {
 /** In the page. */
 const sight = () => ({
   path: location.pathname,
-  text: document.body.innerText,
+  text: document.body.textContent,
   scripts: window.ran,
   style: getComputedStyle(document.querySelector("h1")).order,
   images: [...document.images].map(({ naturalWidth }) => naturalWidth),
