@@ -107,8 +107,9 @@ for (const [
         assert.equal((await client.settled()).length, 1);
         const [row] = await unsent(client.page);
         assert.match(row.headers.HttpBody, /^[^<]*That looks like spam\.[^<]*$/);
-        // That one is refused by a redirect, which proves nothing.
-        assert.deepEqual([row.mayBeApplied, await server.saved()], [isUnsure || message === "more spam", []]);
+        // A redirect proves no refusal.
+        const isRedirected = name === "Laravel" && message === "more spam";
+        assert.deepEqual([row.mayBeApplied, await server.saved()], [isUnsure || isRedirected, []]);
       });
     }
 

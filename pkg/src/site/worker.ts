@@ -21,14 +21,15 @@ export function startWorker(settings: SiteSettings): void {
   const inbox = new Inbox(settings);
   let policy: string | undefined;
   const install = async (): Promise<void> => {
-    policy = await readPolicy();
     void scope.skipWaiting();
+    policy = await readPolicy();
   };
   const activate = async (): Promise<void> => {
     // The site's former worker may have enabled it, and each page would then be requested twice.
     await Promise.allSettled([scope.registration.navigationPreload?.disable(), recall()]);
     memory.policy = policy ?? (await readPolicy().catch(() => memory.policy));
-    await Promise.all([remember(), scope.clients.claim(), deleteOldCopies(settings.ahead)]);
+    await Promise.all([remember(), scope.clients.claim()]);
+    await deleteOldCopies(settings.ahead);
   };
   scope.addEventListener("install", (event) => event.waitUntil(install()));
   scope.addEventListener("activate", (event) => event.waitUntil(activate()));
