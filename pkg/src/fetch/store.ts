@@ -128,6 +128,7 @@ export class RequestStore {
   /** Begins an early attempt, unless the request has changed or is not first in its lane. Returns its record from before. */
   async claim(seen: RequestRecord, changes: Partial<RequestRecord>): Promise<RequestRecord | undefined> {
     const [before] = await this.edit("strict", [seen], async ({ record, stage }, { requests }) => {
+      // A late answer may have been stored since `seen` was read.
       const isFree = stage === "queued" && !record.answer === !seen.answer && (await this.#hasTurn(record, requests));
       return isFree && requests.put({ ...record, ...changes });
     });

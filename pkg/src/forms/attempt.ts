@@ -104,16 +104,17 @@ export async function judge(
   return result.verdict;
 }
 
-const isKeptApart = async ({ site, receipts }: Attempt, { messageId }: Queued, words: string): Promise<boolean> =>
+/** Resolves with false if the words must stay in the message, as with `replay`, which has no `unsent` to add them to. */
+const storeQuote = async ({ site, receipts }: Attempt, { messageId }: Queued, words: string): Promise<boolean> =>
   receipts !== undefined && keepQuote(site, `/${messageId}`, words);
 
-/** What the table stores if it fails the form. By itself, it quotes the start of the body. */
+/** The words to store if the table in http/verdict.ts fails the form. Without any, it stores the start of the body. */
 async function quoteForTable(
   attempt: Attempt,
   message: Queued,
   { response, html, text, said }: Reply,
 ): Promise<Ruling> {
-  if (!(await isKeptApart(attempt, message, html ? said : quote([text])))) return html ? { body: said } : {};
+  if (!(await storeQuote(attempt, message, html ? said : quote([text])))) return html ? { body: said } : {};
   return { body: "", ...(!html && { description: `The server answered ${response.status}.` }) };
 }
 
@@ -128,7 +129,7 @@ async function record(
   const { body: words = "" } = decision;
   if (decision.verdict !== "done") {
     await noteFailure(key);
-    if (await isKeptApart(attempt, message, words)) return { ...decision, body: "" };
+    if (await storeQuote(attempt, message, words)) return { ...decision, body: "" };
     const isRefused = decision.verdict === "fail" && decision.kind === "refused";
     return isRefused ? { ...decision, description: withWords(String(decision.description), words) } : decision;
   }

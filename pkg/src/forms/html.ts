@@ -51,7 +51,7 @@ interface Scope {
   textarea?: Control;
   isHidden?: boolean;
   isAside?: boolean;
-  /** Or in a button. */
+  /** It is inside a link or a button. */
   isInLink?: boolean;
   /** How many labels, and how many errors without one, there were at its start. */
   labelCount: number;

@@ -2,7 +2,7 @@
 import type { StoredRequest } from "../types/http.js";
 import { pageOf } from "./fields.js";
 
-/** A name is a path. */
+/** Texts in a cache. Each name is a URL's path, so it begins with a slash. */
 export interface Notes {
   /** Resolves with whether it has stored the note. */
   write(name: string, text: string): Promise<boolean>;

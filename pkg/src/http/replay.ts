@@ -30,8 +30,8 @@ import type { Message } from "../types/messages.js";
 /** For the body of a Request from `request`, in milliseconds. Firefox copies it to a temporary file, which can take longer than `timeout`. */
 const TIME_TO_READ = 600_000;
 
-/** What is kept of the response to a request that is done: a copy for `onResponse`, and the result for its outcome. */
-interface Kept { readonly copy: Response | undefined; readonly result?: ReplayResult }
+/** What is kept of the response to a request that is done: a copy for `onResponse`, and the result for its outcome. @internal */
+export interface Kept { readonly copy: Response | undefined; readonly result?: ReplayResult }
 
 /**
  * A handler for `activate` and `drain` that sends stored requests. Each gets the message's id as `Idempotency-Key`, the same at each attempt, unless it has one.

@@ -38,7 +38,7 @@ const sizeOf = (entries: Entry[]): number => entries.reduce((sum, { size }) => s
 /** Oldest first. */
 export const listCopies = async (): Promise<Entry[]> => (await (await caches.open(CACHE)).keys()).map(entryOf);
 
-/** With `asked`, only if that has the headers of the request that the copy was made for. */
+/** With `asked`, it gives a copy only if that request matches the copy's `Vary` headers. */
 export async function findCopy(key: string, asked?: Request): Promise<(Entry & { response: Response }) | undefined> {
   try {
     const cache = await caches.open(CACHE);

@@ -20,7 +20,7 @@ const FOREIGN_AGE = 86_400_000;
 /** The files that the server has answered for, each with its `userSince`. One that can't be kept is not requested for every page. */
 const answered = new Map<string, number>();
 
-/** The files that the worker has failed to load, perhaps for its policy: they may redirect, or come before `recall` has ended. */
+/** The files that the worker's policy may have blocked: after a redirect, or before the worker had read that policy. */
 const leftToBrowser = new Set<string>();
 
 export const mayAnswerFile = (url: string): boolean => mayFetch(url) && !leftToBrowser.has(withoutHash(url));

@@ -25,7 +25,7 @@ export function startWorker(settings: SiteSettings): void {
     policy = await readPolicy();
   };
   const activate = async (): Promise<void> => {
-    // The site's former worker may have enabled it, and each page would then be requested twice.
+    // The site's former worker may have enabled navigation preload, and each page would then be requested twice.
     await Promise.allSettled([scope.registration.navigationPreload?.disable(), recall()]);
     memory.policy = policy ?? (await readPolicy().catch(() => memory.policy));
     await Promise.all([remember(), scope.clients.claim()]);

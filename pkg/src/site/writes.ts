@@ -83,7 +83,7 @@ export function needsWorker(settings: SiteSettings, { request, clientId }: Fetch
   return (mayHaveToken && !needsProgress) || changesSession(settings, request);
 }
 
-/** No load of ours may take the message of a form that the browser sends, or request its action. */
+/** Notes a form that is left to the browser, so that the worker neither takes its flash message nor GETs its action. */
 export async function noteUnseenWrite({ request, resultingClientId = "" }: FetchEvent): Promise<void> {
   if (!isOwn(request.url) || request.mode === "no-cors" || !isForm(withoutBody(request))) return;
   await recall();

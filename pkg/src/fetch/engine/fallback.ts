@@ -1,25 +1,19 @@
 // What becomes of queued forms while the engine does not start. Every later form would otherwise wait behind them.
-import { replayWith } from "../../http/replay.js";
+import { type Kept, replayWith } from "../../http/replay.js";
 import { type StoredResponse, toStoredResponse } from "../../http/stored-answer.js";
 import { askedBy } from "../../http/verdict.js";
 import type { Transaction } from "../../types/broker.js";
-import type { ReplayResult, StoredRequest } from "../../types/http.js";
+import type { StoredRequest } from "../../types/http.js";
 import type { Message } from "../../types/messages.js";
 import { ATTEMPT, type AttemptContext, type AttemptResult, type Retry } from "../../util/attempts.js";
 import { isLasting } from "../../util/engine-problem.js";
 import { report } from "../../util/unheard.js";
 import { failed } from "../conclude.js";
 import type { Engine, Host } from "../host.js";
-import { isFailed, type RequestRecord } from "../record.js";
+import { isFailed, isRelayed, type RequestRecord } from "../record.js";
 import type { Settings } from "../settings.js";
 
 type Changes = Partial<RequestRecord>;
-
-/** What `replay` keeps of a request that is done. */
-interface Kept {
-  copy?: Response;
-  result?: ReplayResult;
-}
 
 const GIVEN_UP = "The engine has taken this form and can no longer start, so it may or may not have been saved.";
 
@@ -69,7 +63,7 @@ async function attemptForm(
     () => settings,
     async () => ({ earlier: answer && { answer, discard(): void {} } }),
   ) as (messages: Message[], tx: Transaction) => Promise<unknown>;
-  // `forms` uses no other member of the message or of the transaction.
+  // `forms` uses no other member of the message or of the transaction. A record does not say when it was queued.
   const message = { messageId, key, body, headers, reason, messageEnqueueTime: new Date(0) } as Message;
   const error = await handler([message], { signal, [ATTEMPT]: context } as unknown as Transaction).catch((why) => why);
   if (!result) throw error;
@@ -92,7 +86,7 @@ function postponed({ reason, why, refusedSince, isServerFailure, isFirm, after }
   };
 }
 
-/** For its outcome. Its body has only what `replay` would have stored. */
+/** The answer for the form's outcome. Its body has only what `replay` would have stored. */
 async function answerOf({ url }: StoredRequest, { copy = new Response(), result }: Kept): Promise<StoredResponse> {
   const body = result?.body ?? "";
   const known = { wantsNoAnswer: false, isRepeated: false, refusedFor: 0 };
@@ -116,7 +110,9 @@ export function announceWorkerEngine(host: Host, over: Promise<unknown>): void {
  */
 async function failRelayed(host: Host): Promise<void> {
   if ((await navigator.locks?.query())?.held?.some(({ name }) => name === lockOf(host))) return;
-  const stuck = (await host.store.list()).filter((each) => !isFailed(each) && /offered|relayed/.test(each.phase));
+  const stuck = (await host.store.list()).filter(
+    (record) => !isFailed(record) && (record.phase === "offered" || isRelayed(record)),
+  );
   if (stuck.length === 0) return;
   const changes = { lease: undefined, mayBeApplied: true, answer: { error: GIVEN_UP, isBlocked: true } };
   const failure = {
