@@ -7,7 +7,7 @@ MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-all soak build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging test-integrations publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth bench-uploads lint size clean
 
-# .ci/tools puts wasm-bindgen into a folder of its own, because the user's other projects may need another version of it.
+# .ci/tools puts wasm-bindgen-cli into a folder of its own, because the user's other projects may need another version of it.
 CARGO_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
 export PATH := $(CARGO_DIR)/pocket-broker/bin:$(CARGO_DIR)/bin:$(PATH)
 
@@ -20,6 +20,7 @@ endif
 override QUICK := $(if $(filter-out 0 false no,$(QUICK)),1,0)
 export QUICK
 
+TOOLS :=
 WASM32 := wasm32-unknown-unknown
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 WASM := pkg/wasm/pocket_broker_bg.wasm
@@ -33,6 +34,7 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package-lock.json pkg/tsconfig*.json) $(s
 
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
+BINDGEN := cargo run --quiet --locked --package pocket-broker-bindgen --
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # Functions with small stack frames use the same offsets, which compresses well. Inlining only those saves 14 KiB after gzip.
 INLINING := -C llvm-args=-inline-max-stacksize=64
@@ -47,8 +49,9 @@ VERSIONS := node tests/js/support/programs.mjs --versions
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+demo: TOOLS := npm-js $(if $(ONCE),browser)
 demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free one; ONCE=1 checks the first two in a headless browser and exits)
-	@.ci/tools npm-js $(if $(ONCE),browser)
+	@.ci/tools $(TOOLS)
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 
 INSTALL_EXAMPLE := { [ node_modules/.package-lock.json -nt package.json ] || npm install --include=dev --no-fund --no-audit --loglevel=error; }
@@ -88,17 +91,26 @@ $(MANIFEST): always
 	@node pkg/manifest.mjs
 
 # The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
-# Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
-$(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
-	@.ci/tools wasm-target wasm-bindgen npm-pkg
-	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(INLINING)
-	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
-		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
+$(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
+	@.ci/tools wasm-target
+	@$(MAKE) --jobs=2 compile-engine prepare-tools TOOLS="$(TOOLS)"
+	$(BINDGEN) $(TARGET)/$(WASM32)/npm/pocket_broker.wasm $(TARGET)/bindgen --omit-default-module-path
+	@echo "Optimizing the engine (about a minute)"
 	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
 	node pkg/order-wasm.mjs $(BOUND)
 	mkdir -p pkg/wasm
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
 	$(WASM_OPT) --reorder-functions-by-name --strip-debug $(BOUND) -o $@
+
+# Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
+.PHONY: compile-engine prepare-tools
+compile-engine:
+	@echo "Compiling the engine (about 3 minutes on two cores, or 1 after a change)"
+	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(INLINING)
+
+# The crate is compiled and linked on one core, so these get another. A target that needs more tools adds them to TOOLS.
+prepare-tools:
+	@nice -n 19 .ci/tools npm-pkg bindgen $(TOOLS)
 
 $(DIST): $(WASM) $(MANIFEST) $(TS_SOURCES)
 	@.ci/tools npm-pkg
@@ -163,9 +175,9 @@ test-js: build ## the packed package in those of Chromium, Firefox and WebKit th
 
 torture: build ## kill renderers and browsers under load, then audit: KILLS=200 times in each browser, or in BROWSER (STORE=sqlite picks that store of Chromium)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
-	@.ci/tools npm-js wasm-target wasm-bindgen $(or $(BROWSER),chromium firefox webkit)
+	@.ci/tools npm-js wasm-target bindgen $(or $(BROWSER),chromium firefox webkit)
 	cargo build --profile optimized --example audit --target $(WASM32)
-	wasm-bindgen --target web --no-typescript --out-dir target/audit $(TARGET)/$(WASM32)/optimized/examples/audit.wasm
+	$(BINDGEN) $(TARGET)/$(WASM32)/optimized/examples/audit.wasm target/audit
 	@$(VERSIONS)
 	node --test-reporter=spec tests/js/torture/run.mjs $(or $(KILLS),200) $(or $(BROWSER),chromium firefox webkit)
 
@@ -180,9 +192,9 @@ NODE_TEST := node --test --test-concurrency=2 --test-timeout=600000 --test-repor
 
 PACKAGING_TESTS := $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
 # Only the Leptos example needs these, and `make test` must run without them.
-LEPTOS_TOOLS := $(if $(filter %/leptos.test.mjs,$(wildcard $(PACKAGING_TESTS))),wasm-pack chromium-driver)
+LEPTOS_TOOLS := $(if $(filter %/leptos.test.mjs,$(wildcard $(PACKAGING_TESTS))),wasm-pack wasm-bindgen chromium-driver)
 test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES="name …" narrows it down)
-	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen $(LEPTOS_TOOLS)
+	@.ci/tools npm-js npm-packaging chromium wasm-target bindgen $(LEPTOS_TOOLS)
 	@$(VERSIONS)
 	$(NODE_TEST) $(PACKAGING_TESTS)
 
@@ -248,9 +260,9 @@ bench-uploads: build ## the peak memory of staging, relaying and sending files o
 
 .PHONY: bench-rust
 bench-rust: build ## a Rust handler beside a JavaScript one
-	@.ci/tools npm-js wasm-target wasm-bindgen chromium firefox
+	@.ci/tools npm-js wasm-target bindgen chromium firefox
 	cargo build --locked --package bench-rust --profile npm --target $(WASM32)
-	wasm-bindgen --target web --no-typescript --out-dir bench/rust/dist $(TARGET)/$(WASM32)/npm/bench_rust.wasm
+	$(BINDGEN) $(TARGET)/$(WASM32)/npm/bench_rust.wasm bench/rust/dist
 	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8)
 
 GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
@@ -266,6 +278,7 @@ lint-rust: ## formatting, clippy and rustdoc, native and wasm32 (QUICK=1: only t
 	@.ci/tools rustfmt-clippy wasm-target
 	cargo fmt --all --check
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
+	cargo clippy --package pocket-broker-bindgen -- -D warnings
 	cargo clippy --manifest-path tests/fuzz/Cargo.toml --config profile.dev.debug=false --no-default-features -- -D warnings
 	cargo clippy --workspace --lib --examples --test client --test dedicated_worker --target $(WASM32) -- -D warnings
 ifeq ($(QUICK),0)

@@ -8,7 +8,7 @@ import { blocks, read, statedOutput } from "../js/support/code-blocks.mjs";
 import { ROOT } from "../js/support/paths.mjs";
 import { ANSWER, host, open, outputOf, visit } from "./support/browser.mjs";
 import { submitOffline } from "./support/offline-form.mjs";
-import { copy, filesIn, packed, run, VITE } from "./support/project.mjs";
+import { BINDGEN, copy, filesIn, packed, run, VITE } from "./support/project.mjs";
 
 // Outside the repository, so that nothing is found in a parent folder.
 const scratch = await mkdtemp(join(tmpdir(), "pocket-broker-git-"));
@@ -53,7 +53,7 @@ test("an install from git has the layout of the tarball, and the README's handle
 
 test("Cargo builds examples/rust-app with the crate from git, and it runs a conversation", async (t) => {
   const app = await copy("../../examples/rust-app");
-  // The empty table keeps the project out of the repository's workspace. The lock file pins the wasm-bindgen that is installed.
+  // The empty table keeps the project out of the repository's workspace. The lock file pins wasm-bindgen to the version of pkg/bindgen.
   await writeFile(join(app, "Cargo.toml"), `${fixture("Cargo.toml")}\n[workspace]\n`);
   await writeFile(join(app, "Cargo.lock"), read("Cargo.lock"));
   await run(
@@ -61,7 +61,7 @@ test("Cargo builds examples/rust-app with the crate from git, and it runs a conv
     `
     set -e
     cargo build --target wasm32-unknown-unknown --target-dir target
-    wasm-bindgen --target web --out-dir dist target/wasm32-unknown-unknown/debug/rust_app.wasm
+    ${BINDGEN} target/wasm32-unknown-unknown/debug/rust_app.wasm dist
   `,
   );
   assert.match(

@@ -18,3 +18,6 @@ export async function filesIn(folder) {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
   return entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name).slice(folder.length + 1)).sort();
 }
+
+/** The command that writes the glue of a wasm file into a folder, as `wasm-bindgen --target web` does. */
+export const BINDGEN = `cargo run --quiet --locked --manifest-path "${ROOT}/pkg/bindgen/Cargo.toml" --`;

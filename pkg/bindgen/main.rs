@@ -1,0 +1,15 @@
+//! Writes the JavaScript glue of a wasm file, as `wasm-bindgen --target web --no-typescript --remove-producers-section` does.
+//! This program compiles in under a minute, and wasm-bindgen-cli in nine.
+
+use anyhow::{Result, bail};
+use wasm_bindgen_cli_support::Bindgen;
+
+fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let (input, folder, omit_path) = match arguments.as_slice() {
+        [input, folder] => (input, folder, false),
+        [input, folder, flag] if flag == "--omit-default-module-path" => (input, folder, true),
+        _ => bail!("Usage: bindgen FILE.wasm FOLDER [--omit-default-module-path]"),
+    };
+    Bindgen::new().input_path(input).web(true)?.omit_default_module_path(omit_path).remove_producers_section(true).generate(folder)
+}
