@@ -11,5 +11,10 @@ fn main() -> Result<()> {
         [input, folder, flag] if flag == "--omit-default-module-path" => (input, folder, true),
         _ => bail!("Usage: bindgen FILE.wasm FOLDER [--omit-default-module-path]"),
     };
-    Bindgen::new().input_path(input).web(true)?.omit_default_module_path(omit_path).remove_producers_section(true).generate(folder)
+    Bindgen::new()
+        .input_path(input)
+        .web(true)?
+        .omit_default_module_path(omit_path)
+        .remove_producers_section(true)
+        .generate(folder)
 }

@@ -13,6 +13,9 @@ const TABLES: [Id; 4] = [('b', 109), ('d', 40), ('l', 19), ('p', 75)];
 /// The calls that register a test in JavaScript. `test.skip(` and `test.todo(` are not among them.
 const REGISTERS: [&str; 4] = ["inPage(", "inPageAndWorkers(", "withPages(", "test("];
 
+/// How the lines that mark a Rust function as a test begin.
+const MARKS: [&str; 3] = ["#[test]", "#[apply(mount", "async_test! {"];
+
 struct Row {
     id: Id,
     needs_test: bool,
@@ -81,14 +84,13 @@ fn tests_in(file: &Path) -> Vec<Test> {
     }
     let source = fs::read_to_string(file).expect("a source file");
     let lines: Vec<&str> = source.lines().map(str::trim_start).collect();
-    let mounted = mounted(&lines);
     let test_at = |index: usize| {
         let is_preamble = |line: &&str| line.starts_with("//") || line.starts_with("#[") || *line == "async_test! {";
         let above: Vec<&str> = lines[..index].iter().rev().copied().take_while(is_preamble).collect();
         // The formatter puts the title and the options of a long call on lines of their own.
         let call: String =
             lines[index..].iter().copied().take(if lines[index].ends_with('(') { 3 } else { 1 }).collect();
-        let (name, runs) = if is_script { script_test(&call)? } else { rust_test(lines[index], &above, &mounted)? };
+        let (name, runs) = if is_script { script_test(&call)? } else { rust_test(lines[index], &above)? };
         let words =
             above.iter().chain([&name]).flat_map(|text| text.split(|letter: char| !letter.is_ascii_alphanumeric()));
         Some(Test { place: format!("{path}:{}", index + 1), ids: words.filter_map(id).collect(), runs })
@@ -105,18 +107,10 @@ fn script_test(line: &str) -> Option<(&str, bool)> {
 }
 
 /// The name of the test that a line declares, and whether it runs. A helper is no test, whatever its comment cites.
-fn rust_test<'a>(line: &'a str, above: &[&str], mounted: &[&str]) -> Option<(&'a str, bool)> {
+fn rust_test<'a>(line: &'a str, above: &[&str]) -> Option<(&'a str, bool)> {
     let name = line.split_once("fn ").filter(|_| !line.starts_with("//"))?.1.split('(').next()?;
-    let is_marked = above.iter().chain([&line]).any(|line| *line == "#[test]" || line.starts_with("async_test! {"));
-    let is_test = is_marked || mounted.contains(&name);
+    let is_test = above.iter().chain([&line]).any(|line| MARKS.iter().any(|mark| line.starts_with(mark)));
     is_test.then(|| (name, !above.iter().any(|line| line.starts_with("#[ignore"))))
-}
-
-/// The names that a file lists in `mount!` and its variants.
-fn mounted<'a>(lines: &[&'a str]) -> Vec<&'a str> {
-    let starts = (0..lines.len()).filter(|index| lines[*index].starts_with("mount") && lines[*index].ends_with("! {"));
-    let listed = starts.flat_map(|start| lines[start + 1..].iter().take_while(|line| **line != "}"));
-    listed.filter_map(|line| line.strip_suffix(',')).collect()
 }
 
 /// The files in a folder and below it, without installed packages.

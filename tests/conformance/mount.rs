@@ -1,11 +1,11 @@
-//! The macros that turn a test function into one test per kind of store.
+//! The macros that turn a test function into one test per kind of store. Write `#[apply(mount)]` above the function.
 //!
 //! In a browser, only `make test-browser` (`any_context`) runs the verbs on the memory store too. `wasm-pack test` has no time for them.
 
-/// Mounts tests that take a [`Shop`](super::support::shop::Shop) on every kind of store. Each ends with an audit of the database.
+/// Mounts a test that takes a [`Shop`](super::support::shop::Shop) on every kind of store. It ends with an audit of the database.
 macro_rules! mount {
-    ($($name:ident,)+) => {
-        mount_on! { $($name,)+ => {
+    ($($test:tt)+) => {
+        mount_on! { { $($test)+ } => {
             #[cfg(any(not(target_arch = "wasm32"), any_context))]
             mounted! { memory, Bench::memory() }
 
@@ -21,8 +21,8 @@ macro_rules! mount {
 
 /// The same for tests that count what leases cost, or that need locks that can be waited for.
 macro_rules! mount_with_locks {
-    ($($name:ident,)+) => {
-        mount_on! { $($name,)+ => {
+    ($($test:tt)+) => {
+        mount_on! { { $($test)+ } => {
             #[cfg(any(not(target_arch = "wasm32"), any_context))]
             mounted! { memory, Bench::memory() }
 
@@ -34,8 +34,8 @@ macro_rules! mount_with_locks {
 
 /// The same for tests of leases.
 macro_rules! mount_with_leases {
-    ($($name:ident,)+) => {
-        mount_on! { $($name,)+ => {
+    ($($test:tt)+) => {
+        mount_on! { { $($test)+ } => {
             #[cfg(any(not(target_arch = "wasm32"), any_context))]
             mounted! { memory, Bench::memory().with_leases() }
 
@@ -45,11 +45,12 @@ macro_rules! mount_with_leases {
     };
 }
 
+/// Keeps the function, and adds a module of the same name with one test for each kind of store.
 macro_rules! mount_on {
-    ($($name:ident,)+ => $mounted:tt) => {
-        $(mount_on! { @one $name $mounted })+
-    };
-    (@one $name:ident { $($mounted:tt)+ }) => {
+    ({ $(#[$attribute:meta])* async fn $name:ident $($rest:tt)+ } => { $($mounted:tt)+ }) => {
+        $(#[$attribute])*
+        async fn $name $($rest)+
+
         mod $name {
             use crate::conformance::support::{Bench, shop::ShopTest};
 

@@ -15,24 +15,6 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Shop, refused};
 use super::delivery::{arrived, enqueue_as, enqueue_at, pass, send_at, settings};
 
-mount! {
-    l14_views_include_the_built_in_store_the_handoff_and_the_custom_store,
-    l14_a_store_without_views_refuses_listing_counting_and_rescheduling,
-    l14_a_message_cancelled_in_the_handoff_is_never_delivered,
-    l14_a_message_cancelled_in_the_store_is_never_delivered,
-    l14_when_cancel_races_with_dispatch_exactly_one_succeeds,
-    l14_a_cancel_whose_remove_fails_still_prevents_delivery,
-    l14_a_message_cancelled_by_two_tabs_at_once_is_not_delivered,
-    l14_a_rescheduled_message_is_delivered_only_at_its_new_time,
-    l14_a_message_rescheduled_in_the_handoff_replaces_the_stored_copy,
-    l14_cancel_and_reschedule_in_a_transaction_take_effect_at_the_commit,
-    l14_a_cancel_or_reschedule_committed_after_dispatch_is_a_conflict,
-    l14_a_transaction_sees_its_own_cancels_and_reschedules,
-    l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transaction,
-    l14_a_broker_without_the_store_lists_the_handoff_but_does_not_deliver_it,
-    a_message_cancelled_in_the_handoff_frees_its_dedupe_id,
-}
-
 async fn open(shop: &Shop) -> (Broker, Elsewhere) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -54,6 +36,7 @@ async fn shown(tab: &Broker, filter: DelayedFilter) -> Vec<String> {
     page.rows.iter().map(|message| message.body.value.value().text().unwrap_or_default()).collect()
 }
 
+#[apply(mount)]
 async fn l14_views_include_the_built_in_store_the_handoff_and_the_custom_store(shop: &Shop) {
     let built_in = EnqueueOptions { delay: Some(at(2_000.0)), ..EnqueueOptions::default() };
     let message = shop.message("DEFAULT", "m2");
@@ -77,6 +60,7 @@ async fn l14_views_include_the_built_in_store_the_handoff_and_the_custom_store(s
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_store_without_views_refuses_listing_counting_and_rescheduling(shop: &Shop) {
     let elsewhere = shop.elsewhere().without_views();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -90,6 +74,7 @@ async fn l14_a_store_without_views_refuses_listing_counting_and_rescheduling(sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_message_cancelled_in_the_handoff_is_never_delivered(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.once("store", Trouble::AnswerIsLost);
@@ -106,6 +91,7 @@ async fn l14_a_message_cancelled_in_the_handoff_is_never_delivered(shop: &Shop) 
 }
 
 /// D34: it delivers none of it.
+#[apply(mount)]
 async fn l14_a_broker_without_the_store_lists_the_handoff_but_does_not_deliver_it(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
@@ -156,6 +142,7 @@ async fn l14_a_broker_without_the_store_lists_the_handoff_but_does_not_deliver_i
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_message_cancelled_in_the_store_is_never_delivered(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
@@ -179,6 +166,7 @@ async fn l14_a_message_cancelled_in_the_store_is_never_delivered(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_when_cancel_races_with_dispatch_exactly_one_succeeds(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let mut cancelled = 0;
@@ -203,6 +191,7 @@ async fn l14_when_cancel_races_with_dispatch_exactly_one_succeeds(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_cancel_whose_remove_fails_still_prevents_delivery(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     // This broker has not sent them: only the store knows whether they are there.
@@ -219,6 +208,7 @@ async fn l14_a_cancel_whose_remove_fails_still_prevents_delivery(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_message_cancelled_by_two_tabs_at_once_is_not_delivered(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let second = shop.tab_with(settings(), &elsewhere).await;
@@ -231,6 +221,7 @@ async fn l14_a_message_cancelled_by_two_tabs_at_once_is_not_delivered(shop: &Sho
     second.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_rescheduled_message_is_delivered_only_at_its_new_time(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
@@ -252,6 +243,7 @@ async fn l14_a_rescheduled_message_is_delivered_only_at_its_new_time(shop: &Shop
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_message_rescheduled_in_the_handoff_replaces_the_stored_copy(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.once("store", Trouble::AnswerIsLost);
@@ -269,6 +261,7 @@ async fn l14_a_message_rescheduled_in_the_handoff_replaces_the_stored_copy(shop:
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_cancel_and_reschedule_in_a_transaction_take_effect_at_the_commit(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let gone = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -293,6 +286,7 @@ async fn l14_cancel_and_reschedule_in_a_transaction_take_effect_at_the_commit(sh
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_cancel_or_reschedule_committed_after_dispatch_is_a_conflict(shop: &Shop) {
     let (tab, _elsewhere) = open(shop).await;
     for is_cancel in [true, false] {
@@ -312,6 +306,7 @@ async fn l14_a_cancel_or_reschedule_committed_after_dispatch_is_a_conflict(shop:
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_transaction_sees_its_own_cancels_and_reschedules(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
@@ -356,6 +351,7 @@ async fn l14_a_transaction_sees_its_own_cancels_and_reschedules(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transaction(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
@@ -378,6 +374,7 @@ async fn l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transac
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_message_cancelled_in_the_handoff_frees_its_dedupe_id(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.always("store", Trouble::Hangs);

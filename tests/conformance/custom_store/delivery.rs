@@ -15,25 +15,6 @@ use super::super::support::custom_store::{Elsewhere, Trouble, settle};
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, refused};
 
-mount! {
-    l04_opening_calls_setup_infrastructure_and_then_initialize,
-    l04_opening_fails_on_an_unsupported_transaction_mode_or_a_failed_setup,
-    l05_a_message_waits_in_the_handoff_until_the_store_accepts_it,
-    l05_a_rollback_leaves_nothing_in_the_handoff,
-    l05_a_message_that_the_store_already_has_leaves_the_handoff,
-    l05_a_stored_message_keeps_its_body_headers_key_and_priority,
-    l05_messages_due_at_the_same_time_arrive_in_the_order_stored,
-    l06_a_remove_that_fails_delivers_nothing_twice,
-    l06_a_remove_whose_answer_is_lost_delivers_nothing_twice,
-    l06_a_tombstone_prevents_a_second_delivery_for_half_an_hour,
-    a_cancelled_message_that_reaches_the_store_late_is_not_delivered_days_later,
-    l06_a_tab_that_dies_after_the_dispatch_delivers_nothing_twice,
-    l06_the_modes_none_and_receive_only_deliver_a_refetched_message_again,
-    l08_a_poll_does_not_wait_for_a_store_that_hangs,
-    l18_end_conversation_discards_messages_in_the_handoff_and_the_store,
-    d34_a_tab_without_the_store_never_polls_it,
-}
-
 pub(crate) fn settings() -> DelayedSettings {
     DelayedSettings::default()
 }
@@ -75,6 +56,7 @@ async fn open(shop: &Shop) -> (Broker, Elsewhere) {
 }
 
 /// p65.
+#[apply(mount)]
 async fn l04_opening_calls_setup_infrastructure_and_then_initialize(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -84,6 +66,7 @@ async fn l04_opening_calls_setup_infrastructure_and_then_initialize(shop: &Shop)
 }
 
 /// p66.
+#[apply(mount)]
 async fn l04_opening_fails_on_an_unsupported_transaction_mode_or_a_failed_setup(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     elsewhere.once("initialize", Trouble::Fails);
@@ -96,6 +79,7 @@ async fn l04_opening_fails_on_an_unsupported_transaction_mode_or_a_failed_setup(
     assert!(elsewhere.calls().is_empty(), "a store can't take part in the commit: it is not even asked");
 }
 
+#[apply(mount)]
 async fn l05_a_message_waits_in_the_handoff_until_the_store_accepts_it(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.always("store", Trouble::Hangs);
@@ -116,6 +100,7 @@ async fn l05_a_message_waits_in_the_handoff_until_the_store_accepts_it(shop: &Sh
     other.close().await;
 }
 
+#[apply(mount)]
 async fn l05_a_rollback_leaves_nothing_in_the_handoff(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let transaction = tab.begin().expect("it is open");
@@ -135,6 +120,7 @@ async fn l05_a_rollback_leaves_nothing_in_the_handoff(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l05_a_message_that_the_store_already_has_leaves_the_handoff(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.once("store", Trouble::AnswerIsLost);
@@ -148,6 +134,7 @@ async fn l05_a_message_that_the_store_already_has_leaves_the_handoff(shop: &Shop
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l05_a_stored_message_keeps_its_body_headers_key_and_priority(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let headers = Value::object(vec![("trace", Value::from("7"))]);
@@ -181,6 +168,7 @@ async fn l05_a_stored_message_keeps_its_body_headers_key_and_priority(shop: &Sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l05_messages_due_at_the_same_time_arrive_in_the_order_stored(shop: &Shop) {
     let (tab, _elsewhere) = open(shop).await;
     for body in ["m1", "m2", "m3", "m4", "m5"] {
@@ -193,6 +181,7 @@ async fn l05_messages_due_at_the_same_time_arrive_in_the_order_stored(shop: &Sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l06_a_remove_that_fails_delivers_nothing_twice(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -209,6 +198,7 @@ async fn l06_a_remove_that_fails_delivers_nothing_twice(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l06_a_remove_whose_answer_is_lost_delivers_nothing_twice(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -221,6 +211,7 @@ async fn l06_a_remove_whose_answer_is_lost_delivers_nothing_twice(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l06_a_tombstone_prevents_a_second_delivery_for_half_an_hour(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -239,6 +230,7 @@ async fn l06_a_tombstone_prevents_a_second_delivery_for_half_an_hour(shop: &Shop
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_cancelled_message_that_reaches_the_store_late_is_not_delivered_days_later(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -254,6 +246,7 @@ async fn a_cancelled_message_that_reaches_the_store_late_is_not_delivered_days_l
 }
 
 /// p57.
+#[apply(mount)]
 async fn l06_a_tab_that_dies_after_the_dispatch_delivers_nothing_twice(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -276,6 +269,7 @@ async fn l06_a_tab_that_dies_after_the_dispatch_delivers_nothing_twice(shop: &Sh
     other.close().await;
 }
 
+#[apply(mount)]
 async fn l06_the_modes_none_and_receive_only_deliver_a_refetched_message_again(shop: &Shop) {
     for mode in [TransactionMode::None, TransactionMode::ReceiveOnly] {
         let elsewhere = shop.elsewhere();
@@ -291,6 +285,7 @@ async fn l06_the_modes_none_and_receive_only_deliver_a_refetched_message_again(s
     }
 }
 
+#[apply(mount)]
 async fn l08_a_poll_does_not_wait_for_a_store_that_hangs(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -316,6 +311,7 @@ async fn l08_a_poll_does_not_wait_for_a_store_that_hangs(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l18_end_conversation_discards_messages_in_the_handoff_and_the_store(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
@@ -342,6 +338,7 @@ async fn l18_end_conversation_discards_messages_in_the_handoff_and_the_store(sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn d34_a_tab_without_the_store_never_polls_it(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;

@@ -17,41 +17,6 @@ use super::super::support::shop::{Shop, refused};
 use super::super::support::transact;
 use super::delivery::{arrived, enqueue_at, pass, send_at, settings};
 
-mount! {
-    l05_a_message_that_the_store_refuses_permanently_is_dead_lettered,
-    l05_after_a_failed_store_call_the_forwarder_pauses_and_then_stores_all,
-    l09_a_failing_dispatch_is_dead_lettered_after_number_of_retries,
-    l09_a_failing_dispatch_backs_off_without_delaying_other_messages,
-    l09_the_retry_limit_applies_even_if_the_store_does_not_count_failures,
-    l09_a_message_whose_destination_is_gone_is_dead_lettered_at_once,
-    l09_a_message_waits_in_the_built_in_store_while_its_senders_queue_is_off,
-    l10_a_message_stays_in_the_store_if_dead_lettering_fails,
-    l11_an_unreadable_message_fetched_twice_is_quarantined_once,
-    l11_an_unreadable_record_in_the_handoff_is_quarantined,
-    l11_unreadable_lookups_of_delayed_messages_are_rebuilt,
-    a_message_without_its_body_is_not_given_to_the_store,
-    l12_a_fetch_that_hangs_times_out_and_is_retried,
-    a_message_that_the_store_returns_too_early_is_not_delivered_early,
-    a_store_that_removes_nothing_delivers_nothing_twice,
-}
-
-// Minutes, second by second: that is the poller's doing, whatever the storage.
-#[cfg(not(target_arch = "wasm32"))]
-mount! {
-    l12_repeatedly_failing_store_calls_report_one_critical_error,
-    l12_repeatedly_failing_fetches_report_one_critical_error,
-    l12_failing_next_calls_are_reported_as_a_critical_fetch_error,
-    l12_frequent_failures_of_increment_failure_count_report_a_critical_error,
-}
-
-mount_with_locks! {
-    l07_one_tab_is_leader_and_another_replaces_it_when_it_closes,
-    l07_the_poller_backs_off_while_another_instance_holds_the_due_message,
-    l07_the_poller_sleeps_until_the_earliest_stored_message_is_due,
-    l16_close_during_a_hung_fetch_releases_the_lock_and_stops_polling,
-    d34_a_hidden_leader_gives_its_role_to_a_visible_tab,
-}
-
 const MINUTE: f64 = 60_000.0;
 
 async fn open(shop: &Shop, settings: DelayedSettings) -> (Broker, Elsewhere) {
@@ -103,6 +68,7 @@ async fn job_at(shop: &Shop, tab: &Broker, body: &str) {
 }
 
 /// p40.
+#[apply(mount)]
 async fn l05_a_message_that_the_store_refuses_permanently_is_dead_lettered(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.once("store", Trouble::Refuses);
@@ -117,6 +83,7 @@ async fn l05_a_message_that_the_store_refuses_permanently_is_dead_lettered(shop:
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_message_without_its_body_is_not_given_to_the_store(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.once("store", Trouble::Fails);
@@ -137,6 +104,7 @@ async fn a_message_without_its_body_is_not_given_to_the_store(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l05_after_a_failed_store_call_the_forwarder_pauses_and_then_stores_all(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.once("store", Trouble::Fails);
@@ -155,6 +123,7 @@ async fn l05_after_a_failed_store_call_the_forwarder_pauses_and_then_stores_all(
 }
 
 /// p45.
+#[apply(mount)]
 async fn l09_a_failing_dispatch_is_dead_lettered_after_number_of_retries(shop: &Shop) {
     for number in [0, 2] {
         let (tab, elsewhere) = open(shop, retries(number)).await;
@@ -183,6 +152,7 @@ async fn l09_a_failing_dispatch_is_dead_lettered_after_number_of_retries(shop: &
 }
 
 /// p46.
+#[apply(mount)]
 async fn l09_a_failing_dispatch_backs_off_without_delaying_other_messages(shop: &Shop) {
     let (tab, elsewhere) = open(shop, retries(9)).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -214,6 +184,7 @@ fn pocket_broker_now(shop: &Shop) -> f64 {
     pocket_broker::clock::Clock::now(shop.clock())
 }
 
+#[apply(mount)]
 async fn l09_the_retry_limit_applies_even_if_the_store_does_not_count_failures(shop: &Shop) {
     let (tab, elsewhere) = open(shop, retries(2)).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -229,6 +200,7 @@ async fn l09_the_retry_limit_applies_even_if_the_store_does_not_count_failures(s
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l09_a_message_whose_destination_is_gone_is_dead_lettered_at_once(shop: &Shop) {
     let (tab, elsewhere) = open(shop, retries(0)).await;
     jobs(shop).await;
@@ -247,6 +219,7 @@ async fn l09_a_message_whose_destination_is_gone_is_dead_lettered_at_once(shop: 
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l09_a_message_waits_in_the_built_in_store_while_its_senders_queue_is_off(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     let dialog = shop.order("m1").await;
@@ -266,6 +239,7 @@ async fn l09_a_message_waits_in_the_built_in_store_while_its_senders_queue_is_of
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l10_a_message_stays_in_the_store_if_dead_lettering_fails(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -282,6 +256,7 @@ async fn l10_a_message_stays_in_the_store_if_dead_lettering_fails(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l11_an_unreadable_message_fetched_twice_is_quarantined_once(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -316,6 +291,7 @@ async fn spoil(shop: &Shop, store: StoreName, kind: &'static str, value: impl Fn
     .expect("it can be spoilt");
 }
 
+#[apply(mount)]
 async fn l11_an_unreadable_record_in_the_handoff_is_quarantined(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     let dialog = shop.order("m0").await;
@@ -335,6 +311,7 @@ async fn l11_an_unreadable_record_in_the_handoff_is_quarantined(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l11_unreadable_lookups_of_delayed_messages_are_rebuilt(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     let dialog = shop.order("m0").await;
@@ -357,8 +334,10 @@ async fn l11_unreadable_lookups_of_delayed_messages_are_rebuilt(shop: &Shop) {
     tab.close().await;
 }
 
-#[cfg(not(target_arch = "wasm32"))]
+// This test and the next three pass minutes, second by second. They test the poller, which is the same on every store.
 /// p40, p41, p42.
+#[cfg(not(target_arch = "wasm32"))]
+#[apply(mount)]
 async fn l12_repeatedly_failing_store_calls_report_one_critical_error(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.always("store", Trouble::Fails);
@@ -381,6 +360,7 @@ async fn l12_repeatedly_failing_store_calls_report_one_critical_error(shop: &Sho
 }
 
 #[cfg(not(target_arch = "wasm32"))]
+#[apply(mount)]
 async fn l12_repeatedly_failing_fetches_report_one_critical_error(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -403,6 +383,7 @@ async fn l12_repeatedly_failing_fetches_report_one_critical_error(shop: &Shop) {
 }
 
 #[cfg(not(target_arch = "wasm32"))]
+#[apply(mount)]
 async fn l12_failing_next_calls_are_reported_as_a_critical_fetch_error(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.always("next", Trouble::Fails);
@@ -414,8 +395,9 @@ async fn l12_failing_next_calls_are_reported_as_a_critical_fetch_error(shop: &Sh
     tab.close().await;
 }
 
-#[cfg(not(target_arch = "wasm32"))]
 /// p58, p59.
+#[cfg(not(target_arch = "wasm32"))]
+#[apply(mount)]
 async fn l12_frequent_failures_of_increment_failure_count_report_a_critical_error(shop: &Shop) {
     let settings = DelayedSettings { dispatch_breaker: 1e12, ..retries(1_000) };
     let (tab, elsewhere) = open(shop, settings).await;
@@ -437,6 +419,7 @@ async fn l12_frequent_failures_of_increment_failure_count_report_a_critical_erro
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l12_a_fetch_that_hangs_times_out_and_is_retried(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -452,6 +435,7 @@ async fn l12_a_fetch_that_hangs_times_out_and_is_retried(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_message_that_the_store_returns_too_early_is_not_delivered_early(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -464,6 +448,7 @@ async fn a_message_that_the_store_returns_too_early_is_not_delivered_early(shop:
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_store_that_removes_nothing_delivers_nothing_twice(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -482,6 +467,7 @@ async fn a_store_that_removes_nothing_delivers_nothing_twice(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn l07_one_tab_is_leader_and_another_replaces_it_when_it_closes(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = shop.tab_with(settings(), &elsewhere).await;
@@ -504,6 +490,7 @@ async fn l07_one_tab_is_leader_and_another_replaces_it_when_it_closes(shop: &Sho
     second.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn l07_the_poller_sleeps_until_the_earliest_stored_message_is_due(shop: &Shop) {
     let (tab, _elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(30_000.0)).await;
@@ -518,6 +505,7 @@ async fn l07_the_poller_sleeps_until_the_earliest_stored_message_is_due(shop: &S
 }
 
 /// p22.
+#[apply(mount_with_locks)]
 async fn l07_the_poller_backs_off_while_another_instance_holds_the_due_message(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -541,6 +529,7 @@ async fn l07_the_poller_backs_off_while_another_instance_holds_the_due_message(s
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn l16_close_during_a_hung_fetch_releases_the_lock_and_stops_polling(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -557,6 +546,7 @@ async fn l16_close_during_a_hung_fetch_releases_the_lock_and_stops_polling(shop:
     assert!(elsewhere.calls().is_empty());
 }
 
+#[apply(mount_with_locks)]
 async fn d34_a_hidden_leader_gives_its_role_to_a_visible_tab(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = shop.tab_with(settings(), &elsewhere).await;

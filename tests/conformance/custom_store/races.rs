@@ -13,35 +13,6 @@ use super::super::support::shop::Shop;
 use super::super::support::transact;
 use super::delivery::{arrived, enqueue_as, enqueue_at, pass, send_at, settings};
 
-mount! {
-    messages_that_always_fail_to_be_stored_do_not_block_others,
-    a_message_fetched_while_its_reschedule_is_being_stored_is_delivered_once,
-    a_message_fetched_before_a_suspension_is_not_delivered_again_after_it,
-    repairing_a_conversation_with_a_message_in_the_store_passes_the_audit,
-    a_message_in_the_handoff_does_not_make_next_due_return_now,
-    a_message_rescheduled_in_the_handoff_keeps_its_large_body,
-    a_message_rescheduled_in_the_store_keeps_its_large_body,
-    in_mode_none_an_unremoved_message_is_redelivered_only_if_reschedule_returns_true,
-    two_concurrent_reschedules_both_succeed_while_remove_hangs,
-    two_concurrent_reschedules_of_a_conversation_message_both_succeed,
-    a_message_rescheduled_twice_is_delivered_once_and_not_before_the_last_time,
-    messages_due_at_the_same_time_keep_their_order_when_storing_fails,
-    a_hung_forwarder_does_not_block_delivery,
-    a_rescheduled_message_whose_remove_fails_does_not_block_others,
-    a_message_cancelled_in_the_store_frees_its_dedupe_id,
-    the_store_is_not_called_after_close,
-    a_cancel_commits_even_if_the_message_was_forwarded_meanwhile,
-    a_transaction_that_reschedules_a_message_twice_commits,
-    rebuilt_counters_include_messages_in_the_handoff,
-    in_mode_none_cancel_returns_false_for_a_delivered_but_unremoved_message,
-    a_quarantined_message_is_not_found_by_cancel_or_end_conversation,
-    unreadable_messages_without_an_id_do_not_block_a_due_message,
-    a_refetched_unreadable_message_without_an_id_does_not_flood_the_error_queue,
-}
-mount_with_locks! {
-    a_leader_that_becomes_hidden_sends_an_election_message,
-}
-
 async fn wake(shop: &Shop, ms: f64) {
     shop.clock().advance(ms);
     shop.timer().fire();
@@ -49,6 +20,7 @@ async fn wake(shop: &Shop, ms: f64) {
 }
 
 /// Six of them are as many as the pump tries in a minute.
+#[apply(mount)]
 async fn messages_that_always_fail_to_be_stored_do_not_block_others(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -66,6 +38,7 @@ async fn messages_that_always_fail_to_be_stored_do_not_block_others(shop: &Shop)
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_message_fetched_while_its_reschedule_is_being_stored_is_delivered_once(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -87,6 +60,7 @@ async fn a_message_fetched_while_its_reschedule_is_being_stored_is_delivered_onc
 
 const T0: f64 = 1_700_000_000_000.0;
 
+#[apply(mount)]
 async fn a_message_fetched_before_a_suspension_is_not_delivered_again_after_it(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = Rc::new(shop.tab_with(settings(), &elsewhere).await);
@@ -113,6 +87,7 @@ async fn a_message_fetched_before_a_suspension_is_not_delivered_again_after_it(s
     assert_eq!(arrived(shop).await, ["m1"], "once");
 }
 
+#[apply(mount)]
 async fn two_concurrent_reschedules_both_succeed_while_remove_hangs(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -124,6 +99,7 @@ async fn two_concurrent_reschedules_both_succeed_while_remove_hangs(shop: &Shop)
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn two_concurrent_reschedules_of_a_conversation_message_both_succeed(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -135,6 +111,7 @@ async fn two_concurrent_reschedules_of_a_conversation_message_both_succeed(shop:
 }
 
 /// The last reschedule says +30 s.
+#[apply(mount)]
 async fn a_message_rescheduled_twice_is_delivered_once_and_not_before_the_last_time(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -159,6 +136,7 @@ async fn a_message_rescheduled_twice_is_delivered_once_and_not_before_the_last_t
     assert_eq!((arrived(shop).await, elsewhere.bodies().len()), (vec!["m1".to_owned()], 0));
 }
 
+#[apply(mount)]
 async fn messages_due_at_the_same_time_keep_their_order_when_storing_fails(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -178,6 +156,7 @@ async fn messages_due_at_the_same_time_keep_their_order_when_storing_fails(shop:
     assert_eq!(arrived(shop).await, ["m1", "m2"]);
 }
 
+#[apply(mount)]
 async fn a_hung_forwarder_does_not_block_delivery(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -192,6 +171,7 @@ async fn a_hung_forwarder_does_not_block_delivery(shop: &Shop) {
     assert_eq!(arrived(shop).await, ["m1"], "29 s after it was due");
 }
 
+#[apply(mount)]
 async fn a_rescheduled_message_whose_remove_fails_does_not_block_others(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -207,6 +187,7 @@ async fn a_rescheduled_message_whose_remove_fails_does_not_block_others(shop: &S
     assert_eq!(arrived(shop).await, ["m2"], "58 s after it was due");
 }
 
+#[apply(mount)]
 async fn a_message_cancelled_in_the_store_frees_its_dedupe_id(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -219,6 +200,7 @@ async fn a_message_cancelled_in_the_store_frees_its_dedupe_id(shop: &Shop) {
     assert_ne!(enqueue_as(shop, &tab, "m1", once()).await, first, "D38: a cancelled delayed message frees its id");
 }
 
+#[apply(mount)]
 async fn the_store_is_not_called_after_close(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -237,6 +219,7 @@ async fn the_store_is_not_called_after_close(shop: &Shop) {
     assert_eq!((elsewhere.calls(), shop.pulse().sleeping()), (Vec::<&str>::new(), 0));
 }
 
+#[apply(mount)]
 async fn a_cancel_commits_even_if_the_message_was_forwarded_meanwhile(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -256,6 +239,7 @@ async fn a_cancel_commits_even_if_the_message_was_forwarded_meanwhile(shop: &Sho
     assert_eq!((arrived(shop).await.len(), elsewhere.bodies().len()), (0, 0));
 }
 
+#[apply(mount)]
 async fn a_transaction_that_reschedules_a_message_twice_commits(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -270,6 +254,7 @@ async fn a_transaction_that_reschedules_a_message_twice_commits(shop: &Shop) {
     assert_eq!((pass(shop, &tab, 79_999.0).await, pass(shop, &tab, 1.0).await), (0, 1));
 }
 
+#[apply(mount)]
 async fn rebuilt_counters_include_messages_in_the_handoff(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -287,6 +272,7 @@ async fn rebuilt_counters_include_messages_in_the_handoff(shop: &Shop) {
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn in_mode_none_cancel_returns_false_for_a_delivered_but_unremoved_message(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(DelayedSettings { mode: TransactionMode::None, ..settings() }, &elsewhere).await;
@@ -299,6 +285,7 @@ async fn in_mode_none_cancel_returns_false_for_a_delivered_but_unremoved_message
     assert!(!tab.cancel(&id).await.expect("it can be done"), "it was delivered");
 }
 
+#[apply(mount)]
 async fn a_quarantined_message_is_not_found_by_cancel_or_end_conversation(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -318,6 +305,7 @@ async fn a_quarantined_message_is_not_found_by_cancel_or_end_conversation(shop: 
 }
 
 /// Garbage without an id holds up what is due.
+#[apply(mount)]
 async fn unreadable_messages_without_an_id_do_not_block_a_due_message(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -335,6 +323,7 @@ async fn unreadable_messages_without_an_id_do_not_block_a_due_message(shop: &Sho
 }
 
 /// The same garbage is put into the error queue over and over.
+#[apply(mount)]
 async fn a_refetched_unreadable_message_without_an_id_does_not_flood_the_error_queue(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -354,6 +343,7 @@ async fn a_refetched_unreadable_message_without_an_id_does_not_flood_the_error_q
     assert!((1..5).contains(&failed), "{failed}");
 }
 
+#[apply(mount_with_locks)]
 async fn a_leader_that_becomes_hidden_sends_an_election_message(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = shop.tab_with(settings(), &elsewhere).await;
@@ -369,6 +359,7 @@ async fn a_leader_that_becomes_hidden_sends_an_election_message(shop: &Shop) {
     assert_eq!(said, [pocket_broker::RoleKind::Hidden], "a tab that was visible all along would not ask otherwise");
 }
 
+#[apply(mount)]
 async fn repairing_a_conversation_with_a_message_in_the_store_passes_the_audit(shop: &Shop) {
     use pocket_broker::store::Range;
     let elsewhere = shop.elsewhere();
@@ -394,6 +385,7 @@ async fn repairing_a_conversation_with_a_message_in_the_store_passes_the_audit(s
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn a_message_in_the_handoff_does_not_make_next_due_return_now(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -411,6 +403,7 @@ async fn a_message_in_the_handoff_does_not_make_next_due_return_now(shop: &Shop)
     );
 }
 
+#[apply(mount)]
 async fn in_mode_none_an_unremoved_message_is_redelivered_only_if_reschedule_returns_true(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(DelayedSettings { mode: TransactionMode::None, ..settings() }, &elsewhere).await;
@@ -430,6 +423,7 @@ fn large() -> Body {
     Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 }
 }
 
+#[apply(mount)]
 async fn a_message_rescheduled_in_the_handoff_keeps_its_large_body(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -458,6 +452,7 @@ async fn a_message_rescheduled_in_the_handoff_keeps_its_large_body(shop: &Shop) 
     assert_eq!(shop.records_in(StoreName::Bodies).await, 1);
 }
 
+#[apply(mount)]
 async fn a_message_rescheduled_in_the_store_keeps_its_large_body(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;

@@ -9,14 +9,6 @@ use super::super::support::shop::Shop;
 use super::super::transmission::outgoing::{MINUTE, pass};
 use super::delivery::{arrived, enqueue_at, send_at, settings};
 
-mount! {
-    l10_a_failing_remove_leaves_one_row_in_the_error_queue,
-    l10_a_remove_that_finds_nothing_leaves_one_row_in_the_error_queue,
-    l12_a_failing_dispatch_is_reported_once,
-    l12_a_late_remove_disarms_the_dispatch_breaker,
-    p69_close_waits_for_the_remove_after_a_dispatch,
-}
-
 /// A stored message, due in a second, whose destination is gone.
 async fn undeliverable(shop: &Shop) -> (Broker, Elsewhere) {
     let (elsewhere, dialog) = (shop.elsewhere(), shop.order("m0").await);
@@ -35,6 +27,7 @@ async fn deliverable(shop: &Shop) -> (Broker, Elsewhere) {
     (tab, elsewhere)
 }
 
+#[apply(mount)]
 async fn l10_a_failing_remove_leaves_one_row_in_the_error_queue(shop: &Shop) {
     let (tab, elsewhere) = undeliverable(shop).await;
     elsewhere.always("remove", Trouble::Fails);
@@ -48,6 +41,7 @@ async fn l10_a_failing_remove_leaves_one_row_in_the_error_queue(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l10_a_remove_that_finds_nothing_leaves_one_row_in_the_error_queue(shop: &Shop) {
     let (tab, elsewhere) = undeliverable(shop).await;
     let other = elsewhere.clone();
@@ -58,6 +52,7 @@ async fn l10_a_remove_that_finds_nothing_leaves_one_row_in_the_error_queue(shop:
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l12_a_failing_dispatch_is_reported_once(shop: &Shop) {
     let (tab, elsewhere) = deliverable(shop).await;
     let breaker = async || tab.stats().await.expect("it is open").breakers[2];
@@ -76,6 +71,7 @@ async fn l12_a_failing_dispatch_is_reported_once(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l12_a_late_remove_disarms_the_dispatch_breaker(shop: &Shop) {
     let (tab, elsewhere) = deliverable(shop).await;
     let breaker = async || tab.stats().await.expect("it is open").breakers[2];
@@ -89,6 +85,7 @@ async fn l12_a_late_remove_disarms_the_dispatch_breaker(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn p69_close_waits_for_the_remove_after_a_dispatch(shop: &Shop) {
     let (tab, elsewhere) = deliverable(shop).await;
     elsewhere.once("remove", Trouble::AnswersLate);

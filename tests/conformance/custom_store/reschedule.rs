@@ -10,23 +10,6 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Shop, refused};
 use super::delivery::{arrived, enqueue_at, pass, settings};
 
-mount! {
-    l06_a_fetch_that_outlasts_the_tombstone_is_repeated_before_dispatch,
-    l08_a_clock_that_is_set_back_after_the_fetch_delivers_nothing_early,
-    l08_a_message_postponed_to_before_its_due_time_gets_that_time_back,
-    l14_a_cancel_of_a_delivered_message_fails_if_its_remove_times_out,
-    l14_a_commit_long_after_the_delivery_of_a_message_that_it_changes_is_a_conflict,
-    l14_when_two_transactions_reschedule_a_message_the_last_commit_wins,
-    l14_a_stale_copy_of_a_rescheduled_message_is_not_delivered,
-    l14_a_remove_that_the_store_ignores_during_a_reschedule_is_retried,
-    l14_a_reschedule_made_while_another_is_being_forwarded_follows_at_once,
-    l14_a_reschedule_made_while_forwarding_fails_is_stored_within_two_seconds,
-}
-
-mount_with_leases! {
-    l14_a_second_leader_waits_before_repeating_the_hung_remove_of_a_reschedule,
-}
-
 const START: f64 = 1_700_000_000_000.0;
 const MINUTE: f64 = 60_000.0;
 
@@ -41,6 +24,7 @@ async fn reschedule(tab: &Broker, id: &str, ms: f64) {
     assert!(tab.reschedule(id, START + ms).await.expect("it can be moved"));
 }
 
+#[apply(mount)]
 async fn l06_a_fetch_that_outlasts_the_tombstone_is_repeated_before_dispatch(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -59,6 +43,7 @@ async fn l06_a_fetch_that_outlasts_the_tombstone_is_repeated_before_dispatch(sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l08_a_clock_that_is_set_back_after_the_fetch_delivers_nothing_early(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -71,6 +56,7 @@ async fn l08_a_clock_that_is_set_back_after_the_fetch_delivers_nothing_early(sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l08_a_message_postponed_to_before_its_due_time_gets_that_time_back(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(MINUTE)).await;
@@ -85,6 +71,7 @@ async fn l08_a_message_postponed_to_before_its_due_time_gets_that_time_back(shop
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_cancel_of_a_delivered_message_fails_if_its_remove_times_out(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -106,6 +93,7 @@ async fn l14_a_cancel_of_a_delivered_message_fails_if_its_remove_times_out(shop:
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_commit_long_after_the_delivery_of_a_message_that_it_changes_is_a_conflict(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let delivered = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -128,6 +116,7 @@ async fn l14_a_commit_long_after_the_delivery_of_a_message_that_it_changes_is_a_
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_when_two_transactions_reschedule_a_message_the_last_commit_wins(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -152,6 +141,7 @@ async fn l14_when_two_transactions_reschedule_a_message_the_last_commit_wins(sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_stale_copy_of_a_rescheduled_message_is_not_delivered(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
@@ -179,6 +169,7 @@ async fn l14_a_stale_copy_of_a_rescheduled_message_is_not_delivered(shop: &Shop)
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_remove_that_the_store_ignores_during_a_reschedule_is_retried(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -201,6 +192,7 @@ fn times(elsewhere: &Elsewhere) -> Vec<f64> {
     elsewhere.messages().iter().map(|message| message.time - START).collect()
 }
 
+#[apply(mount)]
 async fn l14_a_reschedule_made_while_another_is_being_forwarded_follows_at_once(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -220,6 +212,7 @@ async fn l14_a_reschedule_made_while_another_is_being_forwarded_follows_at_once(
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_reschedule_made_while_forwarding_fails_is_stored_within_two_seconds(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -239,6 +232,7 @@ async fn l14_a_reschedule_made_while_forwarding_fails_is_stored_within_two_secon
     tab.close().await;
 }
 
+#[apply(mount_with_leases)]
 async fn l14_a_second_leader_waits_before_repeating_the_hung_remove_of_a_reschedule(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let other = shop.tab_with(settings(), &elsewhere).await;

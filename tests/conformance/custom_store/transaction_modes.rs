@@ -11,15 +11,6 @@ use super::super::support::poll_once;
 use super::super::support::shop::{Shop, refused};
 use super::delivery::{arrived, enqueue_at, pass, settings};
 
-mount! {
-    p43_closing_during_a_store_call_does_not_lose_the_message,
-    p54_a_remove_that_finds_nothing_is_no_failure,
-    p56_a_remove_that_keeps_failing_causes_no_second_delivery_in_any_mode,
-    p57_a_crash_in_mode_none_or_receive_only_redelivers_with_the_same_id,
-    p58_a_failed_remove_of_a_message_that_is_gone_causes_no_second_delivery,
-    p67_two_tabs_can_set_up_the_store_at_the_same_time,
-}
-
 const LOWER: [TransactionMode; 2] = [TransactionMode::None, TransactionMode::ReceiveOnly];
 
 async fn open(shop: &Shop, mode: TransactionMode) -> (Broker, Elsewhere) {
@@ -29,6 +20,7 @@ async fn open(shop: &Shop, mode: TransactionMode) -> (Broker, Elsewhere) {
     (tab, elsewhere)
 }
 
+#[apply(mount)]
 async fn p43_closing_during_a_store_call_does_not_lose_the_message(shop: &Shop) {
     for trouble in [Trouble::Hangs, Trouble::AnswerIsLost] {
         let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
@@ -44,6 +36,7 @@ async fn p43_closing_during_a_store_call_does_not_lose_the_message(shop: &Shop) 
     }
 }
 
+#[apply(mount)]
 async fn p54_a_remove_that_finds_nothing_is_no_failure(shop: &Shop) {
     let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -55,6 +48,7 @@ async fn p54_a_remove_that_finds_nothing_is_no_failure(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn p56_a_remove_that_keeps_failing_causes_no_second_delivery_in_any_mode(shop: &Shop) {
     for mode in TransactionMode::ALL.into_iter().filter(|mode| *mode != TransactionMode::TransactionScope) {
         let (tab, elsewhere) = open(shop, mode).await;
@@ -75,6 +69,7 @@ async fn p56_a_remove_that_keeps_failing_causes_no_second_delivery_in_any_mode(s
     }
 }
 
+#[apply(mount)]
 async fn p57_a_crash_in_mode_none_or_receive_only_redelivers_with_the_same_id(shop: &Shop) {
     for mode in LOWER {
         let (tab, elsewhere) = open(shop, mode).await;
@@ -100,6 +95,7 @@ async fn p57_a_crash_in_mode_none_or_receive_only_redelivers_with_the_same_id(sh
     }
 }
 
+#[apply(mount)]
 async fn p58_a_failed_remove_of_a_message_that_is_gone_causes_no_second_delivery(shop: &Shop) {
     let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -113,6 +109,7 @@ async fn p58_a_failed_remove_of_a_message_that_is_gone_causes_no_second_delivery
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn p67_two_tabs_can_set_up_the_store_at_the_same_time(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let (first, second) = join(shop.tab_with(settings(), &elsewhere), shop.tab_with(settings(), &elsewhere)).await;

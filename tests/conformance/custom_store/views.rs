@@ -10,15 +10,6 @@ use super::super::support::shop::Shop;
 use super::super::transmission::outgoing::pass;
 use super::delivery::{enqueue_at, send_at, settings};
 
-mount! {
-    l14_no_view_shows_a_finished_message_that_the_store_fails_to_remove,
-    l14_a_delivered_message_can_be_neither_seen_nor_cancelled_during_its_remove,
-    l14_a_rescheduled_message_shows_once_with_its_new_time,
-    l14_a_message_whose_store_answer_is_lost_shows_once,
-    l14_a_message_that_is_forwarded_during_a_view_is_listed,
-    l14_count_and_next_do_not_list_a_store_that_is_up_to_date,
-}
-
 const T0: f64 = 1_700_000_000_000.0;
 const MODES: [TransactionMode; 3] =
     [TransactionMode::SendsAtomicWithReceive, TransactionMode::ReceiveOnly, TransactionMode::None];
@@ -44,6 +35,7 @@ async fn assert_waiting(tab: &Broker, expected: &[f64]) {
     assert_eq!(Vec::from_iter(pending.rows.iter().map(|row| row.due_at.expect("it is delayed") - T0)), expected);
 }
 
+#[apply(mount)]
 async fn l14_no_view_shows_a_finished_message_that_the_store_fails_to_remove(shop: &Shop) {
     for (round, mode) in (1..).zip(MODES) {
         let ((tab, elsewhere), dialog) = (open(shop, mode).await, shop.order("m0").await);
@@ -65,6 +57,7 @@ async fn l14_no_view_shows_a_finished_message_that_the_store_fails_to_remove(sho
     }
 }
 
+#[apply(mount)]
 async fn l14_a_delivered_message_can_be_neither_seen_nor_cancelled_during_its_remove(shop: &Shop) {
     let (tab, elsewhere) = open(shop, TransactionMode::None).await;
     let id = enqueue_at(shop, &tab, "delivered", at(1_000.0)).await;
@@ -83,6 +76,7 @@ async fn l14_a_delivered_message_can_be_neither_seen_nor_cancelled_during_its_re
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_rescheduled_message_shows_once_with_its_new_time(shop: &Shop) {
     let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
     let id = enqueue_at(shop, &tab, "m1", at(50_000.0)).await;
@@ -101,6 +95,7 @@ async fn l14_a_rescheduled_message_shows_once_with_its_new_time(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_message_whose_store_answer_is_lost_shows_once(shop: &Shop) {
     let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
     elsewhere.always("store", Trouble::AnswerIsLost);
@@ -110,6 +105,7 @@ async fn l14_a_message_whose_store_answer_is_lost_shows_once(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_a_message_that_is_forwarded_during_a_view_is_listed(shop: &Shop) {
     let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
     elsewhere.always("store", Trouble::Fails);
@@ -127,6 +123,7 @@ async fn l14_a_message_that_is_forwarded_during_a_view_is_listed(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_count_and_next_do_not_list_a_store_that_is_up_to_date(shop: &Shop) {
     let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
     enqueue_at(shop, &tab, "delivered", at(1_000.0)).await;

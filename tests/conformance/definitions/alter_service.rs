@@ -10,23 +10,6 @@ use pocket_broker::{BeginDialog, ReceiveOptions};
 use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send, to_kitchen};
 
-mount! {
-    b109_a_service_takes_its_rows_to_the_new_queue,
-    b109_a_conversation_is_not_found_in_the_old_queue,
-    b109_members_of_a_group_stay_together_in_the_new_queue,
-    d12_moving_a_service_to_a_queue_that_is_on_delivers_its_held_messages,
-    d12_moving_a_service_to_a_queue_that_is_off_keeps_rows_queued_or_held,
-    d12_a_move_that_delivers_a_held_end_dialog_removes_its_sender,
-    d17_queuing_order_keeps_rising_after_a_service_moves,
-    adding_or_dropping_a_contract_affects_only_new_conversations,
-    an_open_transaction_still_commits_after_its_service_moves,
-    another_tab_sees_the_move_at_once,
-    an_unknown_service_queue_or_contract_or_an_invalid_change_is_refused,
-    a_failed_move_moves_nothing,
-    timers_fire_in_the_new_queue,
-    d12_held_dialog_timers_move_with_their_service,
-}
-
 fn to(queue: &str) -> ServiceChange {
     ServiceChange { queue: Some(queue.into()), ..ServiceChange::default() }
 }
@@ -41,6 +24,7 @@ async fn alter(shop: &Shop, service: &str, change: ServiceChange) {
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn b109_a_service_takes_its_rows_to_the_new_queue(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -70,6 +54,7 @@ async fn b109_a_service_takes_its_rows_to_the_new_queue(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn b109_a_conversation_is_not_found_in_the_old_queue(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
@@ -81,6 +66,7 @@ async fn b109_a_conversation_is_not_found_in_the_old_queue(shop: &Shop) {
     assert_eq!(shop.receive_from("", &dialog.target).await, ["0 Order 0 m1"], "its own queue is the new one");
 }
 
+#[apply(mount)]
 async fn b109_members_of_a_group_stay_together_in_the_new_queue(shop: &Shop) {
     let rule = PriorityRule {
         contract: None,
@@ -108,6 +94,7 @@ async fn b109_members_of_a_group_stay_together_in_the_new_queue(shop: &Shop) {
     shop.end(&second.handle).await;
 }
 
+#[apply(mount)]
 async fn d12_moving_a_service_to_a_queue_that_is_on_delivers_its_held_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
@@ -132,6 +119,7 @@ async fn d12_moving_a_service_to_a_queue_that_is_on_delivers_its_held_messages(s
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 stays"]);
 }
 
+#[apply(mount)]
 async fn d12_moving_a_service_to_a_queue_that_is_off_keeps_rows_queued_or_held(shop: &Shop) {
     let (dialog, waiting) = (shop.order("m1").await, shop.order("w1").await);
     shop.switch("kitchen", Status::Off).await;
@@ -151,6 +139,7 @@ async fn d12_moving_a_service_to_a_queue_that_is_off_keeps_rows_queued_or_held(s
     assert_eq!(shop.receive("house").await, ["0 Order 0 w1", "0 Note 1 w2"]);
 }
 
+#[apply(mount)]
 async fn d12_a_move_that_delivers_a_held_end_dialog_removes_its_sender(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let dialog = shop.order("m1").await;
@@ -163,6 +152,7 @@ async fn d12_a_move_that_delivers_a_held_end_dialog_removes_its_sender(shop: &Sh
     assert_eq!(shop.receive("counter").await, ["0 Order 0 m1", "0 EndDialog 1"]);
 }
 
+#[apply(mount)]
 async fn d17_queuing_order_keeps_rising_after_a_service_moves(shop: &Shop) {
     let back = shop.broker.begin_dialog(dialog_of("Counter", "Back")).await.expect("the dialog begins");
     shop.send(&back.handle, "Order", "old").await;
@@ -179,6 +169,7 @@ async fn d17_queuing_order_keeps_rising_after_a_service_moves(shop: &Shop) {
 }
 
 /// B17.
+#[apply(mount)]
 async fn adding_or_dropping_a_contract_affects_only_new_conversations(shop: &Shop) {
     let second = Definitions {
         contracts: vec![("Second".into(), vec![("Note".into(), SentBy::Any)])],
@@ -204,6 +195,7 @@ async fn adding_or_dropping_a_contract_affects_only_new_conversations(shop: &Sho
     assert_eq!(shop.rows_of("kitchen", &again.target).await, ["1 Order 0 again"]);
 }
 
+#[apply(mount)]
 async fn an_open_transaction_still_commits_after_its_service_moves(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -217,6 +209,7 @@ async fn an_open_transaction_still_commits_after_its_service_moves(shop: &Shop) 
     assert_eq!((shop.rows("house").await, shop.receive("counter").await), (vec![], vec!["0 Confirm 0 r1".to_owned()]));
 }
 
+#[apply(mount)]
 async fn another_tab_sees_the_move_at_once(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;
@@ -227,6 +220,7 @@ async fn another_tab_sees_the_move_at_once(shop: &Shop) {
     assert_eq!(other.count("house", &Default::default()).await.expect("it is there"), 2);
 }
 
+#[apply(mount)]
 async fn an_unknown_service_queue_or_contract_or_an_invalid_change_is_refused(shop: &Shop) {
     let alter = async |service: &str, change, code| {
         let error = refused(shop.broker.alter_service(service, change).await, code);
@@ -254,6 +248,7 @@ async fn an_unknown_service_queue_or_contract_or_an_invalid_change_is_refused(sh
     assert_eq!(detail(&error, "name").as_deref(), Some("Kitchen"), "d33: definitions say where a service is");
 }
 
+#[apply(mount)]
 async fn a_failed_move_moves_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let full = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "No space.");
@@ -263,6 +258,7 @@ async fn a_failed_move_moves_nothing(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
+#[apply(mount)]
 async fn timers_fire_in_the_new_queue(shop: &Shop) {
     let options = BeginDialog { lifetime: Some(2_000.0), ..to_kitchen() };
     let begun = shop.broker.begin_dialog(options).await.expect("the dialog begins");
@@ -278,6 +274,7 @@ async fn timers_fire_in_the_new_queue(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DialogTimer 1", "0 Error 1 -8489"]);
 }
 
+#[apply(mount)]
 async fn d12_held_dialog_timers_move_with_their_service(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.target, 1_000.0, "").await;

@@ -10,27 +10,6 @@ use pocket_broker::{BeginDialog, QueueInfo};
 use super::super::support::detail;
 use super::super::support::shop::{Shop, definitions, dialog_of, refused};
 
-mount! {
-    b01_b02_a_contract_needs_an_initiator_type_and_no_type_twice,
-    b03_the_default_validation_is_none,
-    b04_a_queue_without_options_is_on_and_has_no_retention,
-    d22_names_have_1_to_128_characters,
-    d23_the_validation_of_a_message_type_is_stored,
-    d30_system_types_cannot_be_defined,
-    d33_repeating_the_same_definitions_writes_nothing,
-    d33_a_contract_may_gain_message_types_and_a_service_contracts,
-    d33_what_an_older_release_leaves_out_stays,
-    d33_the_validation_of_a_message_type_with_a_body_may_change,
-    d33_a_definition_that_contradicts_the_stored_one_is_refused,
-    d33_only_options_that_are_given_are_set,
-    d33_a_queues_own_service_can_be_extended,
-    a_failed_define_defines_nothing,
-    another_tab_sees_new_definitions_at_once,
-    calls_succeed_while_another_tab_keeps_changing_the_definitions,
-    an_altered_queue_is_altered_in_every_tab,
-    an_unknown_name_or_an_invalid_priority_level_is_refused,
-}
-
 async fn conflict(shop: &Shop, definitions: Definitions) -> Error {
     let error = refused(shop.broker.define(definitions).await, ErrorCode::DefinitionConflict);
     assert!(
@@ -61,6 +40,7 @@ fn types(name: &str, validation: Validation) -> Definitions {
     Definitions { message_types: vec![(name.into(), validation)], ..Definitions::default() }
 }
 
+#[apply(mount)]
 async fn b01_b02_a_contract_needs_an_initiator_type_and_no_type_twice(shop: &Shop) {
     let error =
         refused(shop.broker.define(contracts("C", &[("Confirm", SentBy::Target)])).await, ErrorCode::InvalidArgument);
@@ -73,6 +53,7 @@ async fn b01_b02_a_contract_needs_an_initiator_type_and_no_type_twice(shop: &Sho
 }
 
 /// A message type always says its validation here; what comes without one is built in, or the body of a queue.
+#[apply(mount)]
 async fn b03_the_default_validation_is_none(shop: &Shop) {
     assert_eq!(shop.broker.validation_of("DEFAULT"), Some(Validation::None));
     shop.broker.define(types("Plain", Validation::default())).await.expect("a new type");
@@ -83,6 +64,7 @@ async fn b03_the_default_validation_is_none(shop: &Shop) {
     assert_eq!(shop.messages("kitchen", Default::default()).await[0].validation, "N");
 }
 
+#[apply(mount)]
 async fn b04_a_queue_without_options_is_on_and_has_no_retention(shop: &Shop) {
     let expected = QueueInfo {
         name: "kitchen".into(),
@@ -111,6 +93,7 @@ async fn b04_a_queue_without_options_is_on_and_has_no_retention(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn d22_names_have_1_to_128_characters(shop: &Shop) {
     let longest = "😀".repeat(128);
     for name in ["__proto__", "constructor", "😀", " ", "a\u{0}b", &longest] {
@@ -149,6 +132,7 @@ async fn d22_names_have_1_to_128_characters(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn d23_the_validation_of_a_message_type_is_stored(shop: &Shop) {
     for (name, validation) in
         [("n", Validation::None), ("e", Validation::Empty), ("j", Validation::Json), ("s", Validation::Schema)]
@@ -164,6 +148,7 @@ async fn d23_the_validation_of_a_message_type_is_stored(shop: &Shop) {
     assert_eq!(shop.messages("kitchen", Default::default()).await[1].validation, "E");
 }
 
+#[apply(mount)]
 async fn d30_system_types_cannot_be_defined(shop: &Shop) {
     for system in ["EndDialog", "Error", "DialogTimer"] {
         let name = format!("http://schemas.microsoft.com/SQL/ServiceBroker/{system}");
@@ -172,6 +157,7 @@ async fn d30_system_types_cannot_be_defined(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn d33_repeating_the_same_definitions_writes_nothing(shop: &Shop) {
     shop.faults.reset_counts();
     shop.broker.define(definitions()).await.expect("it is all there");
@@ -183,6 +169,7 @@ async fn d33_repeating_the_same_definitions_writes_nothing(shop: &Shop) {
     shop.broker.define(backwards).await.expect("the order of entries says nothing");
 }
 
+#[apply(mount)]
 async fn d33_a_contract_may_gain_message_types_and_a_service_contracts(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.broker.define(types("Extra", Validation::None)).await.expect("a new type");
@@ -200,6 +187,7 @@ async fn d33_a_contract_may_gain_message_types_and_a_service_contracts(shop: &Sh
     assert_eq!(shop.state(&begun.handle).await, "CO");
 }
 
+#[apply(mount)]
 async fn d33_what_an_older_release_leaves_out_stays(shop: &Shop) {
     let older = shop.another_tab().await;
     shop.faults.reset_counts();
@@ -216,6 +204,7 @@ async fn d33_what_an_older_release_leaves_out_stays(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Extra 1 m2"]);
 }
 
+#[apply(mount)]
 async fn d33_the_validation_of_a_message_type_with_a_body_may_change(shop: &Shop) {
     for validation in [Validation::Json, Validation::Schema, Validation::Json, Validation::None, Validation::Schema] {
         shop.broker.define(types("Order", validation)).await.expect("it may change");
@@ -223,6 +212,7 @@ async fn d33_the_validation_of_a_message_type_with_a_body_may_change(shop: &Shop
     }
 }
 
+#[apply(mount)]
 async fn d33_a_definition_that_contradicts_the_stored_one_is_refused(shop: &Shop) {
     conflict(shop, types("Order", Validation::Empty)).await;
     conflict(shop, types("Sealed", Validation::None)).await;
@@ -242,6 +232,7 @@ async fn d33_a_definition_that_contradicts_the_stored_one_is_refused(shop: &Shop
     conflict(shop, queues("Kitchen", QueueOptions::default())).await;
 }
 
+#[apply(mount)]
 async fn d33_only_options_that_are_given_are_set(shop: &Shop) {
     let options = QueueOptions {
         retention: Some(true),
@@ -276,6 +267,7 @@ async fn d33_only_options_that_are_given_are_set(shop: &Shop) {
     assert!(!closed.is_receive_enabled && !closed.is_enqueue_enabled);
 }
 
+#[apply(mount)]
 async fn d33_a_queues_own_service_can_be_extended(shop: &Shop) {
     shop.broker.define(services("kitchen", "kitchen", &["Ordering"])).await.expect("it keeps DEFAULT");
     for contract in [Some("Ordering".to_owned()), None] {
@@ -300,6 +292,7 @@ async fn d33_a_queues_own_service_can_be_extended(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn a_failed_define_defines_nothing(shop: &Shop) {
     let mut mixed = types("New", Validation::None);
     mixed.queues.push(("new".into(), QueueOptions::default()));
@@ -310,6 +303,7 @@ async fn a_failed_define_defines_nothing(shop: &Shop) {
     assert!(shop.broker.queues().await.expect("they can be looked at").iter().all(|queue| &*queue.name != "new"));
 }
 
+#[apply(mount)]
 async fn an_unknown_name_or_an_invalid_priority_level_is_refused(shop: &Shop) {
     assert_eq!(
         refused(shop.broker.define(contracts("C", &[("nothing", SentBy::Any)])).await, ErrorCode::MessageTypeNotFound)
@@ -331,6 +325,7 @@ async fn an_unknown_name_or_an_invalid_priority_level_is_refused(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn another_tab_sees_new_definitions_at_once(shop: &Shop) {
     let other = shop.another_tab().await;
     shop.broker.define(services("Late", "house", &["Ordering"])).await.expect("a new service");
@@ -349,6 +344,7 @@ async fn another_tab_sees_new_definitions_at_once(shop: &Shop) {
 }
 
 /// Every storage transaction here is followed by one that changes the definitions.
+#[apply(mount)]
 async fn calls_succeed_while_another_tab_keeps_changing_the_definitions(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;
@@ -378,6 +374,7 @@ async fn calls_succeed_while_another_tab_keeps_changing_the_definitions(shop: &S
     assert_eq!(shop.receive("counter").await.len(), 5);
 }
 
+#[apply(mount)]
 async fn an_altered_queue_is_altered_in_every_tab(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;

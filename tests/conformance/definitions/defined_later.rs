@@ -9,25 +9,6 @@ use pocket_broker::{BeginDialog, Broker};
 
 use super::super::support::shop::{Shop, archived, dialog_of, refused};
 
-mount! {
-    a_waiting_end_dialog_arrives_but_an_error_alone_creates_no_target,
-    defining_a_queue_delivers_the_messages_that_wait_for_its_own_service,
-    messages_addressed_to_another_broker_stay_in_the_transmission_queue,
-    a_waiting_message_arrives_once_when_another_tab_defines_the_service,
-    b11_waiting_messages_arrive_in_order_once_the_service_is_defined,
-    b11_a_message_sent_during_the_delivery_arrives_after_the_waiting_ones,
-    b17_a_service_defined_without_the_contract_answers_with_an_error,
-    b17_the_contract_error_is_held_while_the_senders_queue_is_off,
-    the_senders_retained_rows_stay_when_waiting_messages_arrive,
-    d12_waiting_messages_are_held_if_the_new_services_queue_is_off,
-    dropping_the_service_during_the_delivery_ends_or_fails_the_sender,
-    ending_a_partly_delivered_conversation_leaves_no_message_waiting,
-    a_message_sent_concurrently_with_the_define_arrives,
-    waiting_messages_arrive_with_their_large_bodies,
-    messages_for_other_undefined_services_keep_waiting,
-    many_waiting_messages_arrive_in_several_storage_transactions,
-}
-
 fn elsewhere(contracts: &[&str]) -> Definitions {
     let contracts = contracts.iter().map(|contract| (*contract).into()).collect();
     let service = ServiceOptions { queue: Some("kitchen".into()), contracts };
@@ -50,6 +31,7 @@ async fn target(shop: &Shop) -> Rc<str> {
     ends.into_iter().find(|end| !end.is_initiator).expect("it was opened").conversation_handle
 }
 
+#[apply(mount)]
 async fn b11_waiting_messages_arrive_in_order_once_the_service_is_defined(shop: &Shop) {
     let first = far(shop, "a1").await;
     shop.clock().advance(1.0);
@@ -73,6 +55,7 @@ async fn b11_waiting_messages_arrive_in_order_once_the_service_is_defined(shop: 
     assert_eq!((shop.state(&first).await, shop.state(&target).await), ("", "DI"));
 }
 
+#[apply(mount)]
 async fn a_waiting_message_arrives_once_when_another_tab_defines_the_service(shop: &Shop) {
     far(shop, "m1").await;
     let (one, two) = (shop.another_tab().await, shop.another_tab().await);
@@ -84,6 +67,7 @@ async fn a_waiting_message_arrives_once_when_another_tab_defines_the_service(sho
     two.close().await;
 }
 
+#[apply(mount)]
 async fn a_message_sent_concurrently_with_the_define_arrives(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     let send = shop.send(&begun.handle, "Order", "m1");
@@ -92,6 +76,7 @@ async fn a_message_sent_concurrently_with_the_define_arrives(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn defining_a_queue_delivers_the_messages_that_wait_for_its_own_service(shop: &Shop) {
     let options = BeginDialog { from: "Counter".into(), to: "oven".into(), ..BeginDialog::default() };
     let begun = shop.broker.begin_dialog(options).await.expect("nobody is contacted");
@@ -102,6 +87,7 @@ async fn defining_a_queue_delivers_the_messages_that_wait_for_its_own_service(sh
     assert_eq!(shop.receive("oven").await, ["0 DEFAULT 0 m1"]);
 }
 
+#[apply(mount)]
 async fn messages_for_other_undefined_services_keep_waiting(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Nowhere")).await.expect("nobody is contacted");
     shop.send(&begun.handle, "Order", "x").await;
@@ -115,6 +101,7 @@ async fn messages_for_other_undefined_services_keep_waiting(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0, "nothing new");
 }
 
+#[apply(mount)]
 async fn messages_addressed_to_another_broker_stay_in_the_transmission_queue(shop: &Shop) {
     let other = "6ba7b810-9dad-41d1-80b4-00c04fd430c8";
     let options = BeginDialog { to_broker: Some(other.into()), ..dialog_of("Counter", "Elsewhere") };
@@ -126,6 +113,7 @@ async fn messages_addressed_to_another_broker_stay_in_the_transmission_queue(sho
     assert!(shop.transmission().await[0].transmission_status.contains("no route"));
 }
 
+#[apply(mount)]
 async fn b17_a_service_defined_without_the_contract_answers_with_an_error(shop: &Shop) {
     let (open, ended) = (far(shop, "m1").await, far(shop, "m2").await);
     shop.end(&ended).await;
@@ -141,6 +129,7 @@ async fn b17_a_service_defined_without_the_contract_answers_with_an_error(shop: 
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
+#[apply(mount)]
 async fn b17_the_contract_error_is_held_while_the_senders_queue_is_off(shop: &Shop) {
     for ends in [false, true] {
         let open = far(shop, "m1").await;
@@ -163,6 +152,7 @@ async fn b17_the_contract_error_is_held_while_the_senders_queue_is_off(shop: &Sh
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn d12_waiting_messages_are_held_if_the_new_services_queue_is_off(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.end(&handle).await;
@@ -177,6 +167,7 @@ async fn d12_waiting_messages_are_held_if_the_new_services_queue_is_off(shop: &S
     assert_eq!(shop.state(&handle).await, "");
 }
 
+#[apply(mount)]
 async fn a_waiting_end_dialog_arrives_but_an_error_alone_creates_no_target(shop: &Shop) {
     let (ended, failed) = (far(shop, "m1").await, far(shop, "m2").await);
     shop.end(&ended).await;
@@ -197,6 +188,7 @@ async fn a_waiting_end_dialog_arrives_but_an_error_alone_creates_no_target(shop:
     assert_eq!(shop.records_in(StoreName::Due).await, 0, "its lifetime goes with it");
 }
 
+#[apply(mount)]
 async fn waiting_messages_arrive_with_their_large_bodies(shop: &Shop) {
     shop.retain("counter", true).await;
     let handle = far(shop, "m1").await;
@@ -210,6 +202,7 @@ async fn waiting_messages_arrive_with_their_large_bodies(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
 }
 
+#[apply(mount)]
 async fn the_senders_retained_rows_stay_when_waiting_messages_arrive(shop: &Shop) {
     shop.retain("counter", true).await;
     let handle = far(shop, "m1").await;
@@ -241,6 +234,7 @@ async fn one_share(shop: &Shop) {
     refused(shop.broker.poll().await, ErrorCode::QuotaExceeded);
 }
 
+#[apply(mount)]
 async fn many_waiting_messages_arrive_in_several_storage_transactions(shop: &Shop) {
     let handle = many(shop).await;
     for number in 0..150 {
@@ -257,6 +251,7 @@ async fn many_waiting_messages_arrive_in_several_storage_transactions(shop: &Sho
     assert_eq!((shop.queue("kitchen").await.ready, shop.state(&handle).await), (150, "CO"));
 }
 
+#[apply(mount)]
 async fn b11_a_message_sent_during_the_delivery_arrives_after_the_waiting_ones(shop: &Shop) {
     let handle = many(shop).await;
     define(&shop.broker, &["Ordering"]).await;
@@ -275,6 +270,7 @@ async fn b11_a_message_sent_during_the_delivery_arrives_after_the_waiting_ones(s
     assert_eq!((rows.len(), &*rows[141]), (142, "0 Note 141 last"));
 }
 
+#[apply(mount)]
 async fn ending_a_partly_delivered_conversation_leaves_no_message_waiting(shop: &Shop) {
     for (near, how) in [(true, 0), (true, 1), (true, 2), (false, 0), (false, 1), (false, 2), (true, 3), (false, 3)] {
         let handle = many(shop).await;
@@ -316,6 +312,7 @@ async fn ending_a_partly_delivered_conversation_leaves_no_message_waiting(shop: 
     }
 }
 
+#[apply(mount)]
 async fn dropping_the_service_during_the_delivery_ends_or_fails_the_sender(shop: &Shop) {
     for ends in [false, true] {
         let handle = many(shop).await;

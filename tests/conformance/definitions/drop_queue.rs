@@ -8,21 +8,11 @@ use pocket_broker::store::{Fault, Operation, StoreName};
 use super::super::support::detail;
 use super::super::support::shop::{Shop, definitions, dialog_of, refused};
 
-mount! {
-    b07_a_queue_that_a_service_uses_is_refused,
-    b07_a_queue_whose_own_service_has_conversations_is_refused,
-    b08_a_queue_whose_own_service_a_priority_names_is_refused,
-    a_dropped_queue_is_gone,
-    a_dropped_queue_is_gone_in_every_tab,
-    dropping_the_error_queue_or_an_unknown_queue_is_refused,
-    a_dropped_queue_can_be_defined_again,
-    a_failed_drop_drops_nothing,
-}
-
 fn spare() -> Definitions {
     Definitions { queues: vec![("spare".into(), QueueOptions::default())], ..Definitions::default() }
 }
 
+#[apply(mount)]
 async fn b07_a_queue_that_a_service_uses_is_refused(shop: &Shop) {
     let error = refused(shop.broker.drop_queue("kitchen").await, ErrorCode::InUse);
     assert_eq!(
@@ -40,6 +30,7 @@ async fn b07_a_queue_that_a_service_uses_is_refused(shop: &Shop) {
     shop.broker.drop_queue("counter").await.expect("nothing is on it any more");
 }
 
+#[apply(mount)]
 async fn b07_a_queue_whose_own_service_has_conversations_is_refused(shop: &Shop) {
     shop.broker.define(spare()).await.expect("a new queue");
     let begun = BeginDialog { contract: None, ..dialog_of("Counter", "spare") };
@@ -51,6 +42,7 @@ async fn b07_a_queue_whose_own_service_has_conversations_is_refused(shop: &Shop)
     shop.broker.drop_queue("spare").await.expect("nothing is on it any more");
 }
 
+#[apply(mount)]
 async fn b08_a_queue_whose_own_service_a_priority_names_is_refused(shop: &Shop) {
     let rule = PriorityRule { contract: None, local_service: Some("spare".into()), remote_service: None, level: 7.0 };
     let named = Definitions { priorities: vec![("p".into(), rule)], ..spare() };
@@ -59,6 +51,7 @@ async fn b08_a_queue_whose_own_service_a_priority_names_is_refused(shop: &Shop) 
     assert_eq!(detail(&error, "priority").as_deref(), Some("p"));
 }
 
+#[apply(mount)]
 async fn a_dropped_queue_is_gone(shop: &Shop) {
     shop.broker.define(spare()).await.expect("a new queue");
     shop.notices();
@@ -74,6 +67,7 @@ async fn a_dropped_queue_is_gone(shop: &Shop) {
     assert!(queues.iter().all(|queue| &*queue.name != "spare"));
 }
 
+#[apply(mount)]
 async fn a_dropped_queue_is_gone_in_every_tab(shop: &Shop) {
     shop.broker.define(spare()).await.expect("a new queue");
     let (other, third) = (shop.another_tab().await, shop.another_tab().await);
@@ -91,11 +85,13 @@ async fn a_dropped_queue_is_gone_in_every_tab(shop: &Shop) {
     assert_eq!(fourth.count("spare", &Default::default()).await.expect("it is there again"), 0);
 }
 
+#[apply(mount)]
 async fn dropping_the_error_queue_or_an_unknown_queue_is_refused(shop: &Shop) {
     refused(shop.broker.drop_queue("error").await, ErrorCode::InvalidArgument);
     refused(shop.broker.drop_queue("nothing").await, ErrorCode::QueueNotFound);
 }
 
+#[apply(mount)]
 async fn a_dropped_queue_can_be_defined_again(shop: &Shop) {
     shop.broker.drop_service("Kitchen").await.expect("the service can be dropped");
     shop.broker.drop_queue("kitchen").await.expect("nothing is on it any more");
@@ -104,6 +100,7 @@ async fn a_dropped_queue_can_be_defined_again(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn a_failed_drop_drops_nothing(shop: &Shop) {
     shop.broker.define(spare()).await.expect("a new queue");
     shop.faults.plan(Operation::Commit, 1, Fault::Abort(Error::new(ErrorCode::QuotaExceeded, "No space.")));

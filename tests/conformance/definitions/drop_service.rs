@@ -14,33 +14,12 @@ use super::super::support::detail;
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, cleanup, definitions, dialog_of, receive, refused, send, to_kitchen};
 
-mount! {
-    b08_a_service_that_a_priority_names_is_refused,
-    b108_a_drop_deletes_the_services_rows_and_its_peers_get_an_error,
-    b108_the_error_for_a_remote_peer_waits_in_the_transmission_queue,
-    b108_many_rows_are_swept,
-    b108_a_drop_ends_hundreds_of_conversations_at_once,
-    d12_the_error_for_a_peer_is_held_while_its_queue_is_off,
-    d25_a_drop_waits_for_the_readers_of_the_services_groups,
-    dropping_a_service_in_a_dialog_with_itself_removes_both_endpoints,
-    a_drop_deletes_the_services_groups_and_their_group_state,
-    a_dropped_service_is_gone_in_every_tab,
-    a_commit_is_refused_if_its_service_was_dropped_meanwhile,
-    a_queues_own_service_is_refused,
-    a_dropped_service_can_be_defined_again,
-    b87_a_drop_deletes_the_services_timers_lifetimes_and_reuse_names,
-}
-
-mount_with_locks! {
-    a_failed_drop_drops_nothing,
-    d25_a_drop_waits_for_a_reader_in_another_tab_and_holds_no_group,
-}
-
 async fn drop_it(shop: &Shop, service: &str) {
     shop.broker.drop_service(service).await.expect("the service can be dropped");
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn b08_a_service_that_a_priority_names_is_refused(shop: &Shop) {
     for (name, local, remote) in [("local", Some("Kitchen"), None), ("remote", None, Some("Counter"))] {
         let rule = PriorityRule {
@@ -59,6 +38,7 @@ async fn b08_a_service_that_a_priority_names_is_refused(shop: &Shop) {
     drop_it(shop, "Back").await;
 }
 
+#[apply(mount)]
 async fn b108_a_drop_deletes_the_services_rows_and_its_peers_get_an_error(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -88,6 +68,7 @@ async fn b108_a_drop_deletes_the_services_rows_and_its_peers_get_an_error(shop: 
     assert_eq!(shop.outside().await, ["Order 0 b11"], "a target that is not here is waited for");
 }
 
+#[apply(mount)]
 async fn b108_the_error_for_a_remote_peer_waits_in_the_transmission_queue(shop: &Shop) {
     shop.retain("counter", true).await;
     let far = async |body: &str| {
@@ -114,6 +95,7 @@ async fn b108_the_error_for_a_remote_peer_waits_in_the_transmission_queue(shop: 
     shop.broker.drop_queue("counter").await.expect("nothing is left of it");
 }
 
+#[apply(mount)]
 async fn b108_many_rows_are_swept(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let body = || Body { value: Value::from(1.0).into(), packing: 0, size: 60_000.0 };
@@ -130,6 +112,7 @@ async fn b108_many_rows_are_swept(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 1, "the Error at the counter");
 }
 
+#[apply(mount)]
 async fn b108_a_drop_ends_hundreds_of_conversations_at_once(shop: &Shop) {
     let mut others = Vec::new();
     for number in 0..300 {
@@ -146,6 +129,7 @@ async fn b108_a_drop_ends_hundreds_of_conversations_at_once(shop: &Shop) {
     assert_eq!(shop.queue("counter").await.ready, 0);
 }
 
+#[apply(mount)]
 async fn d12_the_error_for_a_peer_is_held_while_its_queue_is_off(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let (open, ended) = (shop.order("m1").await, shop.order("m2").await);
@@ -167,6 +151,7 @@ async fn d12_the_error_for_a_peer_is_held_while_its_queue_is_off(shop: &Shop) {
     assert_eq!(shop.receive("house").await, ["0 Error 0 -8470"]);
 }
 
+#[apply(mount)]
 async fn d25_a_drop_waits_for_the_readers_of_the_services_groups(shop: &Shop) {
     let (first, _) = (shop.order("a").await, shop.order("b").await);
     let reader = begin(shop);
@@ -190,6 +175,7 @@ async fn d25_a_drop_waits_for_the_readers_of_the_services_groups(shop: &Shop) {
     assert_eq!(shop.state(&first.initiator).await, "ER");
 }
 
+#[apply(mount)]
 async fn dropping_a_service_in_a_dialog_with_itself_removes_both_endpoints(shop: &Shop) {
     let mirror = definitions().services[2].1.clone();
     let mirror = Definitions { services: vec![("Mirror".into(), mirror)], ..Definitions::default() };
@@ -201,6 +187,7 @@ async fn dropping_a_service_in_a_dialog_with_itself_removes_both_endpoints(shop:
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
+#[apply(mount)]
 async fn a_drop_deletes_the_services_groups_and_their_group_state(shop: &Shop) {
     let first = shop.begin().await;
     for _ in 0..3 {
@@ -214,6 +201,7 @@ async fn a_drop_deletes_the_services_groups_and_their_group_state(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
 }
 
+#[apply(mount)]
 async fn a_dropped_service_is_gone_in_every_tab(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;
@@ -228,6 +216,7 @@ async fn a_dropped_service_is_gone_in_every_tab(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Order 0 m2"]);
 }
 
+#[apply(mount)]
 async fn a_commit_is_refused_if_its_service_was_dropped_meanwhile(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (sender, reader) = (begin(shop), begin(shop));
@@ -245,6 +234,7 @@ async fn a_commit_is_refused_if_its_service_was_dropped_meanwhile(shop: &Shop) {
     assert_eq!(detail(&error, "at").as_deref(), Some("commit"));
 }
 
+#[apply(mount)]
 async fn a_queues_own_service_is_refused(shop: &Shop) {
     for name in ["kitchen", "error"] {
         refused(shop.broker.drop_service(name).await, ErrorCode::InvalidArgument);
@@ -252,6 +242,7 @@ async fn a_queues_own_service_is_refused(shop: &Shop) {
     refused(shop.broker.drop_service("Nobody").await, ErrorCode::ServiceNotFound);
 }
 
+#[apply(mount)]
 async fn a_dropped_service_can_be_defined_again(shop: &Shop) {
     let dialog = shop.order("m1").await;
     drop_it(shop, "Kitchen").await;
@@ -262,6 +253,7 @@ async fn a_dropped_service_can_be_defined_again(shop: &Shop) {
     shop.end(&again.target).await;
 }
 
+#[apply(mount_with_locks)]
 async fn a_failed_drop_drops_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.faults.plan(Operation::Commit, 1, Fault::Abort(Error::new(ErrorCode::QuotaExceeded, "No space.")));
@@ -270,6 +262,7 @@ async fn a_failed_drop_drops_nothing(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
+#[apply(mount)]
 async fn b87_a_drop_deletes_the_services_timers_lifetimes_and_reuse_names(shop: &Shop) {
     let begin = async |reuse: &str| {
         let options = BeginDialog { lifetime: Some(60_000.0), reuse: Some(reuse.into()), ..to_kitchen() };
@@ -290,6 +283,7 @@ async fn b87_a_drop_deletes_the_services_timers_lifetimes_and_reuse_names(shop: 
     assert_eq!((shop.pass(90_000.0).await, shop.endpoints(EndpointFilter::default()).await.len()), (0, 0));
 }
 
+#[apply(mount_with_locks)]
 async fn d25_a_drop_waits_for_a_reader_in_another_tab_and_holds_no_group(shop: &Shop) {
     for body in ["a", "b", "c"] {
         shop.order(body).await;

@@ -9,28 +9,6 @@ use super::super::support::shop::{
     Dialog, Shop, begin, dialog_of, receive, show_all, show_message, to_kitchen, top_of,
 };
 
-mount! {
-    the_most_specific_matching_rule_sets_the_level,
-    each_endpoint_gets_its_level_from_its_own_matching_rule,
-    a_rule_may_name_a_contract_and_services_that_are_not_defined_yet,
-    b94_a_later_rule_does_not_change_the_level_of_existing_endpoints,
-    b94_the_target_gets_its_level_when_its_first_message_arrives,
-    b94_moving_a_conversation_or_its_service_does_not_change_its_level,
-    b93_the_higher_level_is_received_first,
-    b93_a_group_that_is_held_is_passed_over,
-    b93_b49_the_next_group_is_that_of_the_highest_level,
-    b93_a_system_message_does_not_get_ahead_of_a_higher_level,
-    b31_in_a_group_the_higher_level_comes_before_system_messages_of_a_lower_one,
-    b31_d17_at_the_same_level_in_a_group_the_oldest_unread_row_decides,
-    d17_a_group_has_the_highest_level_of_its_members_with_ready_rows,
-    d17_a_groups_waiting_time_counts_only_rows_of_its_highest_level,
-    d17_the_group_with_the_oldest_unread_row_is_received_first,
-    d17_after_a_partial_receive_the_group_with_the_oldest_unread_row_is_next,
-    d17_many_conversations_take_turns_by_their_oldest_unread_row,
-    d17_a_group_keeps_its_place_in_the_receive_order_after_a_rollback,
-    d17_held_messages_are_received_in_the_order_they_were_sent,
-}
-
 fn rule(contract: Option<&str>, local: Option<&str>, remote: Option<&str>, level: u32) -> PriorityRule {
     PriorityRule {
         contract: contract.map(Rc::from),
@@ -89,6 +67,7 @@ async fn bodies(broker: &Broker, queue: &str, top: u32) -> Vec<String> {
     show_all(&rows).iter().map(|row| row.rsplit(' ').next().unwrap_or_default().to_owned()).collect()
 }
 
+#[apply(mount)]
 async fn the_most_specific_matching_rule_sets_the_level(shop: &Shop) {
     let (contract, local, remote) = (Some("Ordering"), Some("Counter"), Some("Kitchen"));
     // From the least exact to the most exact one. Neither the names nor the levels are in that order.
@@ -121,6 +100,7 @@ async fn the_most_specific_matching_rule_sets_the_level(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn each_endpoint_gets_its_level_from_its_own_matching_rule(shop: &Shop) {
     define(
         shop,
@@ -144,6 +124,7 @@ async fn each_endpoint_gets_its_level_from_its_own_matching_rule(shop: &Shop) {
     assert_eq!(levels(shop, &answered).await, (2, 9), "whoever began it");
 }
 
+#[apply(mount)]
 async fn a_rule_may_name_a_contract_and_services_that_are_not_defined_yet(shop: &Shop) {
     define(shop, [("late", rule(Some("Late"), Some("Late"), Some("Elsewhere"), 7))]).await;
     let options = ServiceOptions { queue: Some("house".into()), contracts: Vec::new() };
@@ -160,6 +141,7 @@ async fn a_rule_may_name_a_contract_and_services_that_are_not_defined_yet(shop: 
     assert_eq!(shop.transmission().await[0].priority, 7, "and so have the rows that wait for their transmission");
 }
 
+#[apply(mount)]
 async fn b94_a_later_rule_does_not_change_the_level_of_existing_endpoints(shop: &Shop) {
     define(shop, [("all", rule(None, None, None, 3))]).await;
     let dialog = shop.order("m1").await;
@@ -177,6 +159,7 @@ async fn b94_a_later_rule_does_not_change_the_level_of_existing_endpoints(shop: 
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Order 1 m2", "0 Order 2 m3"]);
 }
 
+#[apply(mount)]
 async fn b94_the_target_gets_its_level_when_its_first_message_arrives(shop: &Shop) {
     let begun = shop.begin().await;
     define(shop, [("all", rule(None, None, None, 8))]).await;
@@ -187,6 +170,7 @@ async fn b94_the_target_gets_its_level_when_its_first_message_arrives(shop: &Sho
     assert_eq!(levels(shop, &dialog).await, (5, 8), "each has the level of the moment in which it was made");
 }
 
+#[apply(mount)]
 async fn b94_moving_a_conversation_or_its_service_does_not_change_its_level(shop: &Shop) {
     two_levels(shop).await;
     let (low, high) = a_group_of_two(shop).await;
@@ -204,6 +188,7 @@ async fn b94_moving_a_conversation_or_its_service_does_not_change_its_level(shop
 }
 
 /// B95.
+#[apply(mount)]
 async fn b93_the_higher_level_is_received_first(shop: &Shop) {
     define(
         shop,
@@ -223,6 +208,7 @@ async fn b93_the_higher_level_is_received_first(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 lowest"]);
 }
 
+#[apply(mount)]
 async fn b93_a_group_that_is_held_is_passed_over(shop: &Shop) {
     two_levels(shop).await;
     let high = dialog(shop, dialog_of("Front", "Kitchen"), "high").await;
@@ -235,6 +221,7 @@ async fn b93_a_group_that_is_held_is_passed_over(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 high", "0 Note 1 more"]);
 }
 
+#[apply(mount)]
 async fn b93_b49_the_next_group_is_that_of_the_highest_level(shop: &Shop) {
     two_levels(shop).await;
     let low = shop.order("low").await;
@@ -247,6 +234,7 @@ async fn b93_b49_the_next_group_is_that_of_the_highest_level(shop: &Shop) {
     assert_eq!(transaction.get_conversation_group("kitchen", None).await.expect("the queue is on"), None);
 }
 
+#[apply(mount)]
 async fn b93_a_system_message_does_not_get_ahead_of_a_higher_level(shop: &Shop) {
     two_levels(shop).await;
     let low = shop.order("low").await;
@@ -260,6 +248,7 @@ async fn b93_a_system_message_does_not_get_ahead_of_a_higher_level(shop: &Shop) 
     assert_eq!(shop.receive("kitchen").await, ["0 DialogTimer 1", "0 Order 0 timed"]);
 }
 
+#[apply(mount)]
 async fn b31_in_a_group_the_higher_level_comes_before_system_messages_of_a_lower_one(shop: &Shop) {
     two_levels(shop).await;
     let (low, high) = a_group_of_two(shop).await;
@@ -276,6 +265,7 @@ async fn b31_in_a_group_the_higher_level_comes_before_system_messages_of_a_lower
     );
 }
 
+#[apply(mount)]
 async fn b31_d17_at_the_same_level_in_a_group_the_oldest_unread_row_decides(shop: &Shop) {
     let first = shop.order("x").await;
     let related = BeginDialog { related_conversation: Some(first.initiator.to_string()), ..to_kitchen() };
@@ -288,6 +278,7 @@ async fn b31_d17_at_the_same_level_in_a_group_the_oldest_unread_row_decides(shop
     assert_eq!(bodies(&shop.broker, "counter", 3).await, ["a2", "b3"]);
 }
 
+#[apply(mount)]
 async fn d17_a_group_has_the_highest_level_of_its_members_with_ready_rows(shop: &Shop) {
     two_levels(shop).await;
     let old = shop.order("x").await;
@@ -309,6 +300,7 @@ async fn d17_a_group_has_the_highest_level_of_its_members_with_ready_rows(shop: 
     assert_eq!(shop.receive("counter").await, ["0 Confirm 0 old"]);
 }
 
+#[apply(mount)]
 async fn d17_a_groups_waiting_time_counts_only_rows_of_its_highest_level(shop: &Shop) {
     two_levels(shop).await;
     let (low, high) = a_group_of_two(shop).await;
@@ -324,6 +316,7 @@ async fn d17_a_groups_waiting_time_counts_only_rows_of_its_highest_level(shop: &
     assert_eq!(shop.receive("counter").await, ["0 Confirm 0 newest", "0 Confirm 0 oldest"]);
 }
 
+#[apply(mount)]
 async fn d17_the_group_with_the_oldest_unread_row_is_received_first(shop: &Shop) {
     let (first, second) = (shop.order("a1").await, shop.order("b1").await);
     shop.send(&second.initiator, "Note", "b2").await;
@@ -334,6 +327,7 @@ async fn d17_the_group_with_the_oldest_unread_row_is_received_first(shop: &Shop)
     assert_eq!(shop.receive("kitchen").await, ["0 Note 2 a3"]);
 }
 
+#[apply(mount)]
 async fn d17_after_a_partial_receive_the_group_with_the_oldest_unread_row_is_next(shop: &Shop) {
     let (first, second) = (shop.order("a0").await, shop.order("b0").await);
     for number in 1..4 {
@@ -352,6 +346,7 @@ async fn d17_after_a_partial_receive_the_group_with_the_oldest_unread_row_is_nex
 }
 
 /// More conversations than are looked at together, each with rows of several moments, read by two tabs in parts.
+#[apply(mount)]
 async fn d17_many_conversations_take_turns_by_their_oldest_unread_row(shop: &Shop) {
     let mut dialogs = Vec::new();
     for number in 0..40 {
@@ -373,6 +368,7 @@ async fn d17_many_conversations_take_turns_by_their_oldest_unread_row(shop: &Sho
     }
 }
 
+#[apply(mount)]
 async fn d17_a_group_keeps_its_place_in_the_receive_order_after_a_rollback(shop: &Shop) {
     let first = shop.order("a1").await;
     shop.order("b1").await;
@@ -383,6 +379,7 @@ async fn d17_a_group_keeps_its_place_in_the_receive_order_after_a_rollback(shop:
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 a1", "0 Note 1 a2"]);
 }
 
+#[apply(mount)]
 async fn d17_held_messages_are_received_in_the_order_they_were_sent(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     assert_eq!((shop.receive("kitchen").await.len(), shop.receive("kitchen").await.len()), (1, 1));

@@ -7,21 +7,8 @@ use pocket_broker::store::StoreName;
 
 use super::super::support::shop::{Shop, refused};
 
-mount! {
-    b19_messages_are_held_while_the_queue_is_off_and_then_arrive_in_order,
-    b70_an_error_drops_the_held_messages_of_both_endpoints,
-    b69_b71_the_sender_stays_in_state_do_while_its_end_dialog_is_held,
-    b70_an_error_replaces_the_senders_held_messages,
-    d11_cleanup_of_a_sender_in_state_do_leaves_the_target_conversing,
-    b77_cleanup_drops_the_senders_held_messages,
-    only_messages_sent_after_the_queue_went_off_are_held,
-    b81_ending_the_target_discards_the_messages_held_for_it,
-    b78_ending_the_peer_of_an_endpoint_in_state_do_removes_both,
-    the_transmission_queue_is_filtered_by_the_senders_handle,
-    b74_what_is_sent_to_a_side_that_ended_is_dropped,
-}
-
 /// D12.
+#[apply(mount)]
 async fn b19_messages_are_held_while_the_queue_is_off_and_then_arrive_in_order(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let (first, second) = (shop.order("a1").await, shop.order("b1").await);
@@ -55,6 +42,7 @@ async fn b19_messages_are_held_while_the_queue_is_off_and_then_arrive_in_order(s
 }
 
 /// D12.
+#[apply(mount)]
 async fn only_messages_sent_after_the_queue_went_off_are_held(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -70,6 +58,7 @@ async fn only_messages_sent_after_the_queue_went_off_are_held(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await.len(), 299);
 }
 
+#[apply(mount)]
 async fn the_transmission_queue_is_filtered_by_the_senders_handle(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let (first, second) = (shop.order("a").await, shop.order("b").await);
@@ -89,6 +78,7 @@ async fn the_transmission_queue_is_filtered_by_the_senders_handle(shop: &Shop) {
 }
 
 /// D18.
+#[apply(mount)]
 async fn b69_b71_the_sender_stays_in_state_do_while_its_end_dialog_is_held(shop: &Shop) {
     shop.retain("counter", true).await;
     shop.switch("kitchen", Status::Off).await;
@@ -113,6 +103,7 @@ async fn b69_b71_the_sender_stays_in_state_do_while_its_end_dialog_is_held(shop:
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 EndDialog 1"]);
 }
 
+#[apply(mount)]
 async fn b70_an_error_replaces_the_senders_held_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
@@ -132,6 +123,7 @@ async fn b70_an_error_replaces_the_senders_held_messages(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn b77_cleanup_drops_the_senders_held_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
@@ -145,6 +137,7 @@ async fn b77_cleanup_drops_the_senders_held_messages(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1", "1 Error 1 -8462"]);
 }
 
+#[apply(mount)]
 async fn d11_cleanup_of_a_sender_in_state_do_leaves_the_target_conversing(shop: &Shop) {
     for fails in [false, true] {
         shop.switch("kitchen", Status::On).await;
@@ -170,6 +163,7 @@ async fn d11_cleanup_of_a_sender_in_state_do_leaves_the_target_conversing(shop: 
 }
 
 /// D14.
+#[apply(mount)]
 async fn b81_ending_the_target_discards_the_messages_held_for_it(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
@@ -180,6 +174,7 @@ async fn b81_ending_the_target_discards_the_messages_held_for_it(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 EndDialog 0"]);
 }
 
+#[apply(mount)]
 async fn b78_ending_the_peer_of_an_endpoint_in_state_do_removes_both(shop: &Shop) {
     for ending in [0, 1, 2] {
         shop.switch("kitchen", Status::Off).await;
@@ -199,6 +194,7 @@ async fn b78_ending_the_peer_of_an_endpoint_in_state_do_removes_both(shop: &Shop
     }
 }
 
+#[apply(mount)]
 async fn b74_what_is_sent_to_a_side_that_ended_is_dropped(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let dialog = shop.order("m1").await;
@@ -211,6 +207,7 @@ async fn b74_what_is_sent_to_a_side_that_ended_is_dropped(shop: &Shop) {
 }
 
 /// Both queues off, both sides have sent.
+#[apply(mount)]
 async fn b70_an_error_drops_the_held_messages_of_both_endpoints(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;

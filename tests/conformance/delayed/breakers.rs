@@ -7,11 +7,6 @@ use pocket_broker::{BreakerState, Broker, Delay, DelayedSettings, EnqueueOptions
 use super::super::support::shop::{Shop, refused};
 use super::super::verbs::poller::{settle, until_ready, until_sleeping, wake};
 
-mount_with_locks! {
-    l12_failing_polls_trigger_one_breaker_after_its_time,
-    l12_failing_delayed_enqueues_trigger_the_store_breaker,
-}
-
 fn keep_failing(shop: &Shop, operation: Operation, code: ErrorCode) {
     for nth in 1..100 {
         shop.faults.plan(operation, nth, Fault::Fail(Error::new(code, "The disk has failed.")));
@@ -31,6 +26,7 @@ async fn enqueue(shop: &Shop, tab: &Broker, queue: &str, delay: Option<f64>) -> 
     tab.enqueue(queue, vec![shop.message("DEFAULT", "m1")], options, None).await.map(drop)
 }
 
+#[apply(mount_with_locks)]
 async fn l12_failing_polls_trigger_one_breaker_after_its_time(shop: &Shop) {
     use ErrorCode::{QuotaExceeded, StorageUnavailable};
     for (fetch_breaker, dispatch_breaker, operation, code, source, time) in [
@@ -62,6 +58,7 @@ async fn l12_failing_polls_trigger_one_breaker_after_its_time(shop: &Shop) {
     }
 }
 
+#[apply(mount_with_locks)]
 async fn l12_failing_delayed_enqueues_trigger_the_store_breaker(shop: &Shop) {
     let tab = shop.tab_of(DelayedSettings { store_breaker: 1_500.0, ..DelayedSettings::default() }).await;
     let later = Some(1e9);

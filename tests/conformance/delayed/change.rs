@@ -13,19 +13,8 @@ use super::super::support::shop::{Shop, begin, refused, to_kitchen};
 use super::delivery::{at, bodies, count, enqueue_later, later};
 use super::undeliverable::spoil;
 
-mount! {
-    l14_when_cancel_races_with_dispatch_exactly_one_succeeds,
-    l14_a_cancel_in_a_transaction_applies_at_the_commit_or_conflicts,
-    l14_a_rescheduled_message_is_delivered_only_at_its_new_time,
-    l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transaction,
-    l14_delayed_messages_are_listed_by_due_time_filtered_and_counted,
-    l18_a_delay_beyond_the_lifetime_is_refused,
-    l18_end_conversation_discards_the_delayed_messages_of_its_endpoint,
-    l18_overdue_messages_are_dispatched_before_a_later_lifetime_expiry,
-    l18_ending_a_repaired_conversation_discards_its_delayed_messages,
-}
-
 /// P74.
+#[apply(mount)]
 async fn l14_when_cancel_races_with_dispatch_exactly_one_succeeds(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -48,6 +37,7 @@ async fn l14_when_cancel_races_with_dispatch_exactly_one_succeeds(shop: &Shop) {
 }
 
 /// P74.
+#[apply(mount)]
 async fn l14_a_cancel_in_a_transaction_applies_at_the_commit_or_conflicts(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -95,6 +85,7 @@ async fn l14_a_cancel_in_a_transaction_applies_at_the_commit_or_conflicts(shop: 
 }
 
 /// P75.
+#[apply(mount)]
 async fn l14_a_rescheduled_message_is_delivered_only_at_its_new_time(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -124,6 +115,7 @@ async fn l14_a_rescheduled_message_is_delivered_only_at_its_new_time(shop: &Shop
     assert_eq!((count(shop).await, shop.records_in(StoreName::Bodies).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn l14_delayed_messages_are_listed_by_due_time_filtered_and_counted(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!(shop.broker.next_delayed().await.expect("it can be read"), None);
@@ -148,6 +140,7 @@ async fn l14_delayed_messages_are_listed_by_due_time_filtered_and_counted(shop: 
 }
 
 /// P36.
+#[apply(mount)]
 async fn l18_a_delay_beyond_the_lifetime_is_refused(shop: &Shop) {
     let options = BeginDialog { lifetime: Some(10_000.0), ..to_kitchen() };
     let begun = shop.broker.begin_dialog(options).await.expect("it can be begun");
@@ -161,6 +154,7 @@ async fn l18_a_delay_beyond_the_lifetime_is_refused(shop: &Shop) {
     assert_eq!(count(shop).await, 1);
 }
 
+#[apply(mount)]
 async fn l18_end_conversation_discards_the_delayed_messages_of_its_endpoint(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -188,6 +182,7 @@ async fn l18_end_conversation_discards_the_delayed_messages_of_its_endpoint(shop
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
 }
 
+#[apply(mount)]
 async fn l18_overdue_messages_are_dispatched_before_a_later_lifetime_expiry(shop: &Shop) {
     let options = BeginDialog { lifetime: Some(10_000.0), ..to_kitchen() };
     let begun = shop.broker.begin_dialog(options).await.expect("it can be begun");
@@ -199,6 +194,7 @@ async fn l18_overdue_messages_are_dispatched_before_a_later_lifetime_expiry(shop
     assert_eq!((shop.rows("error").await.len(), shop.rows("kitchen").await.len()), (0, 301));
 }
 
+#[apply(mount)]
 async fn l18_ending_a_repaired_conversation_discards_its_delayed_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
@@ -211,6 +207,7 @@ async fn l18_ending_a_repaired_conversation_discards_its_delayed_messages(shop: 
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transaction(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let one = later(shop, &dialog.initiator, "m2", at(1_000.0)).await;

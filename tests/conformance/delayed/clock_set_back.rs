@@ -12,25 +12,6 @@ use super::super::support::shop::{Shop, begin, dialog_of, keyed, top_of};
 use super::super::verbs::poller::{settle, until_ready, until_sleeping};
 use super::delivery::{at, bodies, count, enqueue_later, later};
 
-mount! {
-    l19_a_retry_behind_many_due_rows_is_found,
-    l19_a_postponed_message_is_retried_at_once,
-    l19_a_retry_is_due_at_once,
-    l19_a_retry_later_wait_ends_only_if_the_clock_is_set_back_past_its_start,
-    l19_a_tab_opened_after_the_clock_was_set_back_ends_a_retry_wait,
-    l19_the_poller_notices_a_clock_set_back_without_any_call,
-    l19_nothing_is_delivered_early,
-    l19_a_message_that_waited_for_a_newly_defined_service_is_still_delivered,
-    l19_a_clock_set_back_by_one_second_does_not_end_a_retry_wait,
-    l19_delays_and_timers_keep_their_remaining_time,
-    l19_delays_and_timers_start_over_in_a_tab_opened_afterwards,
-    l19_a_clock_that_jumps_and_returns_ends_no_delay_early,
-    l19_a_timer_whose_commit_follows_the_jump_keeps_its_length,
-    l19_many_delayed_messages_keep_their_order_and_ids,
-    l19_a_rescheduled_delay_keeps_its_absolute_time,
-    l19_a_retry_that_began_before_the_new_time_keeps_its_remaining_time,
-}
-
 /// More than any wait of the broker's own.
 const HOURS: f64 = 7_200_000.0;
 
@@ -45,6 +26,7 @@ async fn fails(shop: &Shop, kind: FailureKind) -> Option<Recovered> {
     transaction.recover(failure(kind), policy).await.expect("it can be stored")
 }
 
+#[apply(mount)]
 async fn l19_a_retry_is_due_at_once(shop: &Shop) {
     shop.order("m1").await;
     shop.order("m2").await;
@@ -66,6 +48,7 @@ async fn l19_a_retry_is_due_at_once(shop: &Shop) {
     assert!(fails(shop, FailureKind::Ordinary).await.is_some());
 }
 
+#[apply(mount)]
 async fn l19_a_retry_later_wait_ends_only_if_the_clock_is_set_back_past_its_start(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Later(Some(10.0 * HOURS))).await.expect("there is one");
@@ -78,6 +61,7 @@ async fn l19_a_retry_later_wait_ends_only_if_the_clock_is_set_back_past_its_star
     assert!(fails(shop, FailureKind::Ordinary).await.is_some());
 }
 
+#[apply(mount)]
 async fn l19_a_clock_set_back_by_one_second_does_not_end_a_retry_wait(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Ordinary).await.expect("there is one");
@@ -103,6 +87,7 @@ async fn waits(shop: &Shop) -> Rc<str> {
     dialog.initiator
 }
 
+#[apply(mount)]
 async fn l19_a_postponed_message_is_retried_at_once(shop: &Shop) {
     waits(shop).await;
     shop.clock().advance(-20_000.0);
@@ -113,6 +98,7 @@ async fn l19_a_postponed_message_is_retried_at_once(shop: &Shop) {
 }
 
 /// P71.
+#[apply(mount)]
 async fn l19_nothing_is_delivered_early(shop: &Shop) {
     let initiator = waits(shop).await;
     later(shop, &initiator, "m3", at(60_000.0)).await;
@@ -125,6 +111,7 @@ async fn l19_nothing_is_delivered_early(shop: &Shop) {
     assert_eq!((shop.pass(58_999.0).await, shop.pass(1.0).await), (0, 1));
 }
 
+#[apply(mount)]
 async fn l19_the_poller_notices_a_clock_set_back_without_any_call(shop: &Shop) {
     waits(shop).await;
     shop.timer().fire();
@@ -139,6 +126,7 @@ async fn l19_the_poller_notices_a_clock_set_back_without_any_call(shop: &Shop) {
     until_ready(shop, "kitchen", 2).await;
 }
 
+#[apply(mount)]
 async fn l19_a_tab_opened_after_the_clock_was_set_back_ends_a_retry_wait(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Ordinary).await.expect("there is one");
@@ -164,6 +152,7 @@ async fn l19_a_tab_opened_after_the_clock_was_set_back_ends_a_retry_wait(shop: &
     assert!(fails(shop, FailureKind::Ordinary).await.is_some());
 }
 
+#[apply(mount)]
 async fn l19_a_message_that_waited_for_a_newly_defined_service_is_still_delivered(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     shop.send(&begun.handle, "Order", "m1").await;
@@ -175,6 +164,7 @@ async fn l19_a_message_that_waited_for_a_newly_defined_service_is_still_delivere
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn l19_a_retry_behind_many_due_rows_is_found(shop: &Shop) {
     let expiring = || pocket_broker::BeginDialog { lifetime: Some(5_000.0), ..dialog_of("Counter", "Kitchen") };
     let begun = futures_util::future::try_join_all((0..1_030).map(|_| shop.broker.begin_dialog(expiring()))).await;
@@ -205,6 +195,7 @@ async fn assert_due_in(shop: &Shop, ms: f64, messages: u64) {
     assert_eq!((shop.pass(ms - 1.0).await, shop.pass(2.0).await), (0, messages));
 }
 
+#[apply(mount)]
 async fn l19_delays_and_timers_keep_their_remaining_time(shop: &Shop) {
     for set_back in [HOURS, 20_000.0] {
         three_waits(shop, 100_000.0).await;
@@ -217,6 +208,7 @@ async fn l19_delays_and_timers_keep_their_remaining_time(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn l19_delays_and_timers_start_over_in_a_tab_opened_afterwards(shop: &Shop) {
     three_waits(shop, 500.0).await;
     shop.clock().elapse(200.0);
@@ -227,6 +219,7 @@ async fn l19_delays_and_timers_start_over_in_a_tab_opened_afterwards(shop: &Shop
     assert_due_in(shop, 500.0, 3).await;
 }
 
+#[apply(mount)]
 async fn l19_a_clock_that_jumps_and_returns_ends_no_delay_early(shop: &Shop) {
     for (ms, jump) in [(60_000.0, -HOURS), (2.0 * HOURS, HOURS)] {
         three_waits(shop, ms).await;
@@ -235,6 +228,7 @@ async fn l19_a_clock_that_jumps_and_returns_ends_no_delay_early(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn l19_a_timer_whose_commit_follows_the_jump_keeps_its_length(shop: &Shop) {
     let (handle, transaction) = (shop.order("m1").await.initiator, begin(shop));
     transaction.begin_conversation_timer(&handle, Some(500.0), TimerOptions::default()).await.expect("it can be begun");
@@ -243,6 +237,7 @@ async fn l19_a_timer_whose_commit_follows_the_jump_keeps_its_length(shop: &Shop)
     assert_due_in(shop, 500.0, 1).await;
 }
 
+#[apply(mount)]
 async fn l19_many_delayed_messages_keep_their_order_and_ids(shop: &Shop) {
     let mut ids = Vec::new();
     for number in 0..140 {
@@ -256,6 +251,7 @@ async fn l19_many_delayed_messages_keep_their_order_and_ids(shop: &Shop) {
     assert_eq!((shop.pass(3_599.0).await, shop.pass(1_401.0).await), (0, 139));
 }
 
+#[apply(mount)]
 async fn l19_a_rescheduled_delay_keeps_its_absolute_time(shop: &Shop) {
     let id = enqueue_later(shop, "kitchen", "m1", Delay::After(500.0)).await;
     assert!(shop.broker.reschedule(&id, shop.clock().now() + 500.0).await.expect("it can be rescheduled"));
@@ -263,6 +259,7 @@ async fn l19_a_rescheduled_delay_keeps_its_absolute_time(shop: &Shop) {
     assert_due_in(shop, HOURS + 500.0, 1).await;
 }
 
+#[apply(mount)]
 async fn l19_a_retry_that_began_before_the_new_time_keeps_its_remaining_time(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Later(Some(HOURS + 5_000.0))).await.expect("there is one");

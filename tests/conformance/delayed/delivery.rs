@@ -10,25 +10,6 @@ use pocket_broker::{Broker, Delay, DelayedFilter, DelayedMessage, EnqueueOptions
 
 use super::super::support::shop::{Shop, begin, keyed, refused};
 
-mount! {
-    l01_an_invalid_delay_is_refused,
-    l01_send_later_delivers_the_message_once_when_it_is_due,
-    l01_enqueue_later_delivers_the_message_when_it_is_due,
-    l01_nothing_is_stored_by_a_rollback,
-    l02_a_delay_counts_from_the_commit,
-    l02_messages_due_at_the_same_time_arrive_in_the_order_stored,
-    l02_a_fractional_due_time_is_rounded_up_to_a_millisecond,
-    l02_a_zero_delay_or_a_past_time_is_due_at_once,
-    l02_a_delayed_message_gets_its_sequence_number_at_dispatch,
-    l03_two_tabs_polling_at_once_dispatch_each_message_once,
-    l17_a_poll_does_not_read_messages_that_are_not_due,
-    a_delayed_message_with_a_large_body_is_delivered_intact,
-    a_dedupe_id_applies_from_enqueue_later_and_is_freed_by_cancel,
-    a_delayed_message_keeps_its_headers_priority_and_key,
-    one_poll_dispatches_600_due_messages_in_order,
-    a_clock_that_advances_during_a_poll_causes_no_repeated_reads,
-}
-
 pub(crate) fn at(ms: f64) -> Delay {
     Delay::At(1_700_000_000_000.0 + ms)
 }
@@ -64,6 +45,7 @@ pub(crate) async fn count(shop: &Shop) -> u64 {
 }
 
 /// P27.
+#[apply(mount)]
 async fn l01_an_invalid_delay_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for delay in [
@@ -95,6 +77,7 @@ async fn l01_an_invalid_delay_is_refused(shop: &Shop) {
 }
 
 /// P7.
+#[apply(mount)]
 async fn l01_send_later_delivers_the_message_once_when_it_is_due(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -113,6 +96,7 @@ async fn l01_send_later_delivers_the_message_once_when_it_is_due(shop: &Shop) {
     assert_eq!(shop.broker.stats().await.expect("it can be counted").counts.delayed_dispatched, 1);
 }
 
+#[apply(mount)]
 async fn l01_enqueue_later_delivers_the_message_when_it_is_due(shop: &Shop) {
     let id = enqueue_later(shop, "kitchen", "m1", Delay::After(1_000.0)).await;
     assert_eq!((shop.rows("kitchen").await.len(), count(shop).await), (0, 1));
@@ -124,6 +108,7 @@ async fn l01_enqueue_later_delivers_the_message_when_it_is_due(shop: &Shop) {
 }
 
 /// P15, P31.
+#[apply(mount)]
 async fn l01_nothing_is_stored_by_a_rollback(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -150,6 +135,7 @@ async fn l01_nothing_is_stored_by_a_rollback(shop: &Shop) {
 }
 
 /// P30.
+#[apply(mount)]
 async fn l02_a_delay_counts_from_the_commit(shop: &Shop) {
     let transaction = begin(shop);
     let after = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
@@ -163,6 +149,7 @@ async fn l02_a_delay_counts_from_the_commit(shop: &Shop) {
 }
 
 /// P17, P18.
+#[apply(mount)]
 async fn l02_messages_due_at_the_same_time_arrive_in_the_order_stored(shop: &Shop) {
     for body in ["3", "1", "2"] {
         enqueue_later(shop, "kitchen", body, at(1_000.0)).await;
@@ -179,6 +166,7 @@ async fn l02_messages_due_at_the_same_time_arrive_in_the_order_stored(shop: &Sho
 }
 
 /// P8.
+#[apply(mount)]
 async fn l02_a_fractional_due_time_is_rounded_up_to_a_millisecond(shop: &Shop) {
     enqueue_later(shop, "kitchen", "m1", Delay::After(0.25)).await;
     enqueue_later(shop, "kitchen", "m2", at(0.5)).await;
@@ -186,6 +174,7 @@ async fn l02_a_fractional_due_time_is_rounded_up_to_a_millisecond(shop: &Shop) {
 }
 
 /// P24, P25, P26, P29.
+#[apply(mount)]
 async fn l02_a_zero_delay_or_a_past_time_is_due_at_once(shop: &Shop) {
     enqueue_later(shop, "kitchen", "zero", Delay::After(0.0)).await;
     enqueue_later(shop, "kitchen", "past", at(-5_000.0)).await;
@@ -195,6 +184,7 @@ async fn l02_a_zero_delay_or_a_past_time_is_due_at_once(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 before 1970", "0 DEFAULT 1 past", "0 DEFAULT 2 zero"]);
 }
 
+#[apply(mount)]
 async fn l02_a_delayed_message_gets_its_sequence_number_at_dispatch(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.retain("counter", true).await;
@@ -207,6 +197,7 @@ async fn l02_a_delayed_message_gets_its_sequence_number_at_dispatch(shop: &Shop)
 }
 
 /// P21.
+#[apply(mount)]
 async fn l03_two_tabs_polling_at_once_dispatch_each_message_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for number in 0..20 {
@@ -220,6 +211,7 @@ async fn l03_two_tabs_polling_at_once_dispatch_each_message_once(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l17_a_poll_does_not_read_messages_that_are_not_due(shop: &Shop) {
     for number in 0..50 {
         enqueue_later(shop, "kitchen", &number.to_string(), at(100_000.0)).await;
@@ -240,6 +232,7 @@ async fn l17_a_poll_does_not_read_messages_that_are_not_due(shop: &Shop) {
 }
 
 /// P37.
+#[apply(mount)]
 async fn a_delayed_message_with_a_large_body_is_delivered_intact(shop: &Shop) {
     let large = Body { value: Value::from("large").into(), packing: 3, size: 20_000_000.0 };
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
@@ -257,6 +250,7 @@ async fn a_delayed_message_with_a_large_body_is_delivered_intact(shop: &Shop) {
 }
 
 /// P38.
+#[apply(mount)]
 async fn a_dedupe_id_applies_from_enqueue_later_and_is_freed_by_cancel(shop: &Shop) {
     let options =
         EnqueueOptions { delay: Some(at(1_000.0)), dedupe_id: Some("once".into()), ..EnqueueOptions::default() };
@@ -283,6 +277,7 @@ async fn a_dedupe_id_applies_from_enqueue_later_and_is_freed_by_cancel(shop: &Sh
 }
 
 /// P33, P34.
+#[apply(mount)]
 async fn a_delayed_message_keeps_its_headers_priority_and_key(shop: &Shop) {
     let headers = Some(Part::from(Value::object(vec![("trace", Value::from("t1"))])));
     let message = OutgoingMessage { headers, ..shop.message("DEFAULT", "m1") };
@@ -305,6 +300,7 @@ async fn a_delayed_message_keeps_its_headers_priority_and_key(shop: &Shop) {
 }
 
 /// P16.
+#[apply(mount)]
 async fn one_poll_dispatches_600_due_messages_in_order(shop: &Shop) {
     let messages = (0..600).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
@@ -316,6 +312,7 @@ async fn one_poll_dispatches_600_due_messages_in_order(shop: &Shop) {
     assert_eq!((rows, bodies(shop).await), (expected, vec!["tomorrow".to_owned()]));
 }
 
+#[apply(mount)]
 async fn a_clock_that_advances_during_a_poll_causes_no_repeated_reads(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let messages = (0..300).map(|number| shop.message("Note", &number.to_string())).collect();

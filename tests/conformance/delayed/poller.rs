@@ -11,22 +11,6 @@ use super::super::support::shop::{Shop, refused};
 use super::super::verbs::poller::{settle, until_ready, until_sleeping, wake};
 use super::delivery::{at, count, enqueue_later, later, waiting};
 
-mount! {
-    p01_a_message_stored_without_a_notification_is_found_within_a_minute,
-    p01_a_message_stored_without_a_notification_is_found_during_a_long_sleep,
-    p04_the_poller_sleeps_a_minute_at_a_time_for_a_distant_due_time,
-    p09_p10_p11_p75_an_earlier_due_time_shortens_the_pollers_sleep,
-    p12_p13_p19_p20_notifications_during_a_poll_cause_one_poll_after_it,
-    p14_a_due_time_is_notified_only_after_the_commit,
-    p15_a_failed_commit_stores_nothing_and_a_false_notification_is_harmless,
-    p16_p17_many_due_messages_are_dispatched_in_order_without_a_sleep,
-    p23_a_message_whose_poll_is_abandoned_is_still_delivered_once,
-    p69_close_waits_for_a_dispatch_in_progress,
-    p70_a_newly_opened_tab_dispatches_overdue_messages_in_due_order,
-    p71_a_clock_that_jumps_is_noticed_within_a_minute,
-    p73_two_identical_delayed_messages_are_both_delivered,
-}
-
 const DAY: f64 = 86_400_000.0;
 
 /// As if a tab had died between the commit and the hint: the message is there, and whoever has stored it tells nobody.
@@ -38,6 +22,7 @@ async fn store_silently(shop: &Shop, delay: f64) {
     settle().await;
 }
 
+#[apply(mount)]
 async fn p01_a_message_stored_without_a_notification_is_found_within_a_minute(shop: &Shop) {
     settle().await;
     assert_eq!(shop.looks().sleeping(), 1, "it looks, whatever it has heard");
@@ -57,6 +42,7 @@ async fn p01_a_message_stored_without_a_notification_is_found_within_a_minute(sh
     assert_eq!((shop.looks().sleeping(), shop.timer().sleeping()), (0, 0));
 }
 
+#[apply(mount)]
 async fn p01_a_message_stored_without_a_notification_is_found_during_a_long_sleep(shop: &Shop) {
     enqueue_later(shop, "kitchen", "far", at(DAY)).await;
     until_sleeping(shop, &[60_000.0]).await;
@@ -69,6 +55,7 @@ async fn p01_a_message_stored_without_a_notification_is_found_during_a_long_slee
 }
 
 /// P3.
+#[apply(mount)]
 async fn p04_the_poller_sleeps_a_minute_at_a_time_for_a_distant_due_time(shop: &Shop) {
     let beyond = 4_294_967_296.0 + 5_000.0;
     for delay in [60_001.0, 25.0 * DAY, 30.0 * DAY, beyond, 3_652.5 * DAY, 253_402_300_799_999.0 - shop.clock().now()] {
@@ -92,6 +79,7 @@ async fn p04_the_poller_sleeps_a_minute_at_a_time_for_a_distant_due_time(shop: &
 }
 
 /// What lies further ahead than the sleep does not even end that; what lies before its end shortens it. Nothing is read for either.
+#[apply(mount)]
 async fn p09_p10_p11_p75_an_earlier_due_time_shortens_the_pollers_sleep(shop: &Shop) {
     let far = enqueue_later(shop, "kitchen", "far", at(DAY)).await;
     until_sleeping(shop, &[60_000.0]).await;
@@ -118,6 +106,7 @@ async fn p09_p10_p11_p75_an_earlier_due_time_shortens_the_pollers_sleep(shop: &S
     until_sleeping(shop, &[52_000.0]).await;
 }
 
+#[apply(mount)]
 async fn p12_p13_p19_p20_notifications_during_a_poll_cause_one_poll_after_it(shop: &Shop) {
     enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m2", at(DAY)).await;
@@ -142,6 +131,7 @@ async fn p12_p13_p19_p20_notifications_during_a_poll_cause_one_poll_after_it(sho
     until_ready(shop, "kitchen", 1).await;
 }
 
+#[apply(mount)]
 async fn p14_a_due_time_is_notified_only_after_the_commit(shop: &Shop) {
     shop.notices();
     shop.faults.plan(Operation::Commit, 1, Fault::Delay);
@@ -160,6 +150,7 @@ async fn p14_a_due_time_is_notified_only_after_the_commit(shop: &Shop) {
     until_sleeping(shop, &[5_000.0]).await;
 }
 
+#[apply(mount)]
 async fn p15_a_failed_commit_stores_nothing_and_a_false_notification_is_harmless(shop: &Shop) {
     shop.notices();
     let options = EnqueueOptions { delay: Some(Delay::After(5_000.0)), ..EnqueueOptions::default() };
@@ -179,6 +170,7 @@ async fn p15_a_failed_commit_stores_nothing_and_a_false_notification_is_harmless
 }
 
 /// P5.
+#[apply(mount)]
 async fn p16_p17_many_due_messages_are_dispatched_in_order_without_a_sleep(shop: &Shop) {
     for (body, delay) in [("3", 3_000.0), ("1", 1_000.0), ("2", 2_000.0)] {
         enqueue_later(shop, "kitchen", body, at(delay)).await;
@@ -197,6 +189,7 @@ async fn p16_p17_many_due_messages_are_dispatched_in_order_without_a_sleep(shop:
     assert_eq!(shop.receive("kitchen").await, expected);
 }
 
+#[apply(mount)]
 async fn p23_a_message_whose_poll_is_abandoned_is_still_delivered_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
@@ -214,6 +207,7 @@ async fn p23_a_message_whose_poll_is_abandoned_is_still_delivered_once(shop: &Sh
     assert_eq!(count(shop).await, 0);
 }
 
+#[apply(mount)]
 async fn p69_close_waits_for_a_dispatch_in_progress(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await;
@@ -241,6 +235,7 @@ async fn p69_close_waits_for_a_dispatch_in_progress(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn p70_a_newly_opened_tab_dispatches_overdue_messages_in_due_order(shop: &Shop) {
     for (body, delay) in [("2", 2_000.0), ("1", 1_000.0), ("tomorrow", DAY), ("3", 3_000.0)] {
         enqueue_later(shop, "kitchen", body, at(delay)).await;
@@ -257,6 +252,7 @@ async fn p70_a_newly_opened_tab_dispatches_overdue_messages_in_due_order(shop: &
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 1", "0 DEFAULT 1 2", "0 DEFAULT 2 3"]);
 }
 
+#[apply(mount)]
 async fn p71_a_clock_that_jumps_is_noticed_within_a_minute(shop: &Shop) {
     enqueue_later(shop, "kitchen", "m1", at(1_800_000.0)).await;
     until_sleeping(shop, &[60_000.0]).await;
@@ -277,6 +273,7 @@ async fn p71_a_clock_that_jumps_is_noticed_within_a_minute(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Delayed).await, 0);
 }
 
+#[apply(mount)]
 async fn p73_two_identical_delayed_messages_are_both_delivered(shop: &Shop) {
     let ids = [
         enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await,

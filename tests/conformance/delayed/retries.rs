@@ -8,13 +8,6 @@ use pocket_broker::{
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
 use super::super::support::shop::Shop;
 
-mount! {
-    l09_a_message_is_delivered_if_its_queue_returns_in_time,
-    l09_a_message_is_dead_lettered_after_its_retries_which_are_counted_across_reloads,
-    l09_the_retries_end_even_if_a_custom_store_does_not_count_them,
-    l09_a_retry_that_a_custom_store_fails_to_count_arms_the_dispatch_breaker,
-}
-
 async fn open(shop: &Shop, store: Option<&Elsewhere>) -> Broker {
     let mode =
         if store.is_some() { TransactionMode::SendsAtomicWithReceive } else { TransactionMode::TransactionScope };
@@ -61,6 +54,7 @@ fn attempts_of_failed(shop: &Shop) -> Vec<u64> {
     shop.notices().iter().flat_map(|notice| &notice.failed).map(|failed| failed.recovered.attempts).collect()
 }
 
+#[apply(mount)]
 async fn l09_a_message_is_delivered_if_its_queue_returns_in_time(shop: &Shop) {
     for store in [None, Some(shop.elsewhere())] {
         let tab = with_orphan(shop, store.as_ref()).await;
@@ -75,6 +69,7 @@ async fn l09_a_message_is_delivered_if_its_queue_returns_in_time(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn l09_a_message_is_dead_lettered_after_its_retries_which_are_counted_across_reloads(shop: &Shop) {
     for store in [None, Some(shop.elsewhere())] {
         let mut tab = with_orphan(shop, store.as_ref()).await;
@@ -93,6 +88,7 @@ async fn l09_a_message_is_dead_lettered_after_its_retries_which_are_counted_acro
     }
 }
 
+#[apply(mount)]
 async fn l09_the_retries_end_even_if_a_custom_store_does_not_count_them(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = with_orphan(shop, Some(&store)).await;
@@ -104,6 +100,7 @@ async fn l09_the_retries_end_even_if_a_custom_store_does_not_count_them(shop: &S
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l09_a_retry_that_a_custom_store_fails_to_count_arms_the_dispatch_breaker(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = with_orphan(shop, Some(&store)).await;

@@ -14,24 +14,6 @@ use super::super::support::transact;
 use super::delivery::{at, bodies, count, enqueue_later};
 use super::undeliverable::spoil;
 
-mount! {
-    l02_runs_and_single_messages_keep_the_order_of_storing,
-    l03_messages_of_one_call_are_stored_in_runs_of_up_to_256,
-    l03_concurrent_calls_for_the_same_queue_share_a_run,
-    l03_a_run_has_64_kib_at_most,
-    l03_unordered_messages_are_stored_in_one_run_per_lane,
-    l03_large_bodies_are_stored_outside_their_run,
-    l03_each_message_of_a_run_keeps_its_type_headers_and_packing,
-    l03_5000_due_messages_are_dispatched_in_two_commits,
-    l09_a_run_is_postponed_whole_while_its_senders_queue_is_off,
-    l09_the_whole_run_of_an_unreadable_conversation_is_dead_lettered,
-    l09_a_missing_body_fails_only_its_own_message_of_a_run,
-    l11_a_run_that_can_not_be_read_is_one_row_of_the_error_queue,
-    l11_a_wholly_unreadable_run_is_quarantined_with_its_large_bodies,
-    l14_paging_that_stops_within_a_run_skips_and_repeats_nothing,
-    l17_runs_that_are_due_are_read_once,
-}
-
 /// Numbered messages on a conversation, in one call.
 pub(super) async fn many_later(
     shop: &Shop,
@@ -80,6 +62,7 @@ fn large(text: &str) -> Body {
     Body { value: Value::from(text).into(), packing: 0, size: 70_000.0 }
 }
 
+#[apply(mount)]
 async fn l02_runs_and_single_messages_keep_the_order_of_storing(shop: &Shop) {
     enqueue_later(shop, "kitchen", "0", at(1_000.0)).await;
     many_enqueued_later(shop, "kitchen", 1..4, at(1_000.0)).await;
@@ -96,6 +79,7 @@ async fn l02_runs_and_single_messages_keep_the_order_of_storing(shop: &Shop) {
     assert_eq!(received, ["0", "1", "2", "3", "4", "5", "7", "8", "9", "6", "10", "11"]);
 }
 
+#[apply(mount)]
 async fn l03_messages_of_one_call_are_stored_in_runs_of_up_to_256(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -112,6 +96,7 @@ async fn l03_messages_of_one_call_are_stored_in_runs_of_up_to_256(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, expected);
 }
 
+#[apply(mount)]
 async fn l03_concurrent_calls_for_the_same_queue_share_a_run(shop: &Shop) {
     let all = (0..10).map(|number| {
         let body = number.to_string();
@@ -123,6 +108,7 @@ async fn l03_concurrent_calls_for_the_same_queue_share_a_run(shop: &Shop) {
     assert_eq!(shop.pass(1_000.0).await, 10);
 }
 
+#[apply(mount)]
 async fn l03_a_run_has_64_kib_at_most(shop: &Shop) {
     let sizes = [30_000.0, 30_000.0, 30_000.0, 5_536.0, 60_000.0, 5_536.0, 1.0];
     let message = |size| {
@@ -139,6 +125,7 @@ async fn l03_a_run_has_64_kib_at_most(shop: &Shop) {
     assert_eq!(seen.iter().filter_map(|message| message.body.number()).collect::<Vec<_>>(), sizes);
 }
 
+#[apply(mount)]
 async fn l03_unordered_messages_are_stored_in_one_run_per_lane(shop: &Shop) {
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ordered: false, ..EnqueueOptions::default() };
     let messages = (0..200).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
@@ -154,6 +141,7 @@ async fn l03_unordered_messages_are_stored_in_one_run_per_lane(shop: &Shop) {
     assert_eq!((shop.pass(1_000.0).await, shop.rows("kitchen").await.len()), (200, 200));
 }
 
+#[apply(mount)]
 async fn l03_large_bodies_are_stored_outside_their_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -171,6 +159,7 @@ async fn l03_large_bodies_are_stored_outside_their_run(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
 }
 
+#[apply(mount)]
 async fn l03_each_message_of_a_run_keeps_its_type_headers_and_packing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -202,6 +191,7 @@ async fn l03_each_message_of_a_run_keeps_its_type_headers_and_packing(shop: &Sho
     assert_eq!(seen, [("Note", 0.0, Some("t1".into())), ("Order", 0.0, None), ("Note", 3.0, Some("t3".into()))]);
 }
 
+#[apply(mount)]
 async fn l03_5000_due_messages_are_dispatched_in_two_commits(shop: &Shop) {
     many_enqueued_later(shop, "kitchen", 0..5_000, at(1_000.0)).await;
     shop.notices();
@@ -213,6 +203,7 @@ async fn l03_5000_due_messages_are_dispatched_in_two_commits(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, expected);
 }
 
+#[apply(mount)]
 async fn l09_a_run_is_postponed_whole_while_its_senders_queue_is_off(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -236,6 +227,7 @@ async fn l09_a_run_is_postponed_whole_while_its_senders_queue_is_off(shop: &Shop
     assert_eq!(received, numbers((0..19).filter(|number| *number != 5)));
 }
 
+#[apply(mount)]
 async fn l09_the_whole_run_of_an_unreadable_conversation_is_dead_lettered(shop: &Shop) {
     let first = shop.order("m1").await;
     let second = shop.order("m2").await;
@@ -253,6 +245,7 @@ async fn l09_the_whole_run_of_an_unreadable_conversation_is_dead_lettered(shop: 
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l09_a_missing_body_fails_only_its_own_message_of_a_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -287,6 +280,7 @@ async fn spoil_run(shop: &Shop, spoilt: impl Fn(Value) -> Value) {
     .expect("it can be broken");
 }
 
+#[apply(mount)]
 async fn l11_a_run_that_can_not_be_read_is_one_row_of_the_error_queue(shop: &Shop) {
     let ids = many_enqueued_later(shop, "kitchen", 0..300, at(1_000.0)).await;
     assert!(shop.broker.cancel(&ids[3]).await.expect("it can be cancelled"));
@@ -308,6 +302,7 @@ async fn l11_a_run_that_can_not_be_read_is_one_row_of_the_error_queue(shop: &Sho
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn l11_a_wholly_unreadable_run_is_quarantined_with_its_large_bodies(shop: &Shop) {
     for in_transaction in [false, true] {
         let delay = Delay::After(1_000.0);
@@ -342,6 +337,7 @@ async fn l11_a_wholly_unreadable_run_is_quarantined_with_its_large_bodies(shop: 
     }
 }
 
+#[apply(mount)]
 async fn l14_paging_that_stops_within_a_run_skips_and_repeats_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let ids = many_later(shop, &dialog.initiator, 0..400, at(1_000.0)).await;
@@ -384,6 +380,7 @@ async fn l14_paging_that_stops_within_a_run_skips_and_repeats_nothing(shop: &Sho
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn l17_runs_that_are_due_are_read_once(shop: &Shop) {
     many_enqueued_later(shop, "kitchen", 0..1_000, at(0.0)).await;
     many_enqueued_later(shop, "kitchen", 0..1_000, at(100_000.0)).await;

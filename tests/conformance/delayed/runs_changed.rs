@@ -14,25 +14,11 @@ use super::super::support::transact;
 use super::delivery::{at, bodies, count, enqueue_later, later};
 use super::runs::{many_enqueued_later, many_later, runs};
 
-mount! {
-    d37_rebuilt_counters_include_every_message_of_a_run,
-    l14_changes_to_one_run_that_share_a_commit_apply_in_call_order,
-    l14_cancelling_one_message_leaves_the_rest_of_its_run,
-    l14_rescheduling_one_message_leaves_the_rest_of_its_run_on_time,
-    l14_a_transactions_changes_to_a_run_take_effect_at_the_commit,
-    l14_a_transaction_can_cancel_and_reschedule_its_own_delayed_messages,
-    l14_a_cancel_in_a_transaction_frees_the_dedupe_id,
-    l14_changes_to_other_messages_of_a_run_do_not_conflict_with_a_transaction,
-    l14_when_two_tabs_race_each_message_of_a_run_is_cancelled_or_delivered,
-    l18_end_conversation_discards_the_rest_of_a_partly_cancelled_run,
-    l18_end_conversation_discards_messages_that_its_transaction_rescheduled,
-    l18_end_conversation_discards_a_delayed_message_sent_in_the_same_commit,
-}
-
 async fn cancelled(shop: &Shop, id: &str) -> bool {
     shop.broker.cancel(id).await.expect("it can be asked")
 }
 
+#[apply(mount)]
 async fn d37_rebuilt_counters_include_every_message_of_a_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     many_later(shop, &dialog.initiator, 0..300, at(1_000.0)).await;
@@ -49,6 +35,7 @@ async fn d37_rebuilt_counters_include_every_message_of_a_run(shop: &Shop) {
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn l14_changes_to_one_run_that_share_a_commit_apply_in_call_order(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -87,6 +74,7 @@ async fn l14_changes_to_one_run_that_share_a_commit_apply_in_call_order(shop: &S
     assert_eq!(bodies(shop).await, ["y"]);
 }
 
+#[apply(mount)]
 async fn l14_cancelling_one_message_leaves_the_rest_of_its_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -115,6 +103,7 @@ async fn l14_cancelling_one_message_leaves_the_rest_of_its_run(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn l14_rescheduling_one_message_leaves_the_rest_of_its_run_on_time(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -140,6 +129,7 @@ async fn l14_rescheduling_one_message_leaves_the_rest_of_its_run_on_time(shop: &
     assert_eq!((shop.records_in(StoreName::Bodies).await, shop.records_in(StoreName::Members).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn l14_a_transactions_changes_to_a_run_take_effect_at_the_commit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -174,6 +164,7 @@ async fn l14_a_transactions_changes_to_a_run_take_effect_at_the_commit(shop: &Sh
     assert_eq!((runs(shop).await.len(), count(shop).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn l14_a_transaction_can_cancel_and_reschedule_its_own_delayed_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -203,6 +194,7 @@ async fn l14_a_transaction_can_cancel_and_reschedule_its_own_delayed_messages(sh
     assert_eq!((shop.records_in(StoreName::Bodies).await, shop.records_in(StoreName::Members).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn l14_a_cancel_in_a_transaction_frees_the_dedupe_id(shop: &Shop) {
     let options =
         EnqueueOptions { delay: Some(at(1_000.0)), dedupe_id: Some("once".into()), ..EnqueueOptions::default() };
@@ -232,6 +224,7 @@ async fn l14_a_cancel_in_a_transaction_frees_the_dedupe_id(shop: &Shop) {
     assert_eq!(bodies(shop).await, ["5"]);
 }
 
+#[apply(mount)]
 async fn l14_changes_to_other_messages_of_a_run_do_not_conflict_with_a_transaction(shop: &Shop) {
     let ids = many_enqueued_later(shop, "kitchen", 0..5, at(1_000.0)).await;
     let transaction = begin(shop);
@@ -253,6 +246,7 @@ async fn l14_changes_to_other_messages_of_a_run_do_not_conflict_with_a_transacti
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l14_when_two_tabs_race_each_message_of_a_run_is_cancelled_or_delivered(shop: &Shop) {
     let ids = many_enqueued_later(shop, "kitchen", 0..20, at(1_000.0)).await;
     let tab = shop.another_tab().await;
@@ -269,6 +263,7 @@ async fn l14_when_two_tabs_race_each_message_of_a_run_is_cancelled_or_delivered(
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l18_end_conversation_discards_the_rest_of_a_partly_cancelled_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -286,6 +281,7 @@ async fn l18_end_conversation_discards_the_rest_of_a_partly_cancelled_run(shop: 
     assert_eq!(shop.rows("error").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn l18_end_conversation_discards_messages_that_its_transaction_rescheduled(shop: &Shop) {
     for cancels_all in [false, true] {
         let dialog = shop.order("m1").await;
@@ -318,6 +314,7 @@ async fn l18_end_conversation_discards_messages_that_its_transaction_rescheduled
     }
 }
 
+#[apply(mount)]
 async fn l18_end_conversation_discards_a_delayed_message_sent_in_the_same_commit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;

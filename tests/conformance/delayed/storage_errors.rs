@@ -16,17 +16,6 @@ use super::super::support::{Bench, async_test};
 use super::super::verbs::poller::{settle, until_ready, until_sleeping, wake};
 use super::delivery::{at, count, enqueue_later, later, waiting};
 
-mount! {
-    p31_p40_a_send_later_that_fails_stores_nothing,
-    p47_a_postponed_message_does_not_block_other_due_messages,
-    p50_two_tabs_dead_lettering_one_message_make_one_error_queue_row,
-    p54_a_dispatch_commit_whose_answer_is_lost_duplicates_no_message,
-}
-
-mount_with_locks! {
-    p61_p62_p63_failing_reads_are_retried_and_report_one_critical_error,
-}
-
 const OPERATIONS: [Operation; 6] =
     [Operation::Begin, Operation::Get, Operation::GetRange, Operation::GetKeys, Operation::Write, Operation::Commit];
 
@@ -38,6 +27,7 @@ fn no_room() -> Error {
     Error::new(ErrorCode::QuotaExceeded, "No space.")
 }
 
+#[apply(mount)]
 async fn p31_p40_a_send_later_that_fails_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -148,6 +138,7 @@ async_test! {
     }
 }
 
+#[apply(mount)]
 async fn p54_a_dispatch_commit_whose_answer_is_lost_duplicates_no_message(shop: &Shop) {
     all_kinds(shop).await;
     shop.clock().advance(1_000.0);
@@ -157,6 +148,7 @@ async fn p54_a_dispatch_commit_whose_answer_is_lost_duplicates_no_message(shop: 
     assert_all_once(shop, "an answer is lost").await;
 }
 
+#[apply(mount)]
 async fn p50_two_tabs_dead_lettering_one_message_make_one_error_queue_row(shop: &Shop) {
     shop.broker.define(jobs()).await.expect("it can be defined");
     let id = enqueue_later(shop, "jobs", "nowhere", at(1_000.0)).await;
@@ -172,6 +164,7 @@ async fn p50_two_tabs_dead_lettering_one_message_make_one_error_queue_row(shop: 
 
 /// A sender whose queue is off, another one, a timer, and what is due for a queue: only the first waits.
 /// P46.
+#[apply(mount)]
 async fn p47_a_postponed_message_does_not_block_other_due_messages(shop: &Shop) {
     let (first, second) = (shop.order("m1").await, shop.order("m2").await);
     shop.retain("counter", true).await;
@@ -187,6 +180,7 @@ async fn p47_a_postponed_message_does_not_block_other_due_messages(shop: &Shop) 
     assert_eq!((put_back.number_of_retries, put_back.time), (1, 1_700_000_001_000.0));
 }
 
+#[apply(mount_with_locks)]
 async fn p61_p62_p63_failing_reads_are_retried_and_report_one_critical_error(shop: &Shop) {
     let told = || -> Vec<_> { shop.notices().into_iter().flat_map(|notice| notice.critical).collect() };
     for (operation, nth) in

@@ -13,19 +13,8 @@ use super::super::support::shop::Shop;
 use super::super::support::transact;
 use super::delivery::{at, count, enqueue_later, later, waiting};
 
-mount! {
-    l09_a_message_for_an_ended_conversation_is_dead_lettered,
-    l09_a_message_for_a_queue_that_is_off_is_held_until_it_is_on,
-    l09_a_message_for_a_dropped_queue_is_dead_lettered,
-    l09_a_message_is_postponed_while_its_senders_retaining_queue_is_off,
-    l09_an_unreadable_conversation_does_not_block_other_due_messages,
-    l10_a_dead_lettered_message_reports_its_error_and_can_be_discarded,
-    l11_an_unreadable_record_is_quarantined_and_the_others_are_delivered,
-    l11_quarantining_a_message_also_removes_its_lookups_and_large_body,
-    l11_a_rescheduled_message_is_quarantined_with_its_large_body,
-}
-
 /// P44.
+#[apply(mount)]
 async fn l09_a_message_for_an_ended_conversation_is_dead_lettered(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let id = later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
@@ -44,6 +33,7 @@ async fn l09_a_message_for_an_ended_conversation_is_dead_lettered(shop: &Shop) {
     assert_eq!(back, 0);
 }
 
+#[apply(mount)]
 async fn l09_a_message_for_a_queue_that_is_off_is_held_until_it_is_on(shop: &Shop) {
     let dialog = shop.order("m1").await;
     later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
@@ -56,6 +46,7 @@ async fn l09_a_message_for_a_queue_that_is_off_is_held_until_it_is_on(shop: &Sho
 }
 
 /// P44, P53.
+#[apply(mount)]
 async fn l09_a_message_for_a_dropped_queue_is_dead_lettered(shop: &Shop) {
     let queue = pocket_broker::definitions::QueueOptions::default;
     let jobs = || pocket_broker::definitions::Definitions {
@@ -74,6 +65,7 @@ async fn l09_a_message_for_a_dropped_queue_is_dead_lettered(shop: &Shop) {
 }
 
 /// P46.
+#[apply(mount)]
 async fn l09_a_message_is_postponed_while_its_senders_retaining_queue_is_off(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.retain("counter", true).await;
@@ -94,6 +86,7 @@ async fn l09_a_message_is_postponed_while_its_senders_retaining_queue_is_off(sho
 }
 
 /// P47.
+#[apply(mount)]
 async fn l09_an_unreadable_conversation_does_not_block_other_due_messages(shop: &Shop) {
     let first = shop.order("m1").await;
     let second = shop.order("m2").await;
@@ -111,6 +104,7 @@ async fn l09_an_unreadable_conversation_does_not_block_other_due_messages(shop: 
 }
 
 /// P48.
+#[apply(mount)]
 async fn l10_a_dead_lettered_message_reports_its_error_and_can_be_discarded(shop: &Shop) {
     let begun = shop.begin().await;
     shop.send(&begun.handle, "Order", "m1").await;
@@ -131,6 +125,7 @@ async fn l10_a_dead_lettered_message_reports_its_error_and_can_be_discarded(shop
 }
 
 /// P52.
+#[apply(mount)]
 async fn l11_an_unreadable_record_is_quarantined_and_the_others_are_delivered(shop: &Shop) {
     enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m2", at(1_000.0)).await;
@@ -164,6 +159,7 @@ pub(super) async fn spoil(shop: &Shop, handle: &str, keeps_head: bool) {
 }
 
 /// P52.
+#[apply(mount)]
 async fn l11_quarantining_a_message_also_removes_its_lookups_and_large_body(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let large = Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 };
@@ -189,6 +185,7 @@ async fn l11_quarantining_a_message_also_removes_its_lookups_and_large_body(shop
 }
 
 /// P52.
+#[apply(mount)]
 async fn l11_a_rescheduled_message_is_quarantined_with_its_large_body(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let large = |text: &str| {

@@ -12,24 +12,6 @@ use pocket_broker::{
 use super::super::support::shop::{Shop, begin, show_all, top_of};
 use super::recoverability::failure;
 
-mount! {
-    d31_a_redrive_to_an_ended_conversation_leaves_the_message_in_the_error_queue,
-    d31_a_redrive_recreates_a_lane_that_is_gone,
-    d31_a_large_body_survives_dead_lettering_and_redrive,
-    d31_a_dead_lettered_message_keeps_its_id_and_its_conversation_continues,
-    d31_discard_failed_deletes_only_messages_that_are_not_in_flight,
-    d31_a_redrive_moves_only_the_messages_that_its_filter_and_limit_select,
-    messages_are_redriven_in_the_order_in_which_they_failed,
-    d31_a_failing_system_message_is_retried_and_not_dead_lettered,
-    d31_a_redriven_message_is_received_first_and_can_be_dead_lettered_again,
-    d31_a_redrive_deletes_the_timers_of_the_lane_in_the_error_queue,
-    d31_a_message_that_fails_in_the_error_queue_stays_there,
-    d31_a_message_retrying_in_the_error_queue_can_be_discarded_or_redriven,
-    d31_a_message_redriven_to_a_queue_that_is_off_is_held_until_it_is_on,
-    d24_a_failing_unordered_message_delays_no_other_message,
-    d24_ending_a_lane_keeps_its_unread_redriven_message,
-}
-
 async fn fails_in(shop: &Shop, queue: &str, policy: &Recoverability) -> Recovered {
     let transaction = begin(shop);
     let rows = transaction.receive(queue, top_of(1)).await.expect("the queue is on");
@@ -51,6 +33,7 @@ async fn back(shop: &Shop) -> u64 {
     shop.broker.return_to_source(&FailedFilter::default()).await.expect("it can be done")
 }
 
+#[apply(mount)]
 async fn d31_a_dead_lettered_message_keeps_its_id_and_its_conversation_continues(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -77,6 +60,7 @@ async fn d31_a_dead_lettered_message_keeps_its_id_and_its_conversation_continues
     assert_eq!(shop.records_in(StoreName::Conversations).await, 1, "nothing is left of its lane");
 }
 
+#[apply(mount)]
 async fn d31_a_redriven_message_is_received_first_and_can_be_dead_lettered_again(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -92,6 +76,7 @@ async fn d31_a_redriven_message_is_received_first_and_can_be_dead_lettered_again
     shop.end(&dialog.target).await;
 }
 
+#[apply(mount)]
 async fn messages_are_redriven_in_the_order_in_which_they_failed(shop: &Shop) {
     let tab = shop.another_tab().await;
     for body in ["1", "2", "3"] {
@@ -109,6 +94,7 @@ async fn messages_are_redriven_in_the_order_in_which_they_failed(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn d31_a_failing_system_message_is_retried_and_not_dead_lettered(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
@@ -125,6 +111,7 @@ async fn d31_a_failing_system_message_is_retried_and_not_dead_lettered(shop: &Sh
     assert_eq!(shop.rows("error").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn d31_a_redrive_to_an_ended_conversation_leaves_the_message_in_the_error_queue(shop: &Shop) {
     let dialog = shop.order("m1").await;
     buried(shop, "kitchen").await;
@@ -137,6 +124,7 @@ async fn d31_a_redrive_to_an_ended_conversation_leaves_the_message_in_the_error_
     assert_eq!(shop.rows("error").await, ["1 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn d31_a_redrive_moves_only_the_messages_that_its_filter_and_limit_select(shop: &Shop) {
     for body in ["a", "b", "c", "d"] {
         shop.order(body).await;
@@ -156,6 +144,7 @@ async fn d31_a_redrive_moves_only_the_messages_that_its_filter_and_limit_select(
     assert_eq!(shop.rows("error").await, ["1 Order 0 d"]);
 }
 
+#[apply(mount)]
 async fn d31_discard_failed_deletes_only_messages_that_are_not_in_flight(shop: &Shop) {
     for body in ["a", "b"] {
         shop.order(body).await;
@@ -171,6 +160,7 @@ async fn d31_discard_failed_deletes_only_messages_that_are_not_in_flight(shop: &
     assert_eq!(shop.queue("error").await.ready, 0);
 }
 
+#[apply(mount)]
 async fn d31_a_message_retrying_in_the_error_queue_can_be_discarded_or_redriven(shop: &Shop) {
     for body in ["a", "b"] {
         shop.order(body).await;
@@ -186,6 +176,7 @@ async fn d31_a_message_retrying_in_the_error_queue_can_be_discarded_or_redriven(
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 b"]);
 }
 
+#[apply(mount)]
 async fn d31_a_redrive_deletes_the_timers_of_the_lane_in_the_error_queue(shop: &Shop) {
     shop.order("a").await;
     buried(shop, "kitchen").await;
@@ -198,6 +189,7 @@ async fn d31_a_redrive_deletes_the_timers_of_the_lane_in_the_error_queue(shop: &
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 a"]);
 }
 
+#[apply(mount)]
 async fn d31_a_message_that_fails_in_the_error_queue_stays_there(shop: &Shop) {
     shop.order("m1").await;
     buried(shop, "kitchen").await;
@@ -208,6 +200,7 @@ async fn d31_a_message_that_fails_in_the_error_queue_stays_there(shop: &Shop) {
     assert_eq!(back(shop).await, 1);
 }
 
+#[apply(mount)]
 async fn d31_a_message_redriven_to_a_queue_that_is_off_is_held_until_it_is_on(shop: &Shop) {
     let dialog = shop.order("m1").await;
     buried(shop, "kitchen").await;
@@ -219,6 +212,7 @@ async fn d31_a_message_redriven_to_a_queue_that_is_off_is_held_until_it_is_on(sh
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
+#[apply(mount)]
 async fn d31_a_large_body_survives_dead_lettering_and_redrive(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -236,6 +230,7 @@ async fn enqueue(shop: &Shop, bodies: &[&str], options: EnqueueOptions) {
     shop.broker.enqueue("house", messages, options, None).await.expect("it can be enqueued");
 }
 
+#[apply(mount)]
 async fn d31_a_redrive_recreates_a_lane_that_is_gone(shop: &Shop) {
     enqueue(shop, &["a"], EnqueueOptions { key: Some("k".into()), ..EnqueueOptions::default() }).await;
     buried(shop, "house").await;
@@ -248,6 +243,7 @@ async fn d31_a_redrive_recreates_a_lane_that_is_gone(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
+#[apply(mount)]
 async fn d24_a_failing_unordered_message_delays_no_other_message(shop: &Shop) {
     let loose = || EnqueueOptions { ordered: false, ..EnqueueOptions::default() };
     let bodies: Vec<String> = (0..40).map(|number| number.to_string()).collect();
@@ -282,6 +278,7 @@ async fn d24_a_failing_unordered_message_delays_no_other_message(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
+#[apply(mount)]
 async fn d24_ending_a_lane_keeps_its_unread_redriven_message(shop: &Shop) {
     let own = || EnqueueOptions { key: Some("k".into()), ..EnqueueOptions::default() };
     shop.retain("house", true).await;

@@ -12,18 +12,6 @@ use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, refused, top_of};
 use super::recoverability::failure;
 
-mount! {
-    l10_failed_messages_move_to_the_named_error_queue,
-    l10_a_failed_message_of_a_custom_store_moves_to_the_named_error_queue,
-    l10_select_failed_discard_and_redrive_cover_all_error_queues,
-    l10_listing_and_redrive_cover_all_pages_of_two_error_queues,
-    l10_a_missing_named_error_queue_is_reported_and_the_default_one_is_used,
-    l10_a_failed_message_is_held_while_the_named_error_queue_is_off,
-    l10_a_named_error_queue_cannot_be_dropped_while_it_is_in_use,
-    d31_a_message_that_fails_in_a_named_error_queue_stays_there,
-    d31_a_message_enqueued_to_an_error_queue_does_not_count_as_failed,
-}
-
 fn settings() -> DelayedSettings {
     DelayedSettings { error_queue: "trouble".into(), ..DelayedSettings::default() }
 }
@@ -78,6 +66,7 @@ fn critical(notices: &[Notification]) -> Vec<String> {
     told.map(|critical| format!("{} {}", critical.source, critical.error.code.as_deref().unwrap_or_default())).collect()
 }
 
+#[apply(mount)]
 async fn l10_failed_messages_move_to_the_named_error_queue(shop: &Shop) {
     let tab = open(shop).await;
     fails_later(shop, &tab, "m1").await;
@@ -96,6 +85,7 @@ async fn l10_failed_messages_move_to_the_named_error_queue(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l10_a_failed_message_of_a_custom_store_moves_to_the_named_error_queue(shop: &Shop) {
     queue(shop, "trouble").await;
     let tab = shop.tab_with(settings(), &shop.elsewhere()).await;
@@ -112,6 +102,7 @@ async fn l10_a_failed_message_of_a_custom_store_moves_to_the_named_error_queue(s
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l10_select_failed_discard_and_redrive_cover_all_error_queues(shop: &Shop) {
     let tab = open(shop).await;
     for (broker, body) in [(&tab, "m1"), (&shop.broker, "m2"), (&tab, "m3"), (&shop.broker, "m4")] {
@@ -135,6 +126,7 @@ async fn l10_select_failed_discard_and_redrive_cover_all_error_queues(shop: &Sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l10_listing_and_redrive_cover_all_pages_of_two_error_queues(shop: &Shop) {
     let tab = open(shop).await;
     queue(shop, "jobs").await;
@@ -165,6 +157,7 @@ async fn l10_listing_and_redrive_cover_all_pages_of_two_error_queues(shop: &Shop
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l10_a_missing_named_error_queue_is_reported_and_the_default_one_is_used(shop: &Shop) {
     let tab = open(shop).await;
     shop.broker.drop_queue("trouble").await.expect("nothing is in it");
@@ -182,6 +175,7 @@ async fn l10_a_missing_named_error_queue_is_reported_and_the_default_one_is_used
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l10_a_failed_message_is_held_while_the_named_error_queue_is_off(shop: &Shop) {
     let tab = open(shop).await;
     shop.switch("trouble", Status::Off).await;
@@ -197,6 +191,7 @@ async fn l10_a_failed_message_is_held_while_the_named_error_queue_is_off(shop: &
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn l10_a_named_error_queue_cannot_be_dropped_while_it_is_in_use(shop: &Shop) {
     let tab = open(shop).await;
     refused(tab.drop_queue("trouble").await, ErrorCode::InvalidArgument);
@@ -207,6 +202,7 @@ async fn l10_a_named_error_queue_cannot_be_dropped_while_it_is_in_use(shop: &Sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn d31_a_message_that_fails_in_a_named_error_queue_stays_there(shop: &Shop) {
     let tab = open(shop).await;
     fails_later(shop, &tab, "m1").await;
@@ -221,6 +217,7 @@ async fn d31_a_message_that_fails_in_a_named_error_queue_stays_there(shop: &Shop
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn d31_a_message_enqueued_to_an_error_queue_does_not_count_as_failed(shop: &Shop) {
     let tab = open(shop).await;
     shop.enqueue("trouble", "m1").await;

@@ -10,16 +10,6 @@ use super::super::support::poll_once;
 use super::super::support::shop::{Shop, begin, top_of};
 use super::recoverability::failure;
 
-mount! {
-    a_pause_is_in_the_history_of_every_key_until_it_ends,
-    a_clock_that_is_set_back_while_a_pause_is_being_stored_does_not_lengthen_it,
-    a_wait_that_a_server_asked_for_is_not_resumed,
-    an_attempt_without_a_report_counts_its_messages_as_sent,
-    jitter_shortens_only_the_default_wait,
-    resume_conversations_resumes_only_the_given_conversations,
-    a_report_appears_only_in_the_history_of_its_own_message,
-}
-
 async fn attempt(shop: &Shop) -> (Rc<Transaction>, History) {
     let transaction = begin(shop);
     let options = ReceiveOptions { activated: true, ..top_of(1) };
@@ -41,6 +31,7 @@ async fn handle(shop: &Shop) -> History {
     history
 }
 
+#[apply(mount)]
 async fn a_report_appears_only_in_the_history_of_its_own_message(shop: &Shop) {
     for (sent, expected) in [(Some(0), 0), (Some(1), 1), (None, 1)] {
         shop.enqueue_key("kitchen", "a", "m1").await;
@@ -52,6 +43,7 @@ async fn a_report_appears_only_in_the_history_of_its_own_message(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn an_attempt_without_a_report_counts_its_messages_as_sent(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "m1").await;
     postpone(shop, None, Report { sent: Some(0), ..Report::default() }).await;
@@ -62,6 +54,7 @@ async fn an_attempt_without_a_report_counts_its_messages_as_sent(shop: &Shop) {
     assert_eq!(handle(shop).await.sent, 1);
 }
 
+#[apply(mount)]
 async fn a_pause_is_in_the_history_of_every_key_until_it_ends(shop: &Shop) {
     for key in ["a", "b", "c", "d"] {
         shop.enqueue_key("kitchen", key, "m").await;
@@ -77,6 +70,7 @@ async fn a_pause_is_in_the_history_of_every_key_until_it_ends(shop: &Shop) {
     assert_eq!(handle(shop).await.pauses, []);
 }
 
+#[apply(mount)]
 async fn a_clock_that_is_set_back_while_a_pause_is_being_stored_does_not_lengthen_it(shop: &Shop) {
     for key in ["a", "b"] {
         shop.enqueue_key("kitchen", key, "m").await;
@@ -92,6 +86,7 @@ async fn a_clock_that_is_set_back_while_a_pause_is_being_stored_does_not_lengthe
     assert_eq!(handle(shop).await.pauses, [Pause { destination: "server".into(), since, until: since + 5_000.0 }]);
 }
 
+#[apply(mount)]
 async fn a_wait_that_a_server_asked_for_is_not_resumed(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "m1").await;
     postpone(shop, Some(5_000.0), Report { is_firm: true, ..Report::default() }).await;
@@ -101,6 +96,7 @@ async fn a_wait_that_a_server_asked_for_is_not_resumed(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m1"]);
 }
 
+#[apply(mount)]
 async fn resume_conversations_resumes_only_the_given_conversations(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "m1").await;
     postpone(shop, None, Report::default()).await;
@@ -111,6 +107,7 @@ async fn resume_conversations_resumes_only_the_given_conversations(shop: &Shop) 
     assert!(shop.receive("kitchen").await.is_empty());
 }
 
+#[apply(mount)]
 async fn jitter_shortens_only_the_default_wait(shop: &Shop) {
     for (key, after, wait) in [("a", None, 750.0), ("b", Some(1_000.0), 1_000.0)] {
         shop.enqueue_key("kitchen", key, "m").await;

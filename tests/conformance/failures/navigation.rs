@@ -8,14 +8,6 @@ use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, begin, receive};
 use super::recoverability::failure;
 
-mount! {
-    a_failure_during_a_navigation_leaves_the_message_to_other_pages,
-    an_attempt_that_begins_during_a_navigation_is_excused_but_a_later_one_counts,
-    a_message_is_excused_five_times,
-    a_servers_refusal_counts_during_a_navigation,
-    rollbacks_during_navigations_do_not_switch_the_queue_off,
-}
-
 const NAVIGATION: f64 = 500.0;
 const LONGEST_PAUSE: f64 = 8_000.0;
 
@@ -36,6 +28,7 @@ async fn pass(shop: &Shop, ms: f64) {
     settle().await;
 }
 
+#[apply(mount)]
 async fn a_failure_during_a_navigation_leaves_the_message_to_other_pages(shop: &Shop) {
     shop.order("m1").await;
     let transaction = attempt(shop).await;
@@ -49,6 +42,7 @@ async fn a_failure_during_a_navigation_leaves_the_message_to_other_pages(shop: &
     transaction.commit().await.expect("it commits");
 }
 
+#[apply(mount)]
 async fn an_attempt_that_begins_during_a_navigation_is_excused_but_a_later_one_counts(shop: &Shop) {
     shop.order("m1").await;
     shop.broker.note_navigation(NAVIGATION);
@@ -57,6 +51,7 @@ async fn an_attempt_that_begins_during_a_navigation_is_excused_but_a_later_one_c
     assert_eq!(give_up(&*attempt(shop).await, Report::default()).await, (1, Next::ErrorQueue));
 }
 
+#[apply(mount)]
 async fn a_message_is_excused_five_times(shop: &Shop) {
     shop.order("m1").await;
     for attempts in [0, 0, 0, 0, 0, 1] {
@@ -66,6 +61,7 @@ async fn a_message_is_excused_five_times(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_servers_refusal_counts_during_a_navigation(shop: &Shop) {
     shop.order("m1").await;
     shop.broker.note_navigation(NAVIGATION);
@@ -73,6 +69,7 @@ async fn a_servers_refusal_counts_during_a_navigation(shop: &Shop) {
     assert_eq!(give_up(&*attempt(shop).await, report).await, (1, Next::ErrorQueue));
 }
 
+#[apply(mount)]
 async fn rollbacks_during_navigations_do_not_switch_the_queue_off(shop: &Shop) {
     for is_handler in [false, true] {
         shop.order("m1").await;

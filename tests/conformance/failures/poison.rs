@@ -7,22 +7,6 @@ use pocket_broker::{Broker, EndOptions, ReceiveOptions};
 
 use super::super::support::shop::{Shop, begin, receive, refused, show_all, top_of};
 
-mount! {
-    b97_five_rollbacks_in_a_row_switch_the_queue_off,
-    b98_a_commit_resets_the_rollback_count,
-    b99_without_poison_handling_the_queue_stays_on,
-    b100_five_rollbacks_switch_off_both_queues_that_were_received_from,
-    b101_a_rollback_without_messages_does_not_count,
-    d04_twenty_unfinished_attempts_switch_the_queue_off_without_counting_as_rollbacks,
-    d04_only_a_failure_of_the_handler_counts_as_a_rollback,
-    d04_commits_of_other_conversations_do_not_reset_the_rollback_count,
-    d04_ending_a_conversation_clears_its_rollback_count,
-    d04_one_failure_in_each_of_five_conversations_leaves_the_queue_on,
-    d04_a_rollback_on_an_ended_conversation_does_not_count,
-    d04_rollbacks_in_two_other_tabs_add_up_and_switch_the_queue_off,
-    d04_the_rollback_count_survives_closing_the_tab,
-}
-
 /// A transaction receives and its work fails.
 async fn fails(broker: &Broker, queue: &str) {
     let transaction = broker.begin().expect("the broker is open");
@@ -41,6 +25,7 @@ fn disabled(shop: &Shop) -> Vec<(String, &'static str)> {
     notices.iter().flat_map(|notice| notice.disabled.iter().map(|(queue, why)| (queue.to_string(), *why))).collect()
 }
 
+#[apply(mount)]
 async fn b97_five_rollbacks_in_a_row_switch_the_queue_off(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.notices();
@@ -66,6 +51,7 @@ async fn b97_five_rollbacks_in_a_row_switch_the_queue_off(shop: &Shop) {
     assert_eq!(rollbacks(shop, "kitchen").await, (0, true), "a receive that commits at once is a commit");
 }
 
+#[apply(mount)]
 async fn b98_a_commit_resets_the_rollback_count(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -82,6 +68,7 @@ async fn b98_a_commit_resets_the_rollback_count(shop: &Shop) {
     assert_eq!(rollbacks(shop, "kitchen").await, (4, true));
 }
 
+#[apply(mount)]
 async fn b99_without_poison_handling_the_queue_stays_on(shop: &Shop) {
     shop.order("m1").await;
     shop.alter("kitchen", QueueOptions { poison_message_handling: Some(false), ..QueueOptions::default() }).await;
@@ -91,6 +78,7 @@ async fn b99_without_poison_handling_the_queue_stays_on(shop: &Shop) {
     assert_eq!(rollbacks(shop, "kitchen").await, (12, true));
 }
 
+#[apply(mount)]
 async fn b100_five_rollbacks_switch_off_both_queues_that_were_received_from(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.target, "Confirm", "r1").await;
@@ -103,6 +91,7 @@ async fn b100_five_rollbacks_switch_off_both_queues_that_were_received_from(shop
     assert_eq!((rollbacks(shop, "kitchen").await, rollbacks(shop, "counter").await), ((5, false), (5, false)));
 }
 
+#[apply(mount)]
 async fn b101_a_rollback_without_messages_does_not_count(shop: &Shop) {
     shop.order("m1").await;
     for _ in 0..6 {
@@ -113,6 +102,7 @@ async fn b101_a_rollback_without_messages_does_not_count(shop: &Shop) {
     assert_eq!(rollbacks(shop, "counter").await, (0, true));
 }
 
+#[apply(mount)]
 async fn d04_only_a_failure_of_the_handler_counts_as_a_rollback(shop: &Shop) {
     shop.order("m1").await;
     for reason in [ErrorCode::QuotaExceeded, ErrorCode::GroupLocked, ErrorCode::TransactionClosed, ErrorCode::Closed] {
@@ -146,6 +136,7 @@ async fn dies(shop: &Shop) -> pocket_broker::error::Result<Vec<pocket_broker::Ro
     received
 }
 
+#[apply(mount)]
 async fn d04_twenty_unfinished_attempts_switch_the_queue_off_without_counting_as_rollbacks(shop: &Shop) {
     shop.order("m1").await;
     for _ in 0..20 {
@@ -161,6 +152,7 @@ async fn d04_twenty_unfinished_attempts_switch_the_queue_off_without_counting_as
     transaction.commit().await.expect("it commits");
 }
 
+#[apply(mount)]
 async fn d04_commits_of_other_conversations_do_not_reset_the_rollback_count(shop: &Shop) {
     let bad = shop.order("bad").await;
     for _ in 0..4 {
@@ -181,6 +173,7 @@ async fn d04_commits_of_other_conversations_do_not_reset_the_rollback_count(shop
     }
 }
 
+#[apply(mount)]
 async fn d04_ending_a_conversation_clears_its_rollback_count(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     for _ in 0..3 {
@@ -201,6 +194,7 @@ async fn d04_ending_a_conversation_clears_its_rollback_count(shop: &Shop) {
 }
 
 /// Of five readers at work when the network is gone for a moment each fails once: no message has failed five times.
+#[apply(mount)]
 async fn d04_one_failure_in_each_of_five_conversations_leaves_the_queue_on(shop: &Shop) {
     let mut readers = Vec::new();
     for body in ["a", "b", "c", "d", "e"] {
@@ -220,6 +214,7 @@ async fn d04_one_failure_in_each_of_five_conversations_leaves_the_queue_on(shop:
 }
 
 /// Its endpoint is still there, to be told to the far side.
+#[apply(mount)]
 async fn d04_a_rollback_on_an_ended_conversation_does_not_count(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("counter", Status::Off).await;
@@ -235,6 +230,7 @@ async fn d04_a_rollback_on_an_ended_conversation_does_not_count(shop: &Shop) {
     assert_eq!(rollbacks(shop, "kitchen").await, (0, true));
 }
 
+#[apply(mount)]
 async fn d04_rollbacks_in_two_other_tabs_add_up_and_switch_the_queue_off(shop: &Shop) {
     shop.order("m1").await;
     shop.notices();
@@ -252,6 +248,7 @@ async fn d04_rollbacks_in_two_other_tabs_add_up_and_switch_the_queue_off(shop: &
     }
 }
 
+#[apply(mount)]
 async fn d04_the_rollback_count_survives_closing_the_tab(shop: &Shop) {
     shop.order("m1").await;
     for _ in 0..4 {

@@ -15,29 +15,6 @@ use pocket_broker::{
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, receive, refused, show_all, to_kitchen, top_of};
 
-mount! {
-    a_rollback_during_a_receive_fails_it_and_leaves_no_lock,
-    d35_a_commit_resets_the_attempt_count,
-    d35_a_storage_error_at_commit_does_not_count_as_an_attempt,
-    d35_a_closed_or_taken_over_transaction_does_not_count_as_an_attempt,
-    d35_a_handler_error_counts_as_an_attempt_whatever_its_code,
-    d35_a_commit_that_a_verb_fails_counts_as_an_attempt,
-    d35_a_postponed_message_backs_off_and_uses_no_attempt,
-    d35_a_timer_message_is_not_received_while_its_conversation_waits_for_a_retry,
-    d35_ending_a_conversation_that_waits_for_a_retry_deletes_its_due_row,
-    d35_a_receive_by_group_skips_a_conversation_that_waits_for_a_retry,
-    d35_a_receive_by_handle_gets_a_message_that_waits_for_a_retry,
-    d35_a_retry_wait_survives_a_move_to_another_group_and_queue,
-    d35_activation_off_refuses_only_activated_receives,
-    d35_five_failed_commits_switch_the_queue_off_with_finally_rollback,
-    d35_resume_ends_the_waits_of_postponed_messages_but_not_of_failed_ones,
-    d35_resume_skips_a_message_that_was_postponed_and_then_failed,
-    d35_a_timer_due_at_the_end_of_a_retry_wait_keeps_its_conversation_first,
-    d35_immediate_and_delayed_retries_alternate_with_waits_of_up_to_a_minute,
-    d35_only_finally_rollback_counts_failures_toward_switching_the_queue_off,
-    d35_a_retry_wait_keeps_the_order_of_its_conversation_and_delays_no_other,
-}
-
 pub(crate) fn failure(kind: FailureKind) -> Failure {
     Failure {
         kind,
@@ -64,6 +41,7 @@ fn policy(immediate_retries: u64, delayed_retries: u64) -> Recoverability {
     Recoverability { immediate_retries, delayed_retries, finally: Finally::RetryForever, ..Recoverability::default() }
 }
 
+#[apply(mount)]
 async fn d35_immediate_and_delayed_retries_alternate_with_waits_of_up_to_a_minute(shop: &Shop) {
     shop.order("m1").await;
     let policy = policy(1, 2);
@@ -99,6 +77,7 @@ async fn d35_immediate_and_delayed_retries_alternate_with_waits_of_up_to_a_minut
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
+#[apply(mount)]
 async fn d35_a_retry_wait_keeps_the_order_of_its_conversation_and_delays_no_other(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -114,6 +93,7 @@ async fn d35_a_retry_wait_keeps_the_order_of_its_conversation_and_delays_no_othe
     assert_eq!(shop.receive("kitchen").await, ["0 Note 1 other2"]);
 }
 
+#[apply(mount)]
 async fn d35_a_receive_by_handle_gets_a_message_that_waits_for_a_retry(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -135,6 +115,7 @@ async fn d35_a_receive_by_handle_gets_a_message_that_waits_for_a_retry(shop: &Sh
 }
 
 /// Alone in its group or beside others: a group names no conversation.
+#[apply(mount)]
 async fn d35_a_receive_by_group_skips_a_conversation_that_waits_for_a_retry(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
@@ -155,6 +136,7 @@ async fn d35_a_receive_by_group_skips_a_conversation_that_waits_for_a_retry(shop
     assert_eq!(from_group().await, ["0 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn d35_a_commit_resets_the_attempt_count(shop: &Shop) {
     let dialog = shop.order("m1").await;
     fails(shop, FailureKind::Ordinary, &policy(5, 3)).await;
@@ -166,6 +148,7 @@ async fn d35_a_commit_resets_the_attempt_count(shop: &Shop) {
     assert_eq!(fails(shop, FailureKind::Ordinary, &policy(5, 3)).await.attempts, 1, "another message, from the start");
 }
 
+#[apply(mount)]
 async fn d35_a_postponed_message_backs_off_and_uses_no_attempt(shop: &Shop) {
     shop.order("m1").await;
     let mut waits = Vec::new();
@@ -184,6 +167,7 @@ async fn d35_a_postponed_message_backs_off_and_uses_no_attempt(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"], "at once, when it is told so");
 }
 
+#[apply(mount)]
 async fn d35_ending_a_conversation_that_waits_for_a_retry_deletes_its_due_row(shop: &Shop) {
     let dialog = shop.order("m1").await;
     fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
@@ -196,6 +180,7 @@ async fn d35_ending_a_conversation_that_waits_for_a_retry_deletes_its_due_row(sh
     assert_eq!((shop.records_in(StoreName::Due).await, shop.state(&other.initiator).await), (0, "ER"));
 }
 
+#[apply(mount)]
 async fn d35_a_retry_wait_survives_a_move_to_another_group_and_queue(shop: &Shop) {
     let (dialog, other) = (shop.order("m1").await, shop.order("o1").await);
     let failed = fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
@@ -216,6 +201,7 @@ async fn d35_a_retry_wait_survives_a_move_to_another_group_and_queue(shop: &Shop
 }
 
 /// The whole conversation waits, for its order: what is read before the failed message as well.
+#[apply(mount)]
 async fn d35_a_timer_message_is_not_received_while_its_conversation_waits_for_a_retry(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.target, 1_000.0, "").await;
@@ -229,6 +215,7 @@ async fn d35_a_timer_message_is_not_received_while_its_conversation_waits_for_a_
 }
 
 /// The one that has waited longest is still the first in line.
+#[apply(mount)]
 async fn d35_a_timer_due_at_the_end_of_a_retry_wait_keeps_its_conversation_first(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.target, 10_000.0, "").await;
@@ -241,6 +228,7 @@ async fn d35_a_timer_due_at_the_end_of_a_retry_wait_keeps_its_conversation_first
 }
 
 /// In every queue, in a dialog, in a lane and without order; but not what has failed.
+#[apply(mount)]
 async fn d35_resume_ends_the_waits_of_postponed_messages_but_not_of_failed_ones(shop: &Shop) {
     let later = FailureKind::Later(Some(3_600_000.0));
     shop.enqueue_key("kitchen", "a", "m1").await;
@@ -267,6 +255,7 @@ async fn d35_resume_ends_the_waits_of_postponed_messages_but_not_of_failed_ones(
 }
 
 /// The second failure is none that waits for a way out.
+#[apply(mount)]
 async fn d35_resume_skips_a_message_that_was_postponed_and_then_failed(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Later(None), &policy(0, 3)).await;
@@ -276,6 +265,7 @@ async fn d35_resume_skips_a_message_that_was_postponed_and_then_failed(shop: &Sh
     assert!(try_top(shop).await.is_none());
 }
 
+#[apply(mount)]
 async fn d35_only_finally_rollback_counts_failures_toward_switching_the_queue_off(shop: &Shop) {
     shop.order("m1").await;
     let policy = Recoverability { finally: Finally::Rollback, ..policy(0, 0) };
@@ -296,6 +286,7 @@ async fn d35_only_finally_rollback_counts_failures_toward_switching_the_queue_of
     assert_eq!(shop.queue("kitchen").await.consecutive_rollbacks, 0);
 }
 
+#[apply(mount)]
 async fn d35_a_handler_error_counts_as_an_attempt_whatever_its_code(shop: &Shop) {
     shop.order("m1").await;
     // Those of another broker, or of another transaction.
@@ -310,6 +301,7 @@ async fn d35_a_handler_error_counts_as_an_attempt_whatever_its_code(shop: &Shop)
     assert_eq!(shop.locks_held(), 0);
 }
 
+#[apply(mount)]
 async fn d35_a_storage_error_at_commit_does_not_count_as_an_attempt(shop: &Shop) {
     shop.order("m1").await;
     for code in [ErrorCode::QuotaExceeded, ErrorCode::VersionTooNew, ErrorCode::StorageCorrupt] {
@@ -324,6 +316,7 @@ async fn d35_a_storage_error_at_commit_does_not_count_as_an_attempt(shop: &Shop)
     assert_eq!((row.attempts, row.last_error), (0, None));
 }
 
+#[apply(mount)]
 async fn d35_a_closed_or_taken_over_transaction_does_not_count_as_an_attempt(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (transaction, _) = try_top(shop).await.expect("it is tried at once");
@@ -363,6 +356,7 @@ async fn fails_to_commit(shop: &Shop, policy: &Recoverability) -> Recovered {
     transaction.recover(failure, policy.clone()).await.expect("it can be stored").expect("it counts")
 }
 
+#[apply(mount)]
 async fn d35_a_commit_that_a_verb_fails_counts_as_an_attempt(shop: &Shop) {
     shop.order("m1").await;
     let recovered = fails_to_commit(shop, &policy(0, 3)).await;
@@ -372,6 +366,7 @@ async fn d35_a_commit_that_a_verb_fails_counts_as_an_attempt(shop: &Shop) {
 }
 
 /// Else it would be tried for ever.
+#[apply(mount)]
 async fn d35_five_failed_commits_switch_the_queue_off_with_finally_rollback(shop: &Shop) {
     shop.order("m1").await;
     for count in 1..=5 {
@@ -381,6 +376,7 @@ async fn d35_five_failed_commits_switch_the_queue_off_with_finally_rollback(shop
     }
 }
 
+#[apply(mount)]
 async fn d35_activation_off_refuses_only_activated_receives(shop: &Shop) {
     shop.order("m1").await;
     shop.alter("kitchen", QueueOptions { activation: Some(Status::Off), ..QueueOptions::default() }).await;
@@ -398,6 +394,7 @@ async fn d35_activation_off_refuses_only_activated_receives(shop: &Shop) {
 }
 
 /// The transaction ends while a receive is under way: what that takes afterwards nobody would ever let go of.
+#[apply(mount)]
 async fn a_rollback_during_a_receive_fails_it_and_leaves_no_lock(shop: &Shop) {
     shop.order("m1").await;
     let transaction = begin(shop);

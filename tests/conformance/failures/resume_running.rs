@@ -10,16 +10,9 @@ use super::super::support::transport::{Told, Wire, retry};
 use super::super::transmission::outgoing::{MINUTE, far, wire};
 use super::recoverability::failure;
 
-mount! {
-    a_resume_during_an_attempt_ends_only_the_next_wait,
-    a_resume_during_a_batch_ends_the_waits_of_all_its_keys,
-    a_resume_during_an_attempt_ends_no_wait_that_a_later_one_would_keep,
-    a_reset_during_a_transport_call_ends_only_the_next_back_off,
-    offering_again_during_a_transport_call_applies_to_what_it_accepts,
-}
-
 const LATER: FailureKind = FailureKind::Later(None);
 
+#[apply(mount)]
 async fn a_resume_during_an_attempt_ends_only_the_next_wait(shop: &Shop) {
     shop.order("m1").await;
     // A reader that is still waiting for a message has missed nothing.
@@ -33,6 +26,7 @@ async fn a_resume_during_an_attempt_ends_only_the_next_wait(shop: &Shop) {
     assert!(shop.receive("kitchen").await.is_empty());
 }
 
+#[apply(mount)]
 async fn a_resume_during_a_batch_ends_the_waits_of_all_its_keys(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "m1").await;
     let unordered = pocket_broker::EnqueueOptions { ordered: false, ..Default::default() };
@@ -46,6 +40,7 @@ async fn a_resume_during_a_batch_ends_the_waits_of_all_its_keys(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_resume_during_an_attempt_ends_no_wait_that_a_later_one_would_keep(shop: &Shop) {
     for (kind, is_firm) in [(LATER, true), (FailureKind::Ordinary, false)] {
         shop.order("m1").await;
@@ -71,11 +66,13 @@ async fn calls_after(shop: &Shop, wire: &Wire, result: SendResult, wake_up: impl
     wire.calls().len()
 }
 
+#[apply(mount)]
 async fn a_reset_during_a_transport_call_ends_only_the_next_back_off(shop: &Shop) {
     let reset = async { shop.broker.reset_backoffs().await.expect("it commits") };
     assert_eq!(calls_after(shop, &wire(shop, "Elsewhere"), retry("offline"), reset).await, 2);
 }
 
+#[apply(mount)]
 async fn offering_again_during_a_transport_call_applies_to_what_it_accepts(shop: &Shop) {
     let wire = Wire::default();
     let route = shop.broker.route("Elsewhere", Rc::new(wire.clone()), 1).expect("there is none yet");

@@ -12,14 +12,6 @@ use super::super::repair::quarantine::failed;
 use super::super::support::shop::{Shop, begin, refused, show_all, top_of};
 use super::recoverability::failure;
 
-mount! {
-    b105_activation_stays_off_for_new_tabs_until_any_tab_switches_it_on,
-    d35_messages_postponed_for_an_hour_all_stay_in_their_queue_in_order,
-    d35_by_default_a_message_is_dead_lettered_after_24_attempts,
-    d35_messages_that_keep_timing_out_take_turns_with_newer_ones,
-    d35_after_a_message_that_went_last_its_conversation_regains_its_place,
-}
-
 /// The handler of the first row that can be had fails; `None`: there is none.
 async fn try_and_fail(shop: &Shop, kind: FailureKind) -> Option<(String, Recovered)> {
     let transaction = begin(shop);
@@ -30,6 +22,7 @@ async fn try_and_fail(shop: &Shop, kind: FailureKind) -> Option<(String, Recover
 }
 
 /// (5 + 1) × (3 + 1), with 10, 20 and 30 seconds between the rounds.
+#[apply(mount)]
 async fn d35_by_default_a_message_is_dead_lettered_after_24_attempts(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -55,6 +48,7 @@ async fn d35_by_default_a_message_is_dead_lettered_after_24_attempts(shop: &Shop
 }
 
 /// Whoever has to reach somebody outside puts his messages off for as long as that can't be done.
+#[apply(mount)]
 async fn d35_messages_postponed_for_an_hour_all_stay_in_their_queue_in_order(shop: &Shop) {
     let dialogs = [shop.order("a1").await, shop.order("b1").await];
     let end = shop.clock().now() + 3_600_000.0;
@@ -86,6 +80,7 @@ async fn d35_messages_postponed_for_an_hour_all_stay_in_their_queue_in_order(sho
 }
 
 /// Each attempt takes 30 s and no wait exceeds a minute, so one of the three is always ready.
+#[apply(mount)]
 async fn d35_messages_that_keep_timing_out_take_turns_with_newer_ones(shop: &Shop) {
     let retry_forever = Recoverability { immediate_retries: 0, finally: Finally::RetryForever, ..Default::default() };
     let time_out = async |kind| {
@@ -113,6 +108,7 @@ async fn d35_messages_that_keep_timing_out_take_turns_with_newer_ones(shop: &Sho
     }
 }
 
+#[apply(mount)]
 async fn d35_after_a_message_that_went_last_its_conversation_regains_its_place(shop: &Shop) {
     let dialog = shop.order("a1").await;
     shop.send(&dialog.initiator, "Note", "a2").await;
@@ -129,6 +125,7 @@ async fn d35_after_a_message_that_went_last_its_conversation_regains_its_place(s
 }
 
 /// It is kept with the queue, and switched on again by anybody.
+#[apply(mount)]
 async fn b105_activation_stays_off_for_new_tabs_until_any_tab_switches_it_on(shop: &Shop) {
     let switched = |activation| QueueOptions { activation: Some(activation), ..QueueOptions::default() };
     shop.order("m1").await;

@@ -12,26 +12,6 @@ use super::super::support::shop::Shop;
 use super::super::support::transport::{Told, Wire};
 use super::super::transmission::outgoing::{far, pass, wire};
 
-mount! {
-    d34_a_route_waits_while_another_tab_transmits_for_the_same_service,
-    d34_a_named_route_waits_for_the_wildcard,
-    d34_the_wildcard_skips_what_a_named_route_transmits,
-    transmit_by_a_named_route_takes_over_only_if_pings_go_unanswered,
-    transmit_by_the_wildcard_takes_over_only_if_pings_go_unanswered,
-}
-mount_with_locks! {
-    d26_a_transmitter_without_heartbeats_is_taken_over,
-    d26_the_wildcard_takes_over_a_named_route_without_heartbeats,
-    d26_a_busy_transmitter_keeps_its_role,
-    d26_a_poller_without_heartbeats_is_taken_over,
-    d26_a_frozen_poller_is_replaced_at_once,
-    a_context_does_not_take_over_its_own_role,
-}
-mount_with_leases! {
-    d26_the_lease_of_a_route_lasts_while_it_is_renewed,
-    the_lease_of_a_route_ends_when_the_clock_is_set_back,
-}
-
 /// The shop's own tab is in the middle of a call, and a second tab has a route for the same service.
 struct Rivals {
     first: Wire,
@@ -99,14 +79,17 @@ impl Rivals {
     }
 }
 
+#[apply(mount)]
 async fn d34_a_route_waits_while_another_tab_transmits_for_the_same_service(shop: &Shop) {
     rivals(shop, "Elsewhere", "Elsewhere").await.close_the_first(shop).await;
 }
 
+#[apply(mount)]
 async fn d34_a_named_route_waits_for_the_wildcard(shop: &Shop) {
     rivals(shop, "*", "Elsewhere").await.close_the_first(shop).await;
 }
 
+#[apply(mount)]
 async fn d34_the_wildcard_skips_what_a_named_route_transmits(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "*").await;
     shop.send(&far(shop, "Other").await, "Order", "other").await;
@@ -117,6 +100,7 @@ async fn d34_the_wildcard_skips_what_a_named_route_transmits(shop: &Shop) {
 }
 
 // Reports: WebKit/WebKit#364, garden-co/classic-jazz#3274
+#[apply(mount_with_locks)]
 async fn d26_a_transmitter_without_heartbeats_is_taken_over(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
     rivals.wait(shop, 30_000.0).await;
@@ -133,6 +117,7 @@ async fn d26_a_transmitter_without_heartbeats_is_taken_over(shop: &Shop) {
     rivals.assert_taken_over().await;
 }
 
+#[apply(mount_with_locks)]
 async fn d26_the_wildcard_takes_over_a_named_route_without_heartbeats(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "*").await;
     rivals.wait(shop, 30_000.0).await;
@@ -140,6 +125,7 @@ async fn d26_the_wildcard_takes_over_a_named_route_without_heartbeats(shop: &Sho
     rivals.assert_taken_over().await;
 }
 
+#[apply(mount_with_locks)]
 async fn d26_a_busy_transmitter_keeps_its_role(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
     rivals.first.ask_for_more_time();
@@ -154,6 +140,7 @@ async fn d26_a_busy_transmitter_keeps_its_role(shop: &Shop) {
     rivals.close_the_first(shop).await;
 }
 
+#[apply(mount_with_leases)]
 async fn d26_the_lease_of_a_route_lasts_while_it_is_renewed(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
     for _ in 0..4 {
@@ -166,6 +153,7 @@ async fn d26_the_lease_of_a_route_lasts_while_it_is_renewed(shop: &Shop) {
     rivals.assert_taken_over().await;
 }
 
+#[apply(mount_with_locks)]
 async fn d26_a_poller_without_heartbeats_is_taken_over(shop: &Shop) {
     let _wedged = shop.host_locks().of_tab(99).lock("role:poller").await;
     let tab = shop.tab_with(settings(), &shop.elsewhere()).await;
@@ -180,6 +168,7 @@ async fn d26_a_poller_without_heartbeats_is_taken_over(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn d26_a_frozen_poller_is_replaced_at_once(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = shop.tab_with(settings(), &elsewhere).await;
@@ -194,14 +183,17 @@ async fn d26_a_frozen_poller_is_replaced_at_once(shop: &Shop) {
     second.close().await;
 }
 
+#[apply(mount)]
 async fn transmit_by_a_named_route_takes_over_only_if_pings_go_unanswered(shop: &Shop) {
     rivals(shop, "*", "Elsewhere").await.transmit(shop).await;
 }
 
+#[apply(mount)]
 async fn transmit_by_the_wildcard_takes_over_only_if_pings_go_unanswered(shop: &Shop) {
     rivals(shop, "Elsewhere", "*").await.transmit(shop).await;
 }
 
+#[apply(mount_with_leases)]
 async fn the_lease_of_a_route_ends_when_the_clock_is_set_back(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
     shop.clock().advance(-60_000.0);
@@ -209,6 +201,7 @@ async fn the_lease_of_a_route_ends_when_the_clock_is_set_back(shop: &Shop) {
     rivals.assert_taken_over().await;
 }
 
+#[apply(mount_with_locks)]
 async fn a_context_does_not_take_over_its_own_role(shop: &Shop) {
     let (first, second, other) = (wire(shop, "Elsewhere"), Wire::default(), shop.broker.another());
     // When calls time out, other conversations follow, so the role is never given up.

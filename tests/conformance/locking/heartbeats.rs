@@ -14,30 +14,6 @@ use super::super::support::host::{ManualTimer, tick};
 use super::super::support::shop::{Shop, begin, receive, refused, show_all};
 use super::super::support::{detail, put, transact};
 
-mount! {
-    d26_a_transaction_that_holds_a_group_for_long_writes_heartbeats,
-    d26_a_waiting_receive_that_holds_a_group_writes_heartbeats,
-}
-
-mount_with_locks! {
-    d26_a_transaction_that_holds_a_group_briefly_writes_no_heartbeat,
-    l19_heartbeats_go_on_when_the_clock_is_set_back,
-    d26_a_holder_without_heartbeats_is_taken_over,
-    d26_a_holder_keeps_its_group_until_its_heartbeats_stop,
-    d26_when_two_tabs_attempt_a_takeover_only_one_gets_the_message,
-    d26_a_commit_after_an_unnoticed_takeover_is_refused,
-    d26_a_holder_taken_over_before_its_first_heartbeat_cannot_commit,
-    d26_a_holder_that_releases_and_relocks_a_group_is_not_taken_over,
-    d26_a_reader_that_finds_other_messages_still_takes_over_a_stalled_group,
-    d26_a_verb_refused_with_group_locked_still_leads_to_a_takeover,
-    d26_closing_the_broker_cancels_a_pending_takeover,
-    d26_getting_the_group_cancels_the_readers_pending_takeover,
-    d26_the_lease_of_a_dead_tab_does_not_fail_the_next_holder,
-    d26_a_holder_whose_heartbeat_is_late_commits_if_nobody_took_over,
-    d26_abandoning_the_connection_cancels_a_pending_takeover,
-    d26_time_suspended_while_requesting_a_lock_does_not_count_as_holding_it,
-}
-
 const BEAT: f64 = 30_000.0;
 const LIFE: f64 = 150_000.0;
 
@@ -101,6 +77,7 @@ fn watched(transaction: &Transaction) -> Rc<RefCell<Option<String>>> {
     heard
 }
 
+#[apply(mount_with_locks)]
 async fn d26_a_transaction_that_holds_a_group_briefly_writes_no_heartbeat(shop: &Shop) {
     shop.order("m1").await;
     let before = meta(shop).await;
@@ -116,6 +93,7 @@ async fn d26_a_transaction_that_holds_a_group_briefly_writes_no_heartbeat(shop: 
     assert!(shop.faults.calls(Operation::Commit) <= commits + 1, "and costs nothing: only this test has looked");
 }
 
+#[apply(mount)]
 async fn d26_a_transaction_that_holds_a_group_for_long_writes_heartbeats(shop: &Shop) {
     shop.order("m1").await;
     let before = meta(shop).await;
@@ -135,6 +113,7 @@ async fn d26_a_transaction_that_holds_a_group_for_long_writes_heartbeats(shop: &
 }
 
 /// The call that got the group goes on for as long as it waits.
+#[apply(mount)]
 async fn d26_a_waiting_receive_that_holds_a_group_writes_heartbeats(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!(shop.receive("kitchen").await.len(), 1, "nothing is left");
@@ -163,6 +142,7 @@ async fn d26_a_waiting_receive_that_holds_a_group_writes_heartbeats(shop: &Shop)
     assert_eq!(shop.locks_held(), 0);
 }
 
+#[apply(mount_with_locks)]
 async fn d26_a_holder_without_heartbeats_is_taken_over(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -190,6 +170,7 @@ async fn d26_a_holder_without_heartbeats_is_taken_over(shop: &Shop) {
     assert_eq!((shop.locks_held(), pulse.sleeping()), (0, 0));
 }
 
+#[apply(mount_with_locks)]
 async fn d26_a_holder_keeps_its_group_until_its_heartbeats_stop(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -210,6 +191,7 @@ async fn d26_a_holder_keeps_its_group_until_its_heartbeats_stop(shop: &Shop) {
     refused(slow.commit().await, ErrorCode::TransactionClosed);
 }
 
+#[apply(mount_with_locks)]
 async fn d26_when_two_tabs_attempt_a_takeover_only_one_gets_the_message(shop: &Shop) {
     shop.order("m1").await;
     let ((one, first), (two, second)) = (shop.another_tab_with_pulse().await, shop.another_tab_with_pulse().await);
@@ -232,6 +214,7 @@ async fn d26_when_two_tabs_attempt_a_takeover_only_one_gets_the_message(shop: &S
 
 /// Its context was frozen: its own call comes before it is told.
 // Reports: pubkey/broadcast-channel#385
+#[apply(mount_with_locks)]
 async fn d26_a_commit_after_an_unnoticed_takeover_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -257,6 +240,7 @@ async fn d26_a_commit_after_an_unnoticed_takeover_is_refused(shop: &Shop) {
 }
 
 /// He has no lease to lose, and wakes before he hears of it.
+#[apply(mount_with_locks)]
 async fn d26_a_holder_taken_over_before_its_first_heartbeat_cannot_commit(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -293,6 +277,7 @@ async fn besiege_both(shop: &Shop, pulse: &ManualTimer) {
 }
 
 /// Every look meets the same tab, and each time it has the group anew.
+#[apply(mount_with_locks)]
 async fn d26_a_holder_that_releases_and_relocks_a_group_is_not_taken_over(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -314,6 +299,7 @@ async fn d26_a_holder_that_releases_and_relocks_a_group_is_not_taken_over(shop: 
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
+#[apply(mount_with_locks)]
 async fn d26_a_reader_that_finds_other_messages_still_takes_over_a_stalled_group(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -329,6 +315,7 @@ async fn d26_a_reader_that_finds_other_messages_still_takes_over_a_stalled_group
 }
 
 /// D25.
+#[apply(mount_with_locks)]
 async fn d26_a_verb_refused_with_group_locked_still_leads_to_a_takeover(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -345,6 +332,7 @@ async fn d26_a_verb_refused_with_group_locked_still_leads_to_a_takeover(shop: &S
 }
 
 /// Its own wait got the group while it watched the holder before it.
+#[apply(mount_with_locks)]
 async fn d26_getting_the_group_cancels_the_readers_pending_takeover(shop: &Shop) {
     shop.order("m1").await;
     let (other, next) = (shop.another_tab().await, begin(shop));
@@ -366,6 +354,7 @@ async fn d26_getting_the_group_cancels_the_readers_pending_takeover(shop: &Shop)
     assert_eq!((shop.rows("kitchen").await, shop.locks_held()), (vec![], 0));
 }
 
+#[apply(mount_with_locks)]
 async fn d26_closing_the_broker_cancels_a_pending_takeover(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -382,6 +371,7 @@ async fn d26_closing_the_broker_cancels_a_pending_takeover(shop: &Shop) {
 }
 
 /// The last broker of the page is closed; the one that keeps the connection is never.
+#[apply(mount_with_locks)]
 async fn d26_abandoning_the_connection_cancels_a_pending_takeover(shop: &Shop) {
     shop.order("m1").await;
     let (root, pulse) = shop.another_tab_with_pulse().await;
@@ -401,6 +391,7 @@ async fn d26_abandoning_the_connection_cancels_a_pending_takeover(shop: &Shop) {
 }
 
 /// The machine slept. Another tab clears away the leases of the dead first.
+#[apply(mount_with_locks)]
 async fn d26_a_holder_whose_heartbeat_is_late_commits_if_nobody_took_over(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
@@ -427,6 +418,7 @@ async fn d26_a_holder_whose_heartbeat_is_late_commits_if_nobody_took_over(shop: 
 }
 
 /// Its lock was free at once, and its lease lives on for a while.
+#[apply(mount_with_locks)]
 async fn d26_the_lease_of_a_dead_tab_does_not_fail_the_next_holder(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
@@ -443,6 +435,7 @@ async fn d26_the_lease_of_a_dead_tab_does_not_fail_the_next_holder(shop: &Shop) 
 }
 
 /// Its lock came when the page was back: nobody has waited for it for so long, and nobody can have taken it.
+#[apply(mount_with_locks)]
 async fn d26_time_suspended_while_requesting_a_lock_does_not_count_as_holding_it(shop: &Shop) {
     for body in ["m1", "m2"] {
         shop.order(body).await;
@@ -464,6 +457,7 @@ async fn d26_time_suspended_while_requesting_a_lock_does_not_count_as_holding_it
     assert_eq!((shop.rows("kitchen").await, shop.locks_held()), (vec![], 0));
 }
 
+#[apply(mount_with_locks)]
 async fn l19_heartbeats_go_on_when_the_clock_is_set_back(shop: &Shop) {
     shop.order("m1").await;
     let transaction = begin(shop);

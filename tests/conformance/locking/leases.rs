@@ -13,24 +13,6 @@ use super::super::support::{put, transact};
 use pocket_broker::body::Value;
 use pocket_broker::store::{Mode, Range};
 
-mount_with_leases! {
-    d21_a_group_has_one_reader_without_locks,
-    d26_a_lease_of_a_tab_that_died_ends,
-    d26_a_lease_is_ignored_after_the_clock_is_set_back_over_a_second,
-    d26_a_lease_counts_for_a_context_whose_clock_is_a_little_behind,
-    an_unreadable_lease_does_not_hold_its_group,
-    d21_a_lease_released_by_a_commit_is_not_reused_while_another_call_is_pending,
-    a_release_notification_wakes_a_waiting_reader,
-    a_waiting_verb_notices_a_lease_released_without_a_notification,
-    a_waiting_reader_gets_the_group_when_the_holders_lease_expires,
-    a_lease_is_given_back_before_the_broker_is_closed,
-    a_receive_outside_a_transaction_writes_no_lease,
-    a_call_outside_a_transaction_takes_over_an_expired_lease,
-    a_transaction_has_given_its_lease_back_when_it_resolves,
-    a_receive_succeeds_when_a_full_quota_refuses_its_lease,
-    a_heartbeat_deletes_the_expired_leases_of_other_contexts,
-}
-
 const LIFE: f64 = 150_000.0;
 
 async fn look(broker: &Broker) -> Vec<String> {
@@ -53,6 +35,7 @@ async fn until_given_back(shop: &Shop) {
 }
 
 // Reports: w3c/web-locks#49, whatwg/html#11445
+#[apply(mount_with_leases)]
 async fn d21_a_group_has_one_reader_without_locks(shop: &Shop) {
     let other = shop.another_tab().await;
     shop.order("m1").await;
@@ -69,6 +52,7 @@ async fn d21_a_group_has_one_reader_without_locks(shop: &Shop) {
 }
 
 // Reports: firebase/firebase-js-sdk#5890
+#[apply(mount_with_leases)]
 async fn d26_a_lease_of_a_tab_that_died_ends(shop: &Shop) {
     shop.order("m1").await;
     let other = shop.another_tab().await;
@@ -85,6 +69,7 @@ async fn d26_a_lease_of_a_tab_that_died_ends(shop: &Shop) {
 }
 
 /// L19: the clock was set back.
+#[apply(mount_with_leases)]
 async fn d26_a_lease_is_ignored_after_the_clock_is_set_back_over_a_second(shop: &Shop) {
     shop.order("m1").await;
     let transaction = begin(shop);
@@ -97,6 +82,7 @@ async fn d26_a_lease_is_ignored_after_the_clock_is_set_back_over_a_second(shop: 
 }
 
 /// Browsers blur the time, in each process in another way.
+#[apply(mount_with_leases)]
 async fn d26_a_lease_counts_for_a_context_whose_clock_is_a_little_behind(shop: &Shop) {
     shop.order("m1").await;
     let other = shop.another_tab().await;
@@ -110,6 +96,7 @@ async fn d26_a_lease_counts_for_a_context_whose_clock_is_a_little_behind(shop: &
     until_given_back(shop).await;
 }
 
+#[apply(mount_with_leases)]
 async fn an_unreadable_lease_does_not_hold_its_group(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
@@ -121,6 +108,7 @@ async fn an_unreadable_lease_does_not_hold_its_group(shop: &Shop) {
 }
 
 /// Another call of the same context has asked for the lease, and is still under way when a transaction that used it commits.
+#[apply(mount_with_leases)]
 async fn d21_a_lease_released_by_a_commit_is_not_reused_while_another_call_is_pending(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;
@@ -147,6 +135,7 @@ async fn d21_a_lease_released_by_a_commit_is_not_reused_while_another_call_is_pe
     until_given_back(shop).await;
 }
 
+#[apply(mount_with_leases)]
 async fn a_release_notification_wakes_a_waiting_reader(shop: &Shop) {
     shop.order("m1").await;
     let holder = shop.another_tab().await;
@@ -174,6 +163,7 @@ async fn hold_elsewhere(shop: &Shop, handle: &str) -> Key {
 }
 
 /// A call on its own has a group for a moment only, and tells nobody.
+#[apply(mount_with_leases)]
 async fn a_waiting_verb_notices_a_lease_released_without_a_notification(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let lease = hold_elsewhere(shop, &dialog.target).await;
@@ -194,6 +184,7 @@ async fn a_waiting_verb_notices_a_lease_released_without_a_notification(shop: &S
     until_given_back(shop).await;
 }
 
+#[apply(mount_with_leases)]
 async fn a_waiting_reader_gets_the_group_when_the_holders_lease_expires(shop: &Shop) {
     let dialog = shop.order("m1").await;
     hold_elsewhere(shop, &dialog.target).await;
@@ -209,6 +200,7 @@ async fn a_waiting_reader_gets_the_group_when_the_holders_lease_expires(shop: &S
 }
 
 /// Nobody would give it back afterwards.
+#[apply(mount_with_leases)]
 async fn a_lease_is_given_back_before_the_broker_is_closed(shop: &Shop) {
     shop.order("m1").await;
     let closing = shop.another_tab().await;
@@ -236,6 +228,7 @@ async fn waits_for_the_lease(shop: &Shop, ending: impl Future<Output = ()>) {
 }
 
 /// A page that is reloaded during the call, or right after it, would leave the lease behind.
+#[apply(mount_with_leases)]
 async fn a_receive_outside_a_transaction_writes_no_lease(shop: &Shop) {
     shop.order("m1").await;
     shop.faults.plan(Operation::Commit, 2, Fault::Abort(Error::closed()));
@@ -244,6 +237,7 @@ async fn a_receive_outside_a_transaction_writes_no_lease(shop: &Shop) {
     assert_eq!(leases(shop).await.len(), 0);
 }
 
+#[apply(mount_with_leases)]
 async fn a_call_outside_a_transaction_takes_over_an_expired_lease(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let other = shop.another_tab().await;
@@ -254,6 +248,7 @@ async fn a_call_outside_a_transaction_takes_over_an_expired_lease(shop: &Shop) {
     assert_eq!(transaction.commit().await.expect_err("it was robbed").code(), ErrorCode::TransactionClosed);
 }
 
+#[apply(mount_with_leases)]
 async fn a_transaction_has_given_its_lease_back_when_it_resolves(shop: &Shop) {
     shop.order("m1").await;
     for fails in [false, true] {
@@ -266,6 +261,7 @@ async fn a_transaction_has_given_its_lease_back_when_it_resolves(shop: &Shop) {
     }
 }
 
+#[apply(mount_with_leases)]
 async fn a_receive_succeeds_when_a_full_quota_refuses_its_lease(shop: &Shop) {
     shop.order("m1").await;
     let transaction = begin(shop);
@@ -275,6 +271,7 @@ async fn a_receive_succeeds_when_a_full_quota_refuses_its_lease(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
+#[apply(mount_with_leases)]
 async fn a_heartbeat_deletes_the_expired_leases_of_other_contexts(shop: &Shop) {
     for group in ["a", "b", "c"] {
         let dead = Value::list(vec![1u32.into(), "nobody".into(), 1u32.into(), 5u32.into()]);

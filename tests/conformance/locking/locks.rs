@@ -12,18 +12,7 @@ use super::super::support::detail;
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send, show_all};
 
-mount! {
-    a_receive_by_conversation_locks_the_group_even_if_it_finds_nothing,
-    b44_b45_a_group_has_one_reader,
-    b46_messages_still_arrive_in_a_held_group,
-    d25_a_release_during_the_commit_is_noticed,
-    d25_a_verb_waits_for_its_group,
-    d25_a_verb_that_times_out_on_a_held_group_fails_with_group_locked,
-    d16_a_dialog_joins_a_group_that_is_held,
-    d25_close_fails_verbs_that_wait_for_a_group_with_closed,
-    when_two_tabs_receive_the_same_message_the_second_commit_is_refused,
-}
-
+#[apply(mount)]
 async fn b44_b45_a_group_has_one_reader(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     let (one, other) = (begin(shop), begin(shop));
@@ -43,6 +32,7 @@ async fn b44_b45_a_group_has_one_reader(shop: &Shop) {
 }
 
 /// D16.
+#[apply(mount)]
 async fn b46_messages_still_arrive_in_a_held_group(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -55,6 +45,7 @@ async fn b46_messages_still_arrive_in_a_held_group(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Note 1 m2", "1 EndDialog 2"]);
 }
 
+#[apply(mount)]
 async fn d25_a_verb_waits_for_its_group(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -70,6 +61,7 @@ async fn d25_a_verb_waits_for_its_group(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn d25_a_verb_that_times_out_on_a_held_group_fails_with_group_locked(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -99,6 +91,7 @@ async fn d25_a_verb_that_times_out_on_a_held_group_fails_with_group_locked(shop:
 }
 
 /// The group is free again before the verb that found it held begins to wait.
+#[apply(mount)]
 async fn d25_a_release_during_the_commit_is_noticed(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -117,6 +110,7 @@ async fn d25_a_release_during_the_commit_is_noticed(shop: &Shop) {
     assert_eq!(shop.timer().sleeping(), 0);
 }
 
+#[apply(mount)]
 async fn d25_close_fails_verbs_that_wait_for_a_group_with_closed(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let other = shop.broker.another();
@@ -146,6 +140,7 @@ async fn d25_close_fails_verbs_that_wait_for_a_group_with_closed(shop: &Shop) {
 }
 
 /// Nor does it wait for its holder, and both commit. By the conversation, by the group's id, and within a transaction.
+#[apply(mount)]
 async fn d16_a_dialog_joins_a_group_that_is_held(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
@@ -171,6 +166,7 @@ async fn d16_a_dialog_joins_a_group_that_is_held(shop: &Shop) {
 }
 
 /// D16.
+#[apply(mount)]
 async fn a_receive_by_conversation_locks_the_group_even_if_it_finds_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -183,6 +179,7 @@ async fn a_receive_by_conversation_locks_the_group_even_if_it_finds_nothing(shop
 }
 
 /// D26.
+#[apply(mount)]
 async fn when_two_tabs_receive_the_same_message_the_second_commit_is_refused(shop: &Shop) {
     let other = shop.tab_without_locks().await;
     let (first, second) = (shop.order("a").await, shop.order("b").await);

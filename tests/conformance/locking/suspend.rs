@@ -17,25 +17,6 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, named, receive, refused, send, show_all, to_kitchen};
 use super::super::support::{detail, poll_once};
 
-mount! {
-    d26_a_waiting_reader_requests_no_lock_while_suspended,
-    a_commit_in_progress_completes_despite_a_suspension,
-    a_rollback_by_suspension_does_not_count_as_a_failed_attempt,
-    a_storage_transaction_that_was_cut_off_is_begun_again,
-    a_waiting_reader_pauses_while_suspended_and_receives_after_restore,
-    b82_one_poller_runs_after_restore_and_fires_an_overdue_timer,
-    calls_made_while_suspended_wait_for_restore,
-    close_while_suspended_waits_for_pending_writes_and_fails_readers,
-    restore_notifies_only_its_own_page_that_every_queue_may_have_changed,
-    suspend_and_restore_are_idempotent,
-    a_timer_begun_by_another_tab_during_suspension_is_noticed_after_restore,
-}
-
-mount_with_locks! {
-    d26_a_commit_that_has_to_begin_after_a_suspension_is_refused,
-    d26_a_suspended_page_releases_its_groups_and_closes_its_transactions,
-}
-
 fn for_ever() -> ReceiveOptions {
     ReceiveOptions { timeout: Some(f64::INFINITY), ..ReceiveOptions::default() }
 }
@@ -57,6 +38,7 @@ async fn put_away(shop: &Shop) {
     settle().await;
 }
 
+#[apply(mount_with_locks)]
 async fn d26_a_suspended_page_releases_its_groups_and_closes_its_transactions(shop: &Shop) {
     let other = shop.another_tab().await;
     let second = shop.broker.another();
@@ -86,6 +68,7 @@ async fn d26_a_suspended_page_releases_its_groups_and_closes_its_transactions(sh
 }
 
 /// Others had its groups meanwhile. Once it waits to be begun, once it is cut off in its reads.
+#[apply(mount_with_locks)]
 async fn d26_a_commit_that_has_to_begin_after_a_suspension_is_refused(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("a").await;
@@ -123,6 +106,7 @@ async fn d26_a_commit_that_has_to_begin_after_a_suspension_is_refused(shop: &Sho
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 a"]);
 }
 
+#[apply(mount)]
 async fn a_rollback_by_suspension_does_not_count_as_a_failed_attempt(shop: &Shop) {
     shop.order("a").await;
     for _ in 0..7 {
@@ -143,6 +127,7 @@ async fn a_rollback_by_suspension_does_not_count_as_a_failed_attempt(shop: &Shop
     assert_eq!(shop.broker.stats().await.expect("it can be read").counts.rollbacks, 7);
 }
 
+#[apply(mount)]
 async fn d26_a_waiting_reader_requests_no_lock_while_suspended(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("a").await;
@@ -178,6 +163,7 @@ async fn ended(broker: &Broker, handle: &str) {
     }
 }
 
+#[apply(mount)]
 async fn a_waiting_reader_pauses_while_suspended_and_receives_after_restore(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("a").await;
@@ -197,6 +183,7 @@ async fn a_waiting_reader_pauses_while_suspended_and_receives_after_restore(shop
     assert_eq!(show_all(&rows.await.expect("it comes")), ["0 Note 1 while it slept"]);
 }
 
+#[apply(mount)]
 async fn calls_made_while_suspended_wait_for_restore(shop: &Shop) {
     let dialog = shop.order("a").await;
     put_away(shop).await;
@@ -222,6 +209,7 @@ async fn calls_made_while_suspended_wait_for_restore(shop: &Shop) {
     transaction.commit().await.expect("it was begun meanwhile, and nothing was in its way");
 }
 
+#[apply(mount)]
 async fn a_commit_in_progress_completes_despite_a_suspension(shop: &Shop) {
     shop.order("a").await;
     let transaction = begin(shop);
@@ -241,6 +229,7 @@ async fn a_commit_in_progress_completes_despite_a_suspension(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn a_storage_transaction_that_was_cut_off_is_begun_again(shop: &Shop) {
     let dialog = shop.order("a").await;
     let (sent, queues) = (shop.try_send(&dialog.initiator, "Note", "b"), shop.broker.queues());
@@ -266,6 +255,7 @@ async fn a_storage_transaction_that_was_cut_off_is_begun_again(shop: &Shop) {
     assert_eq!(shop.queue("kitchen").await.ready, 2);
 }
 
+#[apply(mount)]
 async fn b82_one_poller_runs_after_restore_and_fires_an_overdue_timer(shop: &Shop) {
     let begun = shop.begin().await;
     shop.broker.begin_conversation_timer(&begun.handle, Some(2_000.0), named("", None)).await.expect("it is begun");
@@ -287,6 +277,7 @@ async fn b82_one_poller_runs_after_restore_and_fires_an_overdue_timer(shop: &Sho
     assert_eq!(shop.timer().sleeping(), 0);
 }
 
+#[apply(mount)]
 async fn a_timer_begun_by_another_tab_during_suspension_is_noticed_after_restore(shop: &Shop) {
     let other = shop.another_tab().await;
     let begun = shop.begin().await;
@@ -303,6 +294,7 @@ async fn a_timer_begun_by_another_tab_during_suspension_is_noticed_after_restore
     assert_eq!(shop.timer().sleeps(), [2_990.0]);
 }
 
+#[apply(mount)]
 async fn restore_notifies_only_its_own_page_that_every_queue_may_have_changed(shop: &Shop) {
     let heard = Rc::<RefCell<Vec<Notification>>>::default();
     let listening = Rc::clone(&heard);
@@ -322,6 +314,7 @@ async fn restore_notifies_only_its_own_page_that_every_queue_may_have_changed(sh
     assert_eq!(shop.notices().len(), 0, "it is news for this page alone");
 }
 
+#[apply(mount)]
 async fn suspend_and_restore_are_idempotent(shop: &Shop) {
     shop.notices();
     shop.broker.restore();
@@ -345,6 +338,7 @@ async fn suspend_and_restore_are_idempotent(shop: &Shop) {
 }
 
 /// `close` lets what was asked for be done, which is when the page is back; or it never is, and nobody waits for it.
+#[apply(mount)]
 async fn close_while_suspended_waits_for_pending_writes_and_fails_readers(shop: &Shop) {
     let tab = shop.another_tab().await;
     let (one, two) = (tab.another(), tab.another());

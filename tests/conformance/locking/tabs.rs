@@ -9,31 +9,12 @@ use pocket_broker::{Broker, EndOptions, ReceiveOptions};
 
 use super::super::support::shop::{Shop, begin, receive, refused, show_all, top_of};
 
-mount! {
-    d21_a_group_has_one_reader_over_all_tabs,
-    d21_a_plain_receive_passes_over_what_another_tab_holds,
-    b47_get_conversation_group_locks_a_group_without_receiving,
-    b48_two_get_conversation_group_calls_lock_two_groups,
-    b49_get_conversation_group_returns_none_for_an_empty_queue,
-    b53_three_readers_take_three_groups,
-    get_conversation_group_with_a_timeout_waits_for_a_message,
-    concurrent_calls_of_one_tab_on_one_group_both_succeed,
-    a_state_that_changed_since_it_was_read_is_not_overwritten,
-}
-
-mount_with_locks! {
-    groups_that_others_hold_cost_no_storage_transaction,
-    a_lock_costs_no_storage_transaction,
-    a_lock_taken_for_a_wrongly_predicted_group_is_released_at_once,
-    d21_the_group_of_a_tab_that_dies_goes_to_a_waiting_reader,
-    d25_a_verb_waits_for_a_group_of_another_tab,
-}
-
 async fn plain(broker: &Broker, queue: &str) -> Vec<String> {
     show_all(&broker.receive(queue, ReceiveOptions::default(), None).await.expect("the queue is on"))
 }
 
 /// B44, B45.
+#[apply(mount)]
 async fn d21_a_group_has_one_reader_over_all_tabs(shop: &Shop) {
     let other = shop.another_tab().await;
     let (first, _) = (shop.order("a").await, shop.order("b").await);
@@ -51,6 +32,7 @@ async fn d21_a_group_has_one_reader_over_all_tabs(shop: &Shop) {
     assert_eq!(shop.locks_held(), 0);
 }
 
+#[apply(mount)]
 async fn d21_a_plain_receive_passes_over_what_another_tab_holds(shop: &Shop) {
     let other = shop.another_tab().await;
     shop.order("a").await;
@@ -64,6 +46,7 @@ async fn d21_a_plain_receive_passes_over_what_another_tab_holds(shop: &Shop) {
     assert_eq!(shop.locks_held(), 0);
 }
 
+#[apply(mount)]
 async fn a_state_that_changed_since_it_was_read_is_not_overwritten(shop: &Shop) {
     let group = shop.order("a").await.target;
     let unlocked = shop.tab_without_locks().await;
@@ -80,6 +63,7 @@ async fn a_state_that_changed_since_it_was_read_is_not_overwritten(shop: &Shop) 
     }
 }
 
+#[apply(mount_with_locks)]
 async fn d21_the_group_of_a_tab_that_dies_goes_to_a_waiting_reader(shop: &Shop) {
     shop.order("a").await;
     let other = shop.another_tab().await;
@@ -92,6 +76,7 @@ async fn d21_the_group_of_a_tab_that_dies_goes_to_a_waiting_reader(shop: &Shop) 
     assert_eq!(shop.locks_held(), 0);
 }
 
+#[apply(mount_with_locks)]
 async fn d25_a_verb_waits_for_a_group_of_another_tab(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;
@@ -111,6 +96,7 @@ async fn d25_a_verb_waits_for_a_group_of_another_tab(shop: &Shop) {
 }
 
 /// What a reader probably gets is locked before it looks. When it gets something else, that lock goes at once.
+#[apply(mount_with_locks)]
 async fn a_lock_taken_for_a_wrongly_predicted_group_is_released_at_once(shop: &Shop) {
     let (first, _) = (shop.order("a").await, shop.order("b").await);
     shop.receive_top("kitchen", 1).await;
@@ -125,6 +111,7 @@ async fn a_lock_taken_for_a_wrongly_predicted_group_is_released_at_once(shop: &S
     assert_eq!(shop.locks_held(), 0);
 }
 
+#[apply(mount_with_locks)]
 async fn a_lock_costs_no_storage_transaction(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -137,6 +124,7 @@ async fn a_lock_costs_no_storage_transaction(shop: &Shop) {
     assert_eq!(shop.faults.calls(Operation::Begin), before + 2);
 }
 
+#[apply(mount_with_locks)]
 async fn groups_that_others_hold_cost_no_storage_transaction(shop: &Shop) {
     let (other, mut holding) = (shop.another_tab().await, Vec::new());
     for body in ["a", "b", "c"] {
@@ -165,6 +153,7 @@ async fn groups_that_others_hold_cost_no_storage_transaction(shop: &Shop) {
     assert_eq!(shop.locks_held(), 0);
 }
 
+#[apply(mount)]
 async fn b47_get_conversation_group_locks_a_group_without_receiving(shop: &Shop) {
     let dialog = shop.order("a").await;
     let other = shop.another_tab().await;
@@ -179,6 +168,7 @@ async fn b47_get_conversation_group_locks_a_group_without_receiving(shop: &Shop)
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn b48_two_get_conversation_group_calls_lock_two_groups(shop: &Shop) {
     shop.order("a").await;
     shop.order("b").await;
@@ -192,6 +182,7 @@ async fn b48_two_get_conversation_group_calls_lock_two_groups(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 a", "1 Order 0 b"]);
 }
 
+#[apply(mount)]
 async fn b49_get_conversation_group_returns_none_for_an_empty_queue(shop: &Shop) {
     let transaction = begin(shop);
     assert_eq!(transaction.get_conversation_group("kitchen", None).await.expect("the queue is on"), None);
@@ -200,6 +191,7 @@ async fn b49_get_conversation_group_returns_none_for_an_empty_queue(shop: &Shop)
     refused(transaction.get_conversation_group("kitchen", None).await, ErrorCode::QueueDisabled);
 }
 
+#[apply(mount)]
 async fn b53_three_readers_take_three_groups(shop: &Shop) {
     for body in ["a", "b", "c"] {
         shop.order(body).await;
@@ -225,6 +217,7 @@ async fn b53_three_readers_take_three_groups(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn get_conversation_group_with_a_timeout_waits_for_a_message(shop: &Shop) {
     let transaction = begin(shop);
     let waiting = transaction.get_conversation_group("kitchen", Some(f64::INFINITY));
@@ -232,6 +225,7 @@ async fn get_conversation_group_with_a_timeout_waits_for_a_message(shop: &Shop) 
     assert!(group.expect("it comes").is_some());
 }
 
+#[apply(mount)]
 async fn concurrent_calls_of_one_tab_on_one_group_both_succeed(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.receive_top("kitchen", 1).await;

@@ -7,24 +7,6 @@ use pocket_broker::{FailedFilter, PendingState};
 use super::super::support::shop::{begin, refused};
 use super::*;
 
-mount! {
-    a_message_is_released_by_the_commit_of_its_last_dependency,
-    messages_that_the_key_gets_later_are_not_waited_for,
-    a_dependency_is_waited_for_in_every_state,
-    a_commit_that_changes_blocked_by_notifies_the_queue_of_the_dependent,
-    after_in_a_transaction_waits_for_its_enqueued_messages_but_not_its_received_ones,
-    a_blocked_message_holds_up_no_unordered_one,
-    the_time_to_live_of_a_dependent_starts_when_it_is_released,
-    a_replacement_inherits_dependents_and_dependencies,
-    a_replacement_that_would_close_a_cycle_replaces_nothing,
-    a_repeated_or_inherited_dependency_can_close_a_cycle_too,
-    a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it,
-    a_cancelled_dependency_puts_its_dependents_on_hold,
-    every_way_to_discard_a_dependency_counts_as_cancelling_it,
-    switching_a_queue_on_releases_no_dependent,
-    an_invalid_after_stores_and_replaces_nothing,
-}
-
 /// The body of the message that this one waits for.
 async fn blocker(shop: &Shop, body: &str) -> Option<String> {
     let messages = list(&shop.broker, &all()).await;
@@ -32,6 +14,7 @@ async fn blocker(shop: &Shop, body: &str) -> Option<String> {
     messages.iter().find(|message| *message.message_id == *id).map(|message| show_body(&message.body))
 }
 
+#[apply(mount)]
 async fn a_message_is_released_by_the_commit_of_its_last_dependency(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a").await;
     shop.enqueue_key("counter", "b", "b").await;
@@ -50,6 +33,7 @@ async fn a_message_is_released_by_the_commit_of_its_last_dependency(shop: &Shop)
     assert_eq!(drain(&shop.broker).await, ["c1", "c2"]);
 }
 
+#[apply(mount)]
 async fn messages_that_the_key_gets_later_are_not_waited_for(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a1").await;
     enqueue(shop, "b", after(&["a"], keyed("b"))).await;
@@ -59,6 +43,7 @@ async fn messages_that_the_key_gets_later_are_not_waited_for(shop: &Shop) {
     assert_eq!(blocker(shop, "c").await.as_deref(), Some("a2"));
 }
 
+#[apply(mount)]
 async fn a_commit_that_changes_blocked_by_notifies_the_queue_of_the_dependent(shop: &Shop) {
     let is_named = || shop.notices().iter().any(|notice| notice.queues.contains(&"counter".into()));
     // With 300 dependents ahead of it, the commit does not read as far as the one in the other queue.
@@ -79,6 +64,7 @@ async fn a_commit_that_changes_blocked_by_notifies_the_queue_of_the_dependent(sh
     }
 }
 
+#[apply(mount)]
 async fn a_dependency_is_waited_for_in_every_state(shop: &Shop) {
     enqueue(shop, "a", expiring(5.0, delayed("a", 10.0))).await;
     enqueue(shop, "b", after(&["a"], keyed("b"))).await;
@@ -99,6 +85,7 @@ async fn a_dependency_is_waited_for_in_every_state(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["a", "b"]);
 }
 
+#[apply(mount)]
 async fn after_in_a_transaction_waits_for_its_enqueued_messages_but_not_its_received_ones(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a").await;
     let (transaction, _) = handle(&shop.broker, 1).await;
@@ -113,6 +100,7 @@ async fn after_in_a_transaction_waits_for_its_enqueued_messages_but_not_its_rece
     assert_eq!(drain(&shop.broker).await, ["c", "d"]);
 }
 
+#[apply(mount)]
 async fn a_blocked_message_holds_up_no_unordered_one(shop: &Shop) {
     let unordered = || EnqueueOptions { ordered: false, ..EnqueueOptions::default() };
     enqueue(shop, "a", delayed("a", 5.0)).await;
@@ -123,6 +111,7 @@ async fn a_blocked_message_holds_up_no_unordered_one(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await.len(), 17);
 }
 
+#[apply(mount)]
 async fn the_time_to_live_of_a_dependent_starts_when_it_is_released(shop: &Shop) {
     // The delayed one is due, but not yet dispatched, when it is released.
     for options in [keyed("b"), delayed("b", 5.0)] {
@@ -138,6 +127,7 @@ async fn the_time_to_live_of_a_dependent_starts_when_it_is_released(shop: &Shop)
     }
 }
 
+#[apply(mount)]
 async fn a_replacement_inherits_dependents_and_dependencies(shop: &Shop) {
     enqueue(shop, "a", delayed("a", 5.0)).await;
     enqueue(shop, "b1", after(&["a"], keyed("b"))).await;
@@ -149,6 +139,7 @@ async fn a_replacement_inherits_dependents_and_dependencies(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["a", "b3", "c"]);
 }
 
+#[apply(mount)]
 async fn a_replacement_that_would_close_a_cycle_replaces_nothing(shop: &Shop) {
     // The longer chain makes the search read all nodes at once.
     for length in [2, 20] {
@@ -163,6 +154,7 @@ async fn a_replacement_that_would_close_a_cycle_replaces_nothing(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_repeated_or_inherited_dependency_can_close_a_cycle_too(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a1").await;
     enqueue(shop, "b1", after(&["a"], keyed("b"))).await;
@@ -176,6 +168,7 @@ async fn a_repeated_or_inherited_dependency_can_close_a_cycle_too(shop: &Shop) {
     assert_eq!(bodies, ["a1", "b1", "a2", "a3", "b2"]);
 }
 
+#[apply(mount)]
 async fn a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it(shop: &Shop) {
     enqueue_many(shop, 0..2, delayed("a", 5.0)).await;
     enqueue(shop, "b", after(&["a"], keyed("b"))).await;
@@ -186,6 +179,7 @@ async fn a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it(shop: &S
     assert_eq!(drain(&shop.broker).await, ["a1", "0", "1", "b", "a2", "a3"]);
 }
 
+#[apply(mount)]
 async fn a_cancelled_dependency_puts_its_dependents_on_hold(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a").await;
     enqueue_many(shop, 0..2, after(&["a"], keyed("b"))).await;
@@ -208,6 +202,7 @@ async fn a_cancelled_dependency_puts_its_dependents_on_hold(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["0", "c", "d"]);
 }
 
+#[apply(mount)]
 async fn every_way_to_discard_a_dependency_counts_as_cancelling_it(shop: &Shop) {
     for way in ["discard", "receive", "cleanup", "delayed"] {
         let id = try_enqueue(shop, "a", delayed("a", 5.0)).await.expect("it is valid")[0];
@@ -229,6 +224,7 @@ async fn every_way_to_discard_a_dependency_counts_as_cancelling_it(shop: &Shop) 
     }
 }
 
+#[apply(mount)]
 async fn switching_a_queue_on_releases_no_dependent(shop: &Shop) {
     enqueue(shop, "a", delayed("a", 5.0)).await;
     shop.switch(QUEUE, Status::Off).await;
@@ -237,6 +233,7 @@ async fn switching_a_queue_on_releases_no_dependent(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, NONE);
 }
 
+#[apply(mount)]
 async fn an_invalid_after_stores_and_replaces_nothing(shop: &Shop) {
     enqueue(shop, "old", after(&["a"; 64], keyed("b"))).await;
     let mut unknown = replacing(keyed("b"));

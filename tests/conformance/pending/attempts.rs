@@ -6,25 +6,6 @@ use pocket_broker::{Assessment, Outage, PendingState, Precedents, Reason, Receiv
 
 use super::*;
 
-mount! {
-    every_tab_lists_a_received_message_as_running_and_blocking_its_key,
-    blocked_by_names_the_first_message_of_the_key_on_later_pages_too,
-    may_be_applied_survives_hold_error_queue_and_later_refusals,
-    may_be_applied_survives_expiry_and_a_move_to_its_own_lane,
-    a_withdrawn_batch_marks_only_the_messages_that_it_may_have_applied,
-    a_message_that_a_redrive_overtakes_keeps_its_failure_headers,
-    a_refusal_stores_no_retry_key_if_another_reader_has_taken_the_message_over,
-    tolerated_unfinished_attempts_count_down_and_leave_the_queue_on,
-    only_retry_now_resets_server_failures,
-    a_reason_lasts_as_long_as_the_text_of_its_failure,
-    explicit_waits_and_deferrals_do_not_lengthen_the_back_off,
-    an_outage_is_shown_until_it_ends_or_the_queue_is_empty,
-    a_pause_is_stored_without_a_failure_and_never_shortened,
-    retry_now_ends_the_wait_of_a_message_that_is_being_held_back_for_a_pause,
-    pending_lists_a_queue_that_is_off_as_an_obstacle,
-    a_state_filter_lists_cancels_and_retries_only_that_state,
-}
-
 fn assessment(change: impl FnOnce(&mut Assessment)) -> Assessment {
     let mut assessment = Assessment::default();
     change(&mut assessment);
@@ -54,6 +35,7 @@ async fn applied(shop: &Shop) -> Vec<bool> {
     rows.iter().map(PendingMessage::may_be_applied).collect()
 }
 
+#[apply(mount)]
 async fn every_tab_lists_a_received_message_as_running_and_blocking_its_key(shop: &Shop) {
     enqueue_many(shop, 0..3, keyed("a")).await;
     shop.enqueue_key(QUEUE, "b", "b").await;
@@ -72,12 +54,14 @@ async fn every_tab_lists_a_received_message_as_running_and_blocking_its_key(shop
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn blocked_by_names_the_first_message_of_the_key_on_later_pages_too(shop: &Shop) {
     enqueue_many(shop, 0..600, keyed("a")).await;
     let rows = list(&shop.broker, &all()).await;
     assert_eq!(rows.iter().filter(|row| row.blocked_by() == Some(&rows[0].message_id)).count(), 599);
 }
 
+#[apply(mount)]
 async fn may_be_applied_survives_hold_error_queue_and_later_refusals(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     let mut before = false;
@@ -97,6 +81,7 @@ async fn may_be_applied_survives_hold_error_queue_and_later_refusals(shop: &Shop
     }
 }
 
+#[apply(mount)]
 async fn may_be_applied_survives_expiry_and_a_move_to_its_own_lane(shop: &Shop) {
     enqueue(shop, "m", expiring(5_000.0, EnqueueOptions { ordered: false, ..EnqueueOptions::default() })).await;
     make_retrying(&shop.broker).await;
@@ -105,6 +90,7 @@ async fn may_be_applied_survives_expiry_and_a_move_to_its_own_lane(shop: &Shop) 
     assert_eq!(applied(shop).await, [true]);
 }
 
+#[apply(mount)]
 async fn a_withdrawn_batch_marks_only_the_messages_that_it_may_have_applied(shop: &Shop) {
     enqueue_many(shop, 0..4, keyed("a")).await;
     for (count, expected) in [(Some(2), [true, true, false, false]), (None, [true, true, true, false])] {
@@ -115,6 +101,7 @@ async fn a_withdrawn_batch_marks_only_the_messages_that_it_may_have_applied(shop
     }
 }
 
+#[apply(mount)]
 async fn a_message_that_a_redrive_overtakes_keeps_its_failure_headers(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -128,6 +115,7 @@ async fn a_message_that_a_redrive_overtakes_keeps_its_failure_headers(shop: &Sho
     assert_eq!(rows[0].blocked_by(), Some(&*rows[1].message_id));
 }
 
+#[apply(mount)]
 async fn a_refusal_stores_no_retry_key_if_another_reader_has_taken_the_message_over(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     let tab = shop.tab_without_locks().await;
@@ -143,6 +131,7 @@ async fn a_refusal_stores_no_retry_key_if_another_reader_has_taken_the_message_o
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn tolerated_unfinished_attempts_count_down_and_leave_the_queue_on(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     for died in 0..23u64 {
@@ -158,6 +147,7 @@ async fn tolerated_unfinished_attempts_count_down_and_leave_the_queue_on(shop: &
     assert_eq!((precedents.attempts_left, precedents.applied), (None, vec![0]));
 }
 
+#[apply(mount)]
 async fn a_reason_lasts_as_long_as_the_text_of_its_failure(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     let tab = shop.tab_without_locks().await;
@@ -180,6 +170,7 @@ async fn a_reason_lasts_as_long_as_the_text_of_its_failure(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn only_retry_now_resets_server_failures(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     let fail =
@@ -193,6 +184,7 @@ async fn only_retry_now_resets_server_failures(shop: &Shop) {
     assert_eq!(fail(true).await, 0);
 }
 
+#[apply(mount)]
 async fn explicit_waits_and_deferrals_do_not_lengthen_the_back_off(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     for (after, is_deferral, wait) in [
@@ -208,6 +200,7 @@ async fn explicit_waits_and_deferrals_do_not_lengthen_the_back_off(shop: &Shop) 
     }
 }
 
+#[apply(mount)]
 async fn an_outage_is_shown_until_it_ends_or_the_queue_is_empty(shop: &Shop) {
     let outage = Outage { destination: "server".into(), reason: "down".into() };
     let shown = async || list(&shop.broker, &all()).await[0].obstacles().map(|obstacles| obstacles.outages.clone());
@@ -225,6 +218,7 @@ async fn an_outage_is_shown_until_it_ends_or_the_queue_is_empty(shop: &Shop) {
     assert_eq!(shown().await, None);
 }
 
+#[apply(mount)]
 async fn a_pause_is_stored_without_a_failure_and_never_shortened(shop: &Shop) {
     let now = shop.clock().now();
     for until in [now + 20.0, now + 10.0] {
@@ -240,6 +234,7 @@ async fn a_pause_is_stored_without_a_failure_and_never_shortened(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn retry_now_ends_the_wait_of_a_message_that_is_being_held_back_for_a_pause(shop: &Shop) {
     let now = shop.clock().now();
     shop.broker.pause_destination(QUEUE, "server", now + 600.0).await.expect("the queue exists");
@@ -256,12 +251,14 @@ async fn retry_now_ends_the_wait_of_a_message_that_is_being_held_back_for_a_paus
     }
 }
 
+#[apply(mount)]
 async fn pending_lists_a_queue_that_is_off_as_an_obstacle(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     shop.switch(QUEUE, Status::Off).await;
     assert!(list(&shop.broker, &all()).await[0].obstacles().is_some_and(|obstacles| obstacles.is_off));
 }
 
+#[apply(mount)]
 async fn a_state_filter_lists_cancels_and_retries_only_that_state(shop: &Shop) {
     use PendingState::{Delayed, Failed, Ready, Retrying};
     let broker = &shop.broker;

@@ -8,14 +8,6 @@ use super::costs::cost;
 use super::relay::{commit, numbered, staged};
 use super::*;
 
-mount_with_locks! {
-    a_live_list_update_costs_the_same_however_large_the_backlog,
-    a_live_list_update_costs_the_same_however_long_the_lane,
-    a_live_list_is_right_after_any_number_of_changes,
-    cancel_deletes_by_ranges_and_leaves_the_records_in_between,
-    a_relay_of_many_keys_replaces_their_messages_in_every_state,
-}
-
 /// A message for each key. Every tenth is delayed, and all of those are due at the same time.
 async fn fill(shop: &Shop, numbers: std::ops::Range<usize>) {
     let calls = numbers.map(|number| {
@@ -25,6 +17,7 @@ async fn fill(shop: &Shop, numbers: std::ops::Range<usize>) {
     try_join_all(calls).await.expect("they can be enqueued");
 }
 
+#[apply(mount_with_locks)]
 async fn a_live_list_update_costs_the_same_however_large_the_backlog(shop: &Shop) {
     let (lists, mut costs) = (LiveLists::default(), Vec::new());
     let update = async || cost(shop, lists.update(&shop.broker, QUEUE, None)).await;
@@ -42,6 +35,7 @@ async fn a_live_list_update_costs_the_same_however_large_the_backlog(shop: &Shop
     assert_eq!(costs[..3], costs[3..]);
 }
 
+#[apply(mount_with_locks)]
 async fn a_live_list_update_costs_the_same_however_long_the_lane(shop: &Shop) {
     let (lists, mut costs) = (LiveLists::default(), Vec::new());
     let check = async || lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
@@ -68,6 +62,7 @@ async fn a_live_list_update_costs_the_same_however_long_the_lane(shop: &Shop) {
     check().await;
 }
 
+#[apply(mount_with_locks)]
 async fn a_live_list_is_right_after_any_number_of_changes(shop: &Shop) {
     let (lists, mut next) = (LiveLists::default(), 0);
     // The log holds 128 changes.
@@ -86,6 +81,7 @@ async fn a_live_list_is_right_after_any_number_of_changes(shop: &Shop) {
     lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
 }
 
+#[apply(mount_with_locks)]
 async fn cancel_deletes_by_ranges_and_leaves_the_records_in_between(shop: &Shop) {
     fill(shop, 0..300).await;
     shop.enqueue_key("counter", "key 150", "of another queue").await;
@@ -99,6 +95,7 @@ async fn cancel_deletes_by_ranges_and_leaves_the_records_in_between(shop: &Shop)
     assert_eq!(shop.receive("counter").await, ["0 DEFAULT 0 of another queue"]);
 }
 
+#[apply(mount_with_locks)]
 async fn a_relay_of_many_keys_replaces_their_messages_in_every_state(shop: &Shop) {
     one_in_each_state(shop, "key 15").await;
     let records = |numbers: &mut dyn Iterator<Item = usize>| {

@@ -7,24 +7,6 @@ use super::super::support::custom_store::settle;
 use super::costs::cost;
 use super::*;
 
-mount! {
-    a_batch_takes_keys_by_priority_and_age_each_in_order_and_one_commit_ends_it,
-    a_batch_passes_over_held_and_blocked_keys,
-    a_batch_has_each_message_of_neighbouring_keys_of_different_lengths,
-    a_batch_ends_before_the_message_that_exceeds_its_bytes,
-    messages_that_have_failed_share_a_batch_only_with_each_other,
-    a_later_retry_postpones_every_key_and_every_unordered_message,
-    cancel_leaves_a_running_batch_unless_it_is_told_otherwise,
-    a_reservation_keeps_other_tabs_from_a_failed_batch_until_it_ends,
-    a_part_has_only_messages_of_its_batch_that_are_still_ready,
-    a_postponed_part_comes_again_at_its_own_size,
-}
-
-mount_with_locks! {
-    each_attempt_that_ends_with_its_tab_halves_the_next_batch,
-    the_next_batch_is_received_in_one_storage_transaction_whatever_else_waits,
-}
-
 fn bodies(rows: &[Rows]) -> Vec<String> {
     rows.iter().flat_map(Rows::messages).map(|message| show_body(&message.body)).collect()
 }
@@ -62,6 +44,7 @@ pub(super) async fn fill(shop: &Shop, bodies: &[&str]) {
     }
 }
 
+#[apply(mount)]
 async fn a_batch_takes_keys_by_priority_and_age_each_in_order_and_one_commit_ends_it(shop: &Shop) {
     fill(shop, &["a1", "b1", "a2", "c1", "b2", "d1"]).await;
     enqueue(shop, "urgent", EnqueueOptions { priority: 9.0, ..keyed("u") }).await;
@@ -70,6 +53,7 @@ async fn a_batch_takes_keys_by_priority_and_age_each_in_order_and_one_commit_end
     assert_eq!(states(&shop.broker, &all()).await, NONE);
 }
 
+#[apply(mount)]
 async fn a_batch_passes_over_held_and_blocked_keys(shop: &Shop) {
     fill(shop, &["a1", "a2", "b1"]).await;
     enqueue(shop, "child", after(&["b"], keyed("c"))).await;
@@ -81,6 +65,7 @@ async fn a_batch_passes_over_held_and_blocked_keys(shop: &Shop) {
     assert_eq!(handled(&shop.broker, 10).await, ["a2", "child"]);
 }
 
+#[apply(mount)]
 async fn a_batch_has_each_message_of_neighbouring_keys_of_different_lengths(shop: &Shop) {
     let bodies = ["a1", "b1", "b2", "b3", "b4", "c1", "d1", "e1", "f1", "g1", "h1", "h2"];
     fill(shop, &bodies).await;
@@ -88,6 +73,7 @@ async fn a_batch_has_each_message_of_neighbouring_keys_of_different_lengths(shop
     assert_eq!(drain(&shop.broker).await, ["h2"]);
 }
 
+#[apply(mount)]
 async fn a_batch_ends_before_the_message_that_exceeds_its_bytes(shop: &Shop) {
     for (body, size) in [("a", 600e3), ("b", 400e3), ("c", 100e3), ("d", 1.0), ("e", 5e6), ("f", 1.0)] {
         let message = shop.message_of("DEFAULT", Body { size, ..Body::small(body.into()) });
@@ -98,6 +84,7 @@ async fn a_batch_ends_before_the_message_that_exceeds_its_bytes(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn messages_that_have_failed_share_a_batch_only_with_each_other(shop: &Shop) {
     fill(shop, &["a1", "b1", "a2", "c1", "d1"]).await;
     make_retrying(&shop.broker).await;
@@ -107,6 +94,7 @@ async fn messages_that_have_failed_share_a_batch_only_with_each_other(shop: &Sho
     assert_eq!(handled(&shop.broker, 10).await, ["a2", "c1", "d1"]);
 }
 
+#[apply(mount)]
 async fn a_later_retry_postpones_every_key_and_every_unordered_message(shop: &Shop) {
     let unordered = || EnqueueOptions { ordered: false, ..EnqueueOptions::default() };
     fill(shop, &["a1", "a2", "b1"]).await;
@@ -126,6 +114,7 @@ async fn a_later_retry_postpones_every_key_and_every_unordered_message(shop: &Sh
     assert_eq!(again, postponed);
 }
 
+#[apply(mount)]
 async fn cancel_leaves_a_running_batch_unless_it_is_told_otherwise(shop: &Shop) {
     fill(shop, &["a1", "b1", "c1"]).await;
     let (transaction, _) = batch(&shop.broker, 10).await;
@@ -135,6 +124,7 @@ async fn cancel_leaves_a_running_batch_unless_it_is_told_otherwise(shop: &Shop) 
     assert_eq!(handled(&shop.broker, 10).await, ["a1", "c1"]);
 }
 
+#[apply(mount)]
 async fn a_reservation_keeps_other_tabs_from_a_failed_batch_until_it_ends(shop: &Shop) {
     fill(shop, &["a1", "b1", "c1", "d1"]).await;
     let (reservation, other) = (reserved(&shop.broker, 4).await, shop.another_tab().await);
@@ -150,6 +140,7 @@ async fn a_reservation_keeps_other_tabs_from_a_failed_batch_until_it_ends(shop: 
     assert_eq!(handled(&other, 10).await, ["b1", "c1", "d1"]);
 }
 
+#[apply(mount)]
 async fn a_part_has_only_messages_of_its_batch_that_are_still_ready(shop: &Shop) {
     fill(shop, &["a1", "a2", "b1", "b2", "c1", "d1", "e1"]).await;
     let reservation = reserved(&shop.broker, 6).await;
@@ -160,6 +151,7 @@ async fn a_part_has_only_messages_of_its_batch_that_are_still_ready(shop: &Shop)
     assert_eq!(part(&shop.broker, &reservation, 10).await.1, ["b1", "b2", "d1"]);
 }
 
+#[apply(mount)]
 async fn a_postponed_part_comes_again_at_its_own_size(shop: &Shop) {
     fill(shop, &["a1", "a2", "a3", "a4", "a5"]).await;
     let reservation = reserved(&shop.broker, 4).await;
@@ -171,6 +163,7 @@ async fn a_postponed_part_comes_again_at_its_own_size(shop: &Shop) {
     assert_eq!(handled(&shop.broker, 4).await, ["a3", "a4", "a5"]);
 }
 
+#[apply(mount_with_locks)]
 async fn each_attempt_that_ends_with_its_tab_halves_the_next_batch(shop: &Shop) {
     fill(shop, &["a", "b", "c", "d", "e", "f", "g", "h"]).await;
     let mut tabs = Vec::new();
@@ -186,6 +179,7 @@ async fn each_attempt_that_ends_with_its_tab_halves_the_next_batch(shop: &Shop) 
     }
 }
 
+#[apply(mount_with_locks)]
 async fn the_next_batch_is_received_in_one_storage_transaction_whatever_else_waits(shop: &Shop) {
     let mut costs = Vec::new();
     for (top, keys) in [(10, 60), (10, 600), (100, 300)] {

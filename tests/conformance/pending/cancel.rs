@@ -8,26 +8,12 @@ use pocket_broker::{EnqueueOptions, Extent, FailedFilter, RowFilter};
 use super::super::support::shop::{Shop, archived, keyed, show_all};
 use super::*;
 
-mount! {
-    cancel_removes_a_key_in_every_state,
-    cancel_removes_one_message_in_every_state,
-    cancel_of_everything_leaves_no_record,
-    cancel_of_everything_is_one_commit,
-    cancel_leaves_dialogs_and_timers,
-    a_timer_keeps_its_wait_when_a_redriven_message_is_cancelled,
-    a_retrying_unordered_message_leaves_no_retained_copy,
-    a_message_cancelled_inside_a_run_is_not_received_retained_or_archived,
-    a_run_and_its_large_bodies_are_deleted_with_its_last_row,
-    cancelling_a_retrying_message_lets_the_next_of_its_key_be_received,
-    cancel_deletes_the_copies_retained_when_a_message_failed,
-    cancel_removes_redriven_messages_and_those_outside_a_queue_that_is_off,
-}
-
 async fn cancel_one(shop: &Shop, body: &str) {
     assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, body).await).await, 1, "{body}");
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn cancel_removes_a_key_in_every_state(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     one_in_each_state(shop, "b").await;
@@ -39,6 +25,7 @@ async fn cancel_removes_a_key_in_every_state(shop: &Shop) {
     assert_eq!(shop.rows("counter").await.len(), 1);
 }
 
+#[apply(mount)]
 async fn cancel_removes_one_message_in_every_state(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     for (body, left) in [("a3", 3), ("a1", 2), ("a4", 1), ("a2", 0)] {
@@ -62,6 +49,7 @@ async fn fill(shop: &Shop) -> u64 {
     661
 }
 
+#[apply(mount)]
 async fn cancel_of_everything_leaves_no_record(shop: &Shop) {
     let count = fill(shop).await;
     assert_eq!(cancel(&shop.broker, &all()).await, count);
@@ -71,6 +59,7 @@ async fn cancel_of_everything_leaves_no_record(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn cancel_of_everything_is_one_commit(shop: &Shop) {
     let count = fill(shop).await;
     shop.faults.plan(Operation::Commit, 1, Fault::Fail(Error::new(ErrorCode::QuotaExceeded, "full")));
@@ -81,6 +70,7 @@ async fn cancel_of_everything_is_one_commit(shop: &Shop) {
     assert_eq!((cancelled, states(&shop.broker, &all()).await), (count, vec!["after ready".to_owned()]));
 }
 
+#[apply(mount)]
 async fn cancel_leaves_dialogs_and_timers(shop: &Shop) {
     shop.order("refused").await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -98,6 +88,7 @@ async fn cancel_leaves_dialogs_and_timers(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, ["refused failed", "order ready", " ready"]);
 }
 
+#[apply(mount)]
 async fn a_timer_keeps_its_wait_when_a_redriven_message_is_cancelled(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -111,6 +102,7 @@ async fn a_timer_keeps_its_wait_when_a_redriven_message_is_cancelled(shop: &Shop
     assert_eq!((timer.attempts, timer.retry_at.is_some()), (1, true));
 }
 
+#[apply(mount)]
 async fn a_retrying_unordered_message_leaves_no_retained_copy(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     enqueue_large(shop, &["a"], EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
@@ -121,6 +113,7 @@ async fn a_retrying_unordered_message_leaves_no_retained_copy(shop: &Shop) {
     assert_eq!((shop.rows(QUEUE).await.len(), shop.records_in(StoreName::Bodies).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn a_message_cancelled_inside_a_run_is_not_received_retained_or_archived(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     enqueue_many(shop, 0..7, keyed("a")).await;
@@ -144,6 +137,7 @@ async fn a_message_cancelled_inside_a_run_is_not_received_retained_or_archived(s
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_run_and_its_large_bodies_are_deleted_with_its_last_row(shop: &Shop) {
     for run in [["a", "b"], ["c", "d"], ["e", "f"]] {
         enqueue_large(shop, &run, keyed("a")).await;
@@ -159,6 +153,7 @@ async fn a_run_and_its_large_bodies_are_deleted_with_its_last_row(shop: &Shop) {
     assert_eq!(stored().await, (1, 0), "the run went with the row before its gap");
 }
 
+#[apply(mount)]
 async fn cancel_deletes_the_copies_retained_when_a_message_failed(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     enqueue_large(shop, &["done", "twice", "back"], keyed("a")).await;
@@ -177,6 +172,7 @@ async fn cancel_deletes_the_copies_retained_when_a_message_failed(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn cancelling_a_retrying_message_lets_the_next_of_its_key_be_received(shop: &Shop) {
     enqueue_many(shop, 0..3, keyed("a")).await;
     make_retrying(&shop.broker).await;
@@ -189,6 +185,7 @@ async fn cancelling_a_retrying_message_lets_the_next_of_its_key_be_received(shop
     assert_eq!(drain(&shop.broker).await, ["2"]);
 }
 
+#[apply(mount)]
 async fn cancel_removes_redriven_messages_and_those_outside_a_queue_that_is_off(shop: &Shop) {
     enqueue_large(shop, &["back", "inside"], keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;

@@ -5,12 +5,6 @@ use pocket_broker::definitions::QueueOptions;
 use super::outcomes::{keep, outcomes};
 use super::*;
 
-mount! {
-    outcomes_expire_behind_those_from_the_future,
-    retained_rows_expire_behind_one_from_the_future,
-    a_time_to_live_and_a_dedupe_window_end_behind_those_from_the_future,
-}
-
 const YEAR: f64 = 365.0 * 86_400_000.0;
 const KEEP: f64 = 60_000.0;
 
@@ -19,6 +13,7 @@ async fn finish(shop: &Shop, count: usize) {
     drain(&shop.broker).await;
 }
 
+#[apply(mount)]
 async fn outcomes_expire_behind_those_from_the_future(shop: &Shop) {
     keep(shop, KEEP).await;
     for (ahead, count) in [(YEAR, 1), (YEAR, 300), (KEEP / 2.0, 1)] {
@@ -36,6 +31,7 @@ async fn outcomes_expire_behind_those_from_the_future(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn retained_rows_expire_behind_one_from_the_future(shop: &Shop) {
     shop.alter(QUEUE, QueueOptions { retention: Some(true), max_age: Some(KEEP), ..QueueOptions::default() }).await;
     shop.pass(YEAR).await;
@@ -51,6 +47,7 @@ async fn retained_rows_expire_behind_one_from_the_future(shop: &Shop) {
     assert_eq!(shop.rows(QUEUE).await, NONE);
 }
 
+#[apply(mount)]
 async fn a_time_to_live_and_a_dedupe_window_end_behind_those_from_the_future(shop: &Shop) {
     let once = |id: &str| EnqueueOptions { dedupe_id: Some(id.into()), dedupe_window: KEEP, ..keyed("a") };
     for (body, id, ms) in [("future", "x", YEAR), ("first", "y", -YEAR), ("second", "y", KEEP)] {

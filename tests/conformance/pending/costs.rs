@@ -7,13 +7,6 @@ use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, keyed};
 use super::*;
 
-mount_with_locks! {
-    a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1,
-    a_call_with_a_key_costs_the_same_among_many_keys,
-    blocked_messages_cost_the_poller_and_a_receive_nothing,
-    a_dependent_and_an_outcome_cost_the_same_however_large_the_backlog,
-}
-
 /// Storage transactions, reads and writes.
 pub(super) async fn cost<T>(shop: &Shop, call: impl Future<Output = T>) -> (u32, u32, u32) {
     shop.faults.reset_counts();
@@ -21,6 +14,7 @@ pub(super) async fn cost<T>(shop: &Shop, call: impl Future<Output = T>) -> (u32,
     (shop.faults.calls(Operation::Begin), shop.faults.reads(), shop.faults.writes())
 }
 
+#[apply(mount_with_locks)]
 async fn a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1(shop: &Shop) {
     // Dependencies between other messages of the queue must not matter.
     enqueue(shop, "parent", delayed("parent", 1e6)).await;
@@ -37,6 +31,7 @@ async fn a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1(shop:
     assert_eq!(costs, [(1, 2, 5), (1, 2, 3), (3, 7, 4), (2, 5, 6)]);
 }
 
+#[apply(mount_with_locks)]
 async fn a_call_with_a_key_costs_the_same_among_many_keys(shop: &Shop) {
     let costs = async |name: &str| {
         let replace = replacing(keyed(name));
@@ -61,6 +56,7 @@ async fn a_call_with_a_key_costs_the_same_among_many_keys(shop: &Shop) {
     assert_eq!(costs("b").await, among_few);
 }
 
+#[apply(mount_with_locks)]
 async fn blocked_messages_cost_the_poller_and_a_receive_nothing(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a").await;
     make_failed(&shop.broker, Then::Hold).await;
@@ -74,6 +70,7 @@ async fn blocked_messages_cost_the_poller_and_a_receive_nothing(shop: &Shop) {
     assert_eq!(cost(shop, drain(&shop.broker)).await, without);
 }
 
+#[apply(mount_with_locks)]
 async fn a_dependent_and_an_outcome_cost_the_same_however_large_the_backlog(shop: &Shop) {
     outcomes::keep(shop, 1e6).await;
     let mut costs = Vec::new();

@@ -10,16 +10,7 @@ use super::super::support::transact;
 use super::costs::cost;
 use super::*;
 
-mount! {
-    it_counts_each_state_of_its_own_queue,
-    it_leaves_out_failed_messages_that_the_error_queue_only_retains,
-}
-
-mount_with_locks! {
-    it_counts_the_list_while_an_older_version_has_dropped_the_counts,
-    it_makes_the_same_requests_however_many_messages_there_are,
-}
-
+#[apply(mount)]
 async fn it_counts_each_state_of_its_own_queue(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     shop.enqueue_as("counter", "elsewhere", delayed("a", 5.0)).await;
@@ -35,6 +26,7 @@ async fn it_counts_each_state_of_its_own_queue(shop: &Shop) {
     refused(shop.broker.count_pending("nowhere", &all(), None).await, ErrorCode::QueueNotFound);
 }
 
+#[apply(mount)]
 async fn it_leaves_out_failed_messages_that_the_error_queue_only_retains(shop: &Shop) {
     shop.retain("error", true).await;
     enqueue_many(shop, 0..2, keyed("a")).await;
@@ -44,6 +36,7 @@ async fn it_leaves_out_failed_messages_that_the_error_queue_only_retains(shop: &
     assert_eq!(states(&shop.broker, &all()).await, ["1 failed"]);
 }
 
+#[apply(mount_with_locks)]
 async fn it_counts_the_list_while_an_older_version_has_dropped_the_counts(shop: &Shop) {
     enqueue(shop, "before", delayed("a", 5.0)).await;
     let dropped = transact(&*shop.store, &[StoreName::Meta], Mode::ReadWrite, async |tx| {
@@ -61,6 +54,7 @@ async fn it_counts_the_list_while_an_older_version_has_dropped_the_counts(shop: 
     assert_eq!([unknown.0, cost(shop, count(&shop.broker, &all())).await.0], [2, 1], "storage transactions");
 }
 
+#[apply(mount_with_locks)]
 async fn it_makes_the_same_requests_however_many_messages_there_are(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     let among_few = cost(shop, count(&shop.broker, &all())).await;

@@ -13,20 +13,6 @@ use super::super::support::custom_store::{Elsewhere, Trouble, settle};
 use super::super::support::shop::{Shop, keyed, refused};
 use super::*;
 
-mount! {
-    messages_in_the_store_and_the_handoff_are_listed_and_cancelled,
-    a_queue_with_nothing_in_a_failing_store_is_listed_and_the_failure_reported,
-    a_queue_with_a_message_in_a_failing_store_is_not_listed_without_it,
-    pending_and_cancel_take_a_store_that_hangs_for_a_failing_one_within_10_s,
-    only_the_first_page_of_pending_asks_the_store,
-    replace_needs_no_answer_from_the_store,
-    messages_of_another_sender_are_listed_and_cancelled,
-    a_message_from_a_custom_store_keeps_its_time_to_live,
-    a_store_error_fails_a_cancel_only_if_it_has_cancelled_nothing,
-    pending_cancel_and_replace_are_refused_if_the_store_cannot_list,
-    a_message_in_the_store_can_neither_wait_nor_be_waited_for,
-}
-
 async fn open(shop: &Shop, store: &Elsewhere) -> Broker {
     let tab = shop.tab_with(settings(), store).await;
     settle().await;
@@ -44,6 +30,7 @@ async fn pass(shop: &Shop, tab: &Broker, ms: f64) {
     settle().await;
 }
 
+#[apply(mount)]
 async fn messages_in_the_store_and_the_handoff_are_listed_and_cancelled(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
@@ -65,6 +52,7 @@ async fn messages_in_the_store_and_the_handoff_are_listed_and_cancelled(shop: &S
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_queue_with_nothing_in_a_failing_store_is_listed_and_the_failure_reported(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
@@ -79,6 +67,7 @@ async fn a_queue_with_nothing_in_a_failing_store_is_listed_and_the_failure_repor
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_queue_with_a_message_in_a_failing_store_is_not_listed_without_it(shop: &Shop) {
     for is_own in [false, true] {
         let store = shop.elsewhere();
@@ -116,6 +105,7 @@ async fn within_10_s<T>(shop: &Shop, call: impl Future<Output = T>) -> T {
     call.take_output().expect("it has answered")
 }
 
+#[apply(mount)]
 async fn pending_and_cancel_take_a_store_that_hangs_for_a_failing_one_within_10_s(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
@@ -130,6 +120,7 @@ async fn pending_and_cancel_take_a_store_that_hangs_for_a_failing_one_within_10_
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn only_the_first_page_of_pending_asks_the_store(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
@@ -142,6 +133,7 @@ async fn only_the_first_page_of_pending_asks_the_store(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn replace_needs_no_answer_from_the_store(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
@@ -154,6 +146,7 @@ async fn replace_needs_no_answer_from_the_store(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn messages_of_another_sender_are_listed_and_cancelled(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
@@ -168,6 +161,7 @@ async fn messages_of_another_sender_are_listed_and_cancelled(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_message_from_a_custom_store_keeps_its_time_to_live(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
@@ -179,6 +173,7 @@ async fn a_message_from_a_custom_store_keeps_its_time_to_live(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_store_error_fails_a_cancel_only_if_it_has_cancelled_nothing(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
@@ -194,6 +189,7 @@ async fn a_store_error_fails_a_cancel_only_if_it_has_cancelled_nothing(shop: &Sh
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn pending_cancel_and_replace_are_refused_if_the_store_cannot_list(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a1").await;
     let id = id_of(&shop.broker, "a1").await;
@@ -209,6 +205,7 @@ async fn pending_cancel_and_replace_are_refused_if_the_store_cannot_list(shop: &
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_message_in_the_store_can_neither_wait_nor_be_waited_for(shop: &Shop) {
     let tab = open(shop, &shop.elsewhere()).await;
     enqueue(shop, &tab, "a", keyed("a")).await;

@@ -6,13 +6,6 @@ use super::super::support::transact;
 use super::outcomes::{keep, outcomes};
 use super::*;
 
-mount! {
-    a_lost_dependency_puts_its_dependents_on_hold,
-    an_unreadable_node_is_rebuilt,
-    a_batch_has_the_neighbours_of_an_unreadable_message,
-    an_unreadable_outcome_is_quarantined_and_the_others_are_listed,
-}
-
 /// Overwrites the first record of a range, and opens a tab that has nothing cached.
 async fn damage(shop: &Shop, store: StoreName, range: Range) -> Broker {
     let overwritten = transact(&*shop.store, &StoreName::ALL, Mode::ReadWrite, async |tx| {
@@ -23,6 +16,7 @@ async fn damage(shop: &Shop, store: StoreName, range: Range) -> Broker {
     shop.another_tab().await
 }
 
+#[apply(mount)]
 async fn a_lost_dependency_puts_its_dependents_on_hold(shop: &Shop) {
     for (store, options) in [
         (StoreName::Messages, keyed("a")),
@@ -40,6 +34,7 @@ async fn a_lost_dependency_puts_its_dependents_on_hold(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn an_unreadable_node_is_rebuilt(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a").await;
     enqueue(shop, "b", after(&["a"], keyed("b"))).await;
@@ -48,6 +43,7 @@ async fn an_unreadable_node_is_rebuilt(shop: &Shop) {
     assert_eq!(drain(&tab).await, ["a", "b", "c"]);
 }
 
+#[apply(mount)]
 async fn a_batch_has_the_neighbours_of_an_unreadable_message(shop: &Shop) {
     let bodies = ["a", "b", "c", "d", "e", "f", "g"];
     batches::fill(shop, &bodies).await;
@@ -58,6 +54,7 @@ async fn a_batch_has_the_neighbours_of_an_unreadable_message(shop: &Shop) {
     assert_eq!(shop.queue("error").await.ready, 1);
 }
 
+#[apply(mount)]
 async fn an_unreadable_outcome_is_quarantined_and_the_others_are_listed(shop: &Shop) {
     keep(shop, 100.0).await;
     enqueue_many(shop, 0..2, keyed("a")).await;

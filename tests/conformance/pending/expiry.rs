@@ -10,28 +10,11 @@ use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, keyed, show_all, top_of};
 use super::*;
 
-mount! {
-    an_expired_message_moves_to_the_error_queue_without_a_reader,
-    no_receive_gets_an_expired_message_when_the_poller_is_late,
-    a_second_receive_in_a_transaction_skips_an_expired_message,
-    messages_expire_from_any_place_in_their_lane,
-    expiry_ends_a_hold_and_a_retry_wait,
-    a_running_message_expires_only_if_its_handler_fails,
-    the_time_to_live_of_a_delayed_message_starts_at_its_due_time,
-    the_time_to_live_of_a_rescheduled_message_starts_at_its_new_due_time,
-    an_enqueued_message_without_a_time_to_live_gets_that_of_its_queue,
-    a_handled_message_leaves_no_due_row,
-    many_lanes_expire_in_one_poll,
-}
-
-mount_with_locks! {
-    a_message_in_flight_in_a_dead_tab_expires,
-}
-
 fn living(key: &str, ms: f64) -> Options {
     expiring(ms, keyed(key))
 }
 
+#[apply(mount)]
 async fn an_expired_message_moves_to_the_error_queue_without_a_reader(shop: &Shop) {
     enqueue_large(shop, &["old"], living("a", 1_000.0)).await;
     shop.enqueue_key(QUEUE, "a", "next").await;
@@ -49,6 +32,7 @@ async fn an_expired_message_moves_to_the_error_queue_without_a_reader(shop: &Sho
     assert_eq!(drain(&shop.broker).await, ["old", "next"], "it does not expire again");
 }
 
+#[apply(mount)]
 async fn no_receive_gets_an_expired_message_when_the_poller_is_late(shop: &Shop) {
     for in_transaction in [false, true] {
         for (body, ms) in [("x", 1.0), ("1", 9.0), ("x", 1.0), ("2", f64::INFINITY), ("x", 1.0)] {
@@ -67,6 +51,7 @@ async fn no_receive_gets_an_expired_message_when_the_poller_is_late(shop: &Shop)
     }
 }
 
+#[apply(mount)]
 async fn a_second_receive_in_a_transaction_skips_an_expired_message(shop: &Shop) {
     enqueue_many(shop, 0..2, living("a", 1.0)).await;
     shop.enqueue_key(QUEUE, "a", "2").await;
@@ -77,6 +62,7 @@ async fn a_second_receive_in_a_transaction_skips_an_expired_message(shop: &Shop)
     assert_eq!(states(&shop.broker, &all()).await, ["1 failed"]);
 }
 
+#[apply(mount)]
 async fn messages_expire_from_any_place_in_their_lane(shop: &Shop) {
     let lives = [f64::INFINITY, 4.0, 2.0, 5.0, 1.0, f64::INFINITY, 3.0];
     for ms in lives {
@@ -91,6 +77,7 @@ async fn messages_expire_from_any_place_in_their_lane(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
+#[apply(mount)]
 async fn expiry_ends_a_hold_and_a_retry_wait(shop: &Shop) {
     enqueue(shop, "held", living("a", 1_000.0)).await;
     make_failed(&shop.broker, Then::Hold).await;
@@ -106,6 +93,7 @@ async fn expiry_ends_a_hold_and_a_retry_wait(shop: &Shop) {
     assert_eq!(shop.rows("error").await.len(), 2);
 }
 
+#[apply(mount)]
 async fn a_running_message_expires_only_if_its_handler_fails(shop: &Shop) {
     let tab = shop.another_tab().await;
     for succeeds in [true, false] {
@@ -126,6 +114,7 @@ async fn a_running_message_expires_only_if_its_handler_fails(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn a_message_in_flight_in_a_dead_tab_expires(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue(shop, "old", living("a", 1_000.0)).await;
@@ -137,6 +126,7 @@ async fn a_message_in_flight_in_a_dead_tab_expires(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn the_time_to_live_of_a_delayed_message_starts_at_its_due_time(shop: &Shop) {
     let options = |delay| expiring(100.0, EnqueueOptions { delay: Some(delay), ..keyed("a") });
     enqueue(shop, "long ago means now", options(Delay::At(0.0))).await;
@@ -150,6 +140,7 @@ async fn the_time_to_live_of_a_delayed_message_starts_at_its_due_time(shop: &Sho
     assert_eq!(states(&shop.broker, &all()).await, ["nobody was there failed"]);
 }
 
+#[apply(mount)]
 async fn the_time_to_live_of_a_rescheduled_message_starts_at_its_new_due_time(shop: &Shop) {
     let store = shop.elsewhere();
     for is_custom in [false, true] {
@@ -176,6 +167,7 @@ async fn the_time_to_live_of_a_rescheduled_message_starts_at_its_new_due_time(sh
     }
 }
 
+#[apply(mount)]
 async fn an_enqueued_message_without_a_time_to_live_gets_that_of_its_queue(shop: &Shop) {
     let default = async |ms| {
         let limits = QueueLimits { time_to_live: Some(ms), ..QueueLimits::default() };
@@ -192,6 +184,7 @@ async fn an_enqueued_message_without_a_time_to_live_gets_that_of_its_queue(shop:
     assert_eq!(states(&shop.broker, &all()).await, ["default failed", "its own ready", "dialog ready", "none ready"]);
 }
 
+#[apply(mount)]
 async fn a_handled_message_leaves_no_due_row(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     enqueue_many(shop, 0..3, living("a", 1_000.0)).await;
@@ -200,6 +193,7 @@ async fn a_handled_message_leaves_no_due_row(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
+#[apply(mount)]
 async fn many_lanes_expire_in_one_poll(shop: &Shop) {
     for name in 0..40 {
         enqueue_many(shop, 0..15, living(&name.to_string(), 1.0)).await;

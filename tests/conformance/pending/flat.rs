@@ -6,18 +6,12 @@ use super::super::support::live::LiveLists;
 use super::super::support::shop::{Shop, keyed};
 use super::*;
 
-mount_with_locks! {
-    a_replacement_in_a_chain_reads_the_same_however_long_the_chain,
-    a_parent_of_many_children_costs_a_live_list_the_same_however_long_the_list,
-    a_lane_with_dependencies_costs_a_live_list_the_same_however_long_it_is,
-    an_outcome_costs_a_live_list_the_same_however_many_are_kept,
-}
-
 /// Enqueues a message for each number, in one commit.
 async fn fill(shop: &Shop, numbers: std::ops::Range<usize>, options: impl Fn(usize) -> Options) {
     try_join_all(numbers.map(|number| try_enqueue(shop, "m", options(number)))).await.expect("they can be enqueued");
 }
 
+#[apply(mount_with_locks)]
 async fn a_replacement_in_a_chain_reads_the_same_however_long_the_chain(shop: &Shop) {
     let link = |number: usize| after(&[&number.to_string()], keyed(&(number + 1).to_string()));
     let mut costs = Vec::new();
@@ -37,6 +31,7 @@ async fn a_replacement_in_a_chain_reads_the_same_however_long_the_chain(shop: &S
     assert_eq!(costs[0], costs[1]);
 }
 
+#[apply(mount_with_locks)]
 async fn a_parent_of_many_children_costs_a_live_list_the_same_however_long_the_list(shop: &Shop) {
     let (lists, mut costs) = (LiveLists::default(), Vec::new());
     let update = async || lists.update(&shop.broker, QUEUE, None).await.expect("it can be listed");
@@ -62,6 +57,7 @@ async fn a_parent_of_many_children_costs_a_live_list_the_same_however_long_the_l
     assert_eq!(costs[0], costs[1]);
 }
 
+#[apply(mount_with_locks)]
 async fn a_lane_with_dependencies_costs_a_live_list_the_same_however_long_it_is(shop: &Shop) {
     let (lists, mut costs) = (LiveLists::default(), Vec::new());
     let check = async || lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
@@ -84,6 +80,7 @@ async fn a_lane_with_dependencies_costs_a_live_list_the_same_however_long_it_is(
     assert_eq!(costs[..2], costs[2..]);
 }
 
+#[apply(mount_with_locks)]
 async fn an_outcome_costs_a_live_list_the_same_however_many_are_kept(shop: &Shop) {
     outcomes::keep(shop, 100.0).await;
     let (lists, mut costs) = (LiveLists::default(), Vec::new());

@@ -6,18 +6,7 @@ use pocket_broker::{EnqueueOptions, FailureKind, ReceiveOptions, Report};
 use super::super::support::shop::{Shop, keyed};
 use super::*;
 
-mount! {
-    a_failed_last_attempt_puts_only_its_own_key_on_hold,
-    only_retry_now_or_cancel_ends_a_hold,
-    an_unordered_message_on_hold_delays_no_other_message,
-    a_dialog_can_be_put_on_hold_and_retried,
-    a_message_on_hold_keeps_the_headers_of_its_failure,
-    retry_now_redrives_failed_messages_ahead_of_the_rest_of_their_key,
-    retry_now_with_an_id_retries_only_that_message,
-    retry_now_ends_pauses_and_waits_that_a_server_asked_for,
-    retry_now_covers_more_than_a_page,
-}
-
+#[apply(mount)]
 async fn a_failed_last_attempt_puts_only_its_own_key_on_hold(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_retrying(&shop.broker).await;
@@ -36,6 +25,7 @@ async fn a_failed_last_attempt_puts_only_its_own_key_on_hold(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn only_retry_now_or_cancel_ends_a_hold(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     let lane = make_failed(&shop.broker, Then::Hold).await.handle;
@@ -50,6 +40,7 @@ async fn only_retry_now_or_cancel_ends_a_hold(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["1"]);
 }
 
+#[apply(mount)]
 async fn an_unordered_message_on_hold_delays_no_other_message(shop: &Shop) {
     enqueue_many(shop, 0..40, EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
     make_failed(&shop.broker, Then::Hold).await;
@@ -57,6 +48,7 @@ async fn an_unordered_message_on_hold_delays_no_other_message(shop: &Shop) {
     assert_eq!((retry_now(&shop.broker, &all()).await, drain(&shop.broker).await.len()), (1, 1));
 }
 
+#[apply(mount)]
 async fn a_dialog_can_be_put_on_hold_and_retried(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -67,6 +59,7 @@ async fn a_dialog_can_be_put_on_hold_and_retried(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["m1", "m2"]);
 }
 
+#[apply(mount)]
 async fn a_message_on_hold_keeps_the_headers_of_its_failure(shop: &Shop) {
     let fail = async |finally, headers: &[(&'static str, &str)]| {
         let report = Report {
@@ -90,6 +83,7 @@ async fn a_message_on_hold_keeps_the_headers_of_its_failure(shop: &Shop) {
     assert_eq!(headers().await, ["422 k1", " "]);
 }
 
+#[apply(mount)]
 async fn retry_now_redrives_failed_messages_ahead_of_the_rest_of_their_key(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a0").await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -102,6 +96,7 @@ async fn retry_now_redrives_failed_messages_ahead_of_the_rest_of_their_key(shop:
     assert_eq!(states(&shop.broker, &all()).await, ["a4 delayed", "b4 delayed"]);
 }
 
+#[apply(mount)]
 async fn retry_now_with_an_id_retries_only_that_message(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     for (body, count) in [("a4", 0), ("a3", 0), ("a1", 1), ("a1", 0), ("a2", 1)] {
@@ -112,6 +107,7 @@ async fn retry_now_with_an_id_retries_only_that_message(shop: &Shop) {
     assert_eq!(attempts, [1, 0, 0, 0], "a retrying message keeps its attempts");
 }
 
+#[apply(mount)]
 async fn retry_now_ends_pauses_and_waits_that_a_server_asked_for(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a1").await;
     let pause = Some(("https://shop.example".into(), shop.clock().now() + 60_000.0));
@@ -123,6 +119,7 @@ async fn retry_now_ends_pauses_and_waits_that_a_server_asked_for(shop: &Shop) {
     assert_eq!(rows[0].history().map_or(0, |history| history.pauses.len()), 0);
 }
 
+#[apply(mount)]
 async fn retry_now_covers_more_than_a_page(shop: &Shop) {
     enqueue_many(shop, 0..300, expiring(1.0, keyed("a"))).await;
     shop.pass(1.0).await;

@@ -8,15 +8,6 @@ use pocket_broker::store::Operation;
 use super::super::support::shop::{Shop, keyed, refused};
 use super::*;
 
-mount! {
-    a_full_queue_refuses_enqueue_until_there_is_room,
-    replace_in_a_full_queue_succeeds_only_if_the_queue_does_not_grow,
-    a_full_queue_refuses_a_transaction_at_enqueue_and_at_commit,
-    a_full_queue_takes_the_replacement_of_a_message_that_others_wait_for,
-    a_full_queue_takes_the_retry_or_replacement_of_a_failed_message,
-    bad_limits_are_refused,
-}
-
 fn length(length: f64) -> QueueLimits {
     QueueLimits { max_length: Some(length), ..QueueLimits::default() }
 }
@@ -25,6 +16,7 @@ async fn limit(shop: &Shop, max: f64) {
     shop.broker.limit_queue(QUEUE, length(max)).await.expect("it can be set");
 }
 
+#[apply(mount)]
 async fn a_full_queue_refuses_enqueue_until_there_is_room(shop: &Shop) {
     limit(shop, 2.0).await;
     shop.retain(QUEUE, true).await;
@@ -44,6 +36,7 @@ async fn a_full_queue_refuses_enqueue_until_there_is_room(shop: &Shop) {
     shop.enqueue(QUEUE, "no limit").await;
 }
 
+#[apply(mount)]
 async fn replace_in_a_full_queue_succeeds_only_if_the_queue_does_not_grow(shop: &Shop) {
     limit(shop, 1.0).await;
     enqueue(shop, "b1", delayed("b", 1.0)).await;
@@ -61,6 +54,7 @@ async fn replace_in_a_full_queue_succeeds_only_if_the_queue_does_not_grow(shop: 
     assert_eq!(drain(&shop.broker).await, ["b3", "a3"]);
 }
 
+#[apply(mount)]
 async fn a_full_queue_refuses_a_transaction_at_enqueue_and_at_commit(shop: &Shop) {
     limit(shop, 1.0).await;
     let message = |body| vec![shop.message("DEFAULT", body)];
@@ -75,6 +69,7 @@ async fn a_full_queue_refuses_a_transaction_at_enqueue_and_at_commit(shop: &Shop
     assert_eq!(drain(&shop.broker).await, ["a2"]);
 }
 
+#[apply(mount)]
 async fn bad_limits_are_refused(shop: &Shop) {
     let negative = QueueLimits { time_to_live: Some(-1.0), ..QueueLimits::default() };
     for limits in [length(-1.0), length(1.5), length(f64::NAN), negative] {
@@ -82,6 +77,7 @@ async fn bad_limits_are_refused(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_full_queue_takes_the_replacement_of_a_message_that_others_wait_for(shop: &Shop) {
     for state in ["failed", "expired", "delayed", "running"] {
         limit(shop, 3.0).await;
@@ -102,6 +98,7 @@ async fn a_full_queue_takes_the_replacement_of_a_message_that_others_wait_for(sh
     }
 }
 
+#[apply(mount)]
 async fn a_full_queue_takes_the_retry_or_replacement_of_a_failed_message(shop: &Shop) {
     limit(shop, 1.0).await;
     for name in ["a", "b"] {

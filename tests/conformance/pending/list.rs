@@ -8,16 +8,6 @@ use pocket_broker::{EnqueueOptions, Extent, FailedFilter, PendingFilter, RowFilt
 use super::super::support::shop::{Shop, keyed, refused, show_body};
 use super::*;
 
-mount! {
-    pending_shows_each_message_with_its_state,
-    pending_lists_dialog_messages_and_those_held_outside_a_queue_that_is_off,
-    pending_pages_cover_each_message_once,
-    a_key_selects_rows_of_all_priorities,
-    a_dead_lettered_row_is_found_by_its_key_in_the_error_queue,
-    ready_rows_include_those_that_wait_for_a_retry,
-    bad_arguments_change_nothing,
-}
-
 async fn bodies(shop: &Shop, queue: &str, filter: RowFilter) -> Vec<String> {
     shop.messages(queue, filter).await.iter().map(|message| show_body(&message.body)).collect()
 }
@@ -28,6 +18,7 @@ async fn bodies_of(shop: &Shop, queue: &str, key: &str, filter: RowFilter) -> Ve
     page.rows.iter().flat_map(|rows| rows.messages()).map(|message| show_body(&message.body)).collect()
 }
 
+#[apply(mount)]
 async fn pending_shows_each_message_with_its_state(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     shop.enqueue_key(QUEUE, "a", "done").await;
@@ -53,6 +44,7 @@ async fn pending_shows_each_message_with_its_state(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn pending_lists_dialog_messages_and_those_held_outside_a_queue_that_is_off(shop: &Shop) {
     shop.order("order").await;
     shop.switch(QUEUE, Status::Off).await;
@@ -62,6 +54,7 @@ async fn pending_lists_dialog_messages_and_those_held_outside_a_queue_that_is_of
     assert_eq!(states(&shop.broker, &key("a")).await, ["outside ready", "later delayed"]);
 }
 
+#[apply(mount)]
 async fn pending_pages_cover_each_message_once(shop: &Shop) {
     enqueue_many(shop, 0..300, expiring(1.0, keyed("a"))).await;
     shop.pass(1.0).await;
@@ -80,6 +73,7 @@ async fn pending_pages_cover_each_message_once(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_key_selects_rows_of_all_priorities(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
@@ -93,6 +87,7 @@ async fn a_key_selects_rows_of_all_priorities(shop: &Shop) {
     assert_eq!(bodies_of(shop, "counter", "a", RowFilter::default()).await, NONE);
 }
 
+#[apply(mount)]
 async fn a_dead_lettered_row_is_found_by_its_key_in_the_error_queue(shop: &Shop) {
     for name in ["a", "b", "c"] {
         shop.enqueue_key(QUEUE, name, name).await;
@@ -107,6 +102,7 @@ async fn a_dead_lettered_row_is_found_by_its_key_in_the_error_queue(shop: &Shop)
     assert_eq!(states(&shop.broker, &all()).await, ["a failed", "c failed"]);
 }
 
+#[apply(mount)]
 async fn ready_rows_include_those_that_wait_for_a_retry(shop: &Shop) {
     let ready = || RowFilter { status: Some(vec![1.0]), ..RowFilter::default() };
     shop.enqueue_key(QUEUE, "a", "waits").await;
@@ -119,6 +115,7 @@ async fn ready_rows_include_those_that_wait_for_a_retry(shop: &Shop) {
     assert_eq!(bodies(shop, QUEUE, ready()).await, ["waits", "last"]);
 }
 
+#[apply(mount)]
 async fn bad_arguments_change_nothing(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a1").await;
     let no_id = PendingFilter { message_id: Some("a1".into()), ..all() };

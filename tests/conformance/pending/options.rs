@@ -5,19 +5,6 @@ use pocket_broker::clock::Clock;
 use super::super::support::live::LiveLists;
 use super::*;
 
-mount! {
-    after_lists_the_messages_that_are_still_waited_for,
-    after_lists_the_first_64_messages_of_a_key,
-    a_live_list_follows_the_dependencies_of_a_delayed_message,
-    a_message_shows_its_priority_and_order_in_every_state,
-    a_message_shows_whether_it_is_on_hold_or_back_from_the_error_queue,
-    a_message_shows_its_time_to_live_while_it_waits_and_its_expiry_otherwise,
-}
-
-mount_with_locks! {
-    delayed_messages_without_after_cost_a_list_no_request_each,
-}
-
 async fn find(shop: &Shop, body: &str) -> PendingMessage {
     let found = list(&shop.broker, &all()).await.into_iter().find(|message| show_body(&message.body) == body);
     found.expect("it is pending")
@@ -36,6 +23,7 @@ async fn awaited(shop: &Shop, body: &str) -> Vec<String> {
     find(shop, body).await.after().iter().map(show).collect()
 }
 
+#[apply(mount)]
 async fn after_lists_the_messages_that_are_still_waited_for(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a1").await;
     enqueue(shop, "a2", delayed("a", 10.0)).await;
@@ -55,6 +43,7 @@ async fn after_lists_the_messages_that_are_still_waited_for(shop: &Shop) {
     assert_eq!(awaited(shop, "c").await, ["b: b2"]);
 }
 
+#[apply(mount)]
 async fn after_lists_the_first_64_messages_of_a_key(shop: &Shop) {
     enqueue_many(shop, 0..70, keyed("a")).await;
     enqueue(shop, "b", after(&["a"], keyed("b"))).await;
@@ -63,6 +52,7 @@ async fn after_lists_the_first_64_messages_of_a_key(shop: &Shop) {
     assert_eq!(awaited(shop, "b").await, [format!("a: {first}")]);
 }
 
+#[apply(mount)]
 async fn a_live_list_follows_the_dependencies_of_a_delayed_message(shop: &Shop) {
     let lists = LiveLists::default();
     let check = async || lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
@@ -80,6 +70,7 @@ async fn a_live_list_follows_the_dependencies_of_a_delayed_message(shop: &Shop) 
     }
 }
 
+#[apply(mount)]
 async fn a_message_shows_its_priority_and_order_in_every_state(shop: &Shop) {
     for (priority, ordered) in [(9, true), (2, false)] {
         let delay = Some(Delay::After(5.0));
@@ -102,6 +93,7 @@ async fn a_message_shows_its_priority_and_order_in_every_state(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_message_shows_whether_it_is_on_hold_or_back_from_the_error_queue(shop: &Shop) {
     let shown = async || {
         let show = |message: &PendingMessage| (show_body(&message.body), message.is_on_hold(), message.is_returned());
@@ -121,6 +113,7 @@ async fn a_message_shows_whether_it_is_on_hold_or_back_from_the_error_queue(shop
     assert_eq!(shown().await, [("child".into(), true, false)]);
 }
 
+#[apply(mount)]
 async fn a_message_shows_its_time_to_live_while_it_waits_and_its_expiry_otherwise(shop: &Shop) {
     let start = shop.clock().now();
     let lifetime = async |body: &str| {
@@ -143,6 +136,7 @@ async fn a_message_shows_its_time_to_live_while_it_waits_and_its_expiry_otherwis
     assert_eq!((find(shop, "child").await.state.name(), lifetime("child").await), ("failed", (None, None)));
 }
 
+#[apply(mount_with_locks)]
 async fn delayed_messages_without_after_cost_a_list_no_request_each(shop: &Shop) {
     enqueue(shop, "parent", delayed("parent", 1e6)).await;
     enqueue(shop, "child", after(&["parent"], delayed("child", 1e6))).await;

@@ -9,18 +9,6 @@ use pocket_broker::{MessageOutcome, OutcomeState};
 use super::super::support::shop::{begin, refused};
 use super::*;
 
-mount! {
-    an_outcome_commits_with_its_message_or_not_at_all,
-    a_failed_outcome_stays_until_the_retry,
-    a_cancelled_outcome_says_whether_the_message_may_be_applied,
-    a_message_with_http_attempted_may_be_applied_in_its_outcome,
-    a_tab_with_older_definitions_stores_outcomes_too,
-    the_outcome_of_a_replaced_or_duplicate_message_names_its_replacement,
-    an_outcome_expires_unless_a_pending_message_has_or_names_its_key,
-    changing_keep_outcomes_applies_to_stored_outcomes,
-    outcome_waits_for_a_message_that_is_not_enqueued_yet,
-}
-
 pub(super) async fn keep(shop: &Shop, ms: f64) {
     shop.broker.keep_outcomes(QUEUE, ms).await.expect("it is valid");
 }
@@ -48,6 +36,7 @@ pub(super) async fn outcomes(shop: &Shop, filter: &PendingFilter) -> Vec<String>
     }
 }
 
+#[apply(mount)]
 async fn an_outcome_commits_with_its_message_or_not_at_all(shop: &Shop) {
     keep(shop, 100.0).await;
     enqueue_many(shop, 0..2, keyed("a")).await;
@@ -66,6 +55,7 @@ async fn an_outcome_commits_with_its_message_or_not_at_all(shop: &Shop) {
     assert_eq!(outcomes(shop, &PendingFilter { key: Some("b".into()), ..second }).await, NONE);
 }
 
+#[apply(mount)]
 async fn a_failed_outcome_stays_until_the_retry(shop: &Shop) {
     keep(shop, 100.0).await;
     shop.enqueue(QUEUE, "a").await;
@@ -78,6 +68,7 @@ async fn a_failed_outcome_stays_until_the_retry(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_cancelled_outcome_says_whether_the_message_may_be_applied(shop: &Shop) {
     keep(shop, 100.0).await;
     one_in_each_state(shop, "a").await;
@@ -89,6 +80,7 @@ async fn a_cancelled_outcome_says_whether_the_message_may_be_applied(shop: &Shop
     assert_eq!(outcomes(shop, &key("b")).await, NONE);
 }
 
+#[apply(mount)]
 async fn a_message_with_http_attempted_may_be_applied_in_its_outcome(shop: &Shop) {
     keep(shop, 100.0).await;
     for value in ["true", "false"] {
@@ -102,6 +94,7 @@ async fn a_message_with_http_attempted_may_be_applied_in_its_outcome(shop: &Shop
     }
 }
 
+#[apply(mount)]
 async fn a_tab_with_older_definitions_stores_outcomes_too(shop: &Shop) {
     for before in [0.0, f64::INFINITY] {
         keep(shop, before).await;
@@ -116,6 +109,7 @@ async fn a_tab_with_older_definitions_stores_outcomes_too(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn the_outcome_of_a_replaced_or_duplicate_message_names_its_replacement(shop: &Shop) {
     keep(shop, 100.0).await;
     shop.enqueue_key(QUEUE, "a", "old").await;
@@ -128,6 +122,7 @@ async fn the_outcome_of_a_replaced_or_duplicate_message_names_its_replacement(sh
     assert_eq!(outcomes(shop, &all()).await, vec![format!("a replaced {id}"); 2]);
 }
 
+#[apply(mount)]
 async fn an_outcome_expires_unless_a_pending_message_has_or_names_its_key(shop: &Shop) {
     keep(shop, 100.0).await;
     for name in ["a", "b", "c"] {
@@ -149,6 +144,7 @@ async fn an_outcome_expires_unless_a_pending_message_has_or_names_its_key(shop: 
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
 }
 
+#[apply(mount)]
 async fn changing_keep_outcomes_applies_to_stored_outcomes(shop: &Shop) {
     for (before, then) in [(f64::INFINITY, 10.0), (1e6, 0.0)] {
         keep(shop, before).await;
@@ -160,6 +156,7 @@ async fn changing_keep_outcomes_applies_to_stored_outcomes(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn outcome_waits_for_a_message_that_is_not_enqueued_yet(shop: &Shop) {
     let message = shop.message("DEFAULT", "a");
     let id = message.id.to_string();

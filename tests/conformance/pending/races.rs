@@ -7,28 +7,11 @@ use pocket_broker::{FailedFilter, FailureKind, Report};
 use super::super::support::shop::{Shop, keyed, refused, show_all, top_of};
 use super::*;
 
-mount! {
-    cancel_and_replace_skip_running_messages_and_remove_those_behind_them,
-    cancel_skips_the_messages_of_every_receive_of_an_open_transaction,
-    cancel_skips_a_lane_message_that_a_transaction_received_after_a_dialog,
-    cancel_skips_a_running_redriven_message,
-    cancelling_a_redriven_message_leaves_the_running_one_protected,
-    a_message_can_be_cancelled_once_its_attempt_has_ended,
-    a_transaction_that_replaces_leaves_a_running_message,
-    after_a_rollback_the_message_of_its_second_lane_can_be_replaced,
-}
-
-mount_with_locks! {
-    the_message_of_a_dead_tab_can_be_cancelled_and_its_commit_is_refused,
-    cancelling_the_message_of_a_dead_tab_resets_the_rollback_count,
-    cancel_asks_for_locks_only_once,
-    a_late_failure_after_a_takeover_does_not_let_cancel_remove_a_running_message,
-}
-
 fn replace() -> Options {
     replacing(keyed("a"))
 }
 
+#[apply(mount)]
 async fn cancel_and_replace_skip_running_messages_and_remove_those_behind_them(shop: &Shop) {
     let other = shop.another_tab().await;
     for tab in [&shop.broker, &other] {
@@ -48,6 +31,7 @@ async fn cancel_and_replace_skip_running_messages_and_remove_those_behind_them(s
     other.close().await;
 }
 
+#[apply(mount)]
 async fn cancel_skips_the_messages_of_every_receive_of_an_open_transaction(shop: &Shop) {
     enqueue_many(shop, 0..4, keyed("a")).await;
     enqueue_many(shop, 4..6, keyed("b")).await;
@@ -61,6 +45,7 @@ async fn cancel_skips_the_messages_of_every_receive_of_an_open_transaction(shop:
     assert_eq!(states(&shop.broker, &all()).await, NONE);
 }
 
+#[apply(mount)]
 async fn cancel_skips_a_lane_message_that_a_transaction_received_after_a_dialog(shop: &Shop) {
     shop.order("order").await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
@@ -70,6 +55,7 @@ async fn cancel_skips_a_lane_message_that_a_transaction_received_after_a_dialog(
     transaction.commit().await.expect("the handler wins");
 }
 
+#[apply(mount)]
 async fn cancel_skips_a_running_redriven_message(shop: &Shop) {
     enqueue_many(shop, 0..3, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -81,6 +67,7 @@ async fn cancel_skips_a_running_redriven_message(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, NONE);
 }
 
+#[apply(mount)]
 async fn cancelling_a_redriven_message_leaves_the_running_one_protected(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -90,6 +77,7 @@ async fn cancelling_a_redriven_message_leaves_the_running_one_protected(shop: &S
     transaction.commit().await.expect("the handler wins");
 }
 
+#[apply(mount)]
 async fn a_message_can_be_cancelled_once_its_attempt_has_ended(shop: &Shop) {
     for how in 0..3 {
         shop.enqueue_key(QUEUE, "a", "a1").await;
@@ -103,6 +91,7 @@ async fn a_message_can_be_cancelled_once_its_attempt_has_ended(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_transaction_that_replaces_leaves_a_running_message(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_many(shop, 0..2, keyed("a")).await;
@@ -115,6 +104,7 @@ async fn a_transaction_that_replaces_leaves_a_running_message(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn the_message_of_a_dead_tab_can_be_cancelled_and_its_commit_is_refused(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_many(shop, 0..3, keyed("a")).await;
@@ -126,6 +116,7 @@ async fn the_message_of_a_dead_tab_can_be_cancelled_and_its_commit_is_refused(sh
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn cancelling_the_message_of_a_dead_tab_resets_the_rollback_count(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_many(shop, 0..2, keyed("a")).await;
@@ -138,6 +129,7 @@ async fn cancelling_the_message_of_a_dead_tab_resets_the_rollback_count(shop: &S
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn after_a_rollback_the_message_of_its_second_lane_can_be_replaced(shop: &Shop) {
     shop.enqueue_key(QUEUE, "b", "b1").await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
@@ -150,6 +142,7 @@ async fn after_a_rollback_the_message_of_its_second_lane_can_be_replaced(shop: &
     assert_eq!(drain(&shop.broker).await, ["b1", "new"]);
 }
 
+#[apply(mount_with_locks)]
 async fn a_late_failure_after_a_takeover_does_not_let_cancel_remove_a_running_message(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_many(shop, 0..2, keyed("a")).await;
@@ -164,6 +157,7 @@ async fn a_late_failure_after_a_takeover_does_not_let_cancel_remove_a_running_me
 }
 
 /// A busy reader always has some message in flight. Asking about each new one would never end.
+#[apply(mount_with_locks)]
 async fn cancel_asks_for_locks_only_once(shop: &Shop) {
     let tab = shop.another_tab().await;
     for number in 0..20 {

@@ -13,31 +13,6 @@ use super::super::support::shop::{Shop, keyed, refused};
 use super::super::support::transact;
 use super::*;
 
-mount! {
-    l19_a_staged_delay_does_not_grow_when_the_clock_is_set_back,
-    a_batch_is_one_commit_that_keeps_ids_and_order,
-    a_batch_of_an_old_revision_is_refused_however_late_it_comes,
-    of_two_relays_in_one_group_commit_only_the_first_succeeds,
-    the_checkpoint_commits_with_the_messages_or_not_at_all,
-    records_keep_their_order_across_keys,
-    a_full_queue_leaves_only_its_own_records_staged,
-    a_replace_that_finds_the_queue_full_removes_nothing,
-    a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven,
-    an_invalid_record_fails_alone_and_is_never_redriven,
-    a_record_that_was_only_too_large_can_be_retried,
-    replace_and_dedupe_see_the_earlier_records_of_their_batch,
-    a_delay_and_a_time_to_live_count_from_staging,
-    a_dedupe_window_counts_from_staging,
-    a_record_whose_delay_is_over_is_received_in_staging_order,
-    a_record_that_becomes_due_during_the_commit_overtakes_no_earlier_one,
-    replace_fails_if_a_custom_store_cannot_list,
-    a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused,
-    a_dependent_stays_staged_while_an_earlier_record_of_the_awaited_queue_does,
-    a_relayed_dependent_does_not_expire_while_blocked_and_still_waits_after_a_retry,
-    cancels_are_remembered_in_bounded_space_and_an_older_dependent_is_held,
-    a_cancel_from_before_the_clock_was_set_back_holds_no_later_dependent,
-}
-
 const SOURCE: &str = "app";
 
 pub(super) fn staged(shop: &Shop, body: &str, options: impl Into<Options>) -> StagedRecord {
@@ -78,6 +53,7 @@ async fn errors(shop: &Shop) -> Vec<String> {
     shop.messages("error", RowFilter::default()).await.iter().map(|message| show_body(&message.body)).collect()
 }
 
+#[apply(mount)]
 async fn a_batch_is_one_commit_that_keeps_ids_and_order(shop: &Shop) {
     let mut records = batch(shop, &["1", "2", "3"]);
     records.push(StagedRecord { key: 7.0, ..staged(shop, "later", delayed("a", 5.0)) });
@@ -91,6 +67,7 @@ async fn a_batch_is_one_commit_that_keeps_ids_and_order(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
 }
 
+#[apply(mount)]
 async fn a_batch_of_an_old_revision_is_refused_however_late_it_comes(shop: &Shop) {
     let old = batch(shop, &["1", "2"]);
     let (first, _) = commit(&shop.broker, 0, &old).await;
@@ -106,6 +83,7 @@ async fn a_batch_of_an_old_revision_is_refused_however_late_it_comes(shop: &Shop
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn of_two_relays_in_one_group_commit_only_the_first_succeeds(shop: &Shop) {
     let records = batch(shop, &["once"]);
     let relay = || shop.broker.relay(SOURCE, 0, records.clone());
@@ -114,6 +92,7 @@ async fn of_two_relays_in_one_group_commit_only_the_first_succeeds(shop: &Shop) 
     assert_eq!(drain(&shop.broker).await, ["once"]);
 }
 
+#[apply(mount)]
 async fn the_checkpoint_commits_with_the_messages_or_not_at_all(shop: &Shop) {
     let records = batch(shop, &["once"]);
     let full = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "full");
@@ -126,6 +105,7 @@ async fn the_checkpoint_commits_with_the_messages_or_not_at_all(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["once"]);
 }
 
+#[apply(mount)]
 async fn records_keep_their_order_across_keys(shop: &Shop) {
     let bodies = ["a1", "b1", "a2", "a3", "b2"];
     commit(&shop.broker, 0, &numbered(bodies.map(|body| staged(shop, body, keyed(&body[..1]))))).await;
@@ -138,6 +118,7 @@ async fn records_keep_their_order_across_keys(shop: &Shop) {
     assert_eq!(received, bodies);
 }
 
+#[apply(mount)]
 async fn a_full_queue_leaves_only_its_own_records_staged(shop: &Shop) {
     let limits = QueueLimits { max_length: Some(2.0), ..QueueLimits::default() };
     shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
@@ -154,6 +135,7 @@ async fn a_full_queue_leaves_only_its_own_records_staged(shop: &Shop) {
     assert_eq!(keys(&commit(&shop.broker, 1, &records[2..3]).await.0), [3.0]);
 }
 
+#[apply(mount)]
 async fn a_replace_that_finds_the_queue_full_removes_nothing(shop: &Shop) {
     let limits = QueueLimits { max_length: Some(1.0), ..QueueLimits::default() };
     shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
@@ -181,6 +163,7 @@ async fn a_replace_that_finds_the_queue_full_removes_nothing(shop: &Shop) {
     assert_eq!(states(&shop.broker, &key("k")).await, ["new ready"]);
 }
 
+#[apply(mount)]
 async fn a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven(shop: &Shop) {
     let records = numbered([to("new", staged(shop, "early", keyed("a"))), staged(shop, "fine", keyed("a"))]);
     shop.notices();
@@ -200,6 +183,7 @@ fn invalid(record: StagedRecord) -> StagedRecord {
     StagedRecord { problem: Some(problem), ..record }
 }
 
+#[apply(mount)]
 async fn an_invalid_record_fails_alone_and_is_never_redriven(shop: &Shop) {
     let urgent = EnqueueOptions { priority: 11.0, ..keyed("a") };
     let record = |body| staged(shop, body, keyed("a"));
@@ -210,6 +194,7 @@ async fn an_invalid_record_fails_alone_and_is_never_redriven(shop: &Shop) {
     assert_eq!(cancel(&shop.broker, &key("a")).await, 3);
 }
 
+#[apply(mount)]
 async fn a_record_that_was_only_too_large_can_be_retried(shop: &Shop) {
     let problem = Thrown { name: "BrokerError".into(), message: "no".into(), code: Some("MessageTooLarge".into()) };
     let large = |body, options| StagedRecord { problem: Some(problem.clone()), ..staged(shop, body, options) };
@@ -219,6 +204,7 @@ async fn a_record_that_was_only_too_large_can_be_retried(shop: &Shop) {
     assert_eq!(states(&shop.broker, &key("a")).await, ["2 failed", "1 ready"]);
 }
 
+#[apply(mount)]
 async fn replace_and_dedupe_see_the_earlier_records_of_their_batch(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     let once = || EnqueueOptions { dedupe_id: Some("x".into()), ..keyed("b") };
@@ -234,6 +220,7 @@ async fn replace_and_dedupe_see_the_earlier_records_of_their_batch(shop: &Shop) 
     assert_eq!(states(&shop.broker, &all()).await, ["b1 ready", "a8 delayed"]);
 }
 
+#[apply(mount)]
 async fn a_delay_and_a_time_to_live_count_from_staging(shop: &Shop) {
     let limits = QueueLimits { time_to_live: Some(130.0), ..QueueLimits::default() };
     shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
@@ -257,6 +244,7 @@ async fn a_delay_and_a_time_to_live_count_from_staging(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_dedupe_window_counts_from_staging(shop: &Shop) {
     let once = || EnqueueOptions { dedupe_id: Some("x".into()), dedupe_window: 100.0, ..keyed("a") };
     let mut records = Vec::new();
@@ -271,6 +259,7 @@ async fn a_dedupe_window_counts_from_staging(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["0", "100", "now"]);
 }
 
+#[apply(mount)]
 async fn a_record_whose_delay_is_over_is_received_in_staging_order(shop: &Shop) {
     commit(&shop.broker, 0, &numbered([staged(shop, "1", delayed("a", 10.0))])).await;
     let second = staged(shop, "2", delayed("a", 10.0));
@@ -280,6 +269,7 @@ async fn a_record_whose_delay_is_over_is_received_in_staging_order(shop: &Shop) 
     assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
 }
 
+#[apply(mount)]
 async fn a_record_that_becomes_due_during_the_commit_overtakes_no_earlier_one(shop: &Shop) {
     commit(&shop.broker, 0, &numbered([staged(shop, "1", delayed("a", 10.0))])).await;
     let second = numbered([staged(shop, "2", expiring(100.0, delayed("a", 10.0)))]);
@@ -298,6 +288,7 @@ async fn a_record_that_becomes_due_during_the_commit_overtakes_no_earlier_one(sh
     assert_eq!(errors(shop).await, ["2"], "it expires 100 ms after its delay");
 }
 
+#[apply(mount)]
 async fn replace_fails_if_a_custom_store_cannot_list(shop: &Shop) {
     let tab = shop.tab_with(settings(), &shop.elsewhere().without_views()).await;
     commit(&tab, 0, &numbered([staged(shop, "1", replacing(keyed("a"))), staged(shop, "2", keyed("a"))])).await;
@@ -305,6 +296,7 @@ async fn replace_fails_if_a_custom_store_cannot_list(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused(shop: &Shop) {
     let store = async |record: Value| {
         let key = Key::list(["relay".into(), SOURCE.into()]);
@@ -321,6 +313,7 @@ async fn a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused(shop: &Shop
     assert_eq!(drain(&shop.broker).await, ["2"]);
 }
 
+#[apply(mount)]
 async fn l19_a_staged_delay_does_not_grow_when_the_clock_is_set_back(shop: &Shop) {
     let records = numbered([staged(shop, "later", delayed("a", 500.0))]);
     shop.clock().advance(-3_600_000.0);
@@ -334,6 +327,7 @@ async fn relay_after(shop: &Shop, records: &[(StagedRecord, &[&str])]) -> Relaye
     shop.broker.relay_after(SOURCE, 0, records.collect()).await.expect("it can be stored")
 }
 
+#[apply(mount)]
 async fn a_dependent_stays_staged_while_an_earlier_record_of_the_awaited_queue_does(shop: &Shop) {
     shop.broker
         .limit_queue(QUEUE, QueueLimits { max_length: Some(0.0), time_to_live: None })
@@ -346,6 +340,7 @@ async fn a_dependent_stays_staged_while_an_earlier_record_of_the_awaited_queue_d
     assert_eq!((checkpoint.receipts.len(), full), (1, vec![QUEUE.into(), "counter".into()]));
 }
 
+#[apply(mount)]
 async fn a_relayed_dependent_does_not_expire_while_blocked_and_still_waits_after_a_retry(shop: &Shop) {
     let problem = Some(Thrown { name: "Error".into(), message: "too large".into(), code: None });
     let records = [
@@ -361,6 +356,7 @@ async fn a_relayed_dependent_does_not_expire_while_blocked_and_still_waits_after
     assert_eq!(drain(&shop.broker).await, ["a", "b", "c"]);
 }
 
+#[apply(mount)]
 async fn cancels_are_remembered_in_bounded_space_and_an_older_dependent_is_held(shop: &Shop) {
     let before = staged(shop, "before", keyed("before"));
     for keys in [0..1, 1..1_100] {
@@ -379,6 +375,7 @@ async fn cancels_are_remembered_in_bounded_space_and_an_older_dependent_is_held(
     assert_eq!(drain(&shop.broker).await, ["before"]);
 }
 
+#[apply(mount)]
 async fn a_cancel_from_before_the_clock_was_set_back_holds_no_later_dependent(shop: &Shop) {
     enqueue(shop, "parent", keyed("a")).await;
     let before = staged(shop, "before", keyed("before"));

@@ -6,15 +6,7 @@ use pocket_broker::EnqueueOptions;
 use super::super::support::shop::{Shop, keyed};
 use super::*;
 
-mount! {
-    replace_removes_its_key_in_every_state,
-    replace_with_a_delay_restarts_the_delay_and_delivers_only_the_last_message,
-    replaces_in_one_group_commit_keep_only_the_last_message_of_each_key,
-    replace_in_a_transaction_applies_at_commit_and_removes_its_own_earlier_messages,
-    a_handler_can_replace_the_rest_of_its_key,
-    a_duplicate_replaces_nothing,
-}
-
+#[apply(mount)]
 async fn replace_removes_its_key_in_every_state(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     one_in_each_state(shop, "a").await;
@@ -25,6 +17,7 @@ async fn replace_removes_its_key_in_every_state(shop: &Shop) {
     assert_eq!(shop.queue(QUEUE).await.retained, 2);
 }
 
+#[apply(mount)]
 async fn replace_with_a_delay_restarts_the_delay_and_delivers_only_the_last_message(shop: &Shop) {
     for body in ["a1", "a2", "a3"] {
         enqueue_large(shop, &[body], replacing(delayed("a", 1_000.0))).await;
@@ -33,6 +26,7 @@ async fn replace_with_a_delay_restarts_the_delay_and_delivers_only_the_last_mess
     assert_eq!((shop.pass(1.0).await, drain(&shop.broker).await), (1, vec!["a3".to_owned()]));
 }
 
+#[apply(mount)]
 async fn replaces_in_one_group_commit_keep_only_the_last_message_of_each_key(shop: &Shop) {
     let bodies: Vec<String> = (0..30).map(|number| number.to_string()).collect();
     let calls = bodies.iter().enumerate().map(|(number, body)| {
@@ -44,6 +38,7 @@ async fn replaces_in_one_group_commit_keep_only_the_last_message_of_each_key(sho
     assert_eq!(states(&shop.broker, &all()).await, ["28 ready", "29 ready"]);
 }
 
+#[apply(mount)]
 async fn replace_in_a_transaction_applies_at_commit_and_removes_its_own_earlier_messages(shop: &Shop) {
     enqueue_many(shop, 0..2, delayed("a", 1.0)).await;
     let moved = list(&shop.broker, &all()).await.remove(0).message_id;
@@ -66,6 +61,7 @@ async fn replace_in_a_transaction_applies_at_commit_and_removes_its_own_earlier_
     assert_eq!(states(&shop.broker, &all()).await, ["t4 ready", "t3 delayed"]);
 }
 
+#[apply(mount)]
 async fn a_handler_can_replace_the_rest_of_its_key(shop: &Shop) {
     enqueue_large(shop, &["a1", "a2", "a3"], keyed("a")).await;
     let (transaction, _) = handle(&shop.broker, 1).await;
@@ -75,6 +71,7 @@ async fn a_handler_can_replace_the_rest_of_its_key(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, ["new ready"]);
 }
 
+#[apply(mount)]
 async fn a_duplicate_replaces_nothing(shop: &Shop) {
     let once = |options| replacing(EnqueueOptions { dedupe_id: Some("x".into()), ..options });
     enqueue(shop, "first", once(delayed("a", 1.0))).await;

@@ -5,21 +5,6 @@ use pocket_broker::FailedFilter;
 use super::outcomes::{keep, outcomes};
 use super::*;
 
-mount! {
-    a_replaced_attempt_that_does_not_commit_ends_as_replaced,
-    a_replaced_attempt_that_commits_is_done_and_releases_its_dependents,
-    the_dependents_of_a_replaced_attempt_follow_its_last_replacement,
-    a_replacement_of_another_priority_that_is_done_first_releases_the_dependents,
-    a_replacement_that_is_cancelled_first_puts_the_dependents_on_hold,
-    a_running_message_stays_if_its_replacement_waits_for_its_dependent,
-    a_whole_batch_is_replaced_with_its_redriven_message,
-}
-
-mount_with_locks! {
-    the_replaced_message_of_a_dead_tab_neither_runs_nor_expires,
-    a_replaced_message_that_a_dead_reader_of_the_error_queue_had_is_not_redriven,
-}
-
 /// "old" runs in `tab`, and "child" waits for it.
 async fn start(shop: &Shop, tab: &Broker) -> Rc<Transaction> {
     keep(shop, 0.0).await;
@@ -38,6 +23,7 @@ async fn refuse(handler: &Transaction) {
     fail_with(handler, FailureKind::Unrecoverable, Then::ErrorQueue, Report::default()).await;
 }
 
+#[apply(mount)]
 async fn a_replaced_attempt_that_does_not_commit_ends_as_replaced(shop: &Shop) {
     for how in 0..6 {
         for options in [keyed("a").into(), delayed("a", 1.0).into(), after(&["a"], keyed("a"))] {
@@ -61,6 +47,7 @@ async fn a_replaced_attempt_that_does_not_commit_ends_as_replaced(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_replaced_attempt_that_commits_is_done_and_releases_its_dependents(shop: &Shop) {
     let handler = start(shop, &shop.broker).await;
     replace(shop, delayed("a", 1.0)).await;
@@ -69,6 +56,7 @@ async fn a_replaced_attempt_that_commits_is_done_and_releases_its_dependents(sho
     assert_eq!(drain(&shop.broker).await, ["child"]);
 }
 
+#[apply(mount)]
 async fn the_dependents_of_a_replaced_attempt_follow_its_last_replacement(shop: &Shop) {
     let handler = start(shop, &shop.broker).await;
     replace(shop, keyed("a")).await;
@@ -79,6 +67,7 @@ async fn the_dependents_of_a_replaced_attempt_follow_its_last_replacement(shop: 
     assert_eq!(drain(&shop.broker).await, ["new", "child"]);
 }
 
+#[apply(mount)]
 async fn a_replacement_of_another_priority_that_is_done_first_releases_the_dependents(shop: &Shop) {
     let handler = start(shop, &shop.broker).await;
     let replaced = replace(shop, EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
@@ -88,6 +77,7 @@ async fn a_replacement_of_another_priority_that_is_done_first_releases_the_depen
     assert_eq!(drain(&shop.broker).await, ["child"]);
 }
 
+#[apply(mount)]
 async fn a_replacement_that_is_cancelled_first_puts_the_dependents_on_hold(shop: &Shop) {
     let handler = start(shop, &shop.broker).await;
     let replaced = replace(shop, keyed("a")).await;
@@ -97,6 +87,7 @@ async fn a_replacement_that_is_cancelled_first_puts_the_dependents_on_hold(shop:
     assert_eq!(states(&shop.broker, &all()).await, ["child failed"]);
 }
 
+#[apply(mount)]
 async fn a_running_message_stays_if_its_replacement_waits_for_its_dependent(shop: &Shop) {
     let handler = start(shop, &shop.broker).await;
     replace(shop, after(&["c"], keyed("a"))).await;
@@ -105,6 +96,7 @@ async fn a_running_message_stays_if_its_replacement_waits_for_its_dependent(shop
     assert_eq!(drain(&shop.broker).await, ["old", "child", "new"]);
 }
 
+#[apply(mount)]
 async fn a_whole_batch_is_replaced_with_its_redriven_message(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     enqueue_many(shop, 0..4, keyed("a")).await;
@@ -117,6 +109,7 @@ async fn a_whole_batch_is_replaced_with_its_redriven_message(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, ["new ready"]);
 }
 
+#[apply(mount_with_locks)]
 async fn the_replaced_message_of_a_dead_tab_neither_runs_nor_expires(shop: &Shop) {
     for (number, ms) in [(2, 0.0), (3, 100.0)] {
         let tab = shop.another_tab().await;
@@ -131,6 +124,7 @@ async fn the_replaced_message_of_a_dead_tab_neither_runs_nor_expires(shop: &Shop
     }
 }
 
+#[apply(mount_with_locks)]
 async fn a_replaced_message_that_a_dead_reader_of_the_error_queue_had_is_not_redriven(shop: &Shop) {
     let tab = shop.another_tab().await;
     refuse(&*start(shop, &tab).await).await;

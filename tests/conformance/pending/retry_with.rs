@@ -6,19 +6,6 @@ use pocket_broker::error::ErrorCode;
 use super::super::support::shop::refused;
 use super::*;
 
-mount! {
-    a_message_returns_from_the_error_queue_with_its_id_and_the_new_body,
-    a_held_message_keeps_its_place_and_its_dependents,
-    a_held_message_that_was_redriven_stays_ahead_of_later_redriven_ones,
-    a_message_whose_dependency_was_cancelled_keeps_its_place_in_the_middle_of_its_key,
-    a_held_message_of_a_dialog_is_retained_once_with_the_new_body,
-    a_message_that_returns_from_the_error_queue_is_retained_once,
-    only_a_failed_message_is_changed_and_of_two_calls_one_wins,
-    each_correction_has_a_new_idempotency_key_and_stays_marked_as_applied,
-    a_message_whose_conversation_has_ended_stays_unchanged,
-    a_large_body_is_replaced_and_leaves_no_record,
-}
-
 async fn id(broker: &Broker, body: &str) -> Rc<str> {
     id_of(broker, body).await.message_id.expect("it has one")
 }
@@ -31,6 +18,7 @@ async fn correct(broker: &Broker, old: &str, new: &str) -> bool {
     retry_with(broker, &id(broker, old).await, new).await.expect("it can be corrected")
 }
 
+#[apply(mount)]
 async fn a_message_returns_from_the_error_queue_with_its_id_and_the_new_body(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -42,6 +30,7 @@ async fn a_message_returns_from_the_error_queue_with_its_id_and_the_new_body(sho
     assert_eq!(drain(&shop.broker).await, ["new", "1"]);
 }
 
+#[apply(mount)]
 async fn a_held_message_keeps_its_place_and_its_dependents(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "old").await;
     enqueue(shop, "dependent", after(&["a"], keyed("b"))).await;
@@ -54,6 +43,7 @@ async fn a_held_message_keeps_its_place_and_its_dependents(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["new", "0", "1", "dependent"]);
 }
 
+#[apply(mount)]
 async fn a_held_message_that_was_redriven_stays_ahead_of_later_redriven_ones(shop: &Shop) {
     enqueue_many(shop, 0..3, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -64,6 +54,7 @@ async fn a_held_message_that_was_redriven_stays_ahead_of_later_redriven_ones(sho
     assert_eq!(drain(&shop.broker).await, ["new", "1", "2"]);
 }
 
+#[apply(mount)]
 async fn a_message_whose_dependency_was_cancelled_keeps_its_place_in_the_middle_of_its_key(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "parent").await;
     shop.enqueue_key(QUEUE, "b", "first").await;
@@ -74,6 +65,7 @@ async fn a_message_whose_dependency_was_cancelled_keeps_its_place_in_the_middle_
     assert_eq!(drain(&shop.broker).await, ["first", "new", "last"]);
 }
 
+#[apply(mount)]
 async fn a_held_message_of_a_dialog_is_retained_once_with_the_new_body(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     let dialog = shop.order("old").await;
@@ -85,6 +77,7 @@ async fn a_held_message_of_a_dialog_is_retained_once_with_the_new_body(shop: &Sh
     assert_eq!(shop.rows(QUEUE).await, ["0 Note 1 next", "0 Order 0 new"]);
 }
 
+#[apply(mount)]
 async fn a_message_that_returns_from_the_error_queue_is_retained_once(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     shop.order("old").await;
@@ -97,6 +90,7 @@ async fn a_message_that_returns_from_the_error_queue_is_retained_once(shop: &Sho
     assert_eq!(shop.rows(QUEUE).await, ["0 Order 0 new"]);
 }
 
+#[apply(mount)]
 async fn only_a_failed_message_is_changed_and_of_two_calls_one_wins(shop: &Shop) {
     let tab = shop.another_tab().await;
     for then in [Then::Hold, Then::ErrorQueue] {
@@ -116,6 +110,7 @@ async fn only_a_failed_message_is_changed_and_of_two_calls_one_wins(shop: &Shop)
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn each_correction_has_a_new_idempotency_key_and_stays_marked_as_applied(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "body").await;
     let mut keys = vec![id(&shop.broker, "body").await.to_string()];
@@ -129,6 +124,7 @@ async fn each_correction_has_a_new_idempotency_key_and_stays_marked_as_applied(s
     }
 }
 
+#[apply(mount)]
 async fn a_message_whose_conversation_has_ended_stays_unchanged(shop: &Shop) {
     let dialog = shop.order("old").await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -137,6 +133,7 @@ async fn a_message_whose_conversation_has_ended_stays_unchanged(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, ["old failed"]);
 }
 
+#[apply(mount)]
 async fn a_large_body_is_replaced_and_leaves_no_record(shop: &Shop) {
     for then in [Then::Hold, Then::ErrorQueue] {
         enqueue_large(shop, &["old", "next"], keyed("a")).await;

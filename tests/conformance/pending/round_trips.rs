@@ -8,12 +8,6 @@ use pocket_broker::store::{Fault, Operation, StoreName};
 use super::super::support::custom_store::settle;
 use super::*;
 
-mount_with_locks! {
-    a_delayed_enqueue_reads_no_lane_and_waits_once,
-    a_batch_of_eight_keys_shares_its_reads_and_deletes,
-    a_whole_list_is_read_in_few_round_trips,
-}
-
 /// The round trips and the reads of a call. Reads that are made together are one round trip.
 async fn round_trips<T>(shop: &Shop, call: impl Future<Output = T>) -> (u32, u32) {
     settle().await;
@@ -38,11 +32,13 @@ async fn fill_keys(shop: &Shop, keys: usize) {
     try_join_all(calls).await.expect("they can be enqueued");
 }
 
+#[apply(mount_with_locks)]
 async fn a_delayed_enqueue_reads_no_lane_and_waits_once(shop: &Shop) {
     enqueue(shop, "first", delayed("a", 1e6)).await;
     assert_eq!(round_trips(shop, enqueue(shop, "second", delayed("b", 1e6))).await, (1, 2));
 }
 
+#[apply(mount_with_locks)]
 async fn a_batch_of_eight_keys_shares_its_reads_and_deletes(shop: &Shop) {
     fill_keys(shop, 8).await;
     shop.faults.reset_counts();
@@ -52,6 +48,7 @@ async fn a_batch_of_eight_keys_shares_its_reads_and_deletes(shop: &Shop) {
     assert_eq!((trips, shop.faults.writes()), (2, 5), "the queue's record, and one delete in each of four stores");
 }
 
+#[apply(mount_with_locks)]
 async fn a_whole_list_is_read_in_few_round_trips(shop: &Shop) {
     fill_keys(shop, 500).await;
     let listed = async { assert_eq!(list(&shop.broker, &all()).await.len(), 500) };

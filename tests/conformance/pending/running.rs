@@ -11,25 +11,11 @@ use pocket_broker::error::ErrorCode;
 use super::super::support::shop::{Shop, keyed, refused};
 use super::*;
 
-mount! {
-    the_commit_of_a_cancelled_message_is_refused_and_stores_nothing,
-    cancel_running_does_not_count_a_message_that_is_already_consumed,
-    cancelling_one_running_message_lets_the_rest_of_its_batch_be_received_again,
-    only_a_transaction_whose_message_was_cancelled_is_lost,
-    check_received_during_a_receive_covers_the_messages_of_that_receive,
-    cancel_running_cancels_a_running_redriven_message,
-    a_failure_after_the_cancel_does_not_count_against_the_next_message,
-    cancelling_a_running_message_puts_its_dependents_on_hold,
-}
-
-mount_with_leases! {
-    a_message_that_another_tab_took_over_and_finished_is_not_reported_as_cancelled,
-}
-
 async fn cancel_running(broker: &Broker, filter: &PendingFilter) -> u64 {
     broker.cancel_running(QUEUE, filter, None).await.expect("it can be cancelled")
 }
 
+#[apply(mount)]
 async fn the_commit_of_a_cancelled_message_is_refused_and_stores_nothing(shop: &Shop) {
     let other = shop.another_tab().await;
     for tab in [&shop.broker, &other] {
@@ -51,6 +37,7 @@ async fn the_commit_of_a_cancelled_message_is_refused_and_stores_nothing(shop: &
     other.close().await;
 }
 
+#[apply(mount)]
 async fn cancel_running_does_not_count_a_message_that_is_already_consumed(shop: &Shop) {
     enqueue(shop, "a1", keyed("a")).await;
     let filter = id_of(&shop.broker, "a1").await;
@@ -58,6 +45,7 @@ async fn cancel_running_does_not_count_a_message_that_is_already_consumed(shop: 
     assert_eq!(cancel_running(&shop.broker, &filter).await, 0);
 }
 
+#[apply(mount)]
 async fn cancelling_one_running_message_lets_the_rest_of_its_batch_be_received_again(shop: &Shop) {
     for (cancelled, left) in [("0", ["1", "2"]), ("1", ["0", "2"])] {
         enqueue_many(shop, 0..3, keyed("a")).await;
@@ -69,6 +57,7 @@ async fn cancelling_one_running_message_lets_the_rest_of_its_batch_be_received_a
     }
 }
 
+#[apply(mount)]
 async fn only_a_transaction_whose_message_was_cancelled_is_lost(shop: &Shop) {
     enqueue_many(shop, 0..3, keyed("a")).await;
     let (transaction, _) = handle(&shop.broker, 1).await;
@@ -87,6 +76,7 @@ async fn only_a_transaction_whose_message_was_cancelled_is_lost(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["0"]);
 }
 
+#[apply(mount_with_leases)]
 async fn a_message_that_another_tab_took_over_and_finished_is_not_reported_as_cancelled(shop: &Shop) {
     let other = shop.another_tab().await;
     enqueue(shop, "a1", keyed("a")).await;
@@ -98,6 +88,7 @@ async fn a_message_that_another_tab_took_over_and_finished_is_not_reported_as_ca
     other.close().await;
 }
 
+#[apply(mount)]
 async fn check_received_during_a_receive_covers_the_messages_of_that_receive(shop: &Shop) {
     let transaction = shop.broker.begin().expect("it is open");
     let mut receive = pin!(transaction.receive(QUEUE, ReceiveOptions { timeout: Some(f64::INFINITY), ..top_of(1) }));
@@ -108,6 +99,7 @@ async fn check_received_during_a_receive_covers_the_messages_of_that_receive(sho
     refused(check.await, ErrorCode::TransactionClosed);
 }
 
+#[apply(mount)]
 async fn cancel_running_cancels_a_running_redriven_message(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -121,6 +113,7 @@ async fn cancel_running_cancels_a_running_redriven_message(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["1"]);
 }
 
+#[apply(mount)]
 async fn a_failure_after_the_cancel_does_not_count_against_the_next_message(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     let (transaction, _) = handle(&shop.broker, 1).await;
@@ -130,6 +123,7 @@ async fn a_failure_after_the_cancel_does_not_count_against_the_next_message(shop
     assert_eq!((next.state.name(), next.attempts, next.may_be_applied()), ("ready", 0, false));
 }
 
+#[apply(mount)]
 async fn cancelling_a_running_message_puts_its_dependents_on_hold(shop: &Shop) {
     enqueue(shop, "parent", keyed("a")).await;
     enqueue(shop, "child", after(&["a"], keyed("b"))).await;

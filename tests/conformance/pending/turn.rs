@@ -7,13 +7,6 @@ use pocket_broker::store::{Fault, Operation};
 use super::super::support::shop::{Shop, keyed, refused};
 use super::*;
 
-mount_with_locks! {
-    an_unmarked_message_is_running_once_its_turn_finds_room,
-    an_unmarked_message_is_sent_and_finished_although_its_turn_finds_no_room,
-    an_unmarked_message_that_was_cancelled_does_not_get_its_turn,
-    the_turn_of_an_unmarked_message_leaves_the_mark_of_a_reader_that_took_it_over,
-}
-
 /// Every write fails, until the faults are cleared.
 fn fill_disk(shop: &Shop) {
     for nth in 1..=50 {
@@ -30,6 +23,7 @@ async fn unmarked_handler(shop: &Shop) -> Rc<Transaction> {
     transaction
 }
 
+#[apply(mount_with_locks)]
 async fn an_unmarked_message_is_running_once_its_turn_finds_room(shop: &Shop) {
     let transaction = unmarked_handler(shop).await;
     transaction.set_waiting(false).await.expect("it may be sent");
@@ -42,6 +36,7 @@ async fn an_unmarked_message_is_running_once_its_turn_finds_room(shop: &Shop) {
     assert!(!list(&shop.broker, &all()).await[0].may_be_applied(), "the end of the attempt clears the mark");
 }
 
+#[apply(mount_with_locks)]
 async fn an_unmarked_message_is_sent_and_finished_although_its_turn_finds_no_room(shop: &Shop) {
     let transaction = unmarked_handler(shop).await;
     fill_disk(shop);
@@ -51,6 +46,7 @@ async fn an_unmarked_message_is_sent_and_finished_although_its_turn_finds_no_roo
     assert_eq!(states(&shop.broker, &all()).await, NONE);
 }
 
+#[apply(mount_with_locks)]
 async fn an_unmarked_message_that_was_cancelled_does_not_get_its_turn(shop: &Shop) {
     for is_still_full in [false, true] {
         let transaction = unmarked_handler(shop).await;
@@ -64,6 +60,7 @@ async fn an_unmarked_message_that_was_cancelled_does_not_get_its_turn(shop: &Sho
     }
 }
 
+#[apply(mount_with_locks)]
 async fn the_turn_of_an_unmarked_message_leaves_the_mark_of_a_reader_that_took_it_over(shop: &Shop) {
     let first = unmarked_handler(shop).await;
     let other = shop.tab_without_locks().await;

@@ -8,10 +8,6 @@ use super::super::support::shop::Shop;
 use super::super::support::transact;
 use super::*;
 
-mount! {
-    an_upgrade_that_fails_starts_over_at_the_next_open,
-}
-
 /// Removes what format 1 did not have: the lookups by key, and the format number.
 async fn downgrade(shop: &Shop) {
     let done = transact(&*shop.store, &StoreName::ALL, Mode::ReadWrite, async |tx| {
@@ -25,6 +21,7 @@ async fn downgrade(shop: &Shop) {
     done.await.expect("it can be written");
 }
 
+#[apply(mount)]
 async fn an_upgrade_that_fails_starts_over_at_the_next_open(shop: &Shop) {
     for number in 0..150 {
         enqueue(shop, "m", delayed(&number.to_string(), 1.0)).await;

@@ -9,21 +9,6 @@ use super::batches::fill;
 use super::costs::cost;
 use super::*;
 
-mount! {
-    later_messages_of_a_key_stay_and_only_a_first_one_has_its_failure_counted,
-    unordered_messages_hold_up_no_other_even_after_a_redrive,
-    a_run_with_gaps_and_large_bodies_is_cut_at_the_failed_message,
-    a_failed_message_keeps_its_dependents_and_yields_to_its_replacement,
-    a_handler_can_replace_the_message_that_it_has_failed,
-    other_verbs_do_not_commit_if_a_message_stays_that_has_not_failed,
-    a_cancelled_message_refuses_the_commit_although_it_has_failed,
-    five_failures_under_a_rollback_policy_switch_the_queue_off,
-}
-
-mount_with_locks! {
-    all_verdicts_share_one_storage_transaction,
-}
-
 fn unordered() -> EnqueueOptions {
     EnqueueOptions { ordered: false, ..EnqueueOptions::default() }
 }
@@ -63,6 +48,7 @@ async fn retain(shop: &Shop, retention: bool) {
     shop.broker.alter_queue(QUEUE, options).await.expect("it can be altered");
 }
 
+#[apply(mount)]
 async fn later_messages_of_a_key_stay_and_only_a_first_one_has_its_failure_counted(shop: &Shop) {
     fill(shop, &["a1", "a2", "a3", "b1", "b2", "b3", "b4", "c1"]).await;
     let refused = ["a3", "b1", "b2", "b4"].map(|body| (body, Unrecoverable));
@@ -75,6 +61,7 @@ async fn later_messages_of_a_key_stay_and_only_a_first_one_has_its_failure_count
     assert_eq!(drain(&shop.broker).await, ["a2", "a3", "b3", "b4"]);
 }
 
+#[apply(mount)]
 async fn unordered_messages_hold_up_no_other_even_after_a_redrive(shop: &Shop) {
     let bodies = Vec::from_iter((10..90).map(|number| number.to_string()));
     for (retention, is_redriven) in [(false, false), (false, true), (true, false), (true, true)] {
@@ -90,6 +77,7 @@ async fn unordered_messages_hold_up_no_other_even_after_a_redrive(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_run_with_gaps_and_large_bodies_is_cut_at_the_failed_message(shop: &Shop) {
     for retention in [false, true] {
         retain(shop, retention).await;
@@ -102,6 +90,7 @@ async fn a_run_with_gaps_and_large_bodies_is_cut_at_the_failed_message(shop: &Sh
     }
 }
 
+#[apply(mount)]
 async fn a_failed_message_keeps_its_dependents_and_yields_to_its_replacement(shop: &Shop) {
     fill(shop, &["a1", "b1", "c1", "c2", "c3"]).await;
     enqueue(shop, "of a", after(&["a"], keyed("x"))).await;
@@ -112,6 +101,7 @@ async fn a_failed_message_keeps_its_dependents_and_yields_to_its_replacement(sho
     assert_eq!(drain(&shop.broker).await, ["of b", "c4"]);
 }
 
+#[apply(mount)]
 async fn a_handler_can_replace_the_message_that_it_has_failed(shop: &Shop) {
     for retention in [false, true] {
         retain(shop, retention).await;
@@ -127,6 +117,7 @@ async fn a_handler_can_replace_the_message_that_it_has_failed(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn other_verbs_do_not_commit_if_a_message_stays_that_has_not_failed(shop: &Shop) {
     fill(shop, &["a1", "a2", "b1"]).await;
     let transaction = judged(shop, &[("a1", Ordinary)]).await;
@@ -145,6 +136,7 @@ async fn other_verbs_do_not_commit_if_a_message_stays_that_has_not_failed(shop: 
     assert_eq!(transaction.commit().await.map_err(|error| error.code()), Err(ErrorCode::InvalidArgument));
 }
 
+#[apply(mount)]
 async fn a_cancelled_message_refuses_the_commit_although_it_has_failed(shop: &Shop) {
     fill(shop, &["a1", "a2", "b1"]).await;
     let transaction = judged(shop, &[("a1", Unrecoverable)]).await;
@@ -153,6 +145,7 @@ async fn a_cancelled_message_refuses_the_commit_although_it_has_failed(shop: &Sh
     assert_eq!(left(shop).await, ["a2 ready 0", "b1 ready 0"]);
 }
 
+#[apply(mount)]
 async fn five_failures_under_a_rollback_policy_switch_the_queue_off(shop: &Shop) {
     enqueue_many(shop, 0..40, unordered()).await;
     for _ in 0..5 {
@@ -162,6 +155,7 @@ async fn five_failures_under_a_rollback_policy_switch_the_queue_off(shop: &Shop)
     assert_eq!((refused, left(shop).await), (Err(ErrorCode::QueueDisabled), vec!["7 ready 5".into()]));
 }
 
+#[apply(mount_with_locks)]
 async fn all_verdicts_share_one_storage_transaction(shop: &Shop) {
     fill(shop, &["a1", "b1", "c1", "d1"]).await;
     let transaction = judged(shop, &[("c1", Unrecoverable), ("b1", Ordinary)]).await;

@@ -9,14 +9,6 @@ use super::super::support::shop::{Shop, begin, dialog_of, keyed, receive};
 use super::super::support::transact;
 use super::quarantine::{bodies, break_record, failed, raw};
 
-mount! {
-    d37_rows_before_a_missing_body_are_received,
-    d37_waiting_rows_around_a_missing_body_are_delivered_once_their_service_exists,
-    d37_a_missing_first_body_fails_its_dialog_and_the_next_dialog_is_delivered,
-    a_row_with_a_missing_body_is_quarantined_from_the_middle_of_a_lane,
-    an_unreadable_run_is_quarantined_from_the_middle_of_a_lane,
-}
-
 /// Sends messages in one call, so that they are one run; those whose text begins with "large" have bodies with records of their own.
 async fn send(shop: &Shop, handle: &str, texts: &[&str]) {
     let messages = texts.iter().map(|text| {
@@ -43,6 +35,7 @@ async fn define_elsewhere(shop: &Shop) {
     shop.broker.define(definitions).await.expect("a new service");
 }
 
+#[apply(mount)]
 async fn d37_rows_before_a_missing_body_are_received(shop: &Shop) {
     let dialog = shop.order("first").await;
     send(shop, &dialog.initiator, &["m1", "large 2", "m3", "large 4", "large 5", "m6"]).await;
@@ -64,6 +57,7 @@ async fn d37_rows_before_a_missing_body_are_received(shop: &Shop) {
     assert_eq!(shop.queue("kitchen").await.ready, 0);
 }
 
+#[apply(mount)]
 async fn d37_waiting_rows_around_a_missing_body_are_delivered_once_their_service_exists(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await;
     let handle = begun.expect("nobody is contacted").handle;
@@ -81,6 +75,7 @@ async fn d37_waiting_rows_around_a_missing_body_are_delivered_once_their_service
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
+#[apply(mount)]
 async fn d37_a_missing_first_body_fails_its_dialog_and_the_next_dialog_is_delivered(shop: &Shop) {
     let mut handles = Vec::new();
     for texts in [["large 0", "m1"], ["m0", "m1"]] {
@@ -98,6 +93,7 @@ async fn d37_a_missing_first_body_fails_its_dialog_and_the_next_dialog_is_delive
     shop.clean_up(&handles[0]).await;
 }
 
+#[apply(mount)]
 async fn a_row_with_a_missing_body_is_quarantined_from_the_middle_of_a_lane(shop: &Shop) {
     let large = |text: &str| shop.message_of("DEFAULT", Body { size: 70_000.0, ..Body::small(text.into()) });
     for texts in [&["m0", "m1", "m2"][..], &["m3"], &["m4"]] {
@@ -112,6 +108,7 @@ async fn a_row_with_a_missing_body_is_quarantined_from_the_middle_of_a_lane(shop
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m0", "0 DEFAULT 2 m2", "0 DEFAULT 4 m4"]);
 }
 
+#[apply(mount)]
 async fn an_unreadable_run_is_quarantined_from_the_middle_of_a_lane(shop: &Shop) {
     for body in ["m0", "m1", "m2"] {
         shop.enqueue_key("kitchen", "k", body).await;

@@ -12,21 +12,6 @@ use super::super::support::shop::{Dialog, Shop, begin, keyed, named, receive, re
 use super::super::support::transact;
 use super::quarantine::failed;
 
-mount! {
-    the_conversations_and_groups_views_skip_unreadable_conversations,
-    d37_an_unreadable_conversation_is_quarantined_with_its_rows,
-    d37_a_group_stays_receivable_when_one_conversation_is_unreadable,
-    d37_an_enqueue_to_an_unreadable_lane_quarantines_it_and_starts_a_new_one,
-    d37_a_row_under_an_invalid_key_is_quarantined_with_its_conversation,
-    d37_many_runs_are_quarantined_in_several_storage_transactions,
-    d37_an_unreadable_conversation_fails_only_the_call_that_needs_it,
-    d37_group_state_is_quarantined_with_the_last_conversation_of_its_group,
-    d37_after_a_full_quota_two_tabs_quarantine_a_conversation_only_once,
-    d37_a_partly_readable_conversation_keeps_its_endpoints_in_state_er,
-    d37_rebuilding_an_endpoint_refuses_the_commit_of_an_earlier_reader,
-    d37_a_conversation_of_a_newer_format_is_refused_and_not_quarantined,
-}
-
 /// Replaces the record of a conversation, by its place in the order of the store.
 async fn replace(shop: &Shop, place: usize, record: impl Fn(Value) -> Value) {
     let store = StoreName::Conversations;
@@ -63,6 +48,7 @@ async fn stores(shop: &Shop) -> Vec<String> {
     failed(shop).await.iter().map(|row| row.body.field("store").text().unwrap_or_default()).collect()
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_conversation_is_quarantined_with_its_rows(shop: &Shop) {
     let dialogs = dialogs(shop, &["a", "b"]).await;
     shop.send_large(&dialogs[0].initiator, "large").await;
@@ -98,6 +84,7 @@ async fn group(shop: &Shop, handle: &str) -> Rc<str> {
 }
 
 /// Its head can be read.
+#[apply(mount)]
 async fn d37_a_partly_readable_conversation_keeps_its_endpoints_in_state_er(shop: &Shop) {
     shop.retain("counter", true).await;
     // Of its parts the target's, and both.
@@ -119,6 +106,7 @@ async fn d37_a_partly_readable_conversation_keeps_its_endpoints_in_state_er(shop
 }
 
 /// The cursor of the new one is where the old one's was.
+#[apply(mount)]
 async fn d37_rebuilding_an_endpoint_refuses_the_commit_of_an_earlier_reader(shop: &Shop) {
     let dialog = shop.order("a").await;
     let transaction = begin(shop);
@@ -130,6 +118,7 @@ async fn d37_rebuilding_an_endpoint_refuses_the_commit_of_an_earlier_reader(shop
     assert_eq!(shop.receive_from("kitchen", &dialog.target).await, ["0 Error 0 -9686"]);
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_conversation_fails_only_the_call_that_needs_it(shop: &Shop) {
     let dialogs = dialogs(shop, &["a", "b", "c"]).await;
     break_record(shop, 1).await;
@@ -140,6 +129,7 @@ async fn d37_an_unreadable_conversation_fails_only_the_call_that_needs_it(shop: 
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 c", "0 Note 1 x"]);
 }
 
+#[apply(mount)]
 async fn d37_a_group_stays_receivable_when_one_conversation_is_unreadable(shop: &Shop) {
     let first = shop.begin().await;
     let related = BeginDialog { related_conversation: Some(first.handle.to_string()), ..to_kitchen() };
@@ -160,6 +150,7 @@ async fn d37_a_group_stays_receivable_when_one_conversation_is_unreadable(shop: 
 }
 
 /// What a group knows is the group's: it goes with the last member, whose own group it may be or not.
+#[apply(mount)]
 async fn d37_group_state_is_quarantined_with_the_last_conversation_of_its_group(shop: &Shop) {
     let first = shop.begin().await;
     let related = BeginDialog { related_conversation: Some(first.handle.to_string()), ..to_kitchen() };
@@ -196,6 +187,7 @@ async fn second_place(shop: &Shop, handle: &str) -> usize {
 }
 
 /// It belongs to the conversation all the same.
+#[apply(mount)]
 async fn d37_a_row_under_an_invalid_key_is_quarantined_with_its_conversation(shop: &Shop) {
     shop.order("a").await;
     shop.order("b").await;
@@ -214,6 +206,7 @@ async fn d37_a_row_under_an_invalid_key_is_quarantined_with_its_conversation(sho
     assert_eq!(failed(shop).await[1].body.field("record").text().as_deref(), Some("garbage"), "as it was");
 }
 
+#[apply(mount)]
 async fn d37_an_enqueue_to_an_unreadable_lane_quarantines_it_and_starts_a_new_one(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     shop.enqueue_key("kitchen", "k", "m0").await;
@@ -225,6 +218,7 @@ async fn d37_an_enqueue_to_an_unreadable_lane_quarantines_it_and_starts_a_new_on
 }
 
 /// 32 at a time.
+#[apply(mount)]
 async fn d37_many_runs_are_quarantined_in_several_storage_transactions(shop: &Shop) {
     let dialog = shop.order("m").await;
     for _ in 0..70 {
@@ -240,6 +234,7 @@ async fn d37_many_runs_are_quarantined_in_several_storage_transactions(shop: &Sh
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
+#[apply(mount)]
 async fn d37_after_a_full_quota_two_tabs_quarantine_a_conversation_only_once(shop: &Shop) {
     dialogs(shop, &["a"]).await;
     break_record(shop, 0).await;
@@ -259,6 +254,7 @@ async fn d37_after_a_full_quota_two_tabs_quarantine_a_conversation_only_once(sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn d37_a_conversation_of_a_newer_format_is_refused_and_not_quarantined(shop: &Shop) {
     let dialog = shop.order("a").await;
     let saved = std::cell::RefCell::new(None);
@@ -275,6 +271,7 @@ async fn d37_a_conversation_of_a_newer_format_is_refused_and_not_quarantined(sho
 }
 
 /// A view of all of them asks for none in particular.
+#[apply(mount)]
 async fn the_conversations_and_groups_views_skip_unreadable_conversations(shop: &Shop) {
     let mut begun = Vec::new();
     for _ in 0..520 {

@@ -11,16 +11,7 @@ use super::super::support::shop::{Shop, dialog_of, keyed, named, to_kitchen};
 use super::super::support::transact;
 use super::quarantine::{break_record, failed};
 
-mount! {
-    d37_a_timer_with_an_unreadable_due_row_fires_without_its_body,
-    d37_the_counters_of_an_unreadable_queue_record_are_rebuilt,
-    d37_unreadable_lookups_of_lanes_and_reused_dialogs_are_rebuilt,
-    d37_a_repair_succeeds_although_it_meets_other_unreadable_records,
-    d37_retained_rows_still_expire_after_their_queue_record_is_rebuilt,
-    d37_unreadable_group_state_is_quarantined_and_can_be_set_again,
-    d37_unreadable_entries_of_the_ready_index_are_rebuilt,
-}
-
+#[apply(mount)]
 async fn d37_unreadable_entries_of_the_ready_index_are_rebuilt(shop: &Shop) {
     let first = shop.begin().await;
     let related = BeginDialog { related_conversation: Some(first.handle.to_string()), ..to_kitchen() };
@@ -72,6 +63,7 @@ async fn d37_unreadable_entries_of_the_ready_index_are_rebuilt(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn d37_a_timer_with_an_unreadable_due_row_fires_without_its_body(shop: &Shop) {
     let dialog = shop.order("m").await;
     for name in ["", "lunch"] {
@@ -92,6 +84,7 @@ async fn d37_a_timer_with_an_unreadable_due_row_fires_without_its_body(shop: &Sh
     );
 }
 
+#[apply(mount)]
 async fn d37_unreadable_lookups_of_lanes_and_reused_dialogs_are_rebuilt(shop: &Shop) {
     shop.enqueue_key("kitchen", "other", "x").await;
     shop.enqueue_key("kitchen", "k", "m0").await;
@@ -114,6 +107,7 @@ async fn d37_unreadable_lookups_of_lanes_and_reused_dialogs_are_rebuilt(shop: &S
 }
 
 /// What is needed to mend one record can't be read itself.
+#[apply(mount)]
 async fn d37_a_repair_succeeds_although_it_meets_other_unreadable_records(shop: &Shop) {
     for body in ["a", "b"] {
         shop.order(body).await;
@@ -152,6 +146,7 @@ async fn d37_a_repair_succeeds_although_it_meets_other_unreadable_records(shop: 
 }
 
 /// Of its due row the queue alone knew.
+#[apply(mount)]
 async fn d37_retained_rows_still_expire_after_their_queue_record_is_rebuilt(shop: &Shop) {
     let bounds = QueueOptions { retention: Some(true), max_age: Some(10_000.0), ..QueueOptions::default() };
     shop.alter("kitchen", bounds).await;
@@ -174,6 +169,7 @@ async fn d37_retained_rows_still_expire_after_their_queue_record_is_rebuilt(shop
     assert_eq!((shop.rows("kitchen").await.len(), shop.records_in(StoreName::Due).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn d37_unreadable_group_state_is_quarantined_and_can_be_set_again(shop: &Shop) {
     let begun = shop.begin().await;
     let state = Body::small(Value::from("at the table"));
@@ -186,6 +182,7 @@ async fn d37_unreadable_group_state_is_quarantined_and_can_be_set_again(shop: &S
     shop.broker.set_group_state(&begun.group_id, state).await.expect("it can be set");
 }
 
+#[apply(mount)]
 async fn d37_the_counters_of_an_unreadable_queue_record_are_rebuilt(shop: &Shop) {
     shop.retain("counter", true).await;
     let dialog = shop.order("m0").await;

@@ -10,27 +10,6 @@ use pocket_broker::{EndpointFilter, Extent, FailedFilter, Message, ReceiveOption
 use super::super::support::shop::{Shop, begin, keyed, named, receive, refused, send, show_all, top_of};
 use super::super::support::transact;
 
-mount! {
-    d37_a_message_whose_body_is_missing_is_quarantined_and_the_next_is_received,
-    d37_a_lane_continues_after_an_unreadable_run,
-    d37_a_missing_run_is_reported_as_dropped_and_its_conversation_continues,
-    d37_a_run_of_a_newer_format_is_refused_and_not_quarantined,
-    d37_a_receive_by_handle_skips_an_unreadable_timer_message,
-    d37_an_unreadable_run_is_quarantined_only_after_the_rows_before_it_are_consumed,
-    d37_an_unreadable_run_is_quarantined_as_one_message_with_its_large_bodies,
-    d37_an_unreadable_system_row_is_quarantined_and_an_error_is_still_received,
-    d37_a_transaction_stops_before_an_unreadable_run_and_the_next_one_quarantines_it,
-    d37_an_unreadable_run_in_the_error_queue_is_quarantined_there,
-    d37_a_quarantined_record_can_be_discarded_but_not_redriven,
-    d37_an_unreadable_run_is_quarantined_and_delays_no_other_message,
-    d37_an_unreadable_end_dialog_message_is_rebuilt,
-    d37_two_tabs_that_read_an_unreadable_run_quarantine_it_once,
-}
-
-mount_with_locks! {
-    d37_a_full_quota_during_quarantine_fails_the_receive_and_a_retry_succeeds,
-}
-
 /// Makes the record with this place in the order of its store unreadable. Gives its key.
 pub(super) async fn break_record(shop: &Shop, store: StoreName, place: usize) -> Key {
     put(shop, store, place, Some(Value::from("garbage"))).await
@@ -72,6 +51,7 @@ pub(super) async fn raw(shop: &Shop, queue: &str) -> Message {
 }
 
 /// Each conversation has one run of one row.
+#[apply(mount)]
 async fn d37_an_unreadable_run_is_quarantined_and_delays_no_other_message(shop: &Shop) {
     let bad = shop.order("a").await;
     shop.order("b").await;
@@ -92,6 +72,7 @@ async fn d37_an_unreadable_run_is_quarantined_and_delays_no_other_message(shop: 
     assert_eq!(shop.broker.stats().await.expect("it counts").counts.dropped, 1);
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_run_is_quarantined_as_one_message_with_its_large_bodies(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.send_many(&dialog.initiator, "Note", 0..200).await;
@@ -116,6 +97,7 @@ async fn d37_an_unreadable_run_is_quarantined_as_one_message_with_its_large_bodi
 }
 
 /// What comes before it is received first.
+#[apply(mount)]
 async fn d37_an_unreadable_run_is_quarantined_only_after_the_rows_before_it_are_consumed(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.send(&dialog.initiator, "Note", "b").await;
@@ -134,6 +116,7 @@ async fn d37_an_unreadable_run_is_quarantined_only_after_the_rows_before_it_are_
 }
 
 /// In a transaction, too: one that has what comes before it gets no more of that conversation, and can commit.
+#[apply(mount)]
 async fn d37_a_transaction_stops_before_an_unreadable_run_and_the_next_one_quarantines_it(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.send(&dialog.initiator, "Note", "b").await;
@@ -159,6 +142,7 @@ async fn d37_a_transaction_stops_before_an_unreadable_run_and_the_next_one_quara
     );
 }
 
+#[apply(mount)]
 async fn d37_two_tabs_that_read_an_unreadable_run_quarantine_it_once(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.send(&dialog.initiator, "Note", "b").await;
@@ -177,6 +161,7 @@ async fn d37_two_tabs_that_read_an_unreadable_run_quarantine_it_once(shop: &Shop
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn d37_a_full_quota_during_quarantine_fails_the_receive_and_a_retry_succeeds(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.send(&dialog.initiator, "Note", "b").await;
@@ -202,6 +187,7 @@ async fn d37_a_full_quota_during_quarantine_fails_the_receive_and_a_retry_succee
     raw(shop, "kitchen").await;
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_end_dialog_message_is_rebuilt(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.end(&dialog.initiator).await;
@@ -212,6 +198,7 @@ async fn d37_an_unreadable_end_dialog_message_is_rebuilt(shop: &Shop) {
     shop.end(&dialog.target).await;
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_system_row_is_quarantined_and_an_error_is_still_received(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.fail(&dialog.target).await;
@@ -230,6 +217,7 @@ async fn d37_an_unreadable_system_row_is_quarantined_and_an_error_is_still_recei
 }
 
 /// Its record is lost: there is nothing to move, and it is told.
+#[apply(mount)]
 async fn d37_a_missing_run_is_reported_as_dropped_and_its_conversation_continues(shop: &Shop) {
     let dialog = shop.order("m0").await;
     for body in ["m1", "m2"] {
@@ -247,6 +235,7 @@ async fn d37_a_missing_run_is_reported_as_dropped_and_its_conversation_continues
     assert_eq!(shop.receive("kitchen").await, ["0 Note 3 m3"]);
 }
 
+#[apply(mount)]
 async fn d37_a_message_whose_body_is_missing_is_quarantined_and_the_next_is_received(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.send_large(&dialog.initiator, "large").await;
@@ -274,6 +263,7 @@ async fn d37_a_message_whose_body_is_missing_is_quarantined_and_the_next_is_rece
     assert_eq!(failed(shop).await.len(), 2);
 }
 
+#[apply(mount)]
 async fn d37_a_lane_continues_after_an_unreadable_run(shop: &Shop) {
     for body in ["m0", "m1"] {
         shop.enqueue_key("kitchen", "k", body).await;
@@ -291,6 +281,7 @@ async fn d37_a_lane_continues_after_an_unreadable_run(shop: &Shop) {
     assert_eq!(failed(shop).await.len(), 2);
 }
 
+#[apply(mount)]
 async fn d37_a_quarantined_record_can_be_discarded_but_not_redriven(shop: &Shop) {
     shop.order("m0").await;
     break_record(shop, StoreName::Messages, 0).await;
@@ -302,6 +293,7 @@ async fn d37_a_quarantined_record_can_be_discarded_but_not_redriven(shop: &Shop)
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_run_in_the_error_queue_is_quarantined_there(shop: &Shop) {
     shop.order("m0").await;
     break_record(shop, StoreName::Messages, 0).await;
@@ -314,6 +306,7 @@ async fn d37_an_unreadable_run_in_the_error_queue_is_quarantined_there(shop: &Sh
     assert_eq!((messages.len(), messages[0].failed_queue.as_deref()), (1, Some("error")));
 }
 
+#[apply(mount)]
 async fn d37_a_receive_by_handle_skips_an_unreadable_timer_message(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.broker.begin_conversation_timer(&dialog.target, Some(0.0), named("t", None)).await.expect("it can be begun");
@@ -326,6 +319,7 @@ async fn d37_a_receive_by_handle_skips_an_unreadable_timer_message(shop: &Shop) 
 }
 
 /// What a newer build has written is not garbage.
+#[apply(mount)]
 async fn d37_a_run_of_a_newer_format_is_refused_and_not_quarantined(shop: &Shop) {
     shop.order("m0").await;
     let newer = Value::object(vec![("v", Value::from(2u32))]);

@@ -8,13 +8,7 @@ use pocket_broker::{Extent, FailedFilter, RowFilter};
 use super::super::support::shop::{Shop, archived, begin, dialog_of, show_all};
 use super::quarantine::{break_record, failed, raw};
 
-mount! {
-    d37_a_view_quarantines_unreadable_retained_rows_both_sent_and_received,
-    d37_ending_a_conversation_archives_readable_rows_and_quarantines_the_rest,
-    d37_an_unreadable_row_in_the_transmission_queue_is_quarantined,
-    d37_an_unreadable_held_row_is_quarantined_only_once_its_queue_is_on,
-}
-
+#[apply(mount)]
 async fn d37_a_view_quarantines_unreadable_retained_rows_both_sent_and_received(shop: &Shop) {
     shop.retain("counter", true).await;
     shop.retain("kitchen", true).await;
@@ -41,6 +35,7 @@ async fn d37_a_view_quarantines_unreadable_retained_rows_both_sent_and_received(
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn d37_ending_a_conversation_archives_readable_rows_and_quarantines_the_rest(shop: &Shop) {
     for in_transaction in [false, true] {
         shop.retain("kitchen", true).await;
@@ -73,6 +68,7 @@ async fn d37_ending_a_conversation_archives_readable_rows_and_quarantines_the_re
     }
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_held_row_is_quarantined_only_once_its_queue_is_on(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let dialog = shop.order("m0").await;
@@ -93,6 +89,7 @@ async fn d37_an_unreadable_held_row_is_quarantined_only_once_its_queue_is_on(sho
     assert_eq!(failed(shop).await.len(), 2);
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_row_in_the_transmission_queue_is_quarantined(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await;
     let handle = begun.expect("nobody is contacted").handle;

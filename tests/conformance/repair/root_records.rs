@@ -12,16 +12,6 @@ use super::super::support::shop::{
 use super::super::support::{detail, transact};
 use super::quarantine::{break_record, failed};
 
-mount! {
-    d37_an_unreadable_dedupe_record_is_quarantined_and_its_id_is_accepted_again,
-    d37_a_damaged_numbers_record_is_rebuilt_without_reusing_a_number,
-    d37_a_numbers_record_of_a_newer_format_is_refused,
-    d37_a_missing_queue_record_is_rebuilt,
-    d37_a_queue_record_with_a_wrong_definitions_stamp_is_repaired,
-    d37_an_unreadable_message_type_contract_or_priority_can_be_defined_again,
-    d37_an_unreadable_queue_or_service_definition_fails_the_open_and_is_named,
-}
-
 /// Replaces a record; without a value it is taken away. Gives what it was.
 async fn replace(shop: &Shop, store: StoreName, key: impl Into<Key>, value: Option<Value>) -> Value {
     let key = key.into();
@@ -37,6 +27,7 @@ async fn replace(shop: &Shop, store: StoreName, key: impl Into<Key>, value: Opti
     .expect("it can be broken")
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_dedupe_record_is_quarantined_and_its_id_is_accepted_again(shop: &Shop) {
     let once =
         |window| EnqueueOptions { dedupe_id: Some("once".into()), dedupe_window: window, ..EnqueueOptions::default() };
@@ -67,6 +58,7 @@ async fn d37_an_unreadable_dedupe_record_is_quarantined_and_its_id_is_accepted_a
 }
 
 /// All that claims numbers goes on, in a tab that has claimed none yet, and nothing is mistaken for anything that was there.
+#[apply(mount)]
 async fn d37_a_damaged_numbers_record_is_rebuilt_without_reusing_a_number(shop: &Shop) {
     for (round, broken) in [Some(Value::from("garbage")), None].into_iter().enumerate() {
         let dialog = shop.order("before").await;
@@ -132,6 +124,7 @@ fn one_more(round: usize) -> Definitions {
     }
 }
 
+#[apply(mount)]
 async fn d37_a_numbers_record_of_a_newer_format_is_refused(shop: &Shop) {
     let newer = Value::list(vec![Value::from(2u32)]);
     let before = replace(shop, StoreName::Meta, "numbers", Some(newer)).await;
@@ -143,6 +136,7 @@ async fn d37_a_numbers_record_of_a_newer_format_is_refused(shop: &Shop) {
 }
 
 /// Of a queue that is used, and of the error queue, by which every tab knows the definitions.
+#[apply(mount)]
 async fn d37_a_missing_queue_record_is_rebuilt(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.enqueue_key("kitchen", "k", "m2").await;
@@ -167,6 +161,7 @@ async fn d37_a_missing_queue_record_is_rebuilt(shop: &Shop) {
     assert_eq!(failed(shop).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn d37_a_queue_record_with_a_wrong_definitions_stamp_is_repaired(shop: &Shop) {
     shop.order("m1").await;
     for queue in 2..=4u32 {
@@ -187,6 +182,7 @@ async fn d37_a_queue_record_with_a_wrong_definitions_stamp_is_repaired(shop: &Sh
 }
 
 /// A message type, a contract and a priority: whoever has them gives them again, as every application does when it opens its broker.
+#[apply(mount)]
 async fn d37_an_unreadable_message_type_contract_or_priority_can_be_defined_again(shop: &Shop) {
     let rule = PriorityRule { contract: None, local_service: None, remote_service: None, level: 7.0 };
     let all = || Definitions { priorities: vec![("high".into(), rule.clone())], ..definitions() };
@@ -210,6 +206,7 @@ async fn d37_an_unreadable_message_type_contract_or_priority_can_be_defined_agai
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 n"]);
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_queue_or_service_definition_fails_the_open_and_is_named(shop: &Shop) {
     shop.order("m1").await;
     for (kind, what, name) in [(2u32, "queue", "kitchen"), (3, "service", "Kitchen")] {

@@ -563,7 +563,7 @@ pub(crate) fn begin(shop: &Shop) -> Rc<Transaction> {
     shop.broker.begin().expect("the broker is open")
 }
 
-/// A test that `mount!` runs on each kind of store.
+/// A test that `#[apply(mount)]` runs on each kind of store.
 pub(crate) type ShopTest = for<'a> fn(&'a Shop) -> LocalBoxFuture<'a, ()>;
 
 /// Runs a test in a new shop, which is audited when it closes.

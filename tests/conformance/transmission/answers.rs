@@ -11,25 +11,13 @@ use super::super::support::shop::Shop;
 use super::super::support::transport::{Told, Wire, acknowledged};
 use super::outgoing::{MINUTE, far, pass, status, wire};
 
-mount! {
-    an_accepted_message_is_sent_again_if_no_acknowledgement_arrives,
-    new_messages_are_sent_while_accepted_ones_await_acknowledgement,
-    an_acknowledgement_removes_only_messages_up_to_its_sequence_number,
-    a_reply_in_an_acknowledgement_is_delivered_to_the_senders_queue,
-    a_reply_that_is_invalid_or_outside_the_contract_is_dropped,
-    an_acknowledgement_from_a_broker_other_than_the_peers_is_not_accepted,
-    b81_waiting_messages_are_not_transmitted_after_the_peer_ends,
-}
-mount_with_locks! {
-    a_reply_returned_to_two_tabs_is_delivered_once,
-}
-
 fn answered(message_type: &str, body: &str) -> SendResult {
     let body = Body::small(Value::from(body));
     let reply = Reply { message_type: message_type.into(), body, problem: None };
     SendResult::Acknowledged { up_to: None, from_broker: None, reply: Some(reply) }
 }
 
+#[apply(mount)]
 async fn an_accepted_message_is_sent_again_if_no_acknowledgement_arrives(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(SendResult::Accepted(MINUTE)));
@@ -46,6 +34,7 @@ async fn an_accepted_message_is_sent_again_if_no_acknowledgement_arrives(shop: &
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn new_messages_are_sent_while_accepted_ones_await_acknowledgement(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -62,6 +51,7 @@ async fn new_messages_are_sent_while_accepted_ones_await_acknowledgement(shop: &
     assert_eq!(wire.calls(), [["Order 1 1", "Order 2 2", "Order 3 3"]]);
 }
 
+#[apply(mount)]
 async fn an_acknowledgement_removes_only_messages_up_to_its_sequence_number(shop: &Shop) {
     let up_to = |number| SendResult::Acknowledged { up_to: Some(number), from_broker: None, reply: None };
     let wire = wire(shop, "Elsewhere");
@@ -80,6 +70,7 @@ async fn an_acknowledgement_removes_only_messages_up_to_its_sequence_number(shop
     );
 }
 
+#[apply(mount)]
 async fn a_reply_in_an_acknowledgement_is_delivered_to_the_senders_queue(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(answered("Confirm", "yours")));
@@ -95,6 +86,7 @@ async fn a_reply_in_an_acknowledgement_is_delivered_to_the_senders_queue(shop: &
     assert_eq!((shop.outside().await.len(), shop.state(&handle).await), (0, ""));
 }
 
+#[apply(mount)]
 async fn a_reply_that_is_invalid_or_outside_the_contract_is_dropped(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -114,6 +106,7 @@ async fn a_reply_that_is_invalid_or_outside_the_contract_is_dropped(shop: &Shop)
     assert_eq!((shop.rows("counter").await.len(), shop.outside().await.len(), shop.state(&handle).await), (0, 0, "CO"));
 }
 
+#[apply(mount)]
 async fn an_acknowledgement_from_a_broker_other_than_the_peers_is_not_accepted(shop: &Shop) {
     let from = |broker: &str| SendResult::Acknowledged { up_to: None, from_broker: Some(broker.into()), reply: None };
     let wire = wire(shop, "Elsewhere");
@@ -138,6 +131,7 @@ async fn an_acknowledgement_from_a_broker_other_than_the_peers_is_not_accepted(s
     assert_eq!(to, [false, true, true, true, true, true, true]);
 }
 
+#[apply(mount)]
 async fn b81_waiting_messages_are_not_transmitted_after_the_peer_ends(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(answered(system::END_DIALOG, "")));
@@ -152,6 +146,7 @@ async fn b81_waiting_messages_are_not_transmitted_after_the_peer_ends(shop: &Sho
     assert_eq!((shop.state(&handle).await, shop.outside().await.len()), ("", 0));
 }
 
+#[apply(mount_with_locks)]
 async fn a_reply_returned_to_two_tabs_is_delivered_once(shop: &Shop) {
     let (first, second) = (wire(shop, "Elsewhere"), Wire::default());
     let (tab, pulse) = shop.another_tab_with_pulse().await;

@@ -13,14 +13,6 @@ use super::super::support::shop::{Shop, dialog_of};
 use super::super::support::transport::{Told, Wire, acknowledged};
 use super::outgoing::{MINUTE, far, wire};
 
-mount! {
-    the_queue_is_read_in_pages,
-    a_page_ends_after_four_mebibytes,
-    acknowledging_a_batch_does_not_read_each_message_separately,
-    at_most_ten_thousand_messages_are_sent_without_acknowledgement,
-    l19_a_clock_set_back_ends_retry_waits_one_page_at_a_time,
-}
-
 /// The length of each page. Together they are the whole queue.
 async fn pages(shop: &Shop) -> Vec<usize> {
     let (mut lengths, mut rows, mut position) = (Vec::new(), Vec::new(), None);
@@ -36,6 +28,7 @@ async fn pages(shop: &Shop) -> Vec<usize> {
     }
 }
 
+#[apply(mount)]
 async fn the_queue_is_read_in_pages(shop: &Shop) {
     let local = shop.order("m0").await;
     shop.switch("kitchen", pocket_broker::definitions::Status::Off).await;
@@ -48,6 +41,7 @@ async fn the_queue_is_read_in_pages(shop: &Shop) {
     assert!(bodies.eq((0..800).map(|number| number.to_string())));
 }
 
+#[apply(mount)]
 async fn a_page_ends_after_four_mebibytes(shop: &Shop) {
     let large = |_| shop.message_of("Note", Body { size: 2_097_152.0, ..Body::small("large".into()) });
     let to = vec![far(shop, "Elsewhere").await];
@@ -56,6 +50,7 @@ async fn a_page_ends_after_four_mebibytes(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Note 0 large", "Note 1 large", "Note 2 large"]);
 }
 
+#[apply(mount)]
 async fn acknowledging_a_batch_does_not_read_each_message_separately(shop: &Shop) {
     shop.send_many(&far(shop, "Elsewhere").await, "Order", 0..51).await;
     shop.faults.reset_counts();
@@ -64,6 +59,7 @@ async fn acknowledging_a_batch_does_not_read_each_message_separately(shop: &Shop
     assert_eq!((wire.calls().len(), shop.faults.reads_of(StoreName::Messages)), (2, 4));
 }
 
+#[apply(mount)]
 async fn at_most_ten_thousand_messages_are_sent_without_acknowledgement(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     shop.send_many(&begun.handle, "Order", 0..10_010).await;
@@ -78,6 +74,7 @@ async fn at_most_ten_thousand_messages_are_sent_without_acknowledgement(shop: &S
     assert_eq!(wire.calls(), [["Order 10001 10001", "Order 10002 10002"]]);
 }
 
+#[apply(mount)]
 async fn l19_a_clock_set_back_ends_retry_waits_one_page_at_a_time(shop: &Shop) {
     let handles = join_all((0..260).map(|_| far(shop, "Elsewhere"))).await;
     join_all(handles.iter().map(|handle| shop.send(handle, "Order", "m"))).await;

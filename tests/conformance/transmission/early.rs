@@ -10,16 +10,6 @@ use super::super::support::shop::{Shop, dialog_of};
 use super::super::support::transport::{Told, Wire};
 use super::outgoing::{MINUTE, pass};
 
-mount! {
-    the_rest_follows_once_the_first_message_is_accepted,
-    early_messages_go_again_at_once_to_a_broker_that_refuses_them,
-    they_do_so_if_its_acknowledgement_comes_during_their_call,
-    early_messages_that_stay_unacknowledged_go_again_after_ten_minutes,
-    another_transport_gets_no_early_messages,
-    an_early_message_waits_for_the_first_and_is_not_acknowledged,
-    early_messages_are_refused_with_the_first_and_dropped_after_an_error,
-}
-
 const ACCEPTED: SendResult = SendResult::Accepted(360.0 * MINUTE);
 
 fn queuing(shop: &Shop) -> (Wire, u64) {
@@ -43,6 +33,7 @@ async fn begun(shop: &Shop, wire: &Wire) -> (Rc<str>, Far) {
     (handle, target)
 }
 
+#[apply(mount)]
 async fn the_rest_follows_once_the_first_message_is_accepted(shop: &Shop) {
     let (handle, target) = dialog(shop).await;
     shop.send_many(&handle, "Note", 0..3).await;
@@ -60,6 +51,7 @@ async fn the_rest_follows_once_the_first_message_is_accepted(shop: &Shop) {
     assert_eq!(shop.state(&handle).await, "");
 }
 
+#[apply(mount)]
 async fn early_messages_go_again_at_once_to_a_broker_that_refuses_them(shop: &Shop) {
     let (wire, _) = queuing(shop);
     let (handle, target) = begun(shop, &wire).await;
@@ -71,6 +63,7 @@ async fn early_messages_go_again_at_once_to_a_broker_that_refuses_them(shop: &Sh
     assert_eq!(wire.early(), [1], "the second time it is an ordinary message");
 }
 
+#[apply(mount)]
 async fn they_do_so_if_its_acknowledgement_comes_during_their_call(shop: &Shop) {
     let (wire, _) = queuing(shop);
     let (handle, target) = begun(shop, &wire).await;
@@ -83,6 +76,7 @@ async fn they_do_so_if_its_acknowledgement_comes_during_their_call(shop: &Shop) 
     assert_eq!(wire.calls(), [["Note 1 m1"], ["Note 1 m1"]]);
 }
 
+#[apply(mount)]
 async fn early_messages_that_stay_unacknowledged_go_again_after_ten_minutes(shop: &Shop) {
     let (wire, _) = queuing(shop);
     let (handle, target) = begun(shop, &wire).await;
@@ -97,6 +91,7 @@ async fn early_messages_that_stay_unacknowledged_go_again_after_ten_minutes(shop
     assert_eq!(wire.calls(), [["Note 1 m1"]]);
 }
 
+#[apply(mount)]
 async fn another_transport_gets_no_early_messages(shop: &Shop) {
     let (wire, number) = queuing(shop);
     let (handle, _) = begun(shop, &wire).await;
@@ -110,6 +105,7 @@ async fn another_transport_gets_no_early_messages(shop: &Shop) {
     assert_eq!(other.calls(), [["Order 0 m0"]]);
 }
 
+#[apply(mount)]
 async fn an_early_message_waits_for_the_first_and_is_not_acknowledged(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let (note, end) = (far.message(1, "Note", "hot").with("early", true), far.end_dialog(2).with("early", true));
@@ -120,6 +116,7 @@ async fn an_early_message_waits_for_the_first_and_is_not_acknowledged(shop: &Sho
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 soup", "0 Note 1 hot", "0 EndDialog 2"]);
 }
 
+#[apply(mount)]
 async fn early_messages_are_refused_with_the_first_and_dropped_after_an_error(shop: &Shop) {
     let other = Far::begins(shop, 1).message(1, "Note", "hot").with("contract", "Other").with("early", true);
     let answer = deliver_one(shop, other).await;

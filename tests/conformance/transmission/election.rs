@@ -11,22 +11,7 @@ use super::super::support::shop::{Shop, refused};
 use super::super::support::transport::{Told, Wire, acknowledged, retry};
 use super::outgoing::{MINUTE, far, pass, status, wire};
 
-mount! {
-    removing_a_route_abandons_its_call_and_keeps_the_message_queued,
-    close_abandons_a_transport_call_and_keeps_the_message_queued,
-    transmission_resumes_at_the_first_unacknowledged_message_after_a_reload,
-    a_batch_costs_one_storage_transaction,
-    is_transmittable_is_true_only_for_unaccepted_messages_with_a_route,
-    a_batch_needs_few_reads_while_many_conversations_wait_for_a_retry,
-}
-mount_with_locks! {
-    d34_only_one_of_two_contexts_with_the_same_route_transmits,
-    the_wildcard_route_transmits_for_a_service_named_asterisk,
-    d34_a_hidden_leader_gives_up_its_role_only_after_its_call_returns,
-    d34_a_leader_that_is_asked_for_its_role_sends_what_it_has_picked,
-    d26_transmit_takes_over_from_a_leader_that_does_not_answer,
-}
-
+#[apply(mount)]
 async fn removing_a_route_abandons_its_call_and_keeps_the_message_queued(shop: &Shop) {
     let wire = Wire::default();
     wire.next(Told::Waits);
@@ -41,6 +26,7 @@ async fn removing_a_route_abandons_its_call_and_keeps_the_message_queued(shop: &
     assert!(status(shop).await[0].contains("handed over"));
 }
 
+#[apply(mount)]
 async fn close_abandons_a_transport_call_and_keeps_the_message_queued(shop: &Shop) {
     let tab = shop.another_tab().await;
     let wire = Wire::default();
@@ -59,6 +45,7 @@ async fn close_abandons_a_transport_call_and_keeps_the_message_queued(shop: &Sho
     assert_eq!(shop.outside().await, ["Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn transmission_resumes_at_the_first_unacknowledged_message_after_a_reload(shop: &Shop) {
     let tab = shop.another_tab().await;
     let before = Wire::default();
@@ -78,6 +65,7 @@ async fn transmission_resumes_at_the_first_unacknowledged_message_after_a_reload
 }
 
 /// What one call has come to is stored with the picking of the next.
+#[apply(mount)]
 async fn a_batch_costs_one_storage_transaction(shop: &Shop) {
     let wire = Wire::default();
     let handle = far(shop, "Elsewhere").await;
@@ -92,6 +80,7 @@ async fn a_batch_costs_one_storage_transaction(shop: &Shop) {
     assert!(begun <= calls + 6, "{begun} storage transactions for {calls} calls");
 }
 
+#[apply(mount)]
 async fn a_batch_needs_few_reads_while_many_conversations_wait_for_a_retry(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Each(SendResult::Retry { after: Some(3_000_000.0), reason: "not now".into() }));
@@ -111,6 +100,7 @@ async fn a_batch_needs_few_reads_while_many_conversations_wait_for_a_retry(shop:
     assert_eq!((wire.calls().len(), shop.transmission().await.len()), (1, 300));
 }
 
+#[apply(mount_with_locks)]
 async fn d34_a_hidden_leader_gives_up_its_role_only_after_its_call_returns(shop: &Shop) {
     let tab = shop.tab_of(DelayedSettings::default()).await;
     let theirs = Wire::default();
@@ -137,6 +127,7 @@ async fn d34_a_hidden_leader_gives_up_its_role_only_after_its_call_returns(shop:
 }
 
 /// A pick stores its messages as sent. If the next leader sent them, it would take its first attempt for a repeat.
+#[apply(mount_with_locks)]
 async fn d34_a_leader_that_is_asked_for_its_role_sends_what_it_has_picked(shop: &Shop) {
     let tab = shop.tab_of(DelayedSettings::default()).await;
     let handle = far(shop, "Elsewhere").await;
@@ -160,6 +151,7 @@ async fn d34_a_leader_that_is_asked_for_its_role_sends_what_it_has_picked(shop: 
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn d34_only_one_of_two_contexts_with_the_same_route_transmits(shop: &Shop) {
     let (first, second) = (wire(shop, "Elsewhere"), Wire::default());
     let tab = shop.another_tab().await;
@@ -177,6 +169,7 @@ async fn d34_only_one_of_two_contexts_with_the_same_route_transmits(shop: &Shop)
     tab.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn d26_transmit_takes_over_from_a_leader_that_does_not_answer(shop: &Shop) {
     let (first, second) = (wire(shop, "Elsewhere"), Wire::default());
     let (tab, pulse) = shop.another_tab_with_pulse().await;
@@ -203,6 +196,7 @@ async fn d26_transmit_takes_over_from_a_leader_that_does_not_answer(shop: &Shop)
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn is_transmittable_is_true_only_for_unaccepted_messages_with_a_route(shop: &Shop) {
     let could_go = async || shop.broker.is_transmittable().await.expect("the store works");
     let handle = far(shop, "Elsewhere").await;
@@ -236,6 +230,7 @@ async fn is_transmittable_is_true_only_for_unaccepted_messages_with_a_route(shop
     shop.broker.remove_route(number);
 }
 
+#[apply(mount_with_locks)]
 async fn the_wildcard_route_transmits_for_a_service_named_asterisk(shop: &Shop) {
     let handle = far(shop, "*").await;
     shop.send(&handle, "Order", "m1").await;

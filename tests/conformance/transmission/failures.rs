@@ -10,28 +10,8 @@ use super::super::support::shop::{Shop, dialog_of};
 use super::super::support::transport::{Told, acknowledged, refused as refuses, retry};
 use super::outgoing::{MINUTE, far, pass, status, wire};
 
-mount! {
-    b91_a_failed_transmission_is_retried_after_a_growing_wait,
-    a_conversation_that_waits_for_a_retry_does_not_block_others,
-    a_slow_call_delays_no_other_retry,
-    many_services_that_wait_for_a_retry_do_not_block_a_new_one,
-    a_retry_waits_as_long_as_the_transport_asks,
-    messages_after_a_failed_one_in_a_batch_are_retried_with_it,
-    transmit_retries_at_once_without_waiting_for_the_backoff,
-    a_call_that_hangs_is_given_up_after_two_minutes,
-    a_message_for_which_the_transport_returns_no_result_is_retried,
-    a_refused_message_is_dead_lettered_and_the_conversation_continues,
-    a_refusal_with_ends_set_fails_the_conversation_on_both_sides,
-    a_redriven_refused_message_is_sent_with_a_new_sequence_number,
-    a_transmission_failure_is_notified_only_when_its_status_changes,
-    a_message_addressed_to_this_broker_is_not_given_to_a_route,
-    lifetime_expiry_drops_the_unsent_messages_of_an_ended_conversation,
-    a_message_is_sent_again_if_its_acknowledgement_cannot_be_stored,
-    l15_next_due_and_poll_include_transmission_retries,
-    l19_a_retry_lasts_no_longer_when_the_clock_is_set_back,
-}
-
 // Reports: powersync-ja/powersync-kotlin#340, powersync-ja/powersync-js#31
+#[apply(mount)]
 async fn b91_a_failed_transmission_is_retried_after_a_growing_wait(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Each(retry("the server is away")));
@@ -64,6 +44,7 @@ async fn b91_a_failed_transmission_is_retried_after_a_growing_wait(shop: &Shop) 
     assert!(row.transmission_status.contains("it is broken"), "{}", row.transmission_status);
 }
 
+#[apply(mount)]
 async fn a_conversation_that_waits_for_a_retry_does_not_block_others(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(retry("not this one")));
@@ -77,6 +58,7 @@ async fn a_conversation_that_waits_for_a_retry_does_not_block_others(shop: &Shop
     assert_eq!(shop.outside().await, ["Order 0 bad", "Order 1 worse"]);
 }
 
+#[apply(mount)]
 async fn a_retry_waits_as_long_as_the_transport_asks(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(SendResult::Retry { after: Some(600_000.0), reason: "in ten minutes".into() }));
@@ -92,6 +74,7 @@ async fn a_retry_waits_as_long_as_the_transport_asks(shop: &Shop) {
     assert_eq!(wire.calls().len(), 1);
 }
 
+#[apply(mount)]
 async fn messages_after_a_failed_one_in_a_batch_are_retried_with_it(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -107,6 +90,7 @@ async fn messages_after_a_failed_one_in_a_batch_are_retried_with_it(shop: &Shop)
 }
 
 // Reports: GoogleChrome/workbox#384
+#[apply(mount)]
 async fn transmit_retries_at_once_without_waiting_for_the_backoff(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Each(retry("away")));
@@ -125,6 +109,7 @@ async fn transmit_retries_at_once_without_waiting_for_the_backoff(shop: &Shop) {
 }
 
 // Reports: dexie/Dexie.js#2225
+#[apply(mount)]
 async fn a_call_that_hangs_is_given_up_after_two_minutes(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Hangs);
@@ -140,6 +125,7 @@ async fn a_call_that_hangs_is_given_up_after_two_minutes(shop: &Shop) {
     assert_eq!((wire.calls().len(), shop.outside().await.len()), (1, 0));
 }
 
+#[apply(mount)]
 async fn a_message_for_which_the_transport_returns_no_result_is_retried(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -155,6 +141,7 @@ async fn a_message_for_which_the_transport_returns_no_result_is_retried(shop: &S
     assert_eq!(shop.outside().await, [""; 0], "more than was asked for means nothing");
 }
 
+#[apply(mount)]
 async fn a_refused_message_is_dead_lettered_and_the_conversation_continues(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -174,6 +161,7 @@ async fn a_refused_message_is_dead_lettered_and_the_conversation_continues(shop:
     assert_eq!((stats.counts.transmitted, stats.gauges.failed), (3, 1));
 }
 
+#[apply(mount)]
 async fn a_refusal_with_ends_set_fails_the_conversation_on_both_sides(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(refuses(422.0, true)));
@@ -189,6 +177,7 @@ async fn a_refusal_with_ends_set_fails_the_conversation_on_both_sides(shop: &Sho
     assert_eq!((shop.outside().await.len(), shop.state(&handle).await), (0, ""));
 }
 
+#[apply(mount)]
 async fn a_redriven_refused_message_is_sent_with_a_new_sequence_number(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(refuses(422.0, false)));
@@ -202,6 +191,7 @@ async fn a_redriven_refused_message_is_sent_with_a_new_sequence_number(shop: &Sh
     assert_eq!(shop.rows("error").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn a_transmission_failure_is_notified_only_when_its_status_changes(shop: &Shop) {
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
@@ -223,6 +213,7 @@ async fn a_transmission_failure_is_notified_only_when_its_status_changes(shop: &
     assert_eq!(unsent(shop), ["401"]);
 }
 
+#[apply(mount)]
 async fn l15_next_due_and_poll_include_transmission_retries(shop: &Shop) {
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
@@ -243,6 +234,7 @@ async fn l15_next_due_and_poll_include_transmission_retries(shop: &Shop) {
     assert_eq!(next().await, None);
 }
 
+#[apply(mount)]
 async fn l19_a_retry_lasts_no_longer_when_the_clock_is_set_back(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(retry("away")));
@@ -256,6 +248,7 @@ async fn l19_a_retry_lasts_no_longer_when_the_clock_is_set_back(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 0 m1"]]);
 }
 
+#[apply(mount)]
 async fn a_message_addressed_to_this_broker_is_not_given_to_a_route(shop: &Shop) {
     let wire = wire(shop, "*");
     for to in ["current".to_owned(), shop.broker.instance_id().to_uppercase()] {
@@ -269,6 +262,7 @@ async fn a_message_addressed_to_this_broker_is_not_given_to_a_route(shop: &Shop)
     assert_eq!(shop.outside().await.len(), 2);
 }
 
+#[apply(mount)]
 async fn lifetime_expiry_drops_the_unsent_messages_of_an_ended_conversation(shop: &Shop) {
     let mut options = dialog_of("Counter", "Elsewhere");
     options.lifetime = Some(5_000.0);
@@ -284,6 +278,7 @@ async fn lifetime_expiry_drops_the_unsent_messages_of_an_ended_conversation(shop
 }
 
 /// It is asked for again, and what other conversations have to say goes on.
+#[apply(mount)]
 async fn a_message_is_sent_again_if_its_acknowledgement_cannot_be_stored(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -302,6 +297,7 @@ async fn a_message_is_sent_again_if_its_acknowledgement_cannot_be_stored(shop: &
     assert_eq!((wire.calls().len(), shop.outside().await.len()), (2, 0));
 }
 
+#[apply(mount)]
 async fn a_slow_call_delays_no_other_retry(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     for (body, told) in [("slow", Told::Hangs), ("unlucky", Told::Each(retry("busy")))] {
@@ -314,6 +310,7 @@ async fn a_slow_call_delays_no_other_retry(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 0 unlucky"]]);
 }
 
+#[apply(mount)]
 async fn many_services_that_wait_for_a_retry_do_not_block_a_new_one(shop: &Shop) {
     let wire = wire(shop, "*");
     wire.always(Told::Each(SendResult::Retry { after: Some(MINUTE), reason: "busy".into() }));

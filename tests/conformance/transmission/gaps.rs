@@ -14,18 +14,6 @@ use super::super::support::transact;
 use super::super::support::transport::{Told, Wire, refused};
 use super::outgoing::{MINUTE, wire};
 
-mount! {
-    an_error_after_the_last_message_is_acknowledged,
-    d37_a_lost_row_fails_a_conversation_with_a_broker,
-    d37_a_lost_first_row_fails_the_conversation_once_a_broker_answers,
-    d37_a_lost_row_does_not_fail_a_conversation_with_a_plain_server,
-    d37_a_lost_end_dialog_is_replaced_by_an_error,
-    a_refused_row_fails_a_conversation_with_a_broker,
-    a_refusal_becomes_an_error_that_a_broker_accepts,
-    an_oversized_message_is_answered_with_an_error,
-    the_sender_of_an_oversized_message_fails_both_sides,
-}
-
 /// The sequence number of an Error that its sender has not stored.
 const UNNUMBERED: f64 = 4_503_599_627_370_496.0;
 
@@ -82,6 +70,7 @@ async fn assert_failed(shop: &Shop, handle: &str, code: i32) {
     shop.broker.discard_failed(&Default::default()).await.expect("it can be discarded");
 }
 
+#[apply(mount)]
 async fn d37_a_lost_row_fails_a_conversation_with_a_broker(shop: &Shop) {
     let cases = [(StoreName::Messages, Some("garbage")), (StoreName::Messages, None), (StoreName::Bodies, None)];
     for (store, record) in cases {
@@ -94,6 +83,7 @@ async fn d37_a_lost_row_fails_a_conversation_with_a_broker(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn d37_a_lost_first_row_fails_the_conversation_once_a_broker_answers(shop: &Shop) {
     for answers_later in [false, true] {
         let (handle, far) = begun(shop).await;
@@ -111,6 +101,7 @@ async fn d37_a_lost_first_row_fails_the_conversation_once_a_broker_answers(shop:
     }
 }
 
+#[apply(mount)]
 async fn d37_a_lost_row_does_not_fail_a_conversation_with_a_plain_server(shop: &Shop) {
     let (handle, _) = begun(shop).await;
     shop.send(&handle, "Note", "m1").await;
@@ -121,6 +112,7 @@ async fn d37_a_lost_row_does_not_fail_a_conversation_with_a_plain_server(shop: &
     assert_eq!((shop.state(&handle).await, failed(shop).await.len()), ("CO", 1));
 }
 
+#[apply(mount)]
 async fn d37_a_lost_end_dialog_is_replaced_by_an_error(shop: &Shop) {
     let (handle, _) = pinned(shop).await;
     shop.end(&handle).await;
@@ -129,6 +121,7 @@ async fn d37_a_lost_end_dialog_is_replaced_by_an_error(shop: &Shop) {
     assert_eq!(shop.state(&handle).await, "");
 }
 
+#[apply(mount)]
 async fn a_refused_row_fails_a_conversation_with_a_broker(shop: &Shop) {
     let (handle, _) = pinned(shop).await;
     shop.send(&handle, "Note", "m1").await;
@@ -137,6 +130,7 @@ async fn a_refused_row_fails_a_conversation_with_a_broker(shop: &Shop) {
     assert_failed(shop, &handle, 422).await;
 }
 
+#[apply(mount)]
 async fn a_refusal_becomes_an_error_that_a_broker_accepts(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     for code in [0.0, 1.5, 1e12] {
@@ -149,6 +143,7 @@ async fn a_refusal_becomes_an_error_that_a_broker_accepts(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn an_oversized_message_is_answered_with_an_error(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
@@ -162,6 +157,7 @@ async fn an_oversized_message_is_answered_with_an_error(shop: &Shop) {
     assert!(deliver_to(&shop.broker, &[large], stranger).await[0].starts_with("refused: wrong sender"));
 }
 
+#[apply(mount)]
 async fn the_sender_of_an_oversized_message_fails_both_sides(shop: &Shop) {
     for has_ended in [false, true] {
         let (handle, far) = pinned(shop).await;
@@ -182,6 +178,7 @@ async fn the_sender_of_an_oversized_message_fails_both_sides(shop: &Shop) {
 }
 
 /// Its sender would otherwise repeat it forever.
+#[apply(mount)]
 async fn an_error_after_the_last_message_is_acknowledged(shop: &Shop) {
     let [gap, ended, failed] = [1, 2, 3].map(|number| Far::begins(shop, number));
     let cases = [

@@ -13,24 +13,7 @@ use super::super::support::remote::{FAR, Far, Made, STRANGER, deliver, deliver_o
 use super::super::support::shop::{Shop, dialog_of};
 use super::super::support::transport::{Told, Wire};
 
-mount! {
-    a_first_message_creates_the_target_endpoint,
-    d30_a_first_message_with_a_bad_service_contract_type_or_body_is_refused,
-    an_error_is_delivered_despite_missing_messages_and_drops_parked_ones,
-    b88_a_message_that_arrives_twice_is_stored_once,
-    b89_a_message_that_arrives_out_of_order_is_parked_with_status_2,
-    b90_a_message_that_cannot_be_stored_is_answered_with_later,
-    d10_an_invalid_body_or_message_type_fails_the_conversation_on_both_sides,
-    messages_that_arrive_in_any_order_are_received_in_sequence,
-    a_message_beyond_the_limits_on_parked_messages_is_answered_with_later,
-    a_conversation_beyond_max_inbound_conversations_is_answered_with_later,
-    a_reply_is_queued_for_the_peer_and_cannot_be_acknowledged_before_it_is_sent,
-    the_first_broker_to_answer_becomes_the_peer_and_others_are_refused,
-    envelopes_delivered_in_one_call_share_a_storage_transaction,
-    a_message_for_a_queue_that_is_off_is_answered_with_later,
-    a_message_whose_validator_is_missing_is_answered_with_later,
-}
-
+#[apply(mount)]
 async fn a_first_message_creates_the_target_endpoint(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let message = far.message(0, "Order", "soup").with("headers", Value::object(vec![("table", "7".into())]));
@@ -47,6 +30,7 @@ async fn a_first_message_creates_the_target_endpoint(shop: &Shop) {
     assert_eq!((stats.counts.enqueued, stats.counts.dropped), (1, 0));
 }
 
+#[apply(mount)]
 async fn b88_a_message_that_arrives_twice_is_stored_once(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let first = far.message(0, "Order", "soup");
@@ -64,6 +48,7 @@ async fn b88_a_message_that_arrives_twice_is_stored_once(shop: &Shop) {
 }
 
 /// D01: 2 is what is not complete.
+#[apply(mount)]
 async fn b89_a_message_that_arrives_out_of_order_is_parked_with_status_2(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
@@ -80,6 +65,7 @@ async fn b89_a_message_that_arrives_out_of_order_is_parked_with_status_2(shop: &
     assert_eq!(shop.receive("kitchen").await, ["0 Note 1 first", "0 Note 2 second"]);
 }
 
+#[apply(mount)]
 async fn messages_that_arrive_in_any_order_are_received_in_sequence(shop: &Shop) {
     let order = [9, 3, 4, 11, 2, 6, 10, 8, 1, 5, 7];
     for (number, retention) in [(1, false), (2, true)] {
@@ -107,6 +93,7 @@ async fn messages_that_arrive_in_any_order_are_received_in_sequence(shop: &Shop)
     assert_eq!(shop.receive("kitchen").await.len(), 6);
 }
 
+#[apply(mount)]
 async fn b90_a_message_that_cannot_be_stored_is_answered_with_later(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let full = Error::new(ErrorCode::QuotaExceeded, "No space.");
@@ -118,6 +105,7 @@ async fn b90_a_message_that_cannot_be_stored_is_answered_with_later(shop: &Shop)
     assert_eq!(deliver_one(shop, first).await, "stored, 0");
 }
 
+#[apply(mount)]
 async fn an_error_is_delivered_despite_missing_messages_and_drops_parked_ones(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
@@ -137,6 +125,7 @@ async fn an_error_is_delivered_despite_missing_messages_and_drops_parked_ones(sh
     assert_eq!(shop.receive("kitchen").await, ["0 Error 5 42", "0 Order 0 soup"], "it is read first");
 }
 
+#[apply(mount)]
 async fn d30_a_first_message_with_a_bad_service_contract_type_or_body_is_refused(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let unknown = far.message(0, "Order", "soup").with("toService", "Cellar");
@@ -168,6 +157,7 @@ async fn d30_a_first_message_with_a_bad_service_contract_type_or_body_is_refused
 
 /// And so does one that is not in the contract.
 /// b28.
+#[apply(mount)]
 async fn d10_an_invalid_body_or_message_type_fails_the_conversation_on_both_sides(shop: &Shop) {
     type Make = fn(&Far) -> Made;
     let cases: [(Make, i32); 3] = [
@@ -202,6 +192,7 @@ async fn d10_an_invalid_body_or_message_type_fails_the_conversation_on_both_side
     }
 }
 
+#[apply(mount)]
 async fn a_message_whose_validator_is_missing_is_answered_with_later(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let unchecked = |number| {
@@ -215,6 +206,7 @@ async fn a_message_whose_validator_is_missing_is_answered_with_later(shop: &Shop
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 soup"]);
 }
 
+#[apply(mount)]
 async fn a_message_for_a_queue_that_is_off_is_answered_with_later(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let first = far.message(0, "Order", "soup");
@@ -229,6 +221,7 @@ async fn a_message_for_a_queue_that_is_off_is_answered_with_later(shop: &Shop) {
     assert_eq!(deliver_one(shop, first).await, "repeated, 0");
 }
 
+#[apply(mount)]
 async fn a_message_beyond_the_limits_on_parked_messages_is_answered_with_later(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
@@ -256,6 +249,7 @@ async fn a_message_beyond_the_limits_on_parked_messages_is_answered_with_later(s
     shop.clean_up(&far.handle(shop).await).await;
 }
 
+#[apply(mount)]
 async fn a_conversation_beyond_max_inbound_conversations_is_answered_with_later(shop: &Shop) {
     let broker = shop.broker.another().with_max_inbound_conversations(2);
     let deliver = async |number| {
@@ -273,6 +267,7 @@ async fn a_conversation_beyond_max_inbound_conversations_is_answered_with_later(
     broker.close().await;
 }
 
+#[apply(mount)]
 async fn a_reply_is_queued_for_the_peer_and_cannot_be_acknowledged_before_it_is_sent(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let far = Far::begins(shop, 1);
@@ -286,6 +281,7 @@ async fn a_reply_is_queued_for_the_peer_and_cannot_be_acknowledged_before_it_is_
     assert_eq!(shop.outside().await.len(), 1);
 }
 
+#[apply(mount)]
 async fn the_first_broker_to_answer_becomes_the_peer_and_others_are_refused(shop: &Shop) {
     let wire = Wire::default();
     wire.always(Told::Each(SendResult::Accepted(3_600_000.0)));
@@ -336,6 +332,7 @@ async fn the_first_broker_to_answer_becomes_the_peer_and_others_are_refused(shop
 }
 
 /// Beside the numbers that it needs now and then.
+#[apply(mount)]
 async fn envelopes_delivered_in_one_call_share_a_storage_transaction(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;

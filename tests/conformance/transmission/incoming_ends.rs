@@ -12,27 +12,6 @@ use super::super::support::remote::{Far, deliver, deliver_one};
 use super::super::support::shop::{Shop, archived, begin, dialog_of, receive, refused, send};
 use super::super::support::transport::{Told, Wire};
 
-mount! {
-    a_closed_conversation_leaves_its_group,
-    an_inbound_conversations_lifetime_expires_by_the_local_clock,
-    moving_a_service_to_another_queue_moves_its_parked_messages,
-    end_conversation_discards_parked_messages,
-    an_end_dialog_that_arrives_out_of_order_waits_for_earlier_messages,
-    an_error_that_overtakes_the_first_message_prevents_the_conversation,
-    b78_an_error_for_an_endpoint_that_has_ended_removes_the_endpoint,
-    b79_a_closed_target_recognises_a_repeated_first_message_for_30_days,
-    b79_a_repeated_first_message_does_not_recreate_a_target_after_cleanup,
-    b108_dropping_a_service_sends_an_error_to_its_remote_peers,
-    d10_a_failed_target_closes_once_it_is_ended_and_its_error_is_acknowledged,
-    d11_a_target_is_closed_when_its_end_is_acknowledged,
-    d11_an_initiator_is_removed_when_its_end_is_acknowledged,
-    d18_a_closed_endpoint_refuses_end_conversation_send_and_timers,
-    d20_end_conversation_after_a_remote_error_closes_the_endpoint,
-    a_message_numbered_after_an_end_dialog_is_refused,
-    a_send_committed_after_the_conversation_failed_is_dropped,
-    a_target_is_closed_when_both_sides_have_ended,
-}
-
 const HALF_AN_HOUR: f64 = 1_800_000.0;
 
 /// A route whose transport takes everything, and from which nothing comes back by itself.
@@ -50,6 +29,7 @@ async fn begun(shop: &Shop, number: u32) -> (Far, Rc<str>) {
     (far, handle)
 }
 
+#[apply(mount)]
 async fn b79_a_closed_target_recognises_a_repeated_first_message_for_30_days(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     let first = far.message(0, "Order", "soup");
@@ -73,6 +53,7 @@ async fn b79_a_closed_target_recognises_a_repeated_first_message_for_30_days(sho
     assert_eq!(deliver_one(shop, first).await, "stored, 0", "after 30 days nobody knows");
 }
 
+#[apply(mount)]
 async fn b79_a_repeated_first_message_does_not_recreate_a_target_after_cleanup(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.clean_up(&handle).await;
@@ -91,6 +72,7 @@ async fn b79_a_repeated_first_message_does_not_recreate_a_target_after_cleanup(s
     assert_eq!(shop.pass(HALF_AN_HOUR).await, 0);
 }
 
+#[apply(mount)]
 async fn d11_a_target_is_closed_when_its_end_is_acknowledged(shop: &Shop) {
     let wire = accepting(shop);
     let (far, handle) = begun(shop, 1).await;
@@ -119,6 +101,7 @@ async fn d11_a_target_is_closed_when_its_end_is_acknowledged(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn d10_a_failed_target_closes_once_it_is_ended_and_its_error_is_acknowledged(shop: &Shop) {
     let wire = accepting(shop);
     for (number, ends_first) in [(1, true), (2, false)] {
@@ -142,6 +125,7 @@ async fn d10_a_failed_target_closes_once_it_is_ended_and_its_error_is_acknowledg
     }
 }
 
+#[apply(mount)]
 async fn d11_an_initiator_is_removed_when_its_end_is_acknowledged(shop: &Shop) {
     accepting(shop);
     for (is_acknowledged, number) in [(true, 0), (false, 1)] {
@@ -162,6 +146,7 @@ async fn d11_an_initiator_is_removed_when_its_end_is_acknowledged(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
+#[apply(mount)]
 async fn a_target_is_closed_when_both_sides_have_ended(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.send(&handle, "Confirm", "it cooks").await;
@@ -179,6 +164,7 @@ async fn a_target_is_closed_when_both_sides_have_ended(shop: &Shop) {
     assert_eq!(shop.state(&handle).await, "CD");
 }
 
+#[apply(mount)]
 async fn b78_an_error_for_an_endpoint_that_has_ended_removes_the_endpoint(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.send(&handle, "Confirm", "it cooks").await;
@@ -192,6 +178,7 @@ async fn b78_an_error_for_an_endpoint_that_has_ended_removes_the_endpoint(shop: 
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
+#[apply(mount)]
 async fn d20_end_conversation_after_a_remote_error_closes_the_endpoint(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.send(&handle, "Confirm", "it cooks").await;
@@ -203,6 +190,7 @@ async fn d20_end_conversation_after_a_remote_error_closes_the_endpoint(shop: &Sh
     assert_eq!(deliver_one(shop, far.error(1, 42)).await, "repeated, 1");
 }
 
+#[apply(mount)]
 async fn d18_a_closed_endpoint_refuses_end_conversation_send_and_timers(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     deliver_one(shop, far.end_dialog(1)).await;
@@ -213,6 +201,7 @@ async fn d18_a_closed_endpoint_refuses_end_conversation_send_and_timers(shop: &S
     refused(shop.try_timer(&handle, 1_000.0, "").await, ErrorCode::InvalidState);
 }
 
+#[apply(mount)]
 async fn a_message_numbered_after_an_end_dialog_is_refused(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.send(&handle, "Confirm", "it cooks").await;
@@ -233,6 +222,7 @@ async fn a_message_numbered_after_an_end_dialog_is_refused(shop: &Shop) {
     assert_eq!(far.state(shop).await, "CO");
 }
 
+#[apply(mount)]
 async fn an_end_dialog_that_arrives_out_of_order_waits_for_earlier_messages(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     assert_eq!(deliver_one(shop, far.end_dialog(3)).await, "stored, 0");
@@ -247,6 +237,7 @@ async fn an_end_dialog_that_arrives_out_of_order_waits_for_earlier_messages(shop
 }
 
 /// D14.
+#[apply(mount)]
 async fn end_conversation_discards_parked_messages(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     for number in [2, 3, 5] {
@@ -268,6 +259,7 @@ async fn end_conversation_discards_parked_messages(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 1, "the EndDialog of the other one");
 }
 
+#[apply(mount)]
 async fn an_inbound_conversations_lifetime_expires_by_the_local_clock(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup").with("lifetime", 1_000.0)).await;
@@ -299,6 +291,7 @@ async fn an_inbound_conversations_lifetime_expires_by_the_local_clock(shop: &Sho
     assert_eq!(shop.receive("kitchen").await, ["0 Error 1 -8489", "0 Order 0 soup"]);
 }
 
+#[apply(mount)]
 async fn b108_dropping_a_service_sends_an_error_to_its_remote_peers(shop: &Shop) {
     let wire = accepting(shop);
     let (closed, closed_handle) = begun(shop, 1).await;
@@ -323,6 +316,7 @@ async fn b108_dropping_a_service_sends_an_error_to_its_remote_peers(shop: &Shop)
     shop.assert_sound().await;
 }
 
+#[apply(mount)]
 async fn moving_a_service_to_another_queue_moves_its_parked_messages(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     deliver(shop, &[far.message(2, "Note", "b"), far.message(4, "Note", "d")]).await;
@@ -335,6 +329,7 @@ async fn moving_a_service_to_another_queue_moves_its_parked_messages(shop: &Shop
     assert_eq!(shop.receive("house").await, ["0 Order 0 soup", "0 Note 1 a", "0 Note 2 b"]);
 }
 
+#[apply(mount)]
 async fn a_closed_conversation_leaves_its_group(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     let (_, other) = begun(shop, 2).await;
@@ -350,6 +345,7 @@ async fn a_closed_conversation_leaves_its_group(shop: &Shop) {
 }
 
 /// The initiator goes as soon as its Error is acknowledged: nobody would tell an endpoint that is begun after that.
+#[apply(mount)]
 async fn an_error_that_overtakes_the_first_message_prevents_the_conversation(shop: &Shop) {
     let far = Far::begins(shop, 1);
     assert_eq!(deliver_one(shop, far.error(2, 42)).await, "repeated, 2");
@@ -367,6 +363,7 @@ async fn an_error_that_overtakes_the_first_message_prevents_the_conversation(sho
 }
 
 /// A transaction has sent, and the conversation fails before its commit.
+#[apply(mount)]
 async fn a_send_committed_after_the_conversation_failed_is_dropped(shop: &Shop) {
     let wire = accepting(shop);
     let far = Far::begins(shop, 1);

@@ -7,12 +7,8 @@ use pocket_broker::{DeliverContext, GivenBody, GivenEnvelope};
 use super::super::support::remote::{Far, Made, STRANGER, deliver, deliver_one, deliver_to};
 use super::super::support::shop::Shop;
 
-mount! {
-    an_envelope_with_the_wrong_sender_receiver_or_transport_is_refused,
-    d30_a_malformed_envelope_is_refused_with_a_specific_reason,
-}
-
 // Reports: RReverser/serde-wasm-bindgen#21
+#[apply(mount)]
 async fn d30_a_malformed_envelope_is_refused_with_a_specific_reason(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let message = || far.message(0, "Order", "soup");
@@ -103,6 +99,7 @@ async fn d30_a_malformed_envelope_is_refused_with_a_specific_reason(shop: &Shop)
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 soup"]);
 }
 
+#[apply(mount)]
 async fn an_envelope_with_the_wrong_sender_receiver_or_transport_is_refused(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let from = |from: &str, via: Option<&[&str]>| DeliverContext {

@@ -9,12 +9,6 @@ use super::super::support::remote::{Far, deliver, deliver_one};
 use super::super::support::shop::Shop;
 use super::super::support::transact;
 
-mount! {
-    d37_an_unreadable_lookup_of_a_remote_conversation_is_rebuilt,
-    d37_an_unreadable_target_is_rebuilt_as_failed_and_sends_its_peer_an_error,
-    d37_a_lost_parked_message_is_unacknowledged_and_can_be_delivered_again,
-}
-
 /// Puts another record, or none, where the first record of a class of the first target is.
 async fn change(shop: &Shop, store: StoreName, class: u32, record: Option<Value>) {
     transact(&*shop.store, &[store], Mode::ReadWrite, async |tx| {
@@ -31,6 +25,7 @@ async fn change(shop: &Shop, store: StoreName, class: u32, record: Option<Value>
     .expect("it can be broken");
 }
 
+#[apply(mount)]
 async fn d37_a_lost_parked_message_is_unacknowledged_and_can_be_delivered_again(shop: &Shop) {
     const PARKED: u32 = 2;
     let cases = [
@@ -59,6 +54,7 @@ async fn d37_a_lost_parked_message_is_unacknowledged_and_can_be_delivered_again(
     }
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_lookup_of_a_remote_conversation_is_rebuilt(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
@@ -81,6 +77,7 @@ async fn d37_an_unreadable_lookup_of_a_remote_conversation_is_rebuilt(shop: &Sho
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 soup", "0 Note 1 a"]);
 }
 
+#[apply(mount)]
 async fn d37_an_unreadable_target_is_rebuilt_as_failed_and_sends_its_peer_an_error(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver(shop, &[far.message(0, "Order", "soup"), far.message(2, "Note", "waits")]).await;

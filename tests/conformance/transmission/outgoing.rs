@@ -11,24 +11,6 @@ use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, dialog_of, refused};
 use super::super::support::transport::{Told, Wire};
 
-mount! {
-    rows_leave_when_they_are_acknowledged,
-    messages_wait_without_a_route_and_are_sent_when_one_is_added,
-    a_named_route_takes_precedence_over_the_wildcard,
-    the_first_message_goes_alone_until_it_is_acknowledged,
-    batches_are_as_large_as_the_route_says,
-    at_most_six_conversations_are_transmitted_at_a_time,
-    a_small_message_does_not_wait_for_large_ones_of_other_conversations,
-    one_conversation_is_transmitted_at_a_time_while_the_network_is_down,
-    a_conversation_has_one_transport_call_at_a_time,
-    the_higher_priority_goes_first,
-    a_waiting_message_gains_a_priority_level_every_30_seconds,
-    an_end_is_transmitted_and_its_acknowledgement_removes_the_endpoint,
-    retained_copies_stay_after_acknowledgement_until_the_conversation_ends,
-    a_large_body_is_transmitted_and_then_deleted,
-    an_envelope_carries_the_ids_addresses_lifetime_headers_and_body,
-}
-
 pub(crate) const MINUTE: f64 = 60_000.0;
 
 pub(crate) fn wire(shop: &Shop, service: &str) -> Wire {
@@ -52,6 +34,7 @@ pub(super) async fn status(shop: &Shop) -> Vec<String> {
     shop.transmission().await.iter().map(|row| row.transmission_status.to_string()).collect()
 }
 
+#[apply(mount)]
 async fn rows_leave_when_they_are_acknowledged(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -77,6 +60,7 @@ async fn rows_leave_when_they_are_acknowledged(shop: &Shop) {
     assert_eq!(shop.locks_held(), 0, "nobody keeps a role without anything to do");
 }
 
+#[apply(mount)]
 async fn messages_wait_without_a_route_and_are_sent_when_one_is_added(shop: &Shop) {
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
@@ -102,6 +86,7 @@ async fn messages_wait_without_a_route_and_are_sent_when_one_is_added(shop: &Sho
     assert_eq!(wire.calls(), [["Note 1 m2"]]);
 }
 
+#[apply(mount)]
 async fn a_named_route_takes_precedence_over_the_wildcard(shop: &Shop) {
     let (all, named) = (wire(shop, "*"), wire(shop, "Bank"));
     for service in ["Bank", "Arsenal", "Zoo"] {
@@ -115,6 +100,7 @@ async fn a_named_route_takes_precedence_over_the_wildcard(shop: &Shop) {
     assert_eq!(others, [["Order 0 Arsenal"], ["Order 0 Zoo"]]);
 }
 
+#[apply(mount)]
 async fn the_first_message_goes_alone_until_it_is_acknowledged(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Waits);
@@ -129,6 +115,7 @@ async fn the_first_message_goes_alone_until_it_is_acknowledged(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 1 1", "Order 2 2", "Order 3 3", "Order 4 4", "Order 5 5"]]);
 }
 
+#[apply(mount)]
 async fn batches_are_as_large_as_the_route_says(shop: &Shop) {
     let wire = Wire::default();
     let handle = far(shop, "Elsewhere").await;
@@ -138,6 +125,7 @@ async fn batches_are_as_large_as_the_route_says(shop: &Shop) {
     assert_eq!(wire.calls().iter().map(Vec::len).collect::<Vec<_>>(), [1, 3, 3, 1]);
 }
 
+#[apply(mount)]
 async fn at_most_six_conversations_are_transmitted_at_a_time(shop: &Shop) {
     let wire = Wire::default();
     for number in 0..9 {
@@ -158,6 +146,7 @@ async fn at_most_six_conversations_are_transmitted_at_a_time(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn a_small_message_does_not_wait_for_large_ones_of_other_conversations(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Waits);
@@ -183,6 +172,7 @@ async fn a_small_message_does_not_wait_for_large_ones_of_other_conversations(sho
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn one_conversation_is_transmitted_at_a_time_while_the_network_is_down(shop: &Shop) {
     let wire = Wire::default();
     for number in 0..9 {
@@ -208,6 +198,7 @@ async fn one_conversation_is_transmitted_at_a_time_while_the_network_is_down(sho
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn a_conversation_has_one_transport_call_at_a_time(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -227,6 +218,7 @@ async fn a_conversation_has_one_transport_call_at_a_time(shop: &Shop) {
 }
 
 /// B95: there is no switch.
+#[apply(mount)]
 async fn the_higher_priority_goes_first(shop: &Shop) {
     let rule = |far: &str, level| PriorityRule {
         contract: None,
@@ -246,6 +238,7 @@ async fn the_higher_priority_goes_first(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 0 High"], ["Order 0 Middle"], ["Order 0 Low"]]);
 }
 
+#[apply(mount)]
 async fn a_waiting_message_gains_a_priority_level_every_30_seconds(shop: &Shop) {
     let rule = |far: &str, level| PriorityRule {
         contract: None,
@@ -264,6 +257,7 @@ async fn a_waiting_message_gains_a_priority_level_every_30_seconds(shop: &Shop) 
     assert_eq!(wire.calls(), [["Order 0 low"], ["Order 0 high"]], "2 and three levels more against 4");
 }
 
+#[apply(mount)]
 async fn an_end_is_transmitted_and_its_acknowledgement_removes_the_endpoint(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Waits);
@@ -289,6 +283,7 @@ async fn an_end_is_transmitted_and_its_acknowledgement_removes_the_endpoint(shop
     }
 }
 
+#[apply(mount)]
 async fn retained_copies_stay_after_acknowledgement_until_the_conversation_ends(shop: &Shop) {
     shop.retain("counter", true).await;
     let wire = wire(shop, "Elsewhere");
@@ -305,6 +300,7 @@ async fn retained_copies_stay_after_acknowledgement_until_the_conversation_ends(
     assert_eq!(shop.records_in(pocket_broker::store::StoreName::Messages).await, 0);
 }
 
+#[apply(mount)]
 async fn a_large_body_is_transmitted_and_then_deleted(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -314,6 +310,7 @@ async fn a_large_body_is_transmitted_and_then_deleted(shop: &Shop) {
     assert_eq!(shop.records_in(pocket_broker::store::StoreName::Bodies).await, 0);
 }
 
+#[apply(mount)]
 async fn an_envelope_carries_the_ids_addresses_lifetime_headers_and_body(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let mut options = dialog_of("Counter", "Elsewhere");

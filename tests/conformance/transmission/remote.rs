@@ -6,23 +6,13 @@ use pocket_broker::{BeginDialog, EndResult, RowFilter};
 
 use super::super::support::shop::{Shop, archived, dialog_of, refused, to_kitchen};
 
-mount! {
-    b92_messages_without_a_route_wait_with_a_status_that_names_the_service,
-    a_retained_copy_and_its_row_to_transmit_are_one_record,
-    a_message_for_another_broker_bypasses_a_local_service_of_the_same_name,
-    end_with_cleanup_deletes_the_endpoint_and_its_unsent_messages,
-    end_appends_an_end_dialog,
-    end_with_error_replaces_unsent_messages_with_the_error,
-    a_large_body_waits_in_the_transmission_queue_and_is_deleted_with_its_row,
-    a_target_service_defined_just_before_the_first_send_is_treated_as_local,
-}
-
 async fn far(shop: &Shop, body: &str) -> std::rc::Rc<str> {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     shop.send(&begun.handle, "Order", body).await;
     begun.handle
 }
 
+#[apply(mount)]
 async fn b92_messages_without_a_route_wait_with_a_status_that_names_the_service(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.send(&handle, "Note", "m2").await;
@@ -48,6 +38,7 @@ async fn b92_messages_without_a_route_wait_with_a_status_that_names_the_service(
     assert_eq!(shop.endpoints(Default::default()).await.len(), 1);
 }
 
+#[apply(mount)]
 async fn a_retained_copy_and_its_row_to_transmit_are_one_record(shop: &Shop) {
     shop.retain("counter", true).await;
     let handle = far(shop, "m1").await;
@@ -64,6 +55,7 @@ async fn a_retained_copy_and_its_row_to_transmit_are_one_record(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Order 0 m1", "Note 1 m2", "EndDialog 2"]);
 }
 
+#[apply(mount)]
 async fn end_appends_an_end_dialog(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.end(&handle).await;
@@ -81,6 +73,7 @@ async fn end_appends_an_end_dialog(shop: &Shop) {
 }
 
 /// B70.
+#[apply(mount)]
 async fn end_with_error_replaces_unsent_messages_with_the_error(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.send_many(&handle, "Note", 0..10).await;
@@ -92,6 +85,7 @@ async fn end_with_error_replaces_unsent_messages_with_the_error(shop: &Shop) {
 }
 
 /// B77, D19.
+#[apply(mount)]
 async fn end_with_cleanup_deletes_the_endpoint_and_its_unsent_messages(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.send_large(&handle, "m2").await;
@@ -113,6 +107,7 @@ async fn end_with_cleanup_deletes_the_endpoint_and_its_unsent_messages(shop: &Sh
     }
 }
 
+#[apply(mount)]
 async fn a_large_body_waits_in_the_transmission_queue_and_is_deleted_with_its_row(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.send_large(&handle, "large").await;
@@ -121,6 +116,7 @@ async fn a_large_body_waits_in_the_transmission_queue_and_is_deleted_with_its_ro
     assert_eq!(shop.records_in(pocket_broker::store::StoreName::Bodies).await, 0);
 }
 
+#[apply(mount)]
 async fn a_target_service_defined_just_before_the_first_send_is_treated_as_local(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     let service = ServiceOptions { queue: Some("house".into()), contracts: vec!["Ordering".into()] };
@@ -132,6 +128,7 @@ async fn a_target_service_defined_just_before_the_first_send_is_treated_as_local
     assert_eq!(shop.messages("house", RowFilter::default()).await.len(), 1, "it is here by now");
 }
 
+#[apply(mount)]
 async fn a_message_for_another_broker_bypasses_a_local_service_of_the_same_name(shop: &Shop) {
     let own = BeginDialog { to_broker: Some(shop.broker.instance_id().to_string()), ..to_kitchen() };
     let shouted = BeginDialog { to_broker: Some(shop.broker.instance_id().to_uppercase()), ..to_kitchen() };

@@ -9,17 +9,6 @@ use pocket_broker::{EndOptions, EndResult, Extent, Message, ReceiveOptions, RowF
 
 use super::super::support::shop::{Dialog, Shop, archived, cleanup, refused, show_message, with_error};
 
-mount! {
-    archived_rows_keep_their_order_and_every_column,
-    archived_rows_are_filtered_and_paged,
-    retained_rows_can_be_compensated_newest_first_and_then_archived,
-    a_plain_end_an_end_with_an_error_and_a_cleanup_can_each_archive,
-    large_bodies_are_archived_whole,
-    purge_archive_deletes_and_counts_the_rows_archived_before_a_time,
-    a_queue_with_archive_on_archives_at_end_unless_the_call_opts_out,
-    an_end_in_a_transaction_archives_its_uncommitted_retained_rows_too,
-}
-
 async fn archive(shop: &Shop, filter: RowFilter) -> Vec<Message> {
     let page = shop.broker.archive(&filter, None, Extent::All).await.expect("the archive can be looked at");
     assert_eq!(page.next, None);
@@ -42,6 +31,7 @@ async fn a_history(shop: &Shop) -> Dialog {
 
 const HISTORY: [&str; 3] = ["0 Order 0 m1", "3 Confirm 0 r1", "1 Note 1 m2"];
 
+#[apply(mount)]
 async fn archived_rows_keep_their_order_and_every_column(shop: &Shop) {
     let dialog = a_history(shop).await;
     let before = shop.messages("kitchen", RowFilter::default()).await;
@@ -58,6 +48,7 @@ async fn archived_rows_keep_their_order_and_every_column(shop: &Shop) {
     assert_eq!(shown(shop).await.len(), 3, "it outlives the conversation");
 }
 
+#[apply(mount)]
 async fn a_plain_end_an_end_with_an_error_and_a_cleanup_can_each_archive(shop: &Shop) {
     for options in [
         archived(),
@@ -74,6 +65,7 @@ async fn a_plain_end_an_end_with_an_error_and_a_cleanup_can_each_archive(shop: &
     assert_eq!(shown(shop).await.len(), 9);
 }
 
+#[apply(mount)]
 async fn a_queue_with_archive_on_archives_at_end_unless_the_call_opts_out(shop: &Shop) {
     shop.alter("kitchen", QueueOptions { archive: Some(true), ..QueueOptions::default() }).await;
     let dialog = a_history(shop).await;
@@ -88,6 +80,7 @@ async fn a_queue_with_archive_on_archives_at_end_unless_the_call_opts_out(shop: 
     assert_eq!(shop.end(&dialog.initiator).await.archived, 0, "the other queue does not archive");
 }
 
+#[apply(mount)]
 async fn archived_rows_are_filtered_and_paged(shop: &Shop) {
     shop.retain("counter", true).await;
     let first = a_history(shop).await;
@@ -127,6 +120,7 @@ async fn archived_rows_are_filtered_and_paged(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn purge_archive_deletes_and_counts_the_rows_archived_before_a_time(shop: &Shop) {
     let dialog = a_history(shop).await;
     shop.broker.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
@@ -146,6 +140,7 @@ async fn purge_archive_deletes_and_counts_the_rows_archived_before_a_time(shop: 
     );
 }
 
+#[apply(mount)]
 async fn an_end_in_a_transaction_archives_its_uncommitted_retained_rows_too(shop: &Shop) {
     for retention in [true, false] {
         shop.retain("kitchen", retention).await;
@@ -178,6 +173,7 @@ async fn an_end_in_a_transaction_archives_its_uncommitted_retained_rows_too(shop
     }
 }
 
+#[apply(mount)]
 async fn large_bodies_are_archived_whole(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -194,6 +190,7 @@ async fn large_bodies_are_archived_whole(shop: &Shop) {
 }
 
 /// What the documentation of retention describes: undo what was received, newest first, then END; all in one transaction.
+#[apply(mount)]
 async fn retained_rows_can_be_compensated_newest_first_and_then_archived(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("reserve").await;

@@ -8,19 +8,7 @@ use pocket_broker::error::ErrorCode;
 
 use super::super::support::shop::{Shop, dialog_of, refused, to_kitchen};
 
-mount! {
-    b05_b17_a_service_without_contracts_can_be_an_initiator_but_not_a_target,
-    b06_service_names_are_compared_exactly,
-    b10_a_dialog_begins_in_state_so_without_a_target_endpoint,
-    b11_an_unknown_target_is_no_error,
-    b14_an_unknown_service_contract_or_relation_is_refused,
-    begin_dialog_returns_the_services_contract_and_ids_of_the_dialog,
-    b12_dialogs_have_handles_and_groups_of_their_own,
-    a_lifetime_out_of_range_is_refused_and_a_valid_one_is_on_both_endpoints,
-    two_relations_at_once_or_a_malformed_group_or_broker_id_are_refused,
-    b24_a_dialog_without_a_contract_uses_the_default_contract_and_type,
-}
-
+#[apply(mount)]
 async fn b10_a_dialog_begins_in_state_so_without_a_target_endpoint(shop: &Shop) {
     let begun = shop.begin().await;
     assert_eq!(shop.state(&begun.handle).await, "SO");
@@ -31,6 +19,7 @@ async fn b10_a_dialog_begins_in_state_so_without_a_target_endpoint(shop: &Shop) 
     assert_eq!(ends[0].far_broker_instance, None, "nobody knows yet where the target is");
 }
 
+#[apply(mount)]
 async fn begin_dialog_returns_the_services_contract_and_ids_of_the_dialog(shop: &Shop) {
     let begun = shop.begin().await;
     assert_eq!((&*begun.service, &*begun.far_service, &*begun.contract), ("Counter", "Kitchen", "Ordering"));
@@ -39,6 +28,7 @@ async fn begin_dialog_returns_the_services_contract_and_ids_of_the_dialog(shop: 
     assert_eq!((&end.conversation_id, &end.conversation_group_id), (&begun.conversation_id, &begun.group_id));
 }
 
+#[apply(mount)]
 async fn b12_dialogs_have_handles_and_groups_of_their_own(shop: &Shop) {
     let (first, second) = (shop.begin().await, shop.begin().await);
     let ids = |begun: &pocket_broker::ConversationInfo| {
@@ -50,11 +40,13 @@ async fn b12_dialogs_have_handles_and_groups_of_their_own(shop: &Shop) {
     assert_eq!(all.len(), 6, "b12: a fresh group each");
 }
 
+#[apply(mount)]
 async fn b11_an_unknown_target_is_no_error(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Nobody")).await.expect("nobody is contacted");
     assert_eq!(shop.state(&begun.handle).await, "SO");
 }
 
+#[apply(mount)]
 async fn b06_service_names_are_compared_exactly(shop: &Shop) {
     for name in ["KITCHEN", "kitcheN", "Kitchen ", "Kitche\u{301}n"] {
         let begun = shop.broker.begin_dialog(dialog_of("Counter", name)).await.expect("nobody is contacted");
@@ -64,6 +56,7 @@ async fn b06_service_names_are_compared_exactly(shop: &Shop) {
     refused(shop.broker.begin_dialog(dialog_of("COUNTER", "Kitchen")).await, ErrorCode::ServiceNotFound);
 }
 
+#[apply(mount)]
 async fn b14_an_unknown_service_contract_or_relation_is_refused(shop: &Shop) {
     let error = refused(shop.broker.begin_dialog(dialog_of("Nobody", "Kitchen")).await, ErrorCode::ServiceNotFound);
     assert_eq!(error.number(), Some(8423));
@@ -83,6 +76,7 @@ async fn b14_an_unknown_service_contract_or_relation_is_refused(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn two_relations_at_once_or_a_malformed_group_or_broker_id_are_refused(shop: &Shop) {
     let begun = shop.begin().await;
     let both = BeginDialog {
@@ -103,6 +97,7 @@ async fn two_relations_at_once_or_a_malformed_group_or_broker_id_are_refused(sho
     }
 }
 
+#[apply(mount)]
 async fn a_lifetime_out_of_range_is_refused_and_a_valid_one_is_on_both_endpoints(shop: &Shop) {
     for bad in [0.0, -1.0, f64::NAN, f64::INFINITY, 3e12] {
         let error = refused(
@@ -128,6 +123,7 @@ async fn a_lifetime_out_of_range_is_refused_and_a_valid_one_is_on_both_endpoints
     shop.end(&dialog.initiator).await;
 }
 
+#[apply(mount)]
 async fn b24_a_dialog_without_a_contract_uses_the_default_contract_and_type(shop: &Shop) {
     let options = BeginDialog { contract: None, ..dialog_of("Counter", "kitchen") };
     let begun = shop.broker.begin_dialog(options).await.expect("every queue has a service of its name");
@@ -139,6 +135,7 @@ async fn b24_a_dialog_without_a_contract_uses_the_default_contract_and_type(shop
 }
 
 /// D13.
+#[apply(mount)]
 async fn b05_b17_a_service_without_contracts_can_be_an_initiator_but_not_a_target(shop: &Shop) {
     let service = ServiceOptions { queue: Some("house".into()), contracts: Vec::new() };
     shop.broker

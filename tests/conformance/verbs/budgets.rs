@@ -4,26 +4,6 @@ use pocket_broker::store::{Operation, StoreName};
 
 use super::super::support::shop::{Shop, keyed, receive, refused};
 
-mount! {
-    a_receive_costs_the_same_at_any_queue_length,
-    a_refused_verb_writes_nothing,
-    reads_per_receive_do_not_grow_while_many_conversations_take_turns,
-    an_enqueue_on_an_open_lane_needs_two_reads_and_three_writes,
-    an_enqueue_finds_an_uncached_lane_with_one_lookup,
-    a_backlog_is_read_ahead,
-    an_end_costs_the_same_for_few_rows_and_for_thousands,
-    opening_costs_the_same_at_any_database_size,
-    send_needs_two_reads_and_three_writes,
-    sends_in_alternating_directions_need_two_reads_and_three_writes,
-}
-
-mount_with_locks! {
-    skipping_five_groups_held_by_another_tab_adds_one_storage_transaction,
-    a_transaction_that_receives_needs_two_storage_transactions,
-    receive_of_a_cached_run_needs_two_reads_and_two_writes,
-    retention_adds_no_write_to_a_receive,
-}
-
 #[track_caller]
 fn assert_cost(shop: &Shop, reads: u32, writes: u32) {
     let cost = (shop.faults.calls(Operation::Begin), shop.faults.reads(), shop.faults.writes());
@@ -33,6 +13,7 @@ fn assert_cost(shop: &Shop, reads: u32, writes: u32) {
     );
 }
 
+#[apply(mount)]
 async fn send_needs_two_reads_and_three_writes(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "warm").await;
@@ -51,6 +32,7 @@ async fn send_needs_two_reads_and_three_writes(shop: &Shop) {
     assert_cost(shop, 2, 3);
 }
 
+#[apply(mount)]
 async fn sends_in_alternating_directions_need_two_reads_and_three_writes(shop: &Shop) {
     let dialog = shop.order("m1").await;
     // The first row of a queue claims a block of order numbers.
@@ -69,6 +51,7 @@ async fn sends_in_alternating_directions_need_two_reads_and_three_writes(shop: &
     assert_cost(shop, 3, 5);
 }
 
+#[apply(mount)]
 async fn an_enqueue_on_an_open_lane_needs_two_reads_and_three_writes(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "warm").await;
     for _ in 0..3 {
@@ -81,6 +64,7 @@ async fn an_enqueue_on_an_open_lane_needs_two_reads_and_three_writes(shop: &Shop
     assert_cost(shop, 2, 3);
 }
 
+#[apply(mount)]
 async fn an_enqueue_finds_an_uncached_lane_with_one_lookup(shop: &Shop) {
     for number in 0..300 {
         shop.enqueue_key("kitchen", &number.to_string(), "m").await;
@@ -99,6 +83,7 @@ async fn an_enqueue_finds_an_uncached_lane_with_one_lookup(shop: &Shop) {
     assert_cost(shop, 2, 5);
 }
 
+#[apply(mount)]
 async fn a_backlog_is_read_ahead(shop: &Shop) {
     for _ in 0..31 {
         shop.enqueue_key("kitchen", "a", "m").await;
@@ -111,6 +96,7 @@ async fn a_backlog_is_read_ahead(shop: &Shop) {
     assert!(shop.faults.reads_of(StoreName::Messages) <= 6);
 }
 
+#[apply(mount_with_locks)]
 async fn receive_of_a_cached_run_needs_two_reads_and_two_writes(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..100).await;
@@ -124,6 +110,7 @@ async fn receive_of_a_cached_run_needs_two_reads_and_two_writes(shop: &Shop) {
     }
 }
 
+#[apply(mount_with_locks)]
 async fn retention_adds_no_write_to_a_receive(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -147,6 +134,7 @@ async fn cold_receive(shop: &Shop) -> (u32, u32) {
     cost
 }
 
+#[apply(mount)]
 async fn a_receive_costs_the_same_at_any_queue_length(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -159,6 +147,7 @@ async fn a_receive_costs_the_same_at_any_queue_length(shop: &Shop) {
     assert_eq!(cold_receive(shop).await, short);
 }
 
+#[apply(mount)]
 async fn an_end_costs_the_same_for_few_rows_and_for_thousands(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let mut costs = Vec::new();
@@ -176,6 +165,7 @@ async fn an_end_costs_the_same_for_few_rows_and_for_thousands(shop: &Shop) {
     assert_eq!(costs[0], costs[1]);
 }
 
+#[apply(mount)]
 async fn opening_costs_the_same_at_any_database_size(shop: &Shop) {
     let mut costs = Vec::new();
     for _ in 0..2 {
@@ -197,6 +187,7 @@ async fn opening_costs_the_same_at_any_database_size(shop: &Shop) {
     assert_eq!(costs[0].0.2, 0, "no row is read");
 }
 
+#[apply(mount)]
 async fn a_refused_verb_writes_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.faults.reset_counts();
@@ -216,6 +207,7 @@ async fn handle_one(shop: &Shop) -> (u32, u32) {
     (shop.faults.calls(Operation::Begin), shop.faults.reads())
 }
 
+#[apply(mount_with_locks)]
 async fn a_transaction_that_receives_needs_two_storage_transactions(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..8).await;
@@ -239,6 +231,7 @@ async fn a_transaction_that_receives_needs_two_storage_transactions(shop: &Shop)
     }
 }
 
+#[apply(mount)]
 async fn reads_per_receive_do_not_grow_while_many_conversations_take_turns(shop: &Shop) {
     let mut dialogs = Vec::new();
     for _ in 0..50 {
@@ -256,6 +249,7 @@ async fn reads_per_receive_do_not_grow_while_many_conversations_take_turns(shop:
     assert!(late <= early, "{late} reads, {early} before");
 }
 
+#[apply(mount_with_locks)]
 async fn skipping_five_groups_held_by_another_tab_adds_one_storage_transaction(shop: &Shop) {
     for key in ["a", "b", "c", "d", "e", "f"] {
         shop.enqueue_key("kitchen", key, key).await;

@@ -10,22 +10,8 @@ use pocket_broker::{EndOptions, ReceiveOptions};
 use super::super::support::detail;
 use super::super::support::shop::{Shop, refused, show_all, top_of};
 
-mount! {
-    a_bad_call_among_good_ones_fails_alone,
-    concurrent_calls_take_effect_in_call_order,
-    close_lets_commits_finish,
-    d27_a_connection_lost_during_a_commit_reports_an_unknown_outcome,
-    d27_a_send_is_retried_after_a_transient_storage_failure_and_stored_once,
-    a_receive_among_concurrent_sends_sees_the_sends_called_before_it,
-    a_lasting_storage_failure_fails_every_call_and_stores_nothing,
-    ten_thousand_sends_need_few_storage_transactions,
-}
-
-mount_with_locks! {
-    a_full_quota_fails_only_the_call_that_does_not_fit,
-}
-
 /// D2.
+#[apply(mount)]
 async fn ten_thousand_sends_need_few_storage_transactions(shop: &Shop) {
     let dialog = shop.order("first").await;
     shop.faults.reset_counts();
@@ -44,6 +30,7 @@ async fn ten_thousand_sends_need_few_storage_transactions(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Note 10000 9999"]);
 }
 
+#[apply(mount)]
 async fn a_bad_call_among_good_ones_fails_alone(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let sends = (0..100).map(|number| {
@@ -66,6 +53,7 @@ async fn a_bad_call_among_good_ones_fails_alone(shop: &Shop) {
     assert_eq!(rows[97], "0 Note 97 99", "numbers have no gaps");
 }
 
+#[apply(mount)]
 async fn concurrent_calls_take_effect_in_call_order(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (sent, ended) = join(
@@ -90,6 +78,7 @@ async fn concurrent_calls_take_effect_in_call_order(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn a_receive_among_concurrent_sends_sees_the_sends_called_before_it(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let send =
@@ -107,6 +96,7 @@ fn quota() -> Error {
     Error::new(ErrorCode::QuotaExceeded, "No space.")
 }
 
+#[apply(mount_with_locks)]
 async fn a_full_quota_fails_only_the_call_that_does_not_fit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     // Every part that the first call is in fails: of eight, four, two and one.
@@ -132,6 +122,7 @@ async fn a_full_quota_fails_only_the_call_that_does_not_fit(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 o1", "0 Note 1 o2"]);
 }
 
+#[apply(mount)]
 async fn a_lasting_storage_failure_fails_every_call_and_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for (operation, code) in [
@@ -158,6 +149,7 @@ async fn a_lasting_storage_failure_fails_every_call_and_stores_nothing(shop: &Sh
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
+#[apply(mount)]
 async fn d27_a_send_is_retried_after_a_transient_storage_failure_and_stored_once(shop: &Shop) {
     let dialog = shop.order("m0").await;
     for (number, operation) in
@@ -177,6 +169,7 @@ async fn d27_a_send_is_retried_after_a_transient_storage_failure_and_stored_once
     }
 }
 
+#[apply(mount)]
 async fn d27_a_connection_lost_during_a_commit_reports_an_unknown_outcome(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.faults.plan(Operation::Commit, 1, Fault::LoseAnswer);
@@ -185,6 +178,7 @@ async fn d27_a_connection_lost_during_a_commit_reports_an_unknown_outcome(shop: 
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1", "1 Note 1 m2"], "it happened, and is not tried again");
 }
 
+#[apply(mount)]
 async fn close_lets_commits_finish(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let other = shop.broker.another();

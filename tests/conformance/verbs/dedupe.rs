@@ -8,21 +8,6 @@ use pocket_broker::{DEDUPE_WINDOW, EnqueueOptions, OutgoingMessage};
 
 use super::super::support::shop::{Shop, begin, keyed, refused};
 
-mount! {
-    d38_a_repeated_dedupe_id_is_dropped_until_its_window_ends,
-    d38_a_duplicate_from_another_tab_is_dropped,
-    d38_a_duplicate_is_dropped_even_after_the_first_message_was_received,
-    d38_the_same_dedupe_id_in_another_queue_is_not_a_duplicate,
-    d38_duplicates_within_one_group_commit_are_dropped,
-    d38_a_poll_deletes_expired_dedupe_ids,
-    d38_a_transaction_checks_for_duplicates_at_its_commit,
-    d38_a_dedupe_id_for_several_messages_or_an_invalid_id_or_window_is_refused,
-    a_refused_enqueue_does_not_store_its_dedupe_id,
-    a_dedupe_id_adds_one_read_and_two_writes,
-    a_dedupe_id_used_again_after_it_expired_gets_a_new_window,
-    the_dedupe_window_of_the_first_message_applies,
-}
-
 fn with_id(id: &str) -> EnqueueOptions {
     EnqueueOptions { dedupe_id: Some(id.into()), ..EnqueueOptions::default() }
 }
@@ -36,6 +21,7 @@ async fn is_second(shop: &Shop, body: &str, options: EnqueueOptions) -> bool {
     shop.try_enqueue("kitchen", body, options).await.expect("it can be enqueued").is_some()
 }
 
+#[apply(mount)]
 async fn d38_a_repeated_dedupe_id_is_dropped_until_its_window_ends(shop: &Shop) {
     let first = shop.message("DEFAULT", "one");
     let id = first.id;
@@ -52,6 +38,7 @@ async fn d38_a_repeated_dedupe_id_is_dropped_until_its_window_ends(shop: &Shop) 
     assert_eq!(shop.rows("kitchen").await, ["1 DEFAULT 0 one", "1 DEFAULT 1 other", "1 DEFAULT 2 four"]);
 }
 
+#[apply(mount)]
 async fn d38_a_duplicate_is_dropped_even_after_the_first_message_was_received(shop: &Shop) {
     assert!(!is_second(shop, "one", with_id("a")).await);
     assert_eq!(shop.receive("kitchen").await.len(), 1);
@@ -62,11 +49,13 @@ async fn d38_a_duplicate_is_dropped_even_after_the_first_message_was_received(sh
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn d38_the_same_dedupe_id_in_another_queue_is_not_a_duplicate(shop: &Shop) {
     assert!(!is_second(shop, "one", with_id("a")).await);
     assert_eq!(shop.try_enqueue("counter", "one", with_id("a")).await.expect("it can be enqueued"), None);
 }
 
+#[apply(mount)]
 async fn d38_a_duplicate_from_another_tab_is_dropped(shop: &Shop) {
     let other = shop.another_tab().await;
     let enqueue = async |broker: &pocket_broker::Broker| {
@@ -81,6 +70,7 @@ async fn d38_a_duplicate_from_another_tab_is_dropped(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await.len(), 1);
 }
 
+#[apply(mount)]
 async fn d38_duplicates_within_one_group_commit_are_dropped(shop: &Shop) {
     let messages: Vec<OutgoingMessage> = (0..100).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let calls = messages.iter().enumerate().map(|(number, message)| {
@@ -96,6 +86,7 @@ async fn d38_duplicates_within_one_group_commit_are_dropped(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await.len(), 10);
 }
 
+#[apply(mount)]
 async fn d38_a_transaction_checks_for_duplicates_at_its_commit(shop: &Shop) {
     let transaction = begin(shop);
     let message = |body: &str| vec![shop.message("DEFAULT", body)];
@@ -112,6 +103,7 @@ async fn d38_a_transaction_checks_for_duplicates_at_its_commit(shop: &Shop) {
     assert!(!is_second(shop, "new", with_id("c")).await);
 }
 
+#[apply(mount)]
 async fn d38_a_dedupe_id_for_several_messages_or_an_invalid_id_or_window_is_refused(shop: &Shop) {
     let messages = vec![shop.message("DEFAULT", "1"), shop.message("DEFAULT", "2")];
     refused(shop.broker.enqueue("kitchen", messages, with_id("a"), None).await, ErrorCode::InvalidArgument);
@@ -121,6 +113,7 @@ async fn d38_a_dedupe_id_for_several_messages_or_an_invalid_id_or_window_is_refu
     refused(shop.try_enqueue("kitchen", "x", with_id(&"i".repeat(1_025))).await, ErrorCode::InvalidArgument);
 }
 
+#[apply(mount)]
 async fn d38_a_poll_deletes_expired_dedupe_ids(shop: &Shop) {
     for number in 0..600 {
         let options = within(&number.to_string(), 1_000.0);
@@ -135,6 +128,7 @@ async fn d38_a_poll_deletes_expired_dedupe_ids(shop: &Shop) {
     assert_eq!((shop.records_in(StoreName::Seen).await, shop.records_in(StoreName::Due).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn a_dedupe_id_used_again_after_it_expired_gets_a_new_window(shop: &Shop) {
     assert!(!is_second(shop, "1", within("a", 1_000.0)).await);
     shop.clock().advance(2_000.0);
@@ -146,6 +140,7 @@ async fn a_dedupe_id_used_again_after_it_expired_gets_a_new_window(shop: &Shop) 
     assert_eq!(shop.records_in(StoreName::Seen).await, 0);
 }
 
+#[apply(mount)]
 async fn the_dedupe_window_of_the_first_message_applies(shop: &Shop) {
     assert!(!is_second(shop, "1", within("a", 3_600_000.0)).await);
     shop.pass(DEDUPE_WINDOW * 2.0).await;
@@ -155,6 +150,7 @@ async fn the_dedupe_window_of_the_first_message_applies(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Seen).await, 1);
 }
 
+#[apply(mount)]
 async fn a_refused_enqueue_does_not_store_its_dedupe_id(shop: &Shop) {
     refused(shop.try_enqueue("kitchn", "x", with_id("a")).await, ErrorCode::QueueNotFound);
     let error = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "full");
@@ -163,6 +159,7 @@ async fn a_refused_enqueue_does_not_store_its_dedupe_id(shop: &Shop) {
     assert!(!is_second(shop, "m", with_id("a")).await);
 }
 
+#[apply(mount)]
 async fn a_dedupe_id_adds_one_read_and_two_writes(shop: &Shop) {
     let mut costs = Vec::new();
     for options in [keyed("k"), keyed("k"), EnqueueOptions { key: Some("k".into()), ..with_id("a") }] {

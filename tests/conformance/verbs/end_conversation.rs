@@ -10,25 +10,8 @@ use pocket_broker::store::StoreName;
 use super::super::support::detail;
 use super::super::support::shop::{Shop, cleanup, refused, with_error};
 
-mount! {
-    b69_what_was_sent_comes_before_the_end_dialog,
-    b71_ending_one_endpoint_leaves_its_peer_in_state_di,
-    b72_ending_the_second_endpoint_sends_no_message,
-    b73_d14_discarded_rows_are_counted,
-    d13_an_error_for_an_ended_side_is_reported,
-    b75_an_error_needs_code_and_description,
-    b76_an_end_with_an_error_sends_nothing_if_the_peer_has_ended,
-    b77_cleanup_removes_the_endpoint_and_its_rows_without_notifying_the_peer,
-    b80_an_endpoint_whose_peer_has_ended_stays_in_state_di_indefinitely,
-    d18_a_second_end_is_refused,
-    d19_an_end_in_state_so_sends_no_message,
-    d20_an_error_puts_the_peer_in_state_er_until_it_ends,
-    an_error_message_carries_the_given_code_and_description,
-    ends_in_any_order_leave_nothing_stored,
-    an_end_deletes_the_large_bodies_of_unread_rows,
-}
-
 /// D11.
+#[apply(mount)]
 async fn b71_ending_one_endpoint_leaves_its_peer_in_state_di(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.notices();
@@ -44,6 +27,7 @@ async fn b71_ending_one_endpoint_leaves_its_peer_in_state_di(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn b69_what_was_sent_comes_before_the_end_dialog(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -52,6 +36,7 @@ async fn b69_what_was_sent_comes_before_the_end_dialog(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, [""; 0], "the side that ends is not told");
 }
 
+#[apply(mount)]
 async fn b72_ending_the_second_endpoint_sends_no_message(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.end(&dialog.target).await;
@@ -61,6 +46,7 @@ async fn b72_ending_the_second_endpoint_sends_no_message(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn b73_d14_discarded_rows_are_counted(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..300).await;
@@ -71,6 +57,7 @@ async fn b73_d14_discarded_rows_are_counted(shop: &Shop) {
 }
 
 /// D13, B78: an Error for a side that has ended, or that is gone, goes nowhere, and that is told.
+#[apply(mount)]
 async fn d13_an_error_for_an_ended_side_is_reported(shop: &Shop) {
     let gone = shop.order("m1").await;
     shop.clean_up(&gone.initiator).await;
@@ -98,6 +85,7 @@ async fn d13_an_error_for_an_ended_side_is_reported(shop: &Shop) {
 }
 
 /// D32.
+#[apply(mount)]
 async fn b75_an_error_needs_code_and_description(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for code in [0.0, -1.0, 1.5, f64::NAN, f64::INFINITY, 2_147_483_648.0] {
@@ -124,6 +112,7 @@ async fn b75_an_error_needs_code_and_description(shop: &Shop) {
     shop.broker.end_conversation(&dialog.initiator, longest).await.expect("the largest of both");
 }
 
+#[apply(mount)]
 async fn an_error_message_carries_the_given_code_and_description(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.fail(&dialog.initiator).await;
@@ -135,6 +124,7 @@ async fn an_error_message_carries_the_given_code_and_description(shop: &Shop) {
     assert_eq!(message.validation, "J");
 }
 
+#[apply(mount)]
 async fn d20_an_error_puts_the_peer_in_state_er_until_it_ends(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.fail(&dialog.target).await;
@@ -144,6 +134,7 @@ async fn d20_an_error_puts_the_peer_in_state_er_until_it_ends(shop: &Shop) {
     assert_eq!((shop.rows("counter").await, shop.rows("kitchen").await), (vec![], vec![]));
 }
 
+#[apply(mount)]
 async fn b76_an_end_with_an_error_sends_nothing_if_the_peer_has_ended(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.end(&dialog.target).await;
@@ -152,6 +143,7 @@ async fn b76_an_end_with_an_error_sends_nothing_if_the_peer_has_ended(shop: &Sho
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn b77_cleanup_removes_the_endpoint_and_its_rows_without_notifying_the_peer(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.target, "Confirm", "r1").await;
@@ -164,6 +156,7 @@ async fn b77_cleanup_removes_the_endpoint_and_its_rows_without_notifying_the_pee
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn d18_a_second_end_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.end(&dialog.initiator).await;
@@ -176,6 +169,7 @@ async fn d18_a_second_end_is_refused(shop: &Shop) {
     refused(shop.broker.end_conversation("", EndOptions::default()).await, ErrorCode::ConversationNotFound);
 }
 
+#[apply(mount)]
 async fn d19_an_end_in_state_so_sends_no_message(shop: &Shop) {
     let begun = shop.begin().await;
     assert_eq!(shop.end(&begun.handle).await, EndResult::default());
@@ -185,6 +179,7 @@ async fn d19_an_end_in_state_so_sends_no_message(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn b80_an_endpoint_whose_peer_has_ended_stays_in_state_di_indefinitely(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.end(&dialog.initiator).await;
@@ -194,6 +189,7 @@ async fn b80_an_endpoint_whose_peer_has_ended_stays_in_state_di_indefinitely(sho
     assert_eq!(shop.state(&dialog.target).await, "DI", "reading it ends nothing");
 }
 
+#[apply(mount)]
 async fn ends_in_any_order_leave_nothing_stored(shop: &Shop) {
     shop.retain("counter", true).await;
     shop.retain("kitchen", true).await;
@@ -218,6 +214,7 @@ async fn ends_in_any_order_leave_nothing_stored(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn an_end_deletes_the_large_bodies_of_unread_rows(shop: &Shop) {
     use pocket_broker::body::{Body, Value};
     let dialog = shop.order("m1").await;

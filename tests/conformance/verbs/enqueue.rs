@@ -9,30 +9,11 @@ use pocket_broker::{EndpointFilter, EnqueueOptions, ReceiveOptions, RowFilter};
 use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, keyed, receive, refused, show_all, top_of};
 
-mount! {
-    a_thousand_enqueues_need_few_storage_transactions,
-    enqueues_with_a_thousand_keys_need_few_storage_transactions,
-    an_unknown_queue_an_invalid_priority_or_too_long_a_key_is_refused,
-    d12_messages_enqueued_to_a_queue_that_is_off_are_held_until_it_is_on,
-    d24_a_lane_has_one_endpoint_and_one_row_per_message,
-    d24_different_keys_can_be_received_concurrently,
-    d24_messages_of_one_key_come_in_their_order,
-    d24_each_priority_has_its_own_lane,
-    d24_unordered_messages_share_sixteen_lanes,
-    d15_a_transaction_enqueues_at_its_commit,
-    d29_a_commit_is_refused_if_the_queue_of_its_enqueue_was_dropped,
-    an_enqueued_message_has_the_body_validation_of_its_queue,
-    two_tabs_that_enqueue_a_new_key_at_once_create_one_lane,
-}
-
-mount_with_locks! {
-    an_enqueue_of_many_messages_stores_all_or_none,
-}
-
 fn priority(priority: f64) -> EnqueueOptions {
     EnqueueOptions { priority, ..EnqueueOptions::default() }
 }
 
+#[apply(mount)]
 async fn d24_a_lane_has_one_endpoint_and_one_row_per_message(shop: &Shop) {
     shop.retain("kitchen", true).await;
     shop.enqueue_key("kitchen", "table 7", "soup").await;
@@ -60,6 +41,7 @@ async fn d24_a_lane_has_one_endpoint_and_one_row_per_message(shop: &Shop) {
     assert_eq!(shop.messages("kitchen", RowFilter::default()).await[0].key, None);
 }
 
+#[apply(mount)]
 async fn d24_messages_of_one_key_come_in_their_order(shop: &Shop) {
     for (key, body) in [("a", "a1"), ("b", "b1"), ("a", "a2"), ("b", "b2"), ("", "e1"), ("a", "a3")] {
         shop.enqueue_key("kitchen", key, body).await;
@@ -73,6 +55,7 @@ async fn d24_messages_of_one_key_come_in_their_order(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn d24_different_keys_can_be_received_concurrently(shop: &Shop) {
     for (key, body) in [("a", "a1"), ("b", "b1"), ("a", "a2")] {
         shop.enqueue_key("kitchen", key, body).await;
@@ -90,6 +73,7 @@ async fn d24_different_keys_can_be_received_concurrently(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 a1", "0 DEFAULT 1 a2", "0 DEFAULT 2 a3"]);
 }
 
+#[apply(mount)]
 async fn d24_each_priority_has_its_own_lane(shop: &Shop) {
     for (level, body) in [(5.0, "later"), (10.0, "first"), (1.0, "last"), (10.0, "second")] {
         shop.enqueue_as("kitchen", body, priority(level)).await;
@@ -102,6 +86,7 @@ async fn d24_each_priority_has_its_own_lane(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 last"]);
 }
 
+#[apply(mount)]
 async fn d24_unordered_messages_share_sixteen_lanes(shop: &Shop) {
     let unordered = || EnqueueOptions { ordered: false, ..EnqueueOptions::default() };
     shop.enqueue_many("kitchen", 0..100, unordered()).await;
@@ -128,6 +113,7 @@ async fn d24_unordered_messages_share_sixteen_lanes(shop: &Shop) {
     refused(shop.try_enqueue("kitchen", "x", both).await, ErrorCode::InvalidArgument);
 }
 
+#[apply(mount)]
 async fn an_unknown_queue_an_invalid_priority_or_too_long_a_key_is_refused(shop: &Shop) {
     let error = refused(shop.try_enqueue("kitchn", "x", keyed("a")).await, ErrorCode::QueueNotFound);
     assert!(error.to_string().contains("kitchn"), "{error}");
@@ -144,6 +130,7 @@ async fn an_unknown_queue_an_invalid_priority_or_too_long_a_key_is_refused(shop:
     assert_eq!(shop.endpoints(EndpointFilter::default()).await.len(), 0);
 }
 
+#[apply(mount_with_locks)]
 async fn an_enqueue_of_many_messages_stores_all_or_none(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..600, keyed("a")).await;
     let rows = shop.receive("kitchen").await;
@@ -156,6 +143,7 @@ async fn an_enqueue_of_many_messages_stores_all_or_none(shop: &Shop) {
     assert_eq!((shop.rows("kitchen").await.len(), shop.endpoints(EndpointFilter::default()).await.len()), (0, 0));
 }
 
+#[apply(mount)]
 async fn a_thousand_enqueues_need_few_storage_transactions(shop: &Shop) {
     shop.enqueue("kitchen", "first").await;
     shop.faults.reset_counts();
@@ -171,6 +159,7 @@ async fn a_thousand_enqueues_need_few_storage_transactions(shop: &Shop) {
     assert!(rows[1..].iter().enumerate().all(|(number, row)| *row == format!("0 DEFAULT {} {number}", number + 1)));
 }
 
+#[apply(mount)]
 async fn enqueues_with_a_thousand_keys_need_few_storage_transactions(shop: &Shop) {
     shop.faults.reset_counts();
     let calls = (0..1_000).map(|number: u32| {
@@ -185,6 +174,7 @@ async fn enqueues_with_a_thousand_keys_need_few_storage_transactions(shop: &Shop
     assert!(numbers.iter().enumerate().all(|(number, row)| *row == format!("1 DEFAULT 0 {number}")));
 }
 
+#[apply(mount)]
 async fn d12_messages_enqueued_to_a_queue_that_is_off_are_held_until_it_is_on(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "a0").await;
     shop.retain("kitchen", true).await;
@@ -215,6 +205,7 @@ async fn d12_messages_enqueued_to_a_queue_that_is_off_are_held_until_it_is_on(sh
     }
 }
 
+#[apply(mount)]
 async fn d15_a_transaction_enqueues_at_its_commit(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "a1").await;
     let transaction = begin(shop);
@@ -238,6 +229,7 @@ async fn d15_a_transaction_enqueues_at_its_commit(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await.len(), 3);
 }
 
+#[apply(mount)]
 async fn d29_a_commit_is_refused_if_the_queue_of_its_enqueue_was_dropped(shop: &Shop) {
     let other = shop.another_tab().await;
     let define = |name: &str| pocket_broker::definitions::Definitions {
@@ -253,6 +245,7 @@ async fn d29_a_commit_is_refused_if_the_queue_of_its_enqueue_was_dropped(shop: &
     assert_eq!(detail(&error, "at").as_deref(), Some("commit"));
 }
 
+#[apply(mount)]
 async fn an_enqueued_message_has_the_body_validation_of_its_queue(shop: &Shop) {
     shop.alter("kitchen", QueueOptions { body: Some(Validation::Json), ..QueueOptions::default() }).await;
     shop.enqueue("kitchen", "x").await;
@@ -260,6 +253,7 @@ async fn an_enqueued_message_has_the_body_validation_of_its_queue(shop: &Shop) {
     assert_eq!(row.validation, "J");
 }
 
+#[apply(mount)]
 async fn two_tabs_that_enqueue_a_new_key_at_once_create_one_lane(shop: &Shop) {
     let other = shop.another_tab().await;
     let enqueue = async |broker: &pocket_broker::Broker, body: &str| {

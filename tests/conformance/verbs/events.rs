@@ -12,18 +12,6 @@ use pocket_broker::{Broker, EndOptions, Notification};
 
 use super::super::support::shop::{Shop, archived, begin, dialog_of, receive, refused, send};
 
-mount! {
-    d13_a_reply_to_a_cleaned_up_endpoint_is_reported_as_dropped,
-    d13_unread_messages_of_a_dropped_service_are_reported,
-    d13_undelivered_messages_dropped_by_an_error_or_a_cleanup_are_reported,
-    d36_a_commit_sends_one_notification_with_all_its_changes,
-    d36_every_open_broker_is_notified_of_every_commit,
-    d36_verbs_that_share_a_commit_share_one_notification,
-    d36_a_notification_names_the_queues_and_views_that_the_commit_changed,
-    d36_a_call_that_changes_nothing_sends_no_notification,
-    d36_a_queue_switched_off_twice_is_reported_as_disabled_once,
-}
-
 /// The notice of one commit.
 #[track_caller]
 fn only(shop: &Shop) -> Notification {
@@ -63,6 +51,7 @@ fn dropped(notice: &Notification) -> Vec<(String, String, String, Option<f64>)> 
     told.collect()
 }
 
+#[apply(mount)]
 async fn d36_a_commit_sends_one_notification_with_all_its_changes(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     let transaction = begin(shop);
@@ -87,6 +76,7 @@ async fn d36_a_commit_sends_one_notification_with_all_its_changes(shop: &Shop) {
 }
 
 /// Of what happened to an endpoint in one commit only the last is told.
+#[apply(mount)]
 async fn d36_verbs_that_share_a_commit_share_one_notification(shop: &Shop) {
     let begun = shop.begin().await;
     shop.notices();
@@ -103,6 +93,7 @@ async fn d36_verbs_that_share_a_commit_share_one_notification(shop: &Shop) {
     assert_eq!(names(&notice.enqueued), ["kitchen"]);
 }
 
+#[apply(mount)]
 async fn d36_every_open_broker_is_notified_of_every_commit(shop: &Shop) {
     let (second, closed) = (shop.broker.another(), shop.broker.another());
     let heard = [heard_by(&shop.broker), heard_by(&second), heard_by(&closed)];
@@ -117,6 +108,7 @@ async fn d36_every_open_broker_is_notified_of_every_commit(shop: &Shop) {
     second.close().await;
 }
 
+#[apply(mount)]
 async fn d36_a_notification_names_the_queues_and_views_that_the_commit_changed(shop: &Shop) {
     let begun = shop.begin().await;
     let notice = only_last(shop);
@@ -163,6 +155,7 @@ fn only_last(shop: &Shop) -> Notification {
     shop.notices().pop().expect("a commit was told")
 }
 
+#[apply(mount)]
 async fn d36_a_call_that_changes_nothing_sends_no_notification(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.notices();
@@ -187,6 +180,7 @@ async fn d36_a_call_that_changes_nothing_sends_no_notification(shop: &Shop) {
     assert_eq!((names(&notice.queues), names(&notice.enqueued)), (vec!["kitchen"], vec!["kitchen"]));
 }
 
+#[apply(mount)]
 async fn d36_a_queue_switched_off_twice_is_reported_as_disabled_once(shop: &Shop) {
     shop.notices();
     let off = || QueueOptions { status: Some(Status::Off), ..QueueOptions::default() };
@@ -201,6 +195,7 @@ async fn d36_a_queue_switched_off_twice_is_reported_as_disabled_once(shop: &Shop
 }
 
 /// BEGIN, SEND, END: the sender does not care. When the target answers, with a message or with an Error, that is reported.
+#[apply(mount)]
 async fn d13_a_reply_to_a_cleaned_up_endpoint_is_reported_as_dropped(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clean_up(&dialog.initiator).await;
@@ -220,6 +215,7 @@ async fn d13_a_reply_to_a_cleaned_up_endpoint_is_reported_as_dropped(shop: &Shop
     assert_eq!(shop.dropped(), [""; 0], "b76: who knows that the other has ended tells nothing");
 }
 
+#[apply(mount)]
 async fn d13_undelivered_messages_dropped_by_an_error_or_a_cleanup_are_reported(shop: &Shop) {
     for ending in ["error", "cleanup"] {
         // Outside of a queue that is off …
@@ -260,6 +256,7 @@ async fn end_with(shop: &Shop, handle: &str, ending: &str) {
     };
 }
 
+#[apply(mount)]
 async fn d13_unread_messages_of_a_dropped_service_are_reported(shop: &Shop) {
     let (first, read) = (shop.order("m1").await, shop.order("read").await);
     shop.send(&first.initiator, "Note", "m2").await;

@@ -9,16 +9,6 @@ use pocket_broker::{FailureKind, Recoverability, TimerOptions, Transaction};
 use super::super::failures::recoverability::failure;
 use super::super::support::shop::{Shop, begin, named, receive};
 
-mount! {
-    d08_a_timer_that_fires_while_a_handler_cancels_it_is_not_received,
-    a_cancel_that_rolls_back_leaves_the_fired_timer,
-    a_new_timer_replaces_only_the_fired_one_of_its_name,
-    a_handler_can_restart_the_timer_that_it_has_received,
-    a_cancel_removes_a_held_timer_with_its_large_body,
-    cancelling_a_failing_timer_frees_the_messages_behind_it,
-    a_cancel_that_races_with_the_poll_leaves_nothing_of_a_lane,
-}
-
 async fn cancel(shop: &Shop, handle: &str) {
     shop.broker.begin_conversation_timer(handle, None, named("", None)).await.expect("it can be cancelled");
 }
@@ -32,6 +22,7 @@ async fn fire(shop: &Shop, handle: &str) {
     assert_eq!(shop.pass(0.0).await, 1);
 }
 
+#[apply(mount)]
 async fn d08_a_timer_that_fires_while_a_handler_cancels_it_is_not_received(shop: &Shop) {
     for before_the_cancel in [1_000.0, 0.0] {
         let dialog = shop.order("paid").await;
@@ -47,6 +38,7 @@ async fn d08_a_timer_that_fires_while_a_handler_cancels_it_is_not_received(shop:
     }
 }
 
+#[apply(mount)]
 async fn a_cancel_that_rolls_back_leaves_the_fired_timer(shop: &Shop) {
     let handle = shop.begin().await.handle;
     fire(shop, &handle).await;
@@ -56,6 +48,7 @@ async fn a_cancel_that_rolls_back_leaves_the_fired_timer(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 DialogTimer 0"]);
 }
 
+#[apply(mount)]
 async fn a_new_timer_replaces_only_the_fired_one_of_its_name(shop: &Shop) {
     shop.retain("counter", true).await;
     let handle = shop.begin().await.handle;
@@ -66,6 +59,7 @@ async fn a_new_timer_replaces_only_the_fired_one_of_its_name(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["1 DialogTimer 0 other", "1 DialogTimer 0 new"]);
 }
 
+#[apply(mount)]
 async fn a_handler_can_restart_the_timer_that_it_has_received(shop: &Shop) {
     shop.retain("counter", true).await;
     let handle = shop.begin().await.handle;
@@ -78,6 +72,7 @@ async fn a_handler_can_restart_the_timer_that_it_has_received(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["0 DialogTimer 0", "1 DialogTimer 0"]);
 }
 
+#[apply(mount)]
 async fn a_cancel_removes_a_held_timer_with_its_large_body(shop: &Shop) {
     let handle = shop.begin().await.handle;
     let body = Body { size: 100_000.0, ..Body::small(Value::from("large")) };
@@ -90,6 +85,7 @@ async fn a_cancel_removes_a_held_timer_with_its_large_body(shop: &Shop) {
     assert_eq!((shop.rows("counter").await.len(), shop.records_in(StoreName::Bodies).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn cancelling_a_failing_timer_frees_the_messages_behind_it(shop: &Shop) {
     let dialog = shop.order("paid").await;
     fire(shop, &dialog.target).await;
@@ -101,6 +97,7 @@ async fn cancelling_a_failing_timer_frees_the_messages_behind_it(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 paid"]);
 }
 
+#[apply(mount)]
 async fn a_cancel_that_races_with_the_poll_leaves_nothing_of_a_lane(shop: &Shop) {
     shop.enqueue_key("house", "a", "a1").await;
     let handle = shop.messages("house", Default::default()).await.remove(0).conversation_handle;

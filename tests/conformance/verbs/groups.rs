@@ -9,23 +9,6 @@ use pocket_broker::{BeginDialog, ConversationInfo, EndpointFilter, ReceiveOption
 
 use super::super::support::shop::{Shop, dialog_of, refused, show_all, to_kitchen, top_of};
 
-mount! {
-    b13_an_unused_group_id_makes_that_group,
-    b15_a_dialog_cannot_join_the_group_of_another_service,
-    b38_a_receive_by_handle_returns_one_conversation_and_locks_its_group,
-    b31_a_group_is_received_by_conversation_with_the_higher_priority_first,
-    a_related_dialog_joins_the_group,
-    a_receive_by_group_id_returns_the_messages_of_all_its_conversations,
-    a_transaction_can_receive_from_a_group_that_it_added_a_dialog_to,
-    a_group_remains_after_its_first_conversation_ends,
-    ending_all_but_one_member_in_one_commit_keeps_the_group_and_its_state,
-    d09_the_group_id_of_a_target_that_does_not_exist_yet_is_reserved,
-    d09_a_group_id_used_before_its_dialog_commits_is_shared_or_fails_the_commit,
-    group_state_is_deleted_when_the_last_conversation_ends,
-    group_state_is_found_by_handle_and_by_group_id,
-    group_state_commits_and_rolls_back_with_its_transaction,
-}
-
 async fn begin(shop: &Shop, options: BeginDialog) -> ConversationInfo {
     shop.broker.begin_dialog(options).await.expect("the dialog begins")
 }
@@ -55,6 +38,7 @@ async fn a_group_of_two(shop: &Shop) -> (ConversationInfo, ConversationInfo) {
     (first, second)
 }
 
+#[apply(mount)]
 async fn b13_an_unused_group_id_makes_that_group(shop: &Shop) {
     let id = "6BA7B810-9dad-11d1-80b4-00c04fd430c8";
     let first = begin(shop, BeginDialog { related_group: Some(id.into()), ..to_kitchen() }).await;
@@ -68,6 +52,7 @@ async fn b13_an_unused_group_id_makes_that_group(shop: &Shop) {
 }
 
 /// Its id is made of the conversation's, and nobody else's until then. Afterwards it is a group like any other.
+#[apply(mount)]
 async fn d09_the_group_id_of_a_target_that_does_not_exist_yet_is_reserved(shop: &Shop) {
     let later = BeginDialog { to: "Later".into(), ..to_kitchen() };
     for (begun, is_sent) in [(shop.begin().await, false), (begin(shop, later).await, true)] {
@@ -91,6 +76,7 @@ async fn d09_the_group_id_of_a_target_that_does_not_exist_yet_is_reserved(shop: 
 }
 
 /// A transaction has told of a conversation, and another dialog is begun in its group before the commit.
+#[apply(mount)]
 async fn d09_a_group_id_used_before_its_dialog_commits_is_shared_or_fails_the_commit(shop: &Shop) {
     for (service, is_target) in [("Counter", false), ("Front", false), ("Counter", true)] {
         let transaction = shop.broker.begin().expect("the broker is open");
@@ -114,6 +100,7 @@ async fn d09_a_group_id_used_before_its_dialog_commits_is_shared_or_fails_the_co
     }
 }
 
+#[apply(mount)]
 async fn a_related_dialog_joins_the_group(shop: &Shop) {
     let first = shop.begin().await;
     let second = related(shop, &first).await;
@@ -128,6 +115,7 @@ async fn a_related_dialog_joins_the_group(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn b15_a_dialog_cannot_join_the_group_of_another_service(shop: &Shop) {
     let first = shop.begin().await;
     for related in [
@@ -140,6 +128,7 @@ async fn b15_a_dialog_cannot_join_the_group_of_another_service(shop: &Shop) {
     assert_eq!(shop.endpoints(EndpointFilter::default()).await.len(), 1);
 }
 
+#[apply(mount)]
 async fn a_receive_by_group_id_returns_the_messages_of_all_its_conversations(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     let other = shop.order("other").await;
@@ -153,6 +142,7 @@ async fn a_receive_by_group_id_returns_the_messages_of_all_its_conversations(sho
     assert_eq!(receive_group(shop, "counter", &alone).await, ["0 Confirm 0 c1"], "a group of one");
 }
 
+#[apply(mount)]
 async fn b38_a_receive_by_handle_returns_one_conversation_and_locks_its_group(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     assert_eq!(shop.receive_from("counter", &second.handle).await, ["0 Confirm 0 b1", "0 Confirm 1 b2"]);
@@ -167,6 +157,7 @@ async fn b38_a_receive_by_handle_returns_one_conversation_and_locks_its_group(sh
 }
 
 /// What is ready lies in the store, where the side still is alone in its group.
+#[apply(mount)]
 async fn a_transaction_can_receive_from_a_group_that_it_added_a_dialog_to(shop: &Shop) {
     for by_handle in [true, false] {
         let dialog = shop.order("m1").await;
@@ -189,6 +180,7 @@ async fn a_transaction_can_receive_from_a_group_that_it_added_a_dialog_to(shop: 
     }
 }
 
+#[apply(mount)]
 async fn b31_a_group_is_received_by_conversation_with_the_higher_priority_first(shop: &Shop) {
     let rule = PriorityRule {
         contract: None,
@@ -211,6 +203,7 @@ async fn b31_a_group_is_received_by_conversation_with_the_higher_priority_first(
     assert_eq!(shop.messages("counter", of_first).await.len(), 1);
 }
 
+#[apply(mount)]
 async fn a_group_remains_after_its_first_conversation_ends(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     shop.clean_up(&first.handle).await;
@@ -224,6 +217,7 @@ async fn a_group_remains_after_its_first_conversation_ends(shop: &Shop) {
 }
 
 /// All members end in one commit.
+#[apply(mount)]
 async fn ending_all_but_one_member_in_one_commit_keeps_the_group_and_its_state(shop: &Shop) {
     let first = shop.begin().await;
     let mut members = vec![Rc::clone(&first.handle)];
@@ -249,6 +243,7 @@ async fn known(shop: &Shop, group: &str) -> Option<String> {
     shop.broker.get_group_state(group).await.expect("the group is there").and_then(|state| state.value.value().text())
 }
 
+#[apply(mount)]
 async fn group_state_is_found_by_handle_and_by_group_id(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     assert_eq!(known(shop, &first.handle).await, None, "when never set");
@@ -277,6 +272,7 @@ async fn group_state_is_found_by_handle_and_by_group_id(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn group_state_is_deleted_when_the_last_conversation_ends(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     shop.broker.set_group_state(&first.handle, Body::small(Value::from("known"))).await.expect("the group is there");
@@ -291,6 +287,7 @@ async fn group_state_is_deleted_when_the_last_conversation_ends(shop: &Shop) {
     shop.end(&alone.handle).await;
 }
 
+#[apply(mount)]
 async fn group_state_commits_and_rolls_back_with_its_transaction(shop: &Shop) {
     let first = shop.begin().await;
     let transaction = shop.broker.begin().expect("the broker is open");

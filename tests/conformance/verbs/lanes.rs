@@ -13,28 +13,6 @@ use super::super::support::shop::{
     Shop, archived, begin, dialog_of, keyed, named, receive, refused, short, show_all, top_of, with_error,
 };
 
-mount! {
-    a_tab_that_closes_without_committing_leaves_the_lane_unchanged,
-    an_empty_lane_remains_while_it_has_a_timer,
-    cleanup_of_a_lane_discards_its_unread_messages,
-    d08_an_end_cancels_the_timers,
-    d24_a_lane_is_deleted_when_its_last_row_is_consumed,
-    d24_an_end_archives_what_was_received,
-    d24_ending_a_lane_in_a_transaction_removes_only_the_received_rows,
-    d24_ending_a_lane_keeps_its_held_messages,
-    d24_ending_a_lane_with_an_error_sends_and_drops_no_message,
-    d24_ending_a_lane_deletes_the_large_bodies_of_its_retained_rows,
-    d24_many_keys_leave_no_records_once_their_messages_are_received,
-    d24_ending_a_lane_moves_its_unread_messages_to_a_new_lane,
-    d24_ending_a_lane_deletes_its_retained_rows,
-    a_lane_can_be_moved_only_to_a_group_of_its_own_service,
-    a_queue_with_lanes_cannot_be_dropped,
-    a_receive_after_an_end_in_the_same_commit_reads_the_new_lane,
-    nothing_can_be_sent_on_a_lane,
-    the_group_state_of_a_lane_is_deleted_with_the_lane,
-    a_commit_is_refused_if_its_lane_was_ended_or_consumed_meanwhile,
-}
-
 async fn handle_of(shop: &Shop, key: &str) -> Rc<str> {
     let ends = shop.endpoints(EndpointFilter::default()).await;
     let end = ends.into_iter().find(|end| end.key.as_deref() == Some(key));
@@ -49,6 +27,7 @@ async fn assert_nothing_left(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn d24_a_lane_is_deleted_when_its_last_row_is_consumed(shop: &Shop) {
     for round in 0..3 {
         shop.enqueue_key("kitchen", "a", "1").await;
@@ -66,6 +45,7 @@ async fn d24_a_lane_is_deleted_when_its_last_row_is_consumed(shop: &Shop) {
     assert_eq!(gone.count(), 3);
 }
 
+#[apply(mount)]
 async fn d24_many_keys_leave_no_records_once_their_messages_are_received(shop: &Shop) {
     let keys = std::env::var("KEYS").map_or(rounds(3_000), |keys| keys.parse::<u64>().expect("KEYS is a number"));
     for round in 0..keys.next_multiple_of(3) {
@@ -81,6 +61,7 @@ async fn d24_many_keys_leave_no_records_once_their_messages_are_received(shop: &
     assert_eq!((queue.ready, queue.retained), (0, 0));
 }
 
+#[apply(mount)]
 async fn d24_ending_a_lane_moves_its_unread_messages_to_a_new_lane(shop: &Shop) {
     shop.retain("kitchen", true).await;
     for number in 0..6 {
@@ -114,6 +95,7 @@ async fn d24_ending_a_lane_moves_its_unread_messages_to_a_new_lane(shop: &Shop) 
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn d24_ending_a_lane_deletes_its_retained_rows(shop: &Shop) {
     shop.retain("kitchen", true).await;
     // In runs of 256: the cursor ends up in the middle of one.
@@ -129,6 +111,7 @@ async fn d24_ending_a_lane_deletes_its_retained_rows(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn d24_an_end_archives_what_was_received(shop: &Shop) {
     shop.alter("kitchen", QueueOptions { retention: Some(true), archive: Some(true), ..Default::default() }).await;
     shop.enqueue_many("kitchen", 0..10, keyed("a")).await;
@@ -156,6 +139,7 @@ async fn d24_an_end_archives_what_was_received(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn d24_ending_a_lane_in_a_transaction_removes_only_the_received_rows(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..3, keyed("a")).await;
     let handle = handle_of(shop, "a").await;
@@ -185,6 +169,7 @@ async fn d24_ending_a_lane_in_a_transaction_removes_only_the_received_rows(shop:
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn a_receive_after_an_end_in_the_same_commit_reads_the_new_lane(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..3, keyed("a")).await;
     let handle = handle_of(shop, "a").await;
@@ -200,6 +185,7 @@ async fn a_receive_after_an_end_in_the_same_commit_reads_the_new_lane(shop: &Sho
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn d24_ending_a_lane_keeps_its_held_messages(shop: &Shop) {
     shop.retain("kitchen", true).await;
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
@@ -220,6 +206,7 @@ async fn d24_ending_a_lane_keeps_its_held_messages(shop: &Shop) {
     shop.switch("kitchen", Status::On).await;
 }
 
+#[apply(mount)]
 async fn d24_ending_a_lane_with_an_error_sends_and_drops_no_message(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     shop.receive_top("kitchen", 1).await;
@@ -230,6 +217,7 @@ async fn d24_ending_a_lane_with_an_error_sends_and_drops_no_message(shop: &Shop)
     shop.receive("kitchen").await;
 }
 
+#[apply(mount)]
 async fn d24_ending_a_lane_deletes_the_large_bodies_of_its_retained_rows(shop: &Shop) {
     shop.retain("kitchen", true).await;
     for body in ["0", "1", "2"] {
@@ -245,6 +233,7 @@ async fn d24_ending_a_lane_deletes_the_large_bodies_of_its_retained_rows(shop: &
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn cleanup_of_a_lane_discards_its_unread_messages(shop: &Shop) {
     shop.retain("kitchen", true).await;
     shop.enqueue_many("kitchen", 0..5, keyed("a")).await;
@@ -255,6 +244,7 @@ async fn cleanup_of_a_lane_discards_its_unread_messages(shop: &Shop) {
     assert_eq!((queue.ready, queue.retained), (0, 0));
 }
 
+#[apply(mount)]
 async fn nothing_can_be_sent_on_a_lane(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "1").await;
     let handle = handle_of(shop, "a").await;
@@ -263,6 +253,7 @@ async fn nothing_can_be_sent_on_a_lane(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await.len(), 1);
 }
 
+#[apply(mount)]
 async fn an_empty_lane_remains_while_it_has_a_timer(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "1").await;
     let handle = handle_of(shop, "a").await;
@@ -290,6 +281,7 @@ async fn an_empty_lane_remains_while_it_has_a_timer(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn d08_an_end_cancels_the_timers(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     let handle = handle_of(shop, "a").await;
@@ -303,6 +295,7 @@ async fn d08_an_end_cancels_the_timers(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn a_lane_can_be_moved_only_to_a_group_of_its_own_service(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     shop.enqueue_key("kitchen", "b", "b").await;
@@ -326,6 +319,7 @@ async fn a_lane_can_be_moved_only_to_a_group_of_its_own_service(shop: &Shop) {
     shop.receive("kitchen").await;
 }
 
+#[apply(mount)]
 async fn the_group_state_of_a_lane_is_deleted_with_the_lane(shop: &Shop) {
     let body = || Body::small(Value::from("half"));
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
@@ -347,6 +341,7 @@ async fn the_group_state_of_a_lane_is_deleted_with_the_lane(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn a_queue_with_lanes_cannot_be_dropped(shop: &Shop) {
     let queue = || ("spare".to_owned(), QueueOptions::default());
     let spare = pocket_broker::definitions::Definitions { queues: vec![queue()], ..Default::default() };
@@ -360,6 +355,7 @@ async fn a_queue_with_lanes_cannot_be_dropped(shop: &Shop) {
     refused(shop.try_enqueue("spare", "x", keyed("a")).await, ErrorCode::QueueNotFound);
 }
 
+#[apply(mount)]
 async fn a_tab_that_closes_without_committing_leaves_the_lane_unchanged(shop: &Shop) {
     let other = shop.another_tab().await;
     shop.enqueue_key("kitchen", "a", "1").await;
@@ -372,6 +368,7 @@ async fn a_tab_that_closes_without_committing_leaves_the_lane_unchanged(shop: &S
     assert_nothing_left(shop).await;
 }
 
+#[apply(mount)]
 async fn a_commit_is_refused_if_its_lane_was_ended_or_consumed_meanwhile(shop: &Shop) {
     let late = shop.tab_without_locks().await;
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;

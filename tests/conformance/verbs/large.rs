@@ -6,16 +6,6 @@ use pocket_broker::{Extent, ReceiveOptions, RowFilter, Rows};
 
 use super::super::support::shop::{Shop, keyed, show_all, top_of};
 
-mount! {
-    a_body_of_64_kib_has_a_record_of_its_own,
-    a_view_of_large_bodies_is_split_into_pages_by_size,
-    a_rollback_leaves_large_bodies,
-    a_large_body_is_stored_as_long_as_its_row,
-    d24_ending_a_lane_leaves_only_the_large_bodies_of_unread_rows,
-    d02_a_receive_without_top_returns_at_most_64_mib_or_one_larger_row,
-    runs_have_at_most_64_kib,
-}
-
 const KIB: f64 = 1_024.0;
 const MIB: f64 = 1_048_576.0;
 
@@ -29,6 +19,7 @@ async fn send(shop: &Shop, handle: &str, bodies: &[(&str, f64)]) {
         .expect("the messages can be sent");
 }
 
+#[apply(mount)]
 async fn a_body_of_64_kib_has_a_record_of_its_own(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(shop, &dialog.initiator, &[("a", 64.0 * KIB - 1.0), ("b", 64.0 * KIB), ("c", 1.0), ("d", 100.0 * KIB)]).await;
@@ -38,6 +29,7 @@ async fn a_body_of_64_kib_has_a_record_of_its_own(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
 }
 
+#[apply(mount)]
 async fn runs_have_at_most_64_kib(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(shop, &dialog.initiator, &[("x", 20.0 * KIB); 10]).await;
@@ -48,6 +40,7 @@ async fn runs_have_at_most_64_kib(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
+#[apply(mount)]
 async fn a_large_body_is_stored_as_long_as_its_row(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -65,6 +58,7 @@ async fn a_large_body_is_stored_as_long_as_its_row(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
 }
 
+#[apply(mount)]
 async fn a_rollback_leaves_large_bodies(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(shop, &dialog.initiator, &[("a", 70.0 * KIB), ("b", 70.0 * KIB)]).await;
@@ -80,6 +74,7 @@ async fn a_rollback_leaves_large_bodies(shop: &Shop) {
 }
 
 // Reports: apache/pouchdb#8001
+#[apply(mount)]
 async fn d02_a_receive_without_top_returns_at_most_64_mib_or_one_larger_row(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(
@@ -115,6 +110,7 @@ async fn d02_a_receive_without_top_returns_at_most_64_mib_or_one_larger_row(shop
 }
 
 // Reports: apache/pouchdb#8001
+#[apply(mount)]
 async fn a_view_of_large_bodies_is_split_into_pages_by_size(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(shop, &dialog.initiator, &[("x", 1.5 * MIB); 8]).await;
@@ -140,6 +136,7 @@ async fn a_view_of_large_bodies_is_split_into_pages_by_size(shop: &Shop) {
 }
 
 /// The run that they are in goes later, with the last of it.
+#[apply(mount)]
 async fn d24_ending_a_lane_leaves_only_the_large_bodies_of_unread_rows(shop: &Shop) {
     let large = |body: &str| Body { value: Value::from(body).into(), packing: 0, size: 64.0 * KIB };
     let messages = ["0", "1", "2"].map(|body| shop.message_of("DEFAULT", large(body))).into();

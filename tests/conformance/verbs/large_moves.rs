@@ -9,17 +9,6 @@ use super::super::failures::recoverability::failure;
 use super::super::support::shop::{Shop, archived, begin, keyed, named, top_of};
 use super::super::support::transact;
 
-mount! {
-    dead_lettering_and_redrive_copy_no_large_body,
-    a_retained_row_and_the_failed_message_share_a_large_body,
-    a_message_steps_aside_without_a_copy_of_its_large_body,
-    the_archive_keeps_large_bodies_without_a_copy_until_it_is_purged,
-    a_timer_fires_without_a_copy_of_its_large_body,
-    a_replaced_or_ended_timer_leaves_no_large_body,
-    a_moved_message_whose_body_is_lost_blocks_no_other,
-    the_sweep_leaves_the_body_of_a_moved_message,
-}
-
 fn large(text: &str) -> Body {
     Body { size: 100_000.0, ..Body::small(text.into()) }
 }
@@ -56,6 +45,7 @@ async fn start_timer(shop: &Shop, handle: &str) {
     shop.broker.begin_conversation_timer(handle, Some(1_000.0), options).await.expect("it can be begun");
 }
 
+#[apply(mount)]
 async fn dead_lettering_and_redrive_copy_no_large_body(shop: &Shop) {
     let keys = enqueue(shop, keyed("k")).await;
     shop.receive_top("kitchen", 1).await;
@@ -70,6 +60,7 @@ async fn dead_lettering_and_redrive_copy_no_large_body(shop: &Shop) {
     assert_eq!(stored(shop).await, []);
 }
 
+#[apply(mount)]
 async fn a_retained_row_and_the_failed_message_share_a_large_body(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let keys = enqueue(shop, keyed("k")).await;
@@ -79,6 +70,7 @@ async fn a_retained_row_and_the_failed_message_share_a_large_body(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await[0], "0 DEFAULT 0 a");
 }
 
+#[apply(mount)]
 async fn a_message_steps_aside_without_a_copy_of_its_large_body(shop: &Shop) {
     let keys = enqueue(shop, EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
     fail(shop, 1).await;
@@ -88,6 +80,7 @@ async fn a_message_steps_aside_without_a_copy_of_its_large_body(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 a"]);
 }
 
+#[apply(mount)]
 async fn the_archive_keeps_large_bodies_without_a_copy_until_it_is_purged(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send_large(&dialog.initiator, "a").await;
@@ -98,6 +91,7 @@ async fn the_archive_keeps_large_bodies_without_a_copy_until_it_is_purged(shop: 
     assert_eq!(stored(shop).await, []);
 }
 
+#[apply(mount)]
 async fn a_timer_fires_without_a_copy_of_its_large_body(shop: &Shop) {
     start_timer(shop, &shop.order("m1").await.initiator).await;
     let keys = stored(shop).await;
@@ -106,6 +100,7 @@ async fn a_timer_fires_without_a_copy_of_its_large_body(shop: &Shop) {
     assert!(shop.receive("counter").await[0].ends_with(" a"));
 }
 
+#[apply(mount)]
 async fn a_replaced_or_ended_timer_leaves_no_large_body(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for _ in 0..2 {
@@ -116,6 +111,7 @@ async fn a_replaced_or_ended_timer_leaves_no_large_body(shop: &Shop) {
     assert_eq!(stored(shop).await, []);
 }
 
+#[apply(mount)]
 async fn a_moved_message_whose_body_is_lost_blocks_no_other(shop: &Shop) {
     let keys = enqueue(shop, keyed("k")).await;
     fail(shop, 0).await;
@@ -130,6 +126,7 @@ async fn a_moved_message_whose_body_is_lost_blocks_no_other(shop: &Shop) {
     assert_eq!(shop.rows("error").await.len(), 1);
 }
 
+#[apply(mount)]
 async fn the_sweep_leaves_the_body_of_a_moved_message(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;

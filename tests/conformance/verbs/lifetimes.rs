@@ -8,20 +8,6 @@ use pocket_broker::store::StoreName;
 use super::super::support::detail;
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, to_kitchen};
 
-mount! {
-    a_refused_send_names_the_error_even_after_it_was_received,
-    b67_retained_rows_stay_when_the_lifetime_expires,
-    b85_both_sides_get_an_error_and_sends_are_refused,
-    b85_a_dialog_that_was_never_used_expires,
-    b85_the_expiry_error_is_held_while_the_queue_is_off,
-    b86_both_endpoints_of_an_expired_dialog_remain_until_they_are_ended,
-    an_endpoint_that_has_ended_gets_no_expiry_error,
-    an_endpoint_in_state_er_gets_no_expiry_error,
-    a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused,
-    b81_an_expired_lifetime_takes_messages_out_of_the_transmission_queue,
-    ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime,
-}
-
 async fn begin(shop: &Shop, options: BeginDialog) -> Dialog {
     let options = BeginDialog { lifetime: Some(1_000.0), ..options };
     let begun = shop.broker.begin_dialog(options).await.expect("the dialog begins");
@@ -29,6 +15,7 @@ async fn begin(shop: &Shop, options: BeginDialog) -> Dialog {
     shop.dialog(&begun).await
 }
 
+#[apply(mount)]
 async fn b85_both_sides_get_an_error_and_sends_are_refused(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     assert_eq!(shop.pass(999.0).await, 0);
@@ -45,6 +32,7 @@ async fn b85_both_sides_get_an_error_and_sends_are_refused(shop: &Shop) {
     assert_eq!(shop.pass(60_000.0).await, 0, "once");
 }
 
+#[apply(mount)]
 async fn b86_both_endpoints_of_an_expired_dialog_remain_until_they_are_ended(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.pass(1_000.0).await;
@@ -55,6 +43,7 @@ async fn b86_both_endpoints_of_an_expired_dialog_remain_until_they_are_ended(sho
     assert_eq!((shop.endpoints(Default::default()).await.len(), shop.records_in(StoreName::Due).await), (0, 0));
 }
 
+#[apply(mount)]
 async fn b85_a_dialog_that_was_never_used_expires(shop: &Shop) {
     let options = BeginDialog { lifetime: Some(1_000.0), ..to_kitchen() };
     let begun = shop.broker.begin_dialog(options).await.expect("the dialog begins");
@@ -66,6 +55,7 @@ async fn b85_a_dialog_that_was_never_used_expires(shop: &Shop) {
     refused(shop.try_send(&begun.handle, "Order", "m1").await, ErrorCode::InvalidState);
 }
 
+#[apply(mount)]
 async fn b67_retained_rows_stay_when_the_lifetime_expires(shop: &Shop) {
     shop.retain("counter", true).await;
     let dialog = begin(shop, to_kitchen()).await;
@@ -77,6 +67,7 @@ async fn b67_retained_rows_stay_when_the_lifetime_expires(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn b85_the_expiry_error_is_held_while_the_queue_is_off(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.switch("counter", Status::Off).await;
@@ -90,6 +81,7 @@ async fn b85_the_expiry_error_is_held_while_the_queue_is_off(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Error 0 -8489"]);
 }
 
+#[apply(mount)]
 async fn an_endpoint_that_has_ended_gets_no_expiry_error(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.end(&dialog.initiator).await;
@@ -107,6 +99,7 @@ async fn an_endpoint_that_has_ended_gets_no_expiry_error(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Error 2 -8489", "0 Order 0 m1", "0 EndDialog 1"]);
 }
 
+#[apply(mount)]
 async fn an_endpoint_in_state_er_gets_no_expiry_error(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.fail(&dialog.target).await;
@@ -114,6 +107,7 @@ async fn an_endpoint_in_state_er_gets_no_expiry_error(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Error 0 42"]);
 }
 
+#[apply(mount)]
 async fn a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.timer_of(&dialog.initiator, 1_000.0, "").await;
@@ -122,6 +116,7 @@ async fn a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused(shop: &Shop)
     refused(shop.try_timer(&dialog.initiator, 1.0, "").await, ErrorCode::TimerBeyondLifetime);
 }
 
+#[apply(mount)]
 async fn b81_an_expired_lifetime_takes_messages_out_of_the_transmission_queue(shop: &Shop) {
     let dialog = begin(shop, dialog_of("Counter", "Elsewhere")).await;
     assert_eq!(shop.outside().await, ["Order 0 m1"]);
@@ -133,6 +128,7 @@ async fn b81_an_expired_lifetime_takes_messages_out_of_the_transmission_queue(sh
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.end(&dialog.target).await;
@@ -141,6 +137,7 @@ async fn ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime(shop: &Sho
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
+#[apply(mount)]
 async fn a_refused_send_names_the_error_even_after_it_was_received(shop: &Shop) {
     let short = BeginDialog { lifetime: Some(60.0), ..to_kitchen() };
     let expired = shop.broker.begin_dialog(short).await.expect("it can be begun").handle;

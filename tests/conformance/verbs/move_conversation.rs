@@ -15,29 +15,6 @@ use pocket_broker::{
 use super::super::support::detail;
 use super::super::support::shop::{Dialog, Shop, begin, dialog_of, receive, refused, show_all};
 
-mount! {
-    b50_a_move_locks_the_old_and_the_new_group,
-    b50_a_group_of_another_queue_or_service_is_refused,
-    b51_unread_messages_are_received_under_the_new_group,
-    b51_held_messages_are_received_under_the_new_group,
-    d09_the_destination_can_be_a_conversation_handle_or_a_group_id,
-    d09_a_move_to_an_unknown_group_id_creates_the_group,
-    d16_a_move_is_allowed_in_states_so_co_di_and_er_and_refused_in_do,
-    d29_a_move_is_seen_inside_its_transaction,
-    d29_a_move_is_checked_again_at_the_commit,
-    d29_a_reader_that_lost_its_lock_is_refused,
-    group_state_is_deleted_when_the_last_conversation_moves_out,
-    a_move_to_its_own_group_changes_nothing,
-    both_ends_of_a_conversation_may_be_in_one_group,
-    a_move_is_undone_by_a_rollback,
-    a_timer_fires_under_the_new_group,
-}
-
-mount_with_locks! {
-    b50_a_move_holds_no_group_while_it_waits_for_another_tab,
-    concurrent_moves_share_their_storage_transactions,
-}
-
 /// A dialog of the counter that the kitchen has answered `count` times.
 async fn answered(shop: &Shop, name: &str, count: usize) -> Dialog {
     let dialog = shop.order(name).await;
@@ -83,6 +60,7 @@ async fn known(shop: &Shop, group: &str) -> Option<String> {
     shop.broker.get_group_state(group).await.expect("the group is there").and_then(|state| state.value.value().text())
 }
 
+#[apply(mount)]
 async fn b50_a_move_locks_the_old_and_the_new_group(shop: &Shop) {
     let (first, second) = (answered(shop, "a", 1).await, answered(shop, "b", 1).await);
     let transaction = begin(shop);
@@ -107,6 +85,7 @@ async fn b50_a_move_locks_the_old_and_the_new_group(shop: &Shop) {
     broker.close().await;
 }
 
+#[apply(mount)]
 async fn b50_a_group_of_another_queue_or_service_is_refused(shop: &Shop) {
     let dialog = shop.order("a").await;
     let error =
@@ -120,6 +99,7 @@ async fn b50_a_group_of_another_queue_or_service_is_refused(shop: &Shop) {
     assert_eq!(group_of(shop, &front.handle).await, front.group_id);
 }
 
+#[apply(mount)]
 async fn b51_unread_messages_are_received_under_the_new_group(shop: &Shop) {
     shop.retain("counter", true).await;
     let (first, second) = (answered(shop, "a", 2).await, answered(shop, "b", 1).await);
@@ -142,6 +122,7 @@ async fn b51_unread_messages_are_received_under_the_new_group(shop: &Shop) {
     shop.end(&second.initiator).await;
 }
 
+#[apply(mount)]
 async fn b51_held_messages_are_received_under_the_new_group(shop: &Shop) {
     let (first, second) = (answered(shop, "a", 0).await, answered(shop, "b", 1).await);
     shop.switch("counter", Status::Off).await;
@@ -151,6 +132,7 @@ async fn b51_held_messages_are_received_under_the_new_group(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Confirm 0 b1", "0 Confirm 0 a1"]);
 }
 
+#[apply(mount)]
 async fn d09_the_destination_can_be_a_conversation_handle_or_a_group_id(shop: &Shop) {
     let (first, second) = (shop.begin().await, shop.begin().await);
     move_to(shop, &first.handle, &second.handle.to_uppercase()).await;
@@ -171,6 +153,7 @@ async fn d09_the_destination_can_be_a_conversation_handle_or_a_group_id(shop: &S
     assert_eq!(refused(unknown.await, ErrorCode::ConversationNotFound).number(), Some(8426));
 }
 
+#[apply(mount)]
 async fn d09_a_move_to_an_unknown_group_id_creates_the_group(shop: &Shop) {
     let id = "6BA7B810-9dad-11d1-80b4-00c04fd430c8";
     let (first, second) = (shop.begin().await, shop.begin().await);
@@ -185,6 +168,7 @@ async fn d09_a_move_to_an_unknown_group_id_creates_the_group(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn d16_a_move_is_allowed_in_states_so_co_di_and_er_and_refused_in_do(shop: &Shop) {
     let (begun, conversing) = (shop.begin().await, answered(shop, "a", 0).await);
     let (ended, failed) = (answered(shop, "b", 1).await, answered(shop, "c", 1).await);
@@ -207,6 +191,7 @@ async fn d16_a_move_is_allowed_in_states_so_co_di_and_er_and_refused_in_do(shop:
     assert_eq!((error.number(), detail(&error, "state").as_deref()), (Some(8438), Some("DO")));
 }
 
+#[apply(mount)]
 async fn d29_a_move_is_seen_inside_its_transaction(shop: &Shop) {
     let (first, second) = (answered(shop, "a", 1).await, answered(shop, "b", 1).await);
     let (old, new) = (group_of(shop, &first.initiator).await, "6ba7b810-9dad-11d1-80b4-00c04fd430c8");
@@ -236,6 +221,7 @@ async fn d29_a_move_is_seen_inside_its_transaction(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn d29_a_move_is_checked_again_at_the_commit(shop: &Shop) {
     let (first, second) = (answered(shop, "a", 1).await, answered(shop, "b", 1).await);
     let other = shop.tab_without_locks().await;
@@ -266,6 +252,7 @@ async fn d29_a_move_is_checked_again_at_the_commit(shop: &Shop) {
 }
 
 /// What a reader does, it does for the group that it holds.
+#[apply(mount)]
 async fn d29_a_reader_that_lost_its_lock_is_refused(shop: &Shop) {
     let dialog = answered(shop, "a", 1).await;
     let other = shop.tab_without_locks().await;
@@ -278,6 +265,7 @@ async fn d29_a_reader_that_lost_its_lock_is_refused(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Confirm 0 a1"]);
 }
 
+#[apply(mount)]
 async fn group_state_is_deleted_when_the_last_conversation_moves_out(shop: &Shop) {
     let (first, second, third) = (shop.begin().await, shop.begin().await, shop.begin().await);
     set(shop, &first.handle, "of the first").await;
@@ -298,6 +286,7 @@ async fn group_state_is_deleted_when_the_last_conversation_moves_out(shop: &Shop
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
 }
 
+#[apply(mount)]
 async fn a_move_to_its_own_group_changes_nothing(shop: &Shop) {
     let dialog = answered(shop, "a", 1).await;
     set(shop, &dialog.initiator, "known").await;
@@ -310,6 +299,7 @@ async fn a_move_to_its_own_group_changes_nothing(shop: &Shop) {
     assert_eq!(receive_group(&shop.broker, &group).await, ["0 Confirm 0 a1"]);
 }
 
+#[apply(mount)]
 async fn both_ends_of_a_conversation_may_be_in_one_group(shop: &Shop) {
     let options = ServiceOptions { queue: Some("house".into()), contracts: vec!["Ordering".into()] };
     let services = vec![("Mirror".into(), options)];
@@ -327,6 +317,7 @@ async fn both_ends_of_a_conversation_may_be_in_one_group(shop: &Shop) {
     assert_eq!(group_of(shop, &dialog.target).await, begun.group_id);
 }
 
+#[apply(mount)]
 async fn a_move_is_undone_by_a_rollback(shop: &Shop) {
     let dialog = answered(shop, "a", 1).await;
     let before = group_of(shop, &dialog.initiator).await;
@@ -343,6 +334,7 @@ async fn a_move_is_undone_by_a_rollback(shop: &Shop) {
     assert_eq!(receive_group(&shop.broker, &before).await, ["0 Confirm 0 a1"]);
 }
 
+#[apply(mount_with_locks)]
 async fn b50_a_move_holds_no_group_while_it_waits_for_another_tab(shop: &Shop) {
     let (one, two) = (answered(shop, "a", 1).await, answered(shop, "b", 1).await);
     let other = shop.another_tab().await;
@@ -377,6 +369,7 @@ async fn b50_a_move_holds_no_group_while_it_waits_for_another_tab(shop: &Shop) {
     assert_eq!((members(shop, &group_of(shop, &two.initiator).await).await, shop.locks_held()), (2, 0));
 }
 
+#[apply(mount_with_locks)]
 async fn concurrent_moves_share_their_storage_transactions(shop: &Shop) {
     let mut dialogs = Vec::new();
     for number in 0..8 {
@@ -390,6 +383,7 @@ async fn concurrent_moves_share_their_storage_transactions(shop: &Shop) {
     assert_eq!((members(shop, group).await, shop.locks_held()), (8, 0));
 }
 
+#[apply(mount)]
 async fn a_timer_fires_under_the_new_group(shop: &Shop) {
     let (one, two) = (answered(shop, "a", 0).await, answered(shop, "b", 0).await);
     shop.timer_of(&one.initiator, 1_000.0, "").await;

@@ -9,30 +9,6 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Shop, named};
 use super::super::support::transact;
 
-mount! {
-    b82_a_timer_fires_by_itself,
-    b96_a_timer_due_while_all_brokers_were_closed_fires_at_the_next_open,
-    closing_the_last_broker_of_a_context_stops_the_poller,
-    an_earlier_timer_wakes_the_poller,
-    l07_a_due_time_announced_by_another_tab_wakes_the_poller,
-    a_timer_fires_once_when_several_tabs_poll,
-    l08_a_woken_page_dispatches_overdue_messages_without_finishing_its_sleep,
-    l08_a_woken_page_finds_delayed_messages_it_was_not_notified_of,
-    l15_one_poller_handles_both_timers_and_delayed_messages,
-    l16_close_cancels_the_pollers_timer_for_a_delayed_message,
-    opening_reads_one_due_row,
-}
-
-mount_with_locks! {
-    a_failing_poll_is_tried_again,
-    d36_l12_a_series_of_failed_polls_reports_one_critical_error,
-    the_poller_sets_no_timer_while_nothing_is_due,
-    a_due_row_that_exceeds_the_quota_does_not_delay_the_others,
-    a_failed_quarantine_is_retried_and_does_not_delay_other_due_rows,
-    due_rows_of_an_unknown_kind_do_not_keep_a_timer_from_firing,
-    l07_the_poller_sleeps_between_10_ms_and_one_minute,
-}
-
 /// Lets everybody run until those who sleep want to do it for so long.
 pub(crate) async fn until_sleeping(shop: &Shop, ms: &[f64]) {
     for _ in 0..PATIENCE {
@@ -74,6 +50,7 @@ async fn timer(broker: &Broker, handle: &str, timeout: f64) {
     broker.begin_conversation_timer(handle, Some(timeout), named("", None)).await.expect("it can be begun");
 }
 
+#[apply(mount)]
 async fn b82_a_timer_fires_by_itself(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 2_000.0).await;
@@ -89,6 +66,7 @@ async fn b82_a_timer_fires_by_itself(shop: &Shop) {
 
 /// D34.
 /// P1.
+#[apply(mount_with_locks)]
 async fn the_poller_sets_no_timer_while_nothing_is_due(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -105,6 +83,7 @@ async fn the_poller_sets_no_timer_while_nothing_is_due(shop: &Shop) {
 }
 
 /// P3, P6.
+#[apply(mount_with_locks)]
 async fn l07_the_poller_sleeps_between_10_ms_and_one_minute(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 0.0).await;
@@ -123,6 +102,7 @@ async fn l07_the_poller_sleeps_between_10_ms_and_one_minute(shop: &Shop) {
     until_ready(shop, "counter", 1).await;
 }
 
+#[apply(mount)]
 async fn an_earlier_timer_wakes_the_poller(shop: &Shop) {
     let (first, second) = (shop.begin().await, shop.begin().await);
     timer(&shop.broker, &first.handle, 5_000.0).await;
@@ -137,6 +117,7 @@ async fn an_earlier_timer_wakes_the_poller(shop: &Shop) {
     until_sleeping(shop, &[4_000.0]).await;
 }
 
+#[apply(mount)]
 async fn l07_a_due_time_announced_by_another_tab_wakes_the_poller(shop: &Shop) {
     let begun = shop.begin().await;
     let other = shop.another_tab().await;
@@ -153,6 +134,7 @@ async fn l07_a_due_time_announced_by_another_tab_wakes_the_poller(shop: &Shop) {
 
 /// D34.
 /// P21.
+#[apply(mount)]
 async fn a_timer_fires_once_when_several_tabs_poll(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 1_000.0).await;
@@ -168,6 +150,7 @@ async fn a_timer_fires_once_when_several_tabs_poll(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn b96_a_timer_due_while_all_brokers_were_closed_fires_at_the_next_open(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 1_000.0).await;
@@ -191,6 +174,7 @@ async fn b96_a_timer_due_while_all_brokers_were_closed_fires_at_the_next_open(sh
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn closing_the_last_broker_of_a_context_stops_the_poller(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 1_000.0).await;
@@ -207,6 +191,7 @@ async fn closing_the_last_broker_of_a_context_stops_the_poller(shop: &Shop) {
     until_sleeping(shop, &[]).await;
 }
 
+#[apply(mount_with_locks)]
 async fn a_failing_poll_is_tried_again(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 1_000.0).await;
@@ -243,6 +228,7 @@ async fn two_due(shop: &Shop) {
 }
 
 /// P47.
+#[apply(mount_with_locks)]
 async fn a_due_row_that_exceeds_the_quota_does_not_delay_the_others(shop: &Shop) {
     two_due(shop).await;
     no_room(shop);
@@ -256,6 +242,7 @@ async fn a_due_row_that_exceeds_the_quota_does_not_delay_the_others(shop: &Shop)
     until_sleeping(shop, &[]).await;
 }
 
+#[apply(mount_with_locks)]
 async fn a_failed_quarantine_is_retried_and_does_not_delay_other_due_rows(shop: &Shop) {
     two_due(shop).await;
     let store = StoreName::Conversations;
@@ -278,6 +265,7 @@ async fn a_failed_quarantine_is_retried_and_does_not_delay_other_due_rows(shop: 
     until_sleeping(shop, &[]).await;
 }
 
+#[apply(mount_with_locks)]
 async fn due_rows_of_an_unknown_kind_do_not_keep_a_timer_from_firing(shop: &Shop) {
     let keys: Vec<Key> = (0..600_u32).map(|stamp| Key::list([1.into(), stamp.into(), 99.into(), 0.into()])).collect();
     transact(&*shop.store, &[StoreName::Due], Mode::ReadWrite, async |tx| {
@@ -302,6 +290,7 @@ async fn due_rows_of_an_unknown_kind_do_not_keep_a_timer_from_firing(shop: &Shop
 
 /// Whoever is open hears that what is due can't be done; once, until it could be.
 /// P61, P63.
+#[apply(mount_with_locks)]
 async fn d36_l12_a_series_of_failed_polls_reports_one_critical_error(shop: &Shop) {
     let begun = shop.begin().await;
     let told = || -> Vec<_> { shop.notices().into_iter().flat_map(|notice| notice.critical).collect() };
@@ -334,6 +323,7 @@ async fn d36_l12_a_series_of_failed_polls_reports_one_critical_error(shop: &Shop
     }
 }
 
+#[apply(mount)]
 async fn opening_reads_one_due_row(shop: &Shop) {
     for _ in 0..20 {
         let begun = shop.begin().await;
@@ -353,6 +343,7 @@ async fn later(shop: &Shop, body: &str, delay: f64) {
 }
 
 /// P2, P9.
+#[apply(mount)]
 async fn l15_one_poller_handles_both_timers_and_delayed_messages(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 9_000.0).await;
@@ -369,6 +360,7 @@ async fn l15_one_poller_handles_both_timers_and_delayed_messages(shop: &Shop) {
 }
 
 /// P68.
+#[apply(mount)]
 async fn l16_close_cancels_the_pollers_timer_for_a_delayed_message(shop: &Shop) {
     later(shop, "m1", 5_000.0).await;
     until_sleeping(shop, &[5_000.0]).await;
@@ -380,6 +372,7 @@ async fn l16_close_cancels_the_pollers_timer_for_a_delayed_message(shop: &Shop) 
 }
 
 /// P72.
+#[apply(mount)]
 async fn l08_a_woken_page_dispatches_overdue_messages_without_finishing_its_sleep(shop: &Shop) {
     later(shop, "m1", 5_000.0).await;
     until_sleeping(shop, &[5_000.0]).await;
@@ -401,6 +394,7 @@ async fn l08_a_woken_page_dispatches_overdue_messages_without_finishing_its_slee
     until_ready(shop, "counter", 2).await;
 }
 
+#[apply(mount)]
 async fn l08_a_woken_page_finds_delayed_messages_it_was_not_notified_of(shop: &Shop) {
     let tab = shop.another_tab().await;
     // It tells nobody: as if it had died between the commit and the hint.

@@ -6,23 +6,7 @@ use pocket_broker::{ReceiveOptions, RowFilter};
 
 use super::super::support::shop::{Shop, refused, show_all, top_of};
 
-mount! {
-    b29_a_receive_returns_rows_of_one_group_only,
-    b32_an_empty_queue_gives_nothing,
-    b36_a_receive_from_a_queue_that_is_off_is_refused,
-    b37_an_unknown_handle_or_group_is_refused,
-    b38_a_receive_by_handle_returns_only_that_conversation,
-    b40_received_rows_have_status_0_and_leave_the_queue,
-    b41_an_error_is_received_before_earlier_messages,
-    b42_an_end_dialog_comes_last,
-    b43_after_an_error_the_rest_can_be_received,
-    d17_transactions_take_turns_by_the_oldest_row,
-    d17_a_partly_received_conversation_goes_behind_those_with_older_rows,
-    receiving_in_parts_misses_nothing,
-    a_receive_finds_free_groups_behind_many_held_ones,
-    a_top_that_is_not_a_positive_integer_is_refused,
-}
-
+#[apply(mount)]
 async fn b32_an_empty_queue_gives_nothing(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, [""; 0]);
     shop.begin().await;
@@ -33,6 +17,7 @@ async fn b32_an_empty_queue_gives_nothing(shop: &Shop) {
 }
 
 /// B54, D1.
+#[apply(mount)]
 async fn b40_received_rows_have_status_0_and_leave_the_queue(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let rows = shop.broker.receive("kitchen", ReceiveOptions::default(), None).await.expect("the queue is on");
@@ -47,6 +32,7 @@ async fn b40_received_rows_have_status_0_and_leave_the_queue(shop: &Shop) {
     assert_eq!(shop.queue("kitchen").await.ready, 0);
 }
 
+#[apply(mount)]
 async fn b29_a_receive_returns_rows_of_one_group_only(shop: &Shop) {
     for number in 0..3 {
         let dialog = shop.order(&format!("a{number}")).await;
@@ -57,6 +43,7 @@ async fn b29_a_receive_returns_rows_of_one_group_only(shop: &Shop) {
 }
 
 /// B30.
+#[apply(mount)]
 async fn receiving_in_parts_misses_nothing(shop: &Shop) {
     let dialog = shop.order("first").await;
     shop.send_many(&dialog.initiator, "Note", 0..700).await;
@@ -70,6 +57,7 @@ async fn receiving_in_parts_misses_nothing(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn b38_a_receive_by_handle_returns_only_that_conversation(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     assert_eq!(shop.receive_from("kitchen", &second.target).await, ["0 Order 0 b"]);
@@ -77,6 +65,7 @@ async fn b38_a_receive_by_handle_returns_only_that_conversation(shop: &Shop) {
     assert_eq!(shop.receive_from("", &first.target).await, ["0 Order 0 a"], "without a queue: the conversation's own");
 }
 
+#[apply(mount)]
 async fn b37_an_unknown_handle_or_group_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let of = |handle: &str| ReceiveOptions { conversation: Some(handle.into()), ..ReceiveOptions::default() };
@@ -95,6 +84,7 @@ async fn b37_an_unknown_handle_or_group_is_refused(shop: &Shop) {
     refused(shop.broker.receive("kitchen", both, None).await, ErrorCode::InvalidArgument);
 }
 
+#[apply(mount)]
 async fn a_top_that_is_not_a_positive_integer_is_refused(shop: &Shop) {
     shop.order("m1").await;
     for top in [0.0, -1.0, 1.5, f64::NAN, f64::INFINITY] {
@@ -105,6 +95,7 @@ async fn a_top_that_is_not_a_positive_integer_is_refused(shop: &Shop) {
 }
 
 /// D32.
+#[apply(mount)]
 async fn b36_a_receive_from_a_queue_that_is_off_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
@@ -117,6 +108,7 @@ async fn b36_a_receive_from_a_queue_that_is_off_is_refused(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn b41_an_error_is_received_before_earlier_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -125,6 +117,7 @@ async fn b41_an_error_is_received_before_earlier_messages(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Error 2 42", "0 Order 0 m1", "0 Note 1 m2"]);
 }
 
+#[apply(mount)]
 async fn b43_after_an_error_the_rest_can_be_received(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -136,6 +129,7 @@ async fn b43_after_an_error_the_rest_can_be_received(shop: &Shop) {
     assert_eq!(shop.end(&dialog.target).await.discarded, 0);
 }
 
+#[apply(mount)]
 async fn b42_an_end_dialog_comes_last(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -143,6 +137,7 @@ async fn b42_an_end_dialog_comes_last(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2", "0 EndDialog 2"]);
 }
 
+#[apply(mount)]
 async fn a_receive_finds_free_groups_behind_many_held_ones(shop: &Shop) {
     let mut dialogs = Vec::new();
     for number in 0..40 {
@@ -179,6 +174,7 @@ fn body_of(rows: &[String]) -> Option<&str> {
     rows.first().and_then(|row| row.rsplit(' ').next())
 }
 
+#[apply(mount)]
 async fn d17_transactions_take_turns_by_the_oldest_row(shop: &Shop) {
     two_each(shop, 40).await;
     for number in 0..80 {
@@ -189,6 +185,7 @@ async fn d17_transactions_take_turns_by_the_oldest_row(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn d17_a_partly_received_conversation_goes_behind_those_with_older_rows(shop: &Shop) {
     two_each(shop, 40).await;
     let transaction = shop.broker.begin().expect("the broker is open");

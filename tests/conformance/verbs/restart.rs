@@ -8,12 +8,6 @@ use pocket_broker::{BeginDialog, Broker, EndpointFilter, Extent, ReceiveOptions,
 
 use super::super::support::shop::{Shop, archived, begin, dialog_of, named, show_all, to_kitchen, top_of};
 
-mount! {
-    b96_a_new_context_sees_the_same_state_after_every_verb,
-    b96_conversations_timers_and_retained_rows_survive_a_restart,
-    b96_an_uncommitted_transaction_of_a_dead_tab_changes_nothing,
-}
-
 /// All that a broker shows, as a text.
 async fn all_of(broker: &Broker) -> Vec<String> {
     let mut all = vec![format!("{:?}", broker.queues().await.expect("they can be looked at"))];
@@ -39,6 +33,7 @@ async fn stays(shop: &Shop) {
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn b96_a_new_context_sees_the_same_state_after_every_verb(shop: &Shop) {
     shop.retain("kitchen", true).await;
     stays(shop).await;
@@ -87,6 +82,7 @@ async fn b96_a_new_context_sees_the_same_state_after_every_verb(shop: &Shop) {
     stays(shop).await;
 }
 
+#[apply(mount)]
 async fn b96_conversations_timers_and_retained_rows_survive_a_restart(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -116,6 +112,7 @@ async fn b96_conversations_timers_and_retained_rows_survive_a_restart(shop: &Sho
     tab.close().await;
 }
 
+#[apply(mount)]
 async fn b96_an_uncommitted_transaction_of_a_dead_tab_changes_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let before = all_of(&shop.broker).await;

@@ -15,14 +15,6 @@ use super::super::support::shop::{
     Shop, archived, begin, cleanup, dialog_of, keyed, named, receive, refused, send, show_all, top_of, with_error,
 };
 
-mount! {
-    it_has_the_message_in_hand_and_the_reply_which_select_lacks,
-    it_equals_what_select_and_the_archive_have_after_the_commit,
-    it_refuses_a_queue_without_retention_and_what_is_no_handle,
-    a_message_that_the_handler_has_failed_is_not_in_it,
-    it_reads_nothing_of_other_conversations,
-}
-
 fn of(handle: &Rc<str>) -> RowFilter {
     RowFilter { conversation: Some(Rc::clone(handle)), ..RowFilter::default() }
 }
@@ -39,6 +31,7 @@ fn messages(rows: &[Rows]) -> Vec<Message> {
     rows.iter().flat_map(Rows::messages).collect()
 }
 
+#[apply(mount)]
 async fn it_has_the_message_in_hand_and_the_reply_which_select_lacks(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("soup").await;
@@ -88,6 +81,7 @@ async fn random_call(
     Ok(None)
 }
 
+#[apply(mount)]
 async fn it_equals_what_select_and_the_archive_have_after_the_commit(shop: &Shop) {
     shop.retain("house", true).await;
     let mut chance = Chance::new(1);
@@ -146,6 +140,7 @@ async fn it_equals_what_select_and_the_archive_have_after_the_commit(shop: &Shop
     assert!(compared > 300, "only {compared} rows were compared");
 }
 
+#[apply(mount)]
 async fn it_refuses_a_queue_without_retention_and_what_is_no_handle(shop: &Shop) {
     let dialog = shop.order("soup").await;
     let transaction = begin(shop);
@@ -166,6 +161,7 @@ async fn it_refuses_a_queue_without_retention_and_what_is_no_handle(shop: &Shop)
     other_tab.close().await;
 }
 
+#[apply(mount)]
 async fn a_message_that_the_handler_has_failed_is_not_in_it(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("soup").await;
@@ -188,6 +184,7 @@ async fn a_message_that_the_handler_has_failed_is_not_in_it(shop: &Shop) {
     assert_eq!(transaction.counted_failures().len(), 1);
 }
 
+#[apply(mount)]
 async fn it_reads_nothing_of_other_conversations(shop: &Shop) {
     shop.retain("counter", true).await;
     let dialog = shop.order("soup").await;

@@ -6,26 +6,6 @@ use pocket_broker::{Extent, ReceiveOptions, RowFilter};
 
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, show_message, top_of};
 
-mount! {
-    b55_b56_received_rows_stay_and_do_not_come_again,
-    b57_b58_sent_rows_stay_and_are_not_received,
-    b59_each_endpoint_retains_rows_by_the_setting_of_its_own_queue,
-    b60_one_queue_for_both_sides_shows_two_rows,
-    b61_b62_a_rollback_retains_neither_the_received_nor_the_sent_row,
-    b63_ending_the_target_deletes_only_its_own_retained_rows,
-    b64_ending_both_endpoints_deletes_all_retained_rows,
-    b65_cleanup_leaves_the_retained_rows_of_the_peer,
-    b66_a_send_from_a_retaining_queue_that_is_off_is_refused,
-    a_system_message_is_retained,
-    d05_switching_retention_on_affects_only_later_sends_and_receives,
-    b68_d05_switching_retention_off_keeps_the_rows_already_retained,
-    d05_toggling_retention_keeps_only_rows_received_or_sent_while_it_was_on,
-    d07_the_service_name_of_a_row_is_that_of_its_recipient,
-    the_first_send_of_a_dialog_is_retained_too,
-    b54_with_retention_off_no_row_stays,
-    toggling_retention_within_a_run_keeps_only_rows_received_while_it_was_on,
-}
-
 /// m1 sent and received, r1 sent and received.
 async fn both_ways(shop: &Shop) -> Dialog {
     let dialog = shop.order("m1").await;
@@ -40,6 +20,7 @@ async fn retain_both(shop: &Shop) {
     shop.retain("kitchen", true).await;
 }
 
+#[apply(mount)]
 async fn b54_with_retention_off_no_row_stays(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!((shop.rows("counter").await, shop.rows("kitchen").await), (vec![], vec!["1 Order 0 m1".to_owned()]));
@@ -56,6 +37,7 @@ async fn b54_with_retention_off_no_row_stays(shop: &Shop) {
 }
 
 /// D1.
+#[apply(mount)]
 async fn b57_b58_sent_rows_stay_and_are_not_received(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
@@ -69,6 +51,7 @@ async fn b57_b58_sent_rows_stay_and_are_not_received(shop: &Shop) {
 }
 
 /// B57.
+#[apply(mount)]
 async fn the_first_send_of_a_dialog_is_retained_too(shop: &Shop) {
     shop.retain("counter", true).await;
     let begun = shop.begin().await;
@@ -77,6 +60,7 @@ async fn the_first_send_of_a_dialog_is_retained_too(shop: &Shop) {
 }
 
 /// D1.
+#[apply(mount)]
 async fn b55_b56_received_rows_stay_and_do_not_come_again(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
@@ -94,6 +78,7 @@ async fn b55_b56_received_rows_stay_and_do_not_come_again(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["0 Order 0 m1", "3 Confirm 0 r1"]);
 }
 
+#[apply(mount)]
 async fn b63_ending_the_target_deletes_only_its_own_retained_rows(shop: &Shop) {
     retain_both(shop).await;
     let dialog = both_ways(shop).await;
@@ -102,6 +87,7 @@ async fn b63_ending_the_target_deletes_only_its_own_retained_rows(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["3 Order 0 m1", "0 Confirm 0 r1", "1 EndDialog 1"]);
 }
 
+#[apply(mount)]
 async fn b64_ending_both_endpoints_deletes_all_retained_rows(shop: &Shop) {
     for reads_it in [true, false] {
         retain_both(shop).await;
@@ -120,6 +106,7 @@ async fn b64_ending_both_endpoints_deletes_all_retained_rows(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn b65_cleanup_leaves_the_retained_rows_of_the_peer(shop: &Shop) {
     retain_both(shop).await;
     let dialog = both_ways(shop).await;
@@ -129,6 +116,7 @@ async fn b65_cleanup_leaves_the_retained_rows_of_the_peer(shop: &Shop) {
     assert_eq!(shop.state(&dialog.target).await, "CO");
 }
 
+#[apply(mount)]
 async fn a_system_message_is_retained(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
@@ -140,6 +128,7 @@ async fn a_system_message_is_retained(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn b59_each_endpoint_retains_rows_by_the_setting_of_its_own_queue(shop: &Shop) {
     shop.retain("counter", true).await;
     let dialog = both_ways(shop).await;
@@ -161,6 +150,7 @@ async fn b59_each_endpoint_retains_rows_by_the_setting_of_its_own_queue(shop: &S
     assert_eq!(shop.rows("kitchen").await, ["0 Order 0 m1", "3 Confirm 0 r1", "1 EndDialog 1"]);
 }
 
+#[apply(mount)]
 async fn b60_one_queue_for_both_sides_shows_two_rows(shop: &Shop) {
     let front = || async {
         let begun = shop.broker.begin_dialog(dialog_of("Front", "Back")).await.expect("the dialog begins");
@@ -190,6 +180,7 @@ async fn b60_one_queue_for_both_sides_shows_two_rows(shop: &Shop) {
     assert_eq!(shop.rows("house").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn b61_b62_a_rollback_retains_neither_the_received_nor_the_sent_row(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
@@ -203,6 +194,7 @@ async fn b61_b62_a_rollback_retains_neither_the_received_nor_the_sent_row(shop: 
     );
 }
 
+#[apply(mount)]
 async fn b66_a_send_from_a_retaining_queue_that_is_off_is_refused(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
@@ -214,6 +206,7 @@ async fn b66_a_send_from_a_retaining_queue_that_is_off_is_refused(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["3 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn d05_switching_retention_on_affects_only_later_sends_and_receives(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -226,6 +219,7 @@ async fn d05_switching_retention_on_affects_only_later_sends_and_receives(shop: 
     assert_eq!(shop.rows("counter").await, ["3 Note 2 m3"]);
 }
 
+#[apply(mount)]
 async fn b68_d05_switching_retention_off_keeps_the_rows_already_retained(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
@@ -242,6 +236,7 @@ async fn b68_d05_switching_retention_off_keeps_the_rows_already_retained(shop: &
     assert_eq!(shop.rows("kitchen").await, [""; 0], "until END");
 }
 
+#[apply(mount)]
 async fn d05_toggling_retention_keeps_only_rows_received_or_sent_while_it_was_on(shop: &Shop) {
     let dialog = shop.order("0").await;
     for number in 1..8 {
@@ -265,6 +260,7 @@ async fn d05_toggling_retention_keeps_only_rows_received_or_sent_while_it_was_on
 }
 
 /// Rows that were stored together, of which only a part is retained.
+#[apply(mount)]
 async fn toggling_retention_within_a_run_keeps_only_rows_received_while_it_was_on(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..100).await;
@@ -289,6 +285,7 @@ async fn show_count(shop: &Shop) -> u64 {
         .expect("it can be counted")
 }
 
+#[apply(mount)]
 async fn d07_the_service_name_of_a_row_is_that_of_its_recipient(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;

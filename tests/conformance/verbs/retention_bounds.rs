@@ -10,21 +10,6 @@ use pocket_broker::{EndpointFilter, EnqueueOptions, ReceiveOptions};
 use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, keyed, named, receive, refused, to_kitchen};
 
-mount! {
-    max_rows_counts_across_all_conversations_of_the_queue,
-    a_bound_of_zero_keeps_nothing,
-    a_lane_is_deleted_when_a_bound_drops_its_last_retained_row,
-    a_negative_or_non_finite_bound_is_refused,
-    setting_or_removing_a_bound_takes_effect_at_once,
-    max_rows_counts_and_drops_retained_sent_rows_too,
-    d24_a_bound_deletes_a_locked_lane_only_if_it_has_no_unread_rows,
-    max_age_drops_what_is_too_old,
-    max_age_continues_in_the_next_poll_when_one_commit_cannot_drop_all,
-    max_rows_keeps_the_newest,
-    max_rows_drops_retained_rows_that_lie_behind_many_unread_ones,
-    bounds_never_drop_unread_rows,
-}
-
 async fn bound(shop: &Shop, queue: &str, max_rows: Option<f64>, max_age: Option<f64>) {
     shop.alter(queue, QueueOptions { retention: Some(true), max_rows, max_age, ..QueueOptions::default() }).await;
 }
@@ -33,6 +18,7 @@ async fn retained(shop: &Shop, queue: &str) -> u64 {
     shop.queue(queue).await.retained
 }
 
+#[apply(mount)]
 async fn max_rows_keeps_the_newest(shop: &Shop) {
     bound(shop, "kitchen", Some(5.0), None).await;
     assert!(shop.queue("kitchen").await.is_retention_enabled);
@@ -52,6 +38,7 @@ async fn max_rows_keeps_the_newest(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await[0], "0 DEFAULT 995 995");
 }
 
+#[apply(mount)]
 async fn max_rows_counts_across_all_conversations_of_the_queue(shop: &Shop) {
     bound(shop, "kitchen", Some(3.0), None).await;
     for (key, body) in [("a", "a1"), ("b", "b1"), ("a", "a2"), ("c", "c1"), ("b", "b2")] {
@@ -65,6 +52,7 @@ async fn max_rows_counts_across_all_conversations_of_the_queue(shop: &Shop) {
     shop.end(&dialog.initiator).await;
 }
 
+#[apply(mount)]
 async fn max_rows_counts_and_drops_retained_sent_rows_too(shop: &Shop) {
     bound(shop, "counter", Some(2.0), None).await;
     let dialog = shop.order("m1").await;
@@ -84,6 +72,7 @@ async fn max_rows_counts_and_drops_retained_sent_rows_too(shop: &Shop) {
     assert_eq!(retained(shop, "counter").await, 0);
 }
 
+#[apply(mount)]
 async fn bounds_never_drop_unread_rows(shop: &Shop) {
     bound(shop, "kitchen", Some(1.0), Some(1_000.0)).await;
     shop.enqueue_many("kitchen", 0..10, keyed("a")).await;
@@ -96,6 +85,7 @@ async fn bounds_never_drop_unread_rows(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
+#[apply(mount)]
 async fn max_age_drops_what_is_too_old(shop: &Shop) {
     bound(shop, "kitchen", None, Some(10_000.0)).await;
     shop.enqueue_key("kitchen", "a", "1").await;
@@ -116,6 +106,7 @@ async fn max_age_drops_what_is_too_old(shop: &Shop) {
     assert_eq!(shop.endpoints(EndpointFilter::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn a_lane_is_deleted_when_a_bound_drops_its_last_retained_row(shop: &Shop) {
     bound(shop, "kitchen", Some(1.0), None).await;
     for key in ["a", "b", "c"] {
@@ -127,6 +118,7 @@ async fn a_lane_is_deleted_when_a_bound_drops_its_last_retained_row(shop: &Shop)
     assert_eq!(shop.records_in(StoreName::Members).await, 1);
 }
 
+#[apply(mount)]
 async fn a_bound_of_zero_keeps_nothing(shop: &Shop) {
     bound(shop, "kitchen", Some(0.0), None).await;
     shop.enqueue_as("kitchen", "x", EnqueueOptions::default()).await;
@@ -137,6 +129,7 @@ async fn a_bound_of_zero_keeps_nothing(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
+#[apply(mount)]
 async fn setting_or_removing_a_bound_takes_effect_at_once(shop: &Shop) {
     shop.retain("kitchen", true).await;
     shop.enqueue_many("kitchen", 0..10, keyed("a")).await;
@@ -159,6 +152,7 @@ async fn setting_or_removing_a_bound_takes_effect_at_once(shop: &Shop) {
     assert_eq!(retained(shop, "kitchen").await, 10, "d05: what is retained stays until END");
 }
 
+#[apply(mount)]
 async fn max_rows_drops_retained_rows_that_lie_behind_many_unread_ones(shop: &Shop) {
     bound(shop, "kitchen", Some(2.0), None).await;
     let low = || EnqueueOptions { priority: 1.0, ..EnqueueOptions::default() };
@@ -172,6 +166,7 @@ async fn max_rows_drops_retained_rows_that_lie_behind_many_unread_ones(shop: &Sh
     assert_eq!((retained(shop, "kitchen").await, shop.queue("kitchen").await.ready), (2, 100));
 }
 
+#[apply(mount)]
 async fn a_negative_or_non_finite_bound_is_refused(shop: &Shop) {
     for bound in [-1.0, f64::NAN, f64::INFINITY] {
         let options = QueueOptions { retention: Some(true), max_rows: Some(bound), ..QueueOptions::default() };
@@ -183,6 +178,7 @@ async fn a_negative_or_non_finite_bound_is_refused(shop: &Shop) {
 }
 
 /// A commit looks through 256 runs: what is too old beyond them goes, too.
+#[apply(mount)]
 async fn max_age_continues_in_the_next_poll_when_one_commit_cannot_drop_all(shop: &Shop) {
     bound(shop, "kitchen", None, Some(1_000.0)).await;
     let dialog = shop.order("0").await;
@@ -200,6 +196,7 @@ async fn max_age_continues_in_the_next_poll_when_one_commit_cannot_drop_all(shop
 
 /// A bound asks nobody, and what it takes nobody had still to receive. Who holds such a lane for something new is told at its commit, and does it
 /// with the lane that begins anew.
+#[apply(mount)]
 async fn d24_a_bound_deletes_a_locked_lane_only_if_it_has_no_unread_rows(shop: &Shop) {
     bound(shop, "kitchen", Some(1.0), None).await;
     let end_of_lane = async |key: &str| {

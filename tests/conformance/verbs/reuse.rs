@@ -11,19 +11,6 @@ use pocket_broker::{BeginDialog, Broker, ConversationInfo};
 use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, dialog_of, refused, send, to_kitchen};
 
-mount! {
-    a_dialog_that_is_open_is_used_again,
-    a_dialog_whose_peer_has_ended_is_replaced_by_a_new_one,
-    a_new_dialog_can_join_the_group_of_the_expired_one_it_replaces,
-    a_different_reuse_name_service_or_contract_begins_another_dialog,
-    an_ended_dialog_is_not_reused,
-    a_transaction_reuses_a_dialog_that_it_has_begun_itself,
-    the_second_transaction_to_commit_a_new_reuse_name_gets_a_conflict,
-    several_tabs_that_begin_at_once_get_the_same_dialog,
-    a_reused_dialog_that_ends_before_the_commit_is_not_begun_again,
-    a_reuse_name_must_have_1_to_128_characters,
-}
-
 fn reuse(name: &str) -> BeginDialog {
     BeginDialog { reuse: Some(name.into()), ..to_kitchen() }
 }
@@ -32,6 +19,7 @@ async fn get(broker: &Broker, options: BeginDialog) -> ConversationInfo {
     broker.begin_dialog(options).await.expect("the dialog begins")
 }
 
+#[apply(mount)]
 async fn a_dialog_that_is_open_is_used_again(shop: &Shop) {
     let first = get(&shop.broker, reuse("x")).await;
     shop.faults.reset_counts();
@@ -46,6 +34,7 @@ async fn a_dialog_that_is_open_is_used_again(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 1);
 }
 
+#[apply(mount)]
 async fn a_new_dialog_can_join_the_group_of_the_expired_one_it_replaces(shop: &Shop) {
     let first = get(&shop.broker, BeginDialog { lifetime: Some(5.0), ..reuse("x") }).await;
     shop.pass(10.0).await;
@@ -59,6 +48,7 @@ async fn a_new_dialog_can_join_the_group_of_the_expired_one_it_replaces(shop: &S
     assert_eq!(shop.records_in(StoreName::Members).await, 0, "the group is gone with both");
 }
 
+#[apply(mount)]
 async fn a_different_reuse_name_service_or_contract_begins_another_dialog(shop: &Shop) {
     let all = [
         reuse("x"),
@@ -78,6 +68,7 @@ async fn a_different_reuse_name_service_or_contract_begins_another_dialog(shop: 
     assert_eq!(handles.len(), 7);
 }
 
+#[apply(mount)]
 async fn an_ended_dialog_is_not_reused(shop: &Shop) {
     let first = get(&shop.broker, reuse("x")).await;
     shop.end(&first.handle).await;
@@ -96,6 +87,7 @@ async fn an_ended_dialog_is_not_reused(shop: &Shop) {
     assert_ne!(fourth.handle, third.handle, "together in one storage transaction");
 }
 
+#[apply(mount)]
 async fn a_dialog_whose_peer_has_ended_is_replaced_by_a_new_one(shop: &Shop) {
     let mut last = get(&shop.broker, reuse("x")).await;
     for fails in [false, true] {
@@ -115,6 +107,7 @@ async fn a_dialog_whose_peer_has_ended_is_replaced_by_a_new_one(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 1);
 }
 
+#[apply(mount)]
 async fn several_tabs_that_begin_at_once_get_the_same_dialog(shop: &Shop) {
     let tabs = [shop.another_tab().await, shop.another_tab().await];
     let brokers = [&shop.broker, &shop.broker, &tabs[0], &tabs[1]];
@@ -126,6 +119,7 @@ async fn several_tabs_that_begin_at_once_get_the_same_dialog(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_transaction_reuses_a_dialog_that_it_has_begun_itself(shop: &Shop) {
     for commits in [false, true] {
         let transaction = begin(shop);
@@ -149,6 +143,7 @@ async fn a_transaction_reuses_a_dialog_that_it_has_begun_itself(shop: &Shop) {
     assert_eq!(get(&shop.broker, reuse("y")).await, second);
 }
 
+#[apply(mount)]
 async fn the_second_transaction_to_commit_a_new_reuse_name_gets_a_conflict(shop: &Shop) {
     let (one, two) = (begin(shop), begin(shop));
     let first = one.begin_dialog(reuse("x")).await.expect("the dialog begins");
@@ -162,6 +157,7 @@ async fn the_second_transaction_to_commit_a_new_reuse_name_gets_a_conflict(shop:
     assert_eq!(get(&shop.broker, reuse("x")).await, first);
 }
 
+#[apply(mount)]
 async fn a_reused_dialog_that_ends_before_the_commit_is_not_begun_again(shop: &Shop) {
     let first = get(&shop.broker, reuse("x")).await;
     let transaction = begin(shop);
@@ -171,6 +167,7 @@ async fn a_reused_dialog_that_ends_before_the_commit_is_not_begun_again(shop: &S
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn a_reuse_name_must_have_1_to_128_characters(shop: &Shop) {
     for bad in [String::new(), "x".repeat(129)] {
         refused(shop.broker.begin_dialog(reuse(&bad)).await, ErrorCode::InvalidArgument);

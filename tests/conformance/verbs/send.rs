@@ -11,27 +11,7 @@ use pocket_broker::store::StoreName;
 use super::super::support::detail;
 use super::super::support::shop::{Shop, cleanup, refused};
 
-mount! {
-    b16_the_first_message_creates_the_target_endpoint,
-    b18_a_message_to_a_local_target_is_in_its_queue_at_once,
-    b21_a_type_outside_the_contract_is_refused,
-    b22_a_type_of_the_other_side_is_refused,
-    b25_a_send_on_several_handles_delivers_to_all_or_none,
-    b26_a_send_that_names_a_handle_twice_is_refused,
-    b27_a_send_in_state_di_er_or_do_is_refused_and_names_the_state,
-    b30_messages_of_a_conversation_are_received_in_send_order,
-    b66_a_send_from_a_queue_that_is_off_is_refused_only_with_retention,
-    a_cancelled_send_stores_nothing,
-    b23_d28_bodies_and_headers_come_as_sent,
-    d06_sequence_numbers_begin_at_zero_in_each_direction,
-    d11_a_send_to_a_peer_that_is_gone_is_answered_with_an_error,
-    d11_several_sends_to_a_peer_that_is_gone_produce_one_error,
-    d30_sending_a_system_message_type_is_refused,
-    a_send_of_no_messages_succeeds_and_stores_nothing,
-    send_many_is_all_or_none,
-    unknown_handles_are_refused,
-}
-
+#[apply(mount)]
 async fn b16_the_first_message_creates_the_target_endpoint(shop: &Shop) {
     let begun = shop.begin().await;
     shop.send(&begun.handle, "Order", "m1").await;
@@ -48,6 +28,7 @@ async fn b16_the_first_message_creates_the_target_endpoint(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn b18_a_message_to_a_local_target_is_in_its_queue_at_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"]);
@@ -62,6 +43,7 @@ async fn b18_a_message_to_a_local_target_is_in_its_queue_at_once(shop: &Shop) {
     );
 }
 
+#[apply(mount)]
 async fn d06_sequence_numbers_begin_at_zero_in_each_direction(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -73,6 +55,7 @@ async fn d06_sequence_numbers_begin_at_zero_in_each_direction(shop: &Shop) {
 }
 
 /// B24.
+#[apply(mount)]
 async fn b21_a_type_outside_the_contract_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let error = refused(shop.try_send(&dialog.initiator, "DEFAULT", "m2").await, ErrorCode::NotInContract);
@@ -84,6 +67,7 @@ async fn b21_a_type_outside_the_contract_is_refused(shop: &Shop) {
 }
 
 /// D32.
+#[apply(mount)]
 async fn b22_a_type_of_the_other_side_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let error = refused(shop.try_send(&dialog.initiator, "Confirm", "m2").await, ErrorCode::WrongDirection);
@@ -93,6 +77,7 @@ async fn b22_a_type_of_the_other_side_is_refused(shop: &Shop) {
     shop.send(&dialog.target, "Note", "both may").await;
 }
 
+#[apply(mount)]
 async fn d30_sending_a_system_message_type_is_refused(shop: &Shop) {
     use pocket_broker::message::system::{DIALOG_TIMER, END_DIALOG, ERROR};
     let dialog = shop.order("m1").await;
@@ -103,6 +88,7 @@ async fn d30_sending_a_system_message_type_is_refused(shop: &Shop) {
     assert_eq!(shop.state(&dialog.target).await, "CO");
 }
 
+#[apply(mount)]
 async fn b25_a_send_on_several_handles_delivers_to_all_or_none(shop: &Shop) {
     let (first, second, third) = (shop.order("a").await, shop.order("b").await, shop.order("c").await);
     let to = |dialogs: &[&super::super::support::shop::Dialog]| -> Vec<Rc<str>> {
@@ -129,6 +115,7 @@ async fn b25_a_send_on_several_handles_delivers_to_all_or_none(shop: &Shop) {
     assert_eq!(shop.rows_of("kitchen", &third.target).await, ["1 Order 0 c", "1 Note 1 z"]);
 }
 
+#[apply(mount)]
 async fn b26_a_send_that_names_a_handle_twice_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let to = vec![Rc::clone(&dialog.initiator), Rc::clone(&dialog.initiator)];
@@ -151,6 +138,7 @@ async fn b26_a_send_that_names_a_handle_twice_is_refused(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["1 Note 0 y"]);
 }
 
+#[apply(mount)]
 async fn b27_a_send_in_state_di_er_or_do_is_refused_and_names_the_state(shop: &Shop) {
     let ended = shop.order("m1").await;
     shop.end(&ended.target).await;
@@ -177,6 +165,7 @@ async fn b27_a_send_in_state_di_er_or_do_is_refused_and_names_the_state(shop: &S
 }
 
 /// B27.
+#[apply(mount)]
 async fn unknown_handles_are_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.initiator).await.expect("it is there").conversation_group_id;
@@ -200,6 +189,7 @@ async fn unknown_handles_are_refused(shop: &Shop) {
 }
 
 /// D32.
+#[apply(mount)]
 async fn b66_a_send_from_a_queue_that_is_off_is_refused_only_with_retention(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("counter", Status::Off).await;
@@ -214,6 +204,7 @@ async fn b66_a_send_from_a_queue_that_is_off_is_refused_only_with_retention(shop
     assert_eq!(shop.rows("counter").await, ["3 Note 2 m3"]);
 }
 
+#[apply(mount)]
 async fn d11_a_send_to_a_peer_that_is_gone_is_answered_with_an_error(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clean_up(&dialog.target).await;
@@ -228,6 +219,7 @@ async fn d11_a_send_to_a_peer_that_is_gone_is_answered_with_an_error(shop: &Shop
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn d11_several_sends_to_a_peer_that_is_gone_produce_one_error(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clean_up(&dialog.target).await;
@@ -240,6 +232,7 @@ async fn d11_several_sends_to_a_peer_that_is_gone_produce_one_error(shop: &Shop)
     assert_eq!(shop.state(&dialog.initiator).await, "ER");
 }
 
+#[apply(mount)]
 async fn send_many_is_all_or_none(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let mixed = vec![shop.message("Note", "x"), shop.message("Confirm", "y"), shop.message("Note", "z")];
@@ -247,6 +240,7 @@ async fn send_many_is_all_or_none(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn b30_messages_of_a_conversation_are_received_in_send_order(shop: &Shop) {
     let dialog = shop.order("first").await;
     shop.send_many(&dialog.initiator, "Note", 0..600).await;
@@ -260,6 +254,7 @@ async fn b30_messages_of_a_conversation_are_received_in_send_order(shop: &Shop) 
     assert!(rows[1..601].iter().enumerate().all(|(index, row)| *row == format!("0 Note {} {index}", index + 1)));
 }
 
+#[apply(mount)]
 async fn b23_d28_bodies_and_headers_come_as_sent(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let headers = Value::object(vec![("language", Value::from("fr"))]);
@@ -283,6 +278,7 @@ async fn b23_d28_bodies_and_headers_come_as_sent(shop: &Shop) {
     assert_eq!((rows[3].body.number(), rows[3].packing, rows[2].packing), (Some(3.5), 7.0, 0.0));
 }
 
+#[apply(mount)]
 async fn a_send_of_no_messages_succeeds_and_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.broker.send(vec![Rc::clone(&dialog.initiator)], Vec::new(), None).await.expect("no message is no error");
@@ -290,6 +286,7 @@ async fn a_send_of_no_messages_succeeds_and_stores_nothing(shop: &Shop) {
 }
 
 /// D27.
+#[apply(mount)]
 async fn a_cancelled_send_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let cancelled =

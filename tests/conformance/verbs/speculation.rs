@@ -7,15 +7,9 @@ use pocket_broker::{Broker, Delay, EnqueueOptions};
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, keyed};
 
-mount_with_locks! {
-    writes_do_not_wait_for_reads_of_cached_records,
-    a_change_by_another_tab_is_not_overwritten,
-    a_delayed_message_of_another_tab_and_queue_is_not_overwritten,
-    an_enqueue_succeeds_if_only_a_stale_cached_record_says_the_queue_is_full,
-}
-
 const QUEUE: &str = "kitchen";
 
+#[apply(mount_with_locks)]
 async fn writes_do_not_wait_for_reads_of_cached_records(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "1").await;
     shop.faults.reset_counts();
@@ -30,6 +24,7 @@ async fn writes_do_not_wait_for_reads_of_cached_records(shop: &Shop) {
     futures_util::future::join(shop.enqueue_key(QUEUE, "a", "2"), watch).await;
 }
 
+#[apply(mount_with_locks)]
 async fn a_change_by_another_tab_is_not_overwritten(shop: &Shop) {
     let other = shop.another_tab().await;
     shop.enqueue_key(QUEUE, "a", "first").await;
@@ -43,6 +38,7 @@ async fn a_change_by_another_tab_is_not_overwritten(shop: &Shop) {
     other.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn a_delayed_message_of_another_tab_and_queue_is_not_overwritten(shop: &Shop) {
     let other = shop.another_tab().await;
     let delay = async |tab: &Broker, queue: &str| {
@@ -59,6 +55,7 @@ async fn a_delayed_message_of_another_tab_and_queue_is_not_overwritten(shop: &Sh
     other.close().await;
 }
 
+#[apply(mount_with_locks)]
 async fn an_enqueue_succeeds_if_only_a_stale_cached_record_says_the_queue_is_full(shop: &Shop) {
     let limits = QueueLimits { max_length: Some(2.0), ..QueueLimits::default() };
     shop.broker.limit_queue(QUEUE, limits).await.expect("the queue exists");

@@ -9,26 +9,6 @@ use pocket_broker::{Broker, EnqueueOptions, PendingFilter, ReceiveOptions, Rows,
 
 use super::super::support::shop::{Shop, begin, keyed, refused, show_body, top_of};
 
-mount! {
-    messages_come_in_the_order_of_a_plain_receive,
-    a_successor_receives_what_the_shared_commit_has_enqueued,
-    a_successor_receives_nothing_if_the_shared_commit_is_refused,
-    a_successors_message_is_in_flight_and_its_group_is_locked,
-    attempts_that_never_end_count_as_poison,
-    a_put_back_does_not_count_as_a_delivery_but_a_rollback_does,
-    receive_after_is_refused_unless_it_is_a_transactions_first_call,
-}
-
-mount_with_locks! {
-    one_reader_needs_one_storage_transaction_per_message,
-    eight_readers_share_a_storage_transaction,
-    the_ready_index_is_read_in_pages,
-    a_shared_commit_that_aborts_is_retried_alone_and_leaves_no_lock,
-    a_failed_read_ahead_does_not_fail_the_commit,
-    another_tab_gets_its_turn_at_a_busy_group,
-    groups_that_another_tab_holds_are_skipped,
-}
-
 const QUEUE: &str = "kitchen";
 
 /// An open transaction, and the body that it has received.
@@ -87,6 +67,7 @@ async fn cost(shop: &Shop, readers: usize, options: impl Fn(u32) -> EnqueueOptio
     f64::from(shop.faults.calls(Operation::Begin)) / f64::from(COUNT)
 }
 
+#[apply(mount_with_locks)]
 async fn one_reader_needs_one_storage_transaction_per_message(shop: &Shop) {
     let costs = [
         cost(shop, 1, |_| keyed("a")).await,
@@ -96,6 +77,7 @@ async fn one_reader_needs_one_storage_transaction_per_message(shop: &Shop) {
     assert!(costs.iter().all(|cost| *cost <= 1.1), "{costs:?}");
 }
 
+#[apply(mount_with_locks)]
 async fn eight_readers_share_a_storage_transaction(shop: &Shop) {
     let costs = [
         cost(shop, 8, |number| own_key(number % 8)).await,
@@ -105,11 +87,13 @@ async fn eight_readers_share_a_storage_transaction(shop: &Shop) {
     assert!(costs.iter().all(|cost| *cost <= 0.35), "{costs:?}");
 }
 
+#[apply(mount_with_locks)]
 async fn the_ready_index_is_read_in_pages(shop: &Shop) {
     cost(shop, 1, own_key).await;
     assert!(shop.faults.reads_of(StoreName::Turns) <= 8, "{}", shop.faults.reads_of(StoreName::Turns));
 }
 
+#[apply(mount)]
 async fn messages_come_in_the_order_of_a_plain_receive(shop: &Shop) {
     for (key, body) in [("a", "a1"), ("b", "b1"), ("a", "a2"), ("a", "a3"), ("c", "c1"), ("b", "b2")] {
         shop.enqueue_key(QUEUE, key, body).await;
@@ -118,6 +102,7 @@ async fn messages_come_in_the_order_of_a_plain_receive(shop: &Shop) {
     assert_eq!(drain(&shop.broker, 1).await, ["urgent", "a1", "b1", "a2", "a3", "c1", "b2"]);
 }
 
+#[apply(mount)]
 async fn a_successor_receives_what_the_shared_commit_has_enqueued(shop: &Shop) {
     fill(shop, 2, own_key).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
@@ -126,6 +111,7 @@ async fn a_successor_receives_what_the_shared_commit_has_enqueued(shop: &Shop) {
     assert_eq!(next(&shop.broker, &first).await.map(|(_, body)| body).as_deref(), Some("urgent"));
 }
 
+#[apply(mount)]
 async fn a_successor_receives_nothing_if_the_shared_commit_is_refused(shop: &Shop) {
     fill(shop, 3, own_key).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
@@ -137,6 +123,7 @@ async fn a_successor_receives_nothing_if_the_shared_commit_is_refused(shop: &Sho
     thief.close().await;
 }
 
+#[apply(mount)]
 async fn a_successors_message_is_in_flight_and_its_group_is_locked(shop: &Shop) {
     fill(shop, 3, |_| keyed("a")).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
@@ -150,6 +137,7 @@ async fn a_successors_message_is_in_flight_and_its_group_is_locked(shop: &Shop) 
     other.close().await;
 }
 
+#[apply(mount)]
 async fn attempts_that_never_end_count_as_poison(shop: &Shop) {
     shop.enqueue_key(QUEUE, "bad", "crashes its tab").await;
     let mut tabs = Vec::new();
@@ -178,6 +166,7 @@ async fn attempts_that_never_end_count_as_poison(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn a_put_back_does_not_count_as_a_delivery_but_a_rollback_does(shop: &Shop) {
     let sent = async |end: fn(&Transaction)| {
         fill(shop, 2, own_key).await;
@@ -189,12 +178,14 @@ async fn a_put_back_does_not_count_as_a_delivery_but_a_rollback_does(shop: &Shop
     assert_eq!((sent(Transaction::put_back).await, sent(Transaction::rollback).await), (0, 1));
 }
 
+#[apply(mount)]
 async fn receive_after_is_refused_unless_it_is_a_transactions_first_call(shop: &Shop) {
     fill(shop, 1, own_key).await;
     let (used, _) = start(&shop.broker).await.expect("there is a message");
     refused(used.receive_after(&begin(shop), QUEUE, None).await, ErrorCode::InvalidArgument);
 }
 
+#[apply(mount_with_locks)]
 async fn a_shared_commit_that_aborts_is_retried_alone_and_leaves_no_lock(shop: &Shop) {
     fill(shop, 2, |_| keyed("a")).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
@@ -205,6 +196,7 @@ async fn a_shared_commit_that_aborts_is_retried_alone_and_leaves_no_lock(shop: &
     assert_eq!(drain(&shop.broker, 1).await, ["1"]);
 }
 
+#[apply(mount_with_locks)]
 async fn a_failed_read_ahead_does_not_fail_the_commit(shop: &Shop) {
     fill(shop, 40, own_key).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
@@ -220,6 +212,7 @@ async fn a_failed_read_ahead_does_not_fail_the_commit(shop: &Shop) {
     assert_eq!(drain(&shop.broker, 1).await.len(), 39);
 }
 
+#[apply(mount_with_locks)]
 async fn another_tab_gets_its_turn_at_a_busy_group(shop: &Shop) {
     // With a clock that stands still, the number of successors is the limit.
     for (handler_ms, handled) in [(100.0, 3), (0.0, 257)] {
@@ -243,6 +236,7 @@ async fn another_tab_gets_its_turn_at_a_busy_group(shop: &Shop) {
     }
 }
 
+#[apply(mount_with_locks)]
 async fn groups_that_another_tab_holds_are_skipped(shop: &Shop) {
     fill(shop, 5, own_key).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");

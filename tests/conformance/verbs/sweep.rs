@@ -9,14 +9,6 @@ use pocket_broker::store::{Fault, Operation, StoreName};
 use super::super::support::host::tick;
 use super::super::support::shop::{Dialog, Shop, archived};
 
-mount! {
-    an_endpoint_whose_end_dialog_is_held_is_swept_too,
-    many_runs_are_archived_before_they_are_swept,
-    an_end_hides_many_runs_at_once_and_a_sweep_deletes_them_later,
-    a_sweep_stopped_by_suspend_continues_after_restore,
-    a_failed_sweep_is_finished_when_another_tab_opens,
-}
-
 /// 600 runs of one row each.
 async fn many_runs(shop: &Shop) -> Dialog {
     let dialog = shop.order("m1").await;
@@ -46,6 +38,7 @@ async fn until_swept_except(shop: &Shop, bodies: u64) {
     panic!("{} runs are left", shop.records_in(StoreName::Messages).await);
 }
 
+#[apply(mount)]
 async fn an_end_hides_many_runs_at_once_and_a_sweep_deletes_them_later(shop: &Shop) {
     let dialog = many_runs(shop).await;
     assert_eq!(shop.end(&dialog.target).await, EndResult { discarded: 601, archived: 0 });
@@ -58,6 +51,7 @@ async fn an_end_hides_many_runs_at_once_and_a_sweep_deletes_them_later(shop: &Sh
     assert_eq!(shop.receive("counter").await, ["0 EndDialog 0"]);
 }
 
+#[apply(mount)]
 async fn an_endpoint_whose_end_dialog_is_held_is_swept_too(shop: &Shop) {
     let dialog = many_runs(shop).await;
     shop.switch("counter", Status::Off).await;
@@ -70,6 +64,7 @@ async fn an_endpoint_whose_end_dialog_is_held_is_swept_too(shop: &Shop) {
     shop.end(&dialog.initiator).await;
 }
 
+#[apply(mount)]
 async fn a_failed_sweep_is_finished_when_another_tab_opens(shop: &Shop) {
     let dialog = many_runs(shop).await;
     // Its sweep fails in the middle.
@@ -90,6 +85,7 @@ async fn a_failed_sweep_is_finished_when_another_tab_opens(shop: &Shop) {
     other.close().await;
 }
 
+#[apply(mount)]
 async fn a_sweep_stopped_by_suspend_continues_after_restore(shop: &Shop) {
     let dialog = many_runs(shop).await;
     // In the middle of the second slice.
@@ -108,6 +104,7 @@ async fn a_sweep_stopped_by_suspend_continues_after_restore(shop: &Shop) {
     until_swept(shop).await;
 }
 
+#[apply(mount)]
 async fn many_runs_are_archived_before_they_are_swept(shop: &Shop) {
     let dialog = many_runs(shop).await;
     let ended = shop.broker.end_conversation(&dialog.target, archived()).await.expect("it can be ended");

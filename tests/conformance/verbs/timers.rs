@@ -9,31 +9,6 @@ use pocket_broker::{BeginDialog, TimerOptions};
 use super::super::support::shop::{Shop, begin, named, receive, refused, to_kitchen};
 use super::super::support::{detail, transact};
 
-mount! {
-    b41_a_dialog_timer_comes_before_errors_and_messages,
-    b82_a_timer_fires_on_its_own_side_only,
-    b83_d08_a_second_timer_of_a_name_replaces_the_first,
-    b84_a_timer_beyond_the_lifetime_is_refused,
-    b87_d08_end_cancels_all_timers,
-    d08_timers_with_different_names_each_fire_in_due_order,
-    d14_pending_timers_are_discarded_by_end,
-    d16_beginning_a_timer_takes_the_lock_of_the_group,
-    d16_a_timer_is_allowed_in_states_so_co_di_and_er_and_refused_in_do,
-    d16_a_timer_still_fires_after_the_peer_has_ended,
-    a_body_of_any_size_comes_with_the_timer,
-    a_dialog_timer_is_retained_like_a_message,
-    a_dialog_timer_is_held_while_its_queue_is_off,
-    a_held_dialog_timer_stays_when_the_peer_is_cleaned_up,
-    a_timer_in_a_transaction_counts_from_its_call,
-    an_unreadable_conversation_does_not_delay_the_timers_of_others,
-    many_timers_due_at_once_all_fire_in_several_storage_transactions,
-    a_timeout_out_of_range_or_a_name_over_128_characters_is_refused,
-}
-
-mount_with_locks! {
-    d08_null_cancels_a_timer,
-}
-
 /// What a queue's rows are, without their numbers.
 async fn types(shop: &Shop, queue: &str) -> Vec<String> {
     let rows = shop.rows(queue).await;
@@ -44,6 +19,7 @@ async fn dialog_timer(shop: &Shop, handle: &str) -> Option<f64> {
     shop.info(handle).await.expect("it is there").dialog_timer
 }
 
+#[apply(mount)]
 async fn b82_a_timer_fires_on_its_own_side_only(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -65,6 +41,7 @@ async fn b82_a_timer_fires_on_its_own_side_only(shop: &Shop) {
     assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("CO", "CO"));
 }
 
+#[apply(mount)]
 async fn b83_d08_a_second_timer_of_a_name_replaces_the_first(shop: &Shop) {
     let begun = shop.begin().await;
     shop.timer_of(&begun.handle, 1_000.0, "").await;
@@ -77,6 +54,7 @@ async fn b83_d08_a_second_timer_of_a_name_replaces_the_first(shop: &Shop) {
     assert_eq!((shop.pass(1_000.0).await, shop.pass(9_000.0).await), (1, 0));
 }
 
+#[apply(mount)]
 async fn d08_timers_with_different_names_each_fire_in_due_order(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -94,6 +72,7 @@ async fn d08_timers_with_different_names_each_fire_in_due_order(shop: &Shop) {
     assert_eq!(shop.pass(500.0).await, 1);
 }
 
+#[apply(mount_with_locks)]
 async fn d08_null_cancels_a_timer(shop: &Shop) {
     let begun = shop.begin().await;
     shop.timer_of(&begun.handle, 1_000.0, "").await;
@@ -107,6 +86,7 @@ async fn d08_null_cancels_a_timer(shop: &Shop) {
     assert_eq!(shop.pass(1_000.0).await, 1);
 }
 
+#[apply(mount)]
 async fn b87_d08_end_cancels_all_timers(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for handle in [&dialog.initiator, &dialog.target] {
@@ -122,6 +102,7 @@ async fn b87_d08_end_cancels_all_timers(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
+#[apply(mount)]
 async fn d14_pending_timers_are_discarded_by_end(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.target, 1_000.0, "").await;
@@ -131,6 +112,7 @@ async fn d14_pending_timers_are_discarded_by_end(shop: &Shop) {
     assert_eq!(shop.pass(1_000.0).await, 0);
 }
 
+#[apply(mount)]
 async fn b41_a_dialog_timer_comes_before_errors_and_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.target, "Confirm", "r1").await;
@@ -142,6 +124,7 @@ async fn b41_a_dialog_timer_comes_before_errors_and_messages(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Error 1 42", "0 Confirm 0 r1"]);
 }
 
+#[apply(mount)]
 async fn d16_a_timer_is_allowed_in_states_so_co_di_and_er_and_refused_in_do(shop: &Shop) {
     let begun = shop.begin().await;
     shop.timer_of(&begun.handle, 0.0, "SO").await;
@@ -163,6 +146,7 @@ async fn d16_a_timer_is_allowed_in_states_so_co_di_and_er_and_refused_in_do(shop
     assert_eq!(error.number(), Some(8426));
 }
 
+#[apply(mount)]
 async fn d16_a_timer_still_fires_after_the_peer_has_ended(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.initiator, 1_000.0, "").await;
@@ -172,6 +156,7 @@ async fn d16_a_timer_still_fires_after_the_peer_has_ended(shop: &Shop) {
     assert_eq!(shop.state(&dialog.initiator).await, "DI");
 }
 
+#[apply(mount)]
 async fn d16_beginning_a_timer_takes_the_lock_of_the_group(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -187,6 +172,7 @@ async fn d16_beginning_a_timer_takes_the_lock_of_the_group(shop: &Shop) {
     shop.timer_of(&dialog.target, 0.0, "").await;
 }
 
+#[apply(mount)]
 async fn a_timer_in_a_transaction_counts_from_its_call(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -214,6 +200,7 @@ async fn a_timer_in_a_transaction_counts_from_its_call(shop: &Shop) {
     assert_eq!(shop.pass(0.0).await, 0);
 }
 
+#[apply(mount)]
 async fn b84_a_timer_beyond_the_lifetime_is_refused(shop: &Shop) {
     let begun = shop
         .broker
@@ -228,6 +215,7 @@ async fn b84_a_timer_beyond_the_lifetime_is_refused(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
+#[apply(mount)]
 async fn a_timeout_out_of_range_or_a_name_over_128_characters_is_refused(shop: &Shop) {
     let begun = shop.begin().await;
     for timeout in [-1.0, f64::NAN, f64::INFINITY, 8.64e15] {
@@ -241,6 +229,7 @@ async fn a_timeout_out_of_range_or_a_name_over_128_characters_is_refused(shop: &
     refused(shop.try_timer("x", 0.0, "").await, ErrorCode::ConversationNotFound);
 }
 
+#[apply(mount)]
 async fn a_body_of_any_size_comes_with_the_timer(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for (name, size, packing) in [("small", 10.0, 0), ("large", 70_000.0, 1)] {
@@ -259,6 +248,7 @@ async fn a_body_of_any_size_comes_with_the_timer(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Bodies).await, 0, "what is received is gone");
 }
 
+#[apply(mount)]
 async fn a_dialog_timer_is_retained_like_a_message(shop: &Shop) {
     shop.retain("counter", true).await;
     let dialog = shop.order("m1").await;
@@ -270,6 +260,7 @@ async fn a_dialog_timer_is_retained_like_a_message(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, [""; 0]);
 }
 
+#[apply(mount)]
 async fn a_dialog_timer_is_held_while_its_queue_is_off(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("counter", Status::Off).await;
@@ -289,6 +280,7 @@ async fn a_dialog_timer_is_held_while_its_queue_is_off(shop: &Shop) {
     assert_eq!(shop.state(&dialog.initiator).await, "CO");
 }
 
+#[apply(mount)]
 async fn a_held_dialog_timer_stays_when_the_peer_is_cleaned_up(shop: &Shop) {
     for fails in [false, true] {
         shop.switch("counter", Status::On).await;
@@ -309,6 +301,7 @@ async fn a_held_dialog_timer_stays_when_the_peer_is_cleaned_up(shop: &Shop) {
     }
 }
 
+#[apply(mount)]
 async fn many_timers_due_at_once_all_fire_in_several_storage_transactions(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for number in 0..300 {
@@ -322,6 +315,7 @@ async fn many_timers_due_at_once_all_fire_in_several_storage_transactions(shop: 
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
+#[apply(mount)]
 async fn an_unreadable_conversation_does_not_delay_the_timers_of_others(shop: &Shop) {
     let (bad, good) = (shop.begin().await, shop.order("m1").await);
     shop.timer_of(&bad.handle, 10.0, "bad").await;

@@ -10,21 +10,7 @@ use super::super::support::shop::{
 };
 use super::super::support::{detail, poll_once};
 
-mount! {
-    b20_b39_a_rollback_undoes_everything,
-    d15_own_sends_are_seen_after_the_commit,
-    d15_rows_are_not_received_twice,
-    d29_a_dialog_begun_in_a_transaction_exists_only_after_the_commit,
-    d29_a_commit_is_refused_if_an_endpoint_it_sent_on_is_gone,
-    d29_an_invalid_call_is_refused_at_once_and_the_transaction_still_commits,
-    d29_later_calls_of_a_transaction_see_its_uncommitted_end,
-    d29_a_send_is_dropped_and_reported_if_the_peer_ends_before_the_commit,
-    a_commit_that_storage_refuses_frees_the_groups,
-    a_committed_or_rolled_back_transaction_refuses_further_calls,
-    concurrent_calls_of_a_transaction_run_in_order_before_its_commit,
-    verbs_in_a_group_commit_see_the_changes_of_earlier_ones,
-}
-
+#[apply(mount)]
 async fn b20_b39_a_rollback_undoes_everything(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -50,6 +36,7 @@ async fn b20_b39_a_rollback_undoes_everything(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await.len(), 2);
 }
 
+#[apply(mount)]
 async fn d15_own_sends_are_seen_after_the_commit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -60,6 +47,7 @@ async fn d15_own_sends_are_seen_after_the_commit(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Note 1 m2"]);
 }
 
+#[apply(mount)]
 async fn d15_rows_are_not_received_twice(shop: &Shop) {
     let dialog = shop.order("0").await;
     shop.send_many(&dialog.initiator, "Note", 1..400).await;
@@ -79,6 +67,7 @@ async fn d15_rows_are_not_received_twice(shop: &Shop) {
 }
 
 /// B52.
+#[apply(mount)]
 async fn d29_an_invalid_call_is_refused_at_once_and_the_transaction_still_commits(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -94,6 +83,7 @@ async fn d29_an_invalid_call_is_refused_at_once_and_the_transaction_still_commit
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1", "1 Note 1 m2"]);
 }
 
+#[apply(mount)]
 async fn d29_later_calls_of_a_transaction_see_its_uncommitted_end(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -110,6 +100,7 @@ async fn d29_later_calls_of_a_transaction_see_its_uncommitted_end(shop: &Shop) {
     assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("DI", ""));
 }
 
+#[apply(mount)]
 async fn d29_a_commit_is_refused_if_an_endpoint_it_sent_on_is_gone(shop: &Shop) {
     let (dialog, other) = (shop.order("m1").await, shop.order("other").await);
     let transaction = begin(shop);
@@ -122,6 +113,7 @@ async fn d29_a_commit_is_refused_if_an_endpoint_it_sent_on_is_gone(shop: &Shop) 
     refused(transaction.commit().await, ErrorCode::TransactionClosed);
 }
 
+#[apply(mount)]
 async fn d29_a_send_is_dropped_and_reported_if_the_peer_ends_before_the_commit(shop: &Shop) {
     for fails in [false, true] {
         let dialog = shop.order("m1").await;
@@ -142,6 +134,7 @@ async fn d29_a_send_is_dropped_and_reported_if_the_peer_ends_before_the_commit(s
     }
 }
 
+#[apply(mount)]
 async fn d29_a_dialog_begun_in_a_transaction_exists_only_after_the_commit(shop: &Shop) {
     let transaction = begin(shop);
     let begun = transaction.begin_dialog(to_kitchen()).await.expect("the dialog begins");
@@ -158,6 +151,7 @@ async fn d29_a_dialog_begun_in_a_transaction_exists_only_after_the_commit(shop: 
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
+#[apply(mount)]
 async fn a_committed_or_rolled_back_transaction_refuses_further_calls(shop: &Shop) {
     let Dialog { initiator, .. } = shop.order("m1").await;
     let (committed, rolled_back) = (begin(shop), begin(shop));
@@ -174,6 +168,7 @@ async fn a_committed_or_rolled_back_transaction_refuses_further_calls(shop: &Sho
     }
 }
 
+#[apply(mount)]
 async fn concurrent_calls_of_a_transaction_run_in_order_before_its_commit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -189,6 +184,7 @@ async fn concurrent_calls_of_a_transaction_run_in_order_before_its_commit(shop: 
 }
 
 /// A send, an END that takes rows with it and a transaction, all in one storage transaction.
+#[apply(mount)]
 async fn verbs_in_a_group_commit_see_the_changes_of_earlier_ones(shop: &Shop) {
     let (dialog, other) = (shop.order("m1").await, shop.order("other").await);
     let transaction = begin(shop);
@@ -207,6 +203,7 @@ async fn verbs_in_a_group_commit_see_the_changes_of_earlier_ones(shop: &Shop) {
     assert_eq!(shop.state(&dialog.target).await, "");
 }
 
+#[apply(mount)]
 async fn a_commit_that_storage_refuses_frees_the_groups(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);

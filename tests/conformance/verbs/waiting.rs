@@ -12,35 +12,12 @@ use pocket_broker::{LOCK_TIMEOUT, ReceiveOptions};
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, receive, refused, show_all};
 
-mount! {
-    b33_a_receive_that_times_out_returns_no_rows,
-    a_message_stored_before_the_timeout_is_received_without_a_notification,
-    b34_a_message_ends_the_wait,
-    b34_a_message_from_another_tab_ends_the_wait,
-    b35_a_queue_that_goes_off_ends_the_wait,
-    b35_a_queue_that_is_dropped_ends_the_wait,
-    b35_a_queue_that_another_tab_switches_off_ends_the_wait,
-    b35_a_wait_for_a_group_fails_when_the_queue_is_switched_off,
-    b108_a_service_that_is_dropped_ends_the_wait,
-    b109_a_service_that_moves_to_another_queue_ends_the_wait,
-    a_wait_that_the_caller_aborts_fails_with_timeout,
-    a_wait_fails_when_its_broker_closes_or_its_transaction_rolls_back,
-    d02_a_held_group_is_waited_for,
-    d02_a_wait_for_a_second_group_returns_no_rows_after_the_lock_timeout,
-    d02_a_wait_for_an_unknown_conversation_group_or_queue_is_refused,
-    a_rollback_wakes_a_waiting_reader,
-    a_negative_or_nan_timeout_is_refused,
-}
-
-mount_with_locks! {
-    a_waiting_reader_costs_no_storage_transaction,
-}
-
 fn for_ever() -> ReceiveOptions {
     ReceiveOptions { timeout: Some(f64::INFINITY), ..ReceiveOptions::default() }
 }
 
 /// D3.
+#[apply(mount)]
 async fn b33_a_receive_that_times_out_returns_no_rows(shop: &Shop) {
     let reader = shop.broker.receive("kitchen", ReceiveOptions { timeout: Some(500.0), ..for_ever() }, None);
     let rows = shop.timer().wakes(reader, async || {
@@ -53,6 +30,7 @@ async fn b33_a_receive_that_times_out_returns_no_rows(shop: &Shop) {
     assert_eq!(shop.timer().sleeping(), 0);
 }
 
+#[apply(mount)]
 async fn a_message_stored_before_the_timeout_is_received_without_a_notification(shop: &Shop) {
     let other = shop.another_tab().await;
     let reader = other.receive("house", ReceiveOptions { timeout: Some(500.0), ..for_ever() }, None);
@@ -65,6 +43,7 @@ async fn a_message_stored_before_the_timeout_is_received_without_a_notification(
 }
 
 /// D3.
+#[apply(mount)]
 async fn b34_a_message_ends_the_wait(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -85,6 +64,7 @@ async fn b34_a_message_ends_the_wait(shop: &Shop) {
     transaction.commit().await.expect("it commits");
 }
 
+#[apply(mount)]
 async fn b34_a_message_from_another_tab_ends_the_wait(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -100,6 +80,7 @@ async fn b34_a_message_from_another_tab_ends_the_wait(shop: &Shop) {
 }
 
 /// D3.
+#[apply(mount)]
 async fn b35_a_queue_that_goes_off_ends_the_wait(shop: &Shop) {
     let reader = shop.broker.receive("kitchen", for_ever(), None);
     let rows = shop.timer().wakes(reader, async || shop.switch("kitchen", Status::Off).await).await;
@@ -107,6 +88,7 @@ async fn b35_a_queue_that_goes_off_ends_the_wait(shop: &Shop) {
 }
 
 /// D3.
+#[apply(mount)]
 async fn b35_a_queue_that_is_dropped_ends_the_wait(shop: &Shop) {
     shop.broker.drop_service("Kitchen").await.expect("nobody uses it");
     let reader = shop.broker.receive("kitchen", for_ever(), None);
@@ -116,6 +98,7 @@ async fn b35_a_queue_that_is_dropped_ends_the_wait(shop: &Shop) {
     refused(rows.await, ErrorCode::QueueNotFound);
 }
 
+#[apply(mount)]
 async fn b35_a_queue_that_another_tab_switches_off_ends_the_wait(shop: &Shop) {
     let other = shop.another_tab().await;
     let off = QueueOptions { status: Some(Status::Off), ..QueueOptions::default() };
@@ -126,6 +109,7 @@ async fn b35_a_queue_that_another_tab_switches_off_ends_the_wait(shop: &Shop) {
     refused(rows.await, ErrorCode::QueueDisabled);
 }
 
+#[apply(mount)]
 async fn b35_a_wait_for_a_group_fails_when_the_queue_is_switched_off(shop: &Shop) {
     let transaction = begin(shop);
     let waiting = transaction.get_conversation_group("kitchen", Some(f64::INFINITY));
@@ -133,6 +117,7 @@ async fn b35_a_wait_for_a_group_fails_when_the_queue_is_switched_off(shop: &Shop
     refused(group, ErrorCode::QueueDisabled);
 }
 
+#[apply(mount)]
 async fn b108_a_service_that_is_dropped_ends_the_wait(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -143,6 +128,7 @@ async fn b108_a_service_that_is_dropped_ends_the_wait(shop: &Shop) {
     refused(rows.await, ErrorCode::ConversationNotFound);
 }
 
+#[apply(mount)]
 async fn b109_a_service_that_moves_to_another_queue_ends_the_wait(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -154,6 +140,7 @@ async fn b109_a_service_that_moves_to_another_queue_ends_the_wait(shop: &Shop) {
     refused(rows.await, ErrorCode::ConversationNotFound);
 }
 
+#[apply(mount)]
 async fn a_wait_that_the_caller_aborts_fails_with_timeout(shop: &Shop) {
     let given_up = Rc::new(Cell::new(false));
     let asked = Rc::clone(&given_up);
@@ -165,6 +152,7 @@ async fn a_wait_that_the_caller_aborts_fails_with_timeout(shop: &Shop) {
     assert_eq!(refused(rows.await, ErrorCode::Timeout).details().len(), 1, "it says that it was aborted");
 }
 
+#[apply(mount)]
 async fn a_wait_fails_when_its_broker_closes_or_its_transaction_rolls_back(shop: &Shop) {
     let other = shop.broker.another();
     let rows = shop.timer().wakes(other.receive("kitchen", for_ever(), None), async || other.close().await).await;
@@ -174,6 +162,7 @@ async fn a_wait_fails_when_its_broker_closes_or_its_transaction_rolls_back(shop:
     refused(rows, ErrorCode::TransactionClosed);
 }
 
+#[apply(mount_with_locks)]
 async fn a_waiting_reader_costs_no_storage_transaction(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -194,6 +183,7 @@ async fn a_waiting_reader_costs_no_storage_transaction(shop: &Shop) {
     assert_eq!(rows.await.expect("it comes").len(), 1);
 }
 
+#[apply(mount)]
 async fn d02_a_held_group_is_waited_for(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
@@ -203,6 +193,7 @@ async fn d02_a_held_group_is_waited_for(shop: &Shop) {
     assert_eq!(show_all(&rows.expect("it is free")), ["0 Order 0 m1"]);
 }
 
+#[apply(mount)]
 async fn d02_a_wait_for_a_second_group_returns_no_rows_after_the_lock_timeout(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     let (one, two) = (begin(shop), begin(shop));
@@ -222,6 +213,7 @@ async fn d02_a_wait_for_a_second_group_returns_no_rows_after_the_lock_timeout(sh
     assert_eq!((one_gets.expect("no error").len(), two_gets.expect("no error").len()), (0, 0));
 }
 
+#[apply(mount)]
 async fn d02_a_wait_for_an_unknown_conversation_group_or_queue_is_refused(shop: &Shop) {
     shop.order("m1").await;
     let nobody: Rc<str> = "6f9619ff-8b86-4011-b42d-00c04fc964ff".into();
@@ -232,6 +224,7 @@ async fn d02_a_wait_for_an_unknown_conversation_group_or_queue_is_refused(shop: 
     refused(shop.broker.receive("nowhere", for_ever(), None).await, ErrorCode::QueueNotFound);
 }
 
+#[apply(mount)]
 async fn a_rollback_wakes_a_waiting_reader(shop: &Shop) {
     shop.order("m1").await;
     let transaction = begin(shop);
@@ -242,6 +235,7 @@ async fn a_rollback_wakes_a_waiting_reader(shop: &Shop) {
 }
 
 /// D3.
+#[apply(mount)]
 async fn a_negative_or_nan_timeout_is_refused(shop: &Shop) {
     for timeout in [-1.0, f64::NAN, f64::NEG_INFINITY] {
         let options = ReceiveOptions { timeout: Some(timeout), ..ReceiveOptions::default() };

@@ -10,14 +10,6 @@ use pocket_broker::{
 
 use super::super::support::shop::{Shop, begin, dialog_of, receive, to_kitchen};
 
-mount! {
-    d36_a_group_of_many_conversations_is_one_row,
-    d36_groups_come_in_pages,
-    d36_groups_are_listed_with_their_counts_and_filtered_by_service,
-    d36_held_by_shows_whether_this_or_another_context_holds_a_group,
-    d39_a_page_scans_a_bounded_number_of_records_even_if_none_match,
-}
-
 async fn all(broker: &Broker, service: Option<&str>) -> Vec<ConversationGroup> {
     let page = broker.groups(service, None, Extent::All).await.expect("the groups can be looked at");
     assert_eq!(page.next, None, "everything is one page");
@@ -48,6 +40,7 @@ async fn row(broker: &Broker, group: &str) -> Option<ConversationGroup> {
     all(broker, None).await.into_iter().find(|row| *row.conversation_group_id == *group)
 }
 
+#[apply(mount)]
 async fn d36_groups_are_listed_with_their_counts_and_filtered_by_service(shop: &Shop) {
     assert_eq!(all(&shop.broker, None).await, []);
     let dialog = shop.order("m1").await;
@@ -75,6 +68,7 @@ async fn d36_groups_are_listed_with_their_counts_and_filtered_by_service(shop: &
     assert_eq!(services().await, ["Front"]);
 }
 
+#[apply(mount)]
 async fn d36_a_group_of_many_conversations_is_one_row(shop: &Shop) {
     let (first, second, third) = (shop.order("a").await, shop.order("b").await, shop.order("c").await);
     shop.send(&second.initiator, "Note", "b2").await;
@@ -93,6 +87,7 @@ async fn d36_a_group_of_many_conversations_is_one_row(shop: &Shop) {
     assert_eq!(row(&shop.broker, &group).await, None);
 }
 
+#[apply(mount)]
 async fn d36_held_by_shows_whether_this_or_another_context_holds_a_group(shop: &Shop) {
     let other = shop.another_tab().await;
     let lonely = shop.tab_without_locks().await;
@@ -137,6 +132,7 @@ fn group_id(number: usize) -> String {
     format!("{number:08x}-0000-4000-8000-{:012x}", 0xabcd_0000_0000_u64 + number as u64)
 }
 
+#[apply(mount)]
 async fn d36_groups_come_in_pages(shop: &Shop) {
     // A large group between many small ones, where the first page ends; and many conversations that are alone.
     let in_group = |group: usize| BeginDialog { related_group: Some(group_id(group)), ..to_kitchen() };
@@ -158,6 +154,7 @@ async fn d36_groups_come_in_pages(shop: &Shop) {
 }
 
 /// However little a filter lets through.
+#[apply(mount)]
 async fn d39_a_page_scans_a_bounded_number_of_records_even_if_none_match(shop: &Shop) {
     begin_many(shop, 4_200, |_| to_kitchen()).await;
     let first = shop.broker.groups(Some("Kitchen"), None, Extent::Page).await.expect("the groups can be looked at");

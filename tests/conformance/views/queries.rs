@@ -7,20 +7,6 @@ use pocket_broker::{BeginDialog, EndpointFilter, Extent, Message, ReceiveOptions
 
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, show_message, to_kitchen};
 
-mount! {
-    b09_select_changes_nothing,
-    d39_pages_are_snapshots_in_queuing_order,
-    d39_rows_removed_meanwhile_are_skipped,
-    conversations_are_filtered_by_state_service_group_id_and_creation_time,
-    conversations_come_in_pages,
-    every_combination_of_row_filters_selects_the_matching_rows,
-    select_and_count_refuse_an_invalid_filter_or_an_unknown_queue,
-    one_conversation_comes_in_pages,
-    a_view_shows_the_committed_state_of_a_locked_group_without_waiting,
-    rows_of_two_services_on_one_queue_are_listed_in_queuing_order,
-    selecting_ready_rows_behind_many_retained_ones_needs_few_reads,
-}
-
 /// Two dialogs with retention on both sides: rows of every status but 2, many of them in long runs.
 async fn a_full_queue(shop: &Shop) -> (Dialog, Dialog) {
     shop.retain("kitchen", true).await;
@@ -61,6 +47,7 @@ fn orders(messages: &[Message]) -> Vec<u64> {
     messages.iter().map(|message| message.queuing_order).collect()
 }
 
+#[apply(mount)]
 async fn every_combination_of_row_filters_selects_the_matching_rows(shop: &Shop) {
     let (first, second) = a_full_queue(shop).await;
     let all = shop.messages("kitchen", RowFilter::default()).await;
@@ -110,6 +97,7 @@ async fn every_combination_of_row_filters_selects_the_matching_rows(shop: &Shop)
     }
 }
 
+#[apply(mount)]
 async fn d39_pages_are_snapshots_in_queuing_order(shop: &Shop) {
     let (first, second) = a_full_queue(shop).await;
     for number in 0..600 {
@@ -141,6 +129,7 @@ async fn d39_pages_are_snapshots_in_queuing_order(shop: &Shop) {
     assert_eq!(rest.last().map(show_message).as_deref().map(|row| row.ends_with("late")), Some(true));
 }
 
+#[apply(mount)]
 async fn d39_rows_removed_meanwhile_are_skipped(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     for dialog in [&first, &second, &first] {
@@ -177,6 +166,7 @@ async fn d39_rows_removed_meanwhile_are_skipped(shop: &Shop) {
     assert!(page.rows.iter().all(|rows| rows.handle == second.target));
 }
 
+#[apply(mount)]
 async fn one_conversation_comes_in_pages(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -198,6 +188,7 @@ async fn one_conversation_comes_in_pages(shop: &Shop) {
     assert_eq!(shop.messages("kitchen", foreign).await, [], "of another queue");
 }
 
+#[apply(mount)]
 async fn rows_of_two_services_on_one_queue_are_listed_in_queuing_order(shop: &Shop) {
     let mut dialogs = Vec::new();
     for (from, to) in [("Front", "Back"), ("Back", "Front")] {
@@ -215,6 +206,7 @@ async fn rows_of_two_services_on_one_queue_are_listed_in_queuing_order(shop: &Sh
     assert_eq!(newest.iter().map(show_message).collect::<Vec<_>>(), ["1 Note 5 9", "1 Note 5 8", "1 Note 4 7"]);
 }
 
+#[apply(mount)]
 async fn selecting_ready_rows_behind_many_retained_ones_needs_few_reads(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -229,6 +221,7 @@ async fn selecting_ready_rows_behind_many_retained_ones_needs_few_reads(shop: &S
     assert!(shop.faults.reads() < 20, "it does not begin at the queue's head: {} reads", shop.faults.reads());
 }
 
+#[apply(mount)]
 async fn b09_select_changes_nothing(shop: &Shop) {
     shop.order("m1").await;
     shop.faults.reset_counts();
@@ -238,6 +231,7 @@ async fn b09_select_changes_nothing(shop: &Shop) {
     assert_eq!(shop.faults.writes(), 0);
 }
 
+#[apply(mount)]
 async fn a_view_shows_the_committed_state_of_a_locked_group_without_waiting(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = shop.broker.begin().expect("the broker is open");
@@ -249,6 +243,7 @@ async fn a_view_shows_the_committed_state_of_a_locked_group_without_waiting(shop
     transaction.commit().await.expect("it commits");
 }
 
+#[apply(mount)]
 async fn select_and_count_refuse_an_invalid_filter_or_an_unknown_queue(shop: &Shop) {
     let bad = [
         RowFilter { limit: Some(-1.0), ..RowFilter::default() },
@@ -271,6 +266,7 @@ async fn select_and_count_refuse_an_invalid_filter_or_an_unknown_queue(shop: &Sh
     );
 }
 
+#[apply(mount)]
 async fn conversations_are_filtered_by_state_service_group_id_and_creation_time(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clock().advance(1_000.0);
@@ -312,6 +308,7 @@ async fn conversations_are_filtered_by_state_service_group_id_and_creation_time(
     assert_eq!(shop.info("").await, None);
 }
 
+#[apply(mount)]
 async fn conversations_come_in_pages(shop: &Shop) {
     let mut begun = Vec::new();
     for _ in 0..600 {

@@ -7,19 +7,6 @@ use pocket_broker::{Broker, BrokerStats, Counts, EndOptions, ReceiveOptions};
 
 use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send, top_of};
 
-mount! {
-    d36_counters_count_what_this_broker_has_committed_since_it_opened,
-    d36_the_open_conversations_gauge_counts_endpoints_by_state,
-    d36_a_rolled_back_transaction_raises_only_the_rollback_counter,
-    d36_stats_cost_the_same_at_any_queue_length,
-    d36_oldest_ready_is_correct_when_the_ready_index_has_outdated_entries,
-    d36_oldest_ready_is_the_oldest_message_of_any_priority_and_queue,
-    d36_the_transmission_gauges_match_the_transmission_queue,
-    d36_a_retried_send_is_counted_once,
-    d36_an_empty_database_has_default_stats,
-    d13_dropped_messages_are_counted,
-}
-
 const START: f64 = 1_700_000_000_000.0;
 
 async fn stats(broker: &Broker) -> BrokerStats {
@@ -33,10 +20,12 @@ async fn states(shop: &Shop) -> [u64; 5] {
     [so, co, di, out, er]
 }
 
+#[apply(mount)]
 async fn d36_an_empty_database_has_default_stats(shop: &Shop) {
     assert_eq!(stats(&shop.broker).await, BrokerStats::default());
 }
 
+#[apply(mount)]
 async fn d36_counters_count_what_this_broker_has_committed_since_it_opened(shop: &Shop) {
     let second = shop.broker.another();
     let dialog = shop.order("m1").await;
@@ -65,6 +54,7 @@ async fn d36_counters_count_what_this_broker_has_committed_since_it_opened(shop:
     second.close().await;
 }
 
+#[apply(mount)]
 async fn d36_a_rolled_back_transaction_raises_only_the_rollback_counter(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let before = stats(&shop.broker).await.counts;
@@ -87,6 +77,7 @@ async fn d36_a_rolled_back_transaction_raises_only_the_rollback_counter(shop: &S
     assert_eq!(stats(&shop.broker).await.counts, Counts { rollbacks: before.rollbacks + 1, ..before });
 }
 
+#[apply(mount)]
 async fn d36_a_retried_send_is_counted_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let before = stats(&shop.broker).await.counts;
@@ -100,6 +91,7 @@ async fn d36_a_retried_send_is_counted_once(shop: &Shop) {
     assert_eq!(stats(&shop.broker).await.counts, after);
 }
 
+#[apply(mount)]
 async fn d36_the_open_conversations_gauge_counts_endpoints_by_state(shop: &Shop) {
     let begun = shop.begin().await;
     assert_eq!(states(shop).await, [1, 0, 0, 0, 0]);
@@ -122,6 +114,7 @@ async fn d36_the_open_conversations_gauge_counts_endpoints_by_state(shop: &Shop)
     assert_eq!(states(shop).await, [0, 0, 0, 0, 0]);
 }
 
+#[apply(mount)]
 async fn d36_oldest_ready_is_the_oldest_message_of_any_priority_and_queue(shop: &Shop) {
     let rule = PriorityRule { contract: None, local_service: Some("Kitchen".into()), remote_service: None, level: 9.0 };
     let oldest = async || stats(&shop.broker).await.gauges.oldest_ready;
@@ -152,6 +145,7 @@ async fn d36_oldest_ready_is_the_oldest_message_of_any_priority_and_queue(shop: 
 }
 
 /// The key of a turn says how long its side has waited at least; it is corrected when a reader looks.
+#[apply(mount)]
 async fn d36_oldest_ready_is_correct_when_the_ready_index_has_outdated_entries(shop: &Shop) {
     let first = shop.order("a0").await;
     shop.clock().advance(10.0);
@@ -166,6 +160,7 @@ async fn d36_oldest_ready_is_correct_when_the_ready_index_has_outdated_entries(s
 }
 
 // Reports: dexie/Dexie.js#2225
+#[apply(mount)]
 async fn d36_the_transmission_gauges_match_the_transmission_queue(shop: &Shop) {
     let gauges = async || {
         let gauges = stats(&shop.broker).await.gauges;
@@ -198,6 +193,7 @@ async fn d36_the_transmission_gauges_match_the_transmission_queue(shop: &Shop) {
     assert_eq!(gauges().await, (0, None));
 }
 
+#[apply(mount)]
 async fn d36_stats_cost_the_same_at_any_queue_length(shop: &Shop) {
     let mut costs = Vec::new();
     let dialog = shop.order("m1").await;
@@ -216,6 +212,7 @@ async fn d36_stats_cost_the_same_at_any_queue_length(shop: &Shop) {
     assert_eq!(costs[0].0, 2, "a run for each queue with something ready");
 }
 
+#[apply(mount)]
 async fn d13_dropped_messages_are_counted(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clean_up(&dialog.initiator).await;
