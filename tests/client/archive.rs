@@ -2,14 +2,6 @@ use pocket_broker::client::{Row, RowStatus};
 
 use crate::support::*;
 
-mount! {
-    the_archive_has_what_the_ending_transaction_received_and_sent,
-    a_failed_attempt_archives_nothing,
-    a_handler_undoes_its_steps_from_the_retained_messages,
-    a_message_that_its_handler_has_failed_is_not_retained,
-    the_archive_is_read_by_service_or_conversation_and_purged_by_time,
-}
-
 async fn ask(shop: &Shop, question: &str) -> Result<Conversation<String>> {
     let dialog = shop.client.service("Counter").retention(true).await?.begin_dialog("Kitchen").await?;
     dialog.send(question).await?;
@@ -36,6 +28,7 @@ async fn audited_kitchen(client: &Client) -> Result<(Service<String>, Worker)> {
     Ok((kitchen, worker))
 }
 
+#[apply(mount)]
 async fn the_archive_has_what_the_ending_transaction_received_and_sent(shop: Shop) -> Result<()> {
     let (client, mut audit) = (&shop.client, Vec::new());
     let (kitchen, _worker) = audited_kitchen(client).await?;
@@ -57,6 +50,7 @@ async fn the_archive_has_what_the_ending_transaction_received_and_sent(shop: Sho
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_failed_attempt_archives_nothing(shop: Shop) -> Result<()> {
     let kitchen = shop.client.service::<String>("Kitchen").retention(true).await?;
     let _worker = kitchen.activate_with(async |message, tx| {
@@ -69,6 +63,7 @@ async fn a_failed_attempt_archives_nothing(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn the_archive_is_read_by_service_or_conversation_and_purged_by_time(shop: Shop) -> Result<()> {
     let (kitchen, _worker) = audited_kitchen(&shop.client).await?;
     let (soup, tea) = (ask(&shop, "soup").await?, ask(&shop, "tea").await?);
@@ -85,6 +80,7 @@ async fn the_archive_is_read_by_service_or_conversation_and_purged_by_time(shop:
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_handler_undoes_its_steps_from_the_retained_messages(shop: Shop) -> Result<()> {
     let kitchen = shop.client.service::<String>("Kitchen").retention(true).await?;
     let _worker = kitchen.activate_with(async |message, tx| {
@@ -115,6 +111,7 @@ async fn a_handler_undoes_its_steps_from_the_retained_messages(shop: Shop) -> Re
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_message_that_its_handler_has_failed_is_not_retained(shop: Shop) -> Result<()> {
     let kitchen = shop.client.service::<String>("Kitchen").retention(true).await?;
     let seen = Log::default();

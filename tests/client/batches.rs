@@ -5,12 +5,6 @@ use pocket_broker::prelude::PendingState::Failed;
 
 use crate::support::*;
 
-mount! {
-    one_call_and_one_result_serve_many_keys,
-    a_bulk_endpoint_that_was_offline_refuses_one_item,
-    an_unreadable_body_fails_alone_and_reaches_no_handler,
-}
-
 type Answer = Result<u32, HandlerError>;
 
 async fn fill(shop: &Shop, count: u32) -> Result<()> {
@@ -29,6 +23,7 @@ fn start(shop: &Shop, options: WorkerBuilder<u32>, answer: fn(&[u32]) -> Answer)
     })
 }
 
+#[apply(mount)]
 async fn one_call_and_one_result_serve_many_keys(shop: Shop) -> Result<()> {
     fill(&shop, 129).await?;
     let last = shop.orders.enqueue(&129).await?;
@@ -38,6 +33,7 @@ async fn one_call_and_one_result_serve_many_keys(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_bulk_endpoint_that_was_offline_refuses_one_item(shop: Shop) -> Result<()> {
     fill(&shop, 30).await?;
     let (orders, log) = (&shop.orders, shop.handled.writer());
@@ -59,6 +55,7 @@ async fn a_bulk_endpoint_that_was_offline_refuses_one_item(shop: Shop) -> Result
     Ok(())
 }
 
+#[apply(mount)]
 async fn an_unreadable_body_fails_alone_and_reaches_no_handler(shop: Shop) -> Result<()> {
     shop.client.queue::<String>("orders").await?.enqueue(&"soup".into()).key("text").await?;
     fill(&shop, 3).await?;

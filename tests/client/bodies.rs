@@ -5,13 +5,6 @@ use serde::de::DeserializeOwned;
 
 use crate::support::*;
 
-mount! {
-    a_body_arrives_as_it_was_given,
-    a_body_of_another_type_fails_with_its_field_and_the_key_goes_on,
-    a_body_that_does_not_serialize_is_refused_with_its_field,
-    a_result_that_does_not_serialize_is_reported_and_its_message_is_done,
-}
-
 async fn round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(shop: &Shop, body: T) -> Result<()> {
     let queue = shop.client.queue::<T>("bodies").await?;
     let id = queue.enqueue(&body).await?;
@@ -19,6 +12,7 @@ async fn round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug + 'stati
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_body_arrives_as_it_was_given(shop: Shop) -> Result<()> {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     enum Shape {
@@ -49,6 +43,7 @@ async fn a_body_arrives_as_it_was_given(shop: Shop) -> Result<()> {
     round_trip(&shop, None::<u32>).await
 }
 
+#[apply(mount)]
 async fn a_body_of_another_type_fails_with_its_field_and_the_key_goes_on(shop: Shop) -> Result<()> {
     #[derive(Debug, Serialize, Deserialize)]
     struct Order<T> {
@@ -80,6 +75,7 @@ enum Secret {
     Pin,
 }
 
+#[apply(mount)]
 async fn a_body_that_does_not_serialize_is_refused_with_its_field(shop: Shop) -> Result<()> {
     let error = shop.client.queue("orders").await?.enqueue(&BTreeMap::from([("card", Secret::Pin)])).await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::NotCloneable);
@@ -88,6 +84,7 @@ async fn a_body_that_does_not_serialize_is_refused_with_its_field(shop: Shop) ->
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_result_that_does_not_serialize_is_reported_and_its_message_is_done(shop: Shop) -> Result<()> {
     let _worker = shop.orders.activate(shop.handler(|_| Ok::<_, String>(Secret::Pin)));
     let id = shop.orders.enqueue(&1).await?;

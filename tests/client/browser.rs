@@ -5,16 +5,6 @@ use wasm_bindgen::JsValue;
 
 use crate::support::*;
 
-mount! {
-    javascript_sees_plain_objects_and_a_bigint_only_where_a_number_would_round,
-    no_value_of_javascript_stops_a_worker,
-    a_blob_is_stored_and_outlasts_its_client,
-    an_open_that_was_dropped_does_not_block_the_next,
-    an_error_converts_into_a_javascript_error,
-    a_worker_skips_the_wait_after_an_attempt_during_which_the_page_resumed,
-    a_worker_keeps_an_attempt_that_fails_during_a_navigation,
-}
-
 /// A body as JavaScript sees it.
 #[derive(Serialize, Deserialize)]
 struct Js(#[serde(with = "serde_wasm_bindgen::preserve")] JsValue);
@@ -35,6 +25,7 @@ struct Order {
     next: Option<Box<Order>>,
 }
 
+#[apply(mount)]
 async fn javascript_sees_plain_objects_and_a_bigint_only_where_a_number_would_round(shop: Shop) -> Result<()> {
     let order = Order { ids: vec![(1 << 53) - 1, 1 << 53], extras: [("salt".into(), 1)].into(), next: None };
     shop.client.queue("orders").await?.enqueue(&order).await?;
@@ -46,6 +37,7 @@ async fn javascript_sees_plain_objects_and_a_bigint_only_where_a_number_would_ro
     Ok(())
 }
 
+#[apply(mount)]
 async fn no_value_of_javascript_stops_a_worker(shop: Shop) -> Result<()> {
     let name = random_name();
     let client = Client::builder(&name).on_critical_error(shop.errors.writer()).open().await?;
@@ -72,6 +64,7 @@ async fn no_value_of_javascript_stops_a_worker(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_blob_is_stored_and_outlasts_its_client(_: Shop) -> Result<()> {
     let name = random_name();
     let photos = async || Client::builder(&name).on_critical_error(drop).open().await?.queue::<Js>("photos").await;
@@ -80,6 +73,7 @@ async fn a_blob_is_stored_and_outlasts_its_client(_: Shop) -> Result<()> {
     Client::delete(name).await
 }
 
+#[apply(mount)]
 async fn an_open_that_was_dropped_does_not_block_the_next(shop: Shop) -> Result<()> {
     let name = random_name();
     let builder = Client::builder(&name).clock(&shop.clock);
@@ -90,6 +84,7 @@ async fn an_open_that_was_dropped_does_not_block_the_next(shop: Shop) -> Result<
     Client::delete(name).await
 }
 
+#[apply(mount)]
 async fn an_error_converts_into_a_javascript_error(shop: Shop) -> Result<()> {
     let error = shop.orders.enqueue(&1).replace().await.unwrap_err();
     assert_eq!(js("body instanceof Error && body.message", &error.clone().into()), error.to_string());
@@ -112,6 +107,7 @@ fn failing_once(
     }
 }
 
+#[apply(mount)]
 async fn a_worker_skips_the_wait_after_an_attempt_during_which_the_page_resumed(shop: Shop) -> Result<()> {
     for event in ["dispatchEvent(new Event('online'))", "document.dispatchEvent(new Event('visibilitychange'))"] {
         let _worker = shop.orders.activate(failing_once(&shop.orders, event, HandlerError::retry_later("offline")));
@@ -121,6 +117,7 @@ async fn a_worker_skips_the_wait_after_an_attempt_during_which_the_page_resumed(
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_worker_keeps_an_attempt_that_fails_during_a_navigation(_: Shop) -> Result<()> {
     let name = random_name();
     let client = Client::builder(&name).on_critical_error(drop).open().await?;

@@ -7,19 +7,6 @@ use pocket_broker::client::{ClientBuilder, Receive};
 
 use crate::support::*;
 
-mount! {
-    a_receive_that_was_dropped_while_it_waited_takes_nothing,
-    wherever_a_receive_is_dropped_the_next_gets_its_message,
-    before_its_commit_a_dropped_receive_leaves_the_message_untouched,
-    a_receive_that_is_no_longer_polled_keeps_no_message,
-    a_receive_that_is_no_longer_polled_frees_its_conversation,
-    a_receive_that_is_polled_once_a_second_gets_its_message,
-    receives_that_are_each_polled_once_make_progress,
-    concurrent_receives_get_each_message_once,
-    the_message_of_a_dropped_receive_stays_with_its_conversation,
-    the_timer_of_a_dropped_receive_can_be_cancelled,
-}
-
 /// In a browser on IndexedDB, where a call is still running when its future is dropped.
 fn builder() -> ClientBuilder {
     #[cfg(target_arch = "wasm32")]
@@ -81,6 +68,7 @@ async fn cancel_late(kitchen: &Service<u32>) {
     }
 }
 
+#[apply(mount)]
 async fn a_receive_that_was_dropped_while_it_waited_takes_nothing(shop: Shop) -> Result<()> {
     let kitchen = shop.client.service("Kitchen").await?;
     assert_eq!(cancel(kitchen.receive().timeout(Duration::MAX), 1, kitchen.select()).await, None);
@@ -89,6 +77,7 @@ async fn a_receive_that_was_dropped_while_it_waited_takes_nothing(shop: Shop) ->
     Ok(())
 }
 
+#[apply(mount)]
 async fn wherever_a_receive_is_dropped_the_next_gets_its_message(_: Shop) -> Result<()> {
     let client = builder().open().await?;
     let kitchen = client.service("Kitchen").await?;
@@ -116,6 +105,7 @@ async fn wherever_a_receive_is_dropped_the_next_gets_its_message(_: Shop) -> Res
     Ok(())
 }
 
+#[apply(mount)]
 async fn before_its_commit_a_dropped_receive_leaves_the_message_untouched(shop: Shop) -> Result<()> {
     let orders = shop.client.service("orders").await?;
     shop.orders.enqueue(&1).await?;
@@ -129,6 +119,7 @@ async fn before_its_commit_a_dropped_receive_leaves_the_message_untouched(shop: 
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_receive_that_is_no_longer_polled_keeps_no_message(_: Shop) -> Result<()> {
     let client = builder().open().await?;
     let kitchen = client.service("Kitchen").await?;
@@ -146,6 +137,7 @@ async fn a_receive_that_is_no_longer_polled_keeps_no_message(_: Shop) -> Result<
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_receive_that_is_no_longer_polled_frees_its_conversation(shop: Shop) -> Result<()> {
     let kitchen = shop.client.service("Kitchen").await?;
     let mut idle = body(kitchen.receive().timeout(secs(60))).boxed_local();
@@ -157,6 +149,7 @@ async fn a_receive_that_is_no_longer_polled_frees_its_conversation(shop: Shop) -
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_receive_that_is_polled_once_a_second_gets_its_message(shop: Shop) -> Result<()> {
     shop.orders.enqueue(&1).await?;
     let mut slow = body(shop.client.service("orders").await?.receive()).boxed_local().fuse();
@@ -169,6 +162,7 @@ async fn a_receive_that_is_polled_once_a_second_gets_its_message(shop: Shop) -> 
     Ok(())
 }
 
+#[apply(mount)]
 async fn receives_that_are_each_polled_once_make_progress(_: Shop) -> Result<()> {
     let client = builder().open().await?;
     let kitchen = client.service("Kitchen").await?;
@@ -183,6 +177,7 @@ async fn receives_that_are_each_polled_once_make_progress(_: Shop) -> Result<()>
     Ok(())
 }
 
+#[apply(mount)]
 async fn concurrent_receives_get_each_message_once(_: Shop) -> Result<()> {
     let client = builder().open().await?;
     let kitchen = client.service("Kitchen").await?;
@@ -194,6 +189,7 @@ async fn concurrent_receives_get_each_message_once(_: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn the_message_of_a_dropped_receive_stays_with_its_conversation(shop: Shop) -> Result<()> {
     let kitchen = shop.client.service("Kitchen").await?;
     order(&shop.client, &[1]).await?;
@@ -223,6 +219,7 @@ async fn the_message_of_a_dropped_receive_outlasts_its_client_and_reaches_no_oth
     Ok(())
 }
 
+#[apply(mount)]
 async fn the_timer_of_a_dropped_receive_can_be_cancelled(shop: Shop) -> Result<()> {
     let counter = shop.client.service("Counter").await?;
     let dialog = order(&shop.client, &[]).await?;

@@ -4,19 +4,6 @@ use pocket_broker::prelude::DialogEvent::{Ended, Error, Timer};
 
 use crate::support::*;
 
-mount! {
-    retention_keeps_both_directions_until_the_end,
-    retention_has_bounds,
-    a_contract_limits_what_each_end_sends,
-    an_older_release_opens_and_leaves_the_message_types_that_it_lacks,
-    timers_and_the_lifetime_arrive_as_events,
-    a_handler_sets_a_timer_and_ends_with_an_error,
-    the_worker_of_a_queue_ends_a_dialog_that_its_peer_has_ended,
-    receive_moves_an_unreadable_body_to_the_error_queue,
-    an_event_is_pending_only_once_its_handler_has_failed,
-    errors_say_what_to_do_in_rust,
-}
-
 async fn services(shop: &Shop) -> Result<(Service<String>, Service<u32>)> {
     Ok((shop.client.service("Counter").await?, shop.client.service("Kitchen").await?))
 }
@@ -29,6 +16,7 @@ async fn events(dialog: &Conversation<String>) -> Result<Vec<DialogEvent<String>
     Ok(events)
 }
 
+#[apply(mount)]
 async fn retention_keeps_both_directions_until_the_end(shop: Shop) -> Result<()> {
     shop.client.service::<String>("Counter").retention(true).await?;
     let (counter, kitchen) = services(&shop).await?;
@@ -51,6 +39,7 @@ async fn retention_keeps_both_directions_until_the_end(shop: Shop) -> Result<()>
     Ok(())
 }
 
+#[apply(mount)]
 async fn retention_has_bounds(shop: Shop) -> Result<()> {
     let counter = shop.client.service::<()>("Counter").retain_at_most(2).retain_for(secs(60)).await?;
     let dialog = counter.begin_dialog("orders").await?;
@@ -63,6 +52,7 @@ async fn retention_has_bounds(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_contract_limits_what_each_end_sends(shop: Shop) -> Result<()> {
     let types = [("Order", SentBy::Initiator), ("Bill", SentBy::Target)];
     shop.client.service::<u32>("Kitchen").contract("Ordering", types).await?;
@@ -74,6 +64,7 @@ async fn a_contract_limits_what_each_end_sends(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn an_older_release_opens_and_leaves_the_message_types_that_it_lacks(shop: Shop) -> Result<()> {
     let (order, cancel) = (("Order", SentBy::Initiator), ("Cancel", SentBy::Initiator));
     let newer = shop.client.service::<String>("Kitchen").contract("Ordering", [order, cancel]).await?;
@@ -99,6 +90,7 @@ async fn an_older_release_opens_and_leaves_the_message_types_that_it_lacks(shop:
     Ok(())
 }
 
+#[apply(mount)]
 async fn timers_and_the_lifetime_arrive_as_events(shop: Shop) -> Result<()> {
     let (counter, _) = services(&shop).await?;
     let dialog = counter.begin_dialog("Kitchen").lifetime(secs(60)).reuse("table-7").await?;
@@ -113,6 +105,7 @@ async fn timers_and_the_lifetime_arrive_as_events(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_handler_sets_a_timer_and_ends_with_an_error(shop: Shop) -> Result<()> {
     let (counter, kitchen) = services(&shop).await?;
     let _cook = kitchen.activate_with(async |message, tx| match message.body {
@@ -130,6 +123,7 @@ async fn a_handler_sets_a_timer_and_ends_with_an_error(shop: Shop) -> Result<()>
     Ok(())
 }
 
+#[apply(mount)]
 async fn the_worker_of_a_queue_ends_a_dialog_that_its_peer_has_ended(shop: Shop) -> Result<()> {
     let dialog = services(&shop).await?.0.begin_dialog("orders").await?;
     let _worker = shop.orders.activate(shop.handler(drop));
@@ -139,6 +133,7 @@ async fn the_worker_of_a_queue_ends_a_dialog_that_its_peer_has_ended(shop: Shop)
     Ok(())
 }
 
+#[apply(mount)]
 async fn receive_moves_an_unreadable_body_to_the_error_queue(shop: Shop) -> Result<()> {
     let (counter, kitchen) = services(&shop).await?;
     let dialog = counter.begin_dialog("Kitchen").await?;
@@ -149,6 +144,7 @@ async fn receive_moves_an_unreadable_body_to_the_error_queue(shop: Shop) -> Resu
     Ok(())
 }
 
+#[apply(mount)]
 async fn an_event_is_pending_only_once_its_handler_has_failed(shop: Shop) -> Result<()> {
     let (counter, kitchen) = services(&shop).await?;
     let (ended, refused) = (counter.begin_dialog("Kitchen").await?, counter.begin_dialog("Kitchen").await?);
@@ -173,6 +169,7 @@ async fn an_event_is_pending_only_once_its_handler_has_failed(shop: Shop) -> Res
     Ok(())
 }
 
+#[apply(mount)]
 async fn errors_say_what_to_do_in_rust(shop: Shop) -> Result<()> {
     let client =
         Client::builder("impatient").in_memory().clock(&shop.clock).lock_timeout(Duration::ZERO).open().await?;

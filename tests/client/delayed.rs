@@ -6,21 +6,6 @@ use pocket_broker::store_prelude::*;
 
 use crate::support::{Result, Shop, assert_has, secs};
 
-mount! {
-    delayed_messages_are_listed_moved_cancelled_and_never_early,
-    a_custom_store_behaves_like_the_built_in_one,
-    a_transaction_moves_and_cancels_at_its_commit,
-    a_store_that_keeps_failing_is_reported_and_loses_nothing,
-    a_message_that_the_store_fails_to_remove_is_delivered_once,
-    each_breaker_reports_once_after_its_own_time,
-    failures_to_count_a_failure_are_reported_above_their_rate,
-    failed_messages_move_to_the_chosen_error_queue,
-    a_store_can_refuse_to_open,
-    a_store_is_set_up_before_it_is_initialized,
-    the_errors_of_a_store_use_rust_names,
-    the_errors_of_other_calls_use_rust_names,
-}
-
 #[derive(Clone, Default)]
 struct ListStore {
     messages: Rc<RefCell<Vec<DelayedMessage>>>,
@@ -106,6 +91,7 @@ async fn with_store(shop: Shop, store: &ListStore, settings: DelayedDelivery) ->
     Ok(Shop { orders: client.queue("orders").await?, client, ..shop })
 }
 
+#[apply(mount)]
 async fn delayed_messages_are_listed_moved_cancelled_and_never_early(shop: Shop) -> Result<()> {
     let (_worker, now) = (shop.orders.activate(shop.handler(drop)), shop.client.now());
     let moved = shop.orders.enqueue(&1).deliver_at(now + secs(30)).await?;
@@ -122,11 +108,13 @@ async fn delayed_messages_are_listed_moved_cancelled_and_never_early(shop: Shop)
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_custom_store_behaves_like_the_built_in_one(shop: Shop) -> Result<()> {
     let shop = with_store(shop, &ListStore::default(), DelayedDelivery::new()).await?;
     delayed_messages_are_listed_moved_cancelled_and_never_early(shop).await
 }
 
+#[apply(mount)]
 async fn a_transaction_moves_and_cancels_at_its_commit(shop: Shop) -> Result<()> {
     let (tx, later) = (shop.client.begin()?, shop.client.now() + secs(9));
     assert!(tx.cancel_delayed(shop.orders.enqueue(&1).delay(secs(1)).await?).await?);
@@ -137,6 +125,7 @@ async fn a_transaction_moves_and_cancels_at_its_commit(shop: Shop) -> Result<()>
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_store_that_keeps_failing_is_reported_and_loses_nothing(shop: Shop) -> Result<()> {
     let store = ListStore::default();
     let shop = with_store(shop, &store, DelayedDelivery::new().time_to_trigger_store_circuit_breaker(secs(5))).await?;
@@ -156,6 +145,7 @@ async fn a_store_that_keeps_failing_is_reported_and_loses_nothing(shop: Shop) ->
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_message_that_the_store_fails_to_remove_is_delivered_once(shop: Shop) -> Result<()> {
     let store = ListStore::default();
     let shop = with_store(shop, &store, DelayedDelivery::new()).await?;
@@ -176,6 +166,7 @@ fn reported(shop: &Shop) -> Vec<String> {
     shop.errors.take().iter().map(|error| error.operation().unwrap().to_owned()).collect()
 }
 
+#[apply(mount)]
 async fn each_breaker_reports_once_after_its_own_time(mut shop: Shop) -> Result<()> {
     for (settings, methods, breaker) in [
         (DelayedDelivery::new().time_to_trigger_store_circuit_breaker(secs(5)), &["store"], "store"),
@@ -197,6 +188,7 @@ async fn each_breaker_reports_once_after_its_own_time(mut shop: Shop) -> Result<
     Ok(())
 }
 
+#[apply(mount)]
 async fn failures_to_count_a_failure_are_reported_above_their_rate(mut shop: Shop) -> Result<()> {
     for (rate, expected) in [(100, vec![]), (0, vec!["recovery"])] {
         let store = ListStore::default();
@@ -209,6 +201,7 @@ async fn failures_to_count_a_failure_are_reported_above_their_rate(mut shop: Sho
     Ok(())
 }
 
+#[apply(mount)]
 async fn failed_messages_move_to_the_chosen_error_queue(shop: Shop) -> Result<()> {
     let shop = with_store(shop, &ListStore::default(), DelayedDelivery::new().error_queue("failed")).await?;
     shop.orders.enqueue(&1).time_to_live(secs(1)).await?;
@@ -237,6 +230,7 @@ async fn a_stored_object_is_delivered_and_a_damaged_one_moves_to_the_error_queue
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_store_can_refuse_to_open(shop: Shop) -> Result<()> {
     let settings = DelayedDelivery::new().transaction_mode(TransactionMode::None);
     let opened = with_store(shop, &ListStore::default(), settings).await;
@@ -244,6 +238,7 @@ async fn a_store_can_refuse_to_open(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_store_is_set_up_before_it_is_initialized(_: Shop) -> Result<()> {
     for methods in [&["setup_infrastructure", "initialize"][..], &["initialize"]] {
         let store = ListStore::default();
@@ -255,6 +250,7 @@ async fn a_store_is_set_up_before_it_is_initialized(_: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn the_errors_of_a_store_use_rust_names(shop: Shop) -> Result<()> {
     let store = ListStore::default();
     let shop = with_store(shop, &store, DelayedDelivery::new().time_to_trigger_fetch_circuit_breaker(secs(1))).await?;
@@ -270,6 +266,7 @@ async fn the_errors_of_a_store_use_rust_names(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn the_errors_of_other_calls_use_rust_names(Shop { client, orders, .. }: Shop) -> Result<()> {
     let (far, id) = (secs(8_700_000_000_000), orders.enqueue(&1).delay(secs(1)).await?);
     let define = |contract, sender| client.service::<u32>("Counter").contract(contract, [("Order", sender)]);
@@ -306,14 +303,6 @@ mod browser {
 
     use super::*;
 
-    mount! {
-        number_of_retries_decides_whether_a_message_outlasts_a_failed_commit,
-        the_breakers_of_the_built_in_store_report_failing_commits,
-        a_limit_on_the_error_queue_warns_once,
-        a_timeout_names_the_rust_method,
-        a_second_open_names_the_rust_option_that_differs,
-    }
-
     /// Replaces a global value until it is dropped.
     struct Patch(Function);
 
@@ -335,6 +324,7 @@ mod browser {
         Client::builder(format!("delayed-{}", js_sys::Math::random())).clock(&shop.clock)
     }
 
+    #[apply(mount)]
     async fn number_of_retries_decides_whether_a_message_outlasts_a_failed_commit(shop: Shop) -> Result<()> {
         // A commit fails only if its second storage transaction fails too.
         const FAIL_TWICE: &str = "function put(...given) {
@@ -355,6 +345,7 @@ mod browser {
         Ok(())
     }
 
+    #[apply(mount)]
     async fn the_breakers_of_the_built_in_store_report_failing_commits(shop: Shop) -> Result<()> {
         const FAIL: &str = "() => { throw new DOMException('The disk has failed.', 'UnknownError'); }";
         let settings = DelayedDelivery::new()
@@ -377,6 +368,7 @@ mod browser {
         Ok(())
     }
 
+    #[apply(mount)]
     async fn a_limit_on_the_error_queue_warns_once(shop: Shop) -> Result<()> {
         let _patch = Patch::new("console.error", "function log() { log.calls = (log.calls ?? 0) + 1; }");
         for (queue, warnings) in [("orders", None), ("error", Some(1.0)), ("error", Some(1.0))] {
@@ -386,6 +378,7 @@ mod browser {
         Ok(())
     }
 
+    #[apply(mount)]
     async fn a_timeout_names_the_rust_method(shop: Shop) -> Result<()> {
         let _patch = Patch::new("globalThis.setTimeout", "(call, ms) => real(call, ms === 60000 ? 0 : ms)");
         let settings = DelayedDelivery::new().time_to_trigger_fetch_circuit_breaker(secs(1));
@@ -407,6 +400,7 @@ mod browser {
         Ok(())
     }
 
+    #[apply(mount)]
     async fn a_second_open_names_the_rust_option_that_differs(shop: Shop) -> Result<()> {
         let (builder, settings) = (on_indexed_db(&shop), DelayedDelivery::new().number_of_retries(1));
         let _client = builder.clone().open().await?;

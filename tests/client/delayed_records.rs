@@ -12,14 +12,6 @@ use serde_json::{Error, Value as Json, from_str, json, to_string};
 use crate::formats::{reloaded, stored};
 use crate::support::*;
 
-mount! {
-    a_message_is_saved_as_the_sample,
-    the_sample_is_delivered,
-    a_failure_and_a_large_body_are_kept,
-    a_failed_message_is_cancelled_while_the_store_fails_to_list,
-    a_newer_or_damaged_record_is_refused,
-}
-
 const ID: &str = "3f0c1b9e-7d52-4a86-9c11-5e2d8a4b6f01";
 
 /// Applications keep such records, so this one must stay readable.
@@ -81,6 +73,7 @@ impl DelayedStore for JsonStore {
     }
 }
 
+#[apply(mount)]
 async fn a_message_is_saved_as_the_sample(shop: Shop) -> Result<()> {
     let store = JsonStore::default();
     let orders = store.open(&shop).await?.queue("orders").await?;
@@ -90,6 +83,7 @@ async fn a_message_is_saved_as_the_sample(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn the_sample_is_delivered(shop: Shop) -> Result<()> {
     let store = JsonStore::default();
     store.0.borrow_mut().insert(ID.parse()?, SAMPLE.into());
@@ -102,6 +96,7 @@ async fn the_sample_is_delivered(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_failure_and_a_large_body_are_kept(shop: Shop) -> Result<()> {
     let (body, later) = ("large ".repeat(6_000), shop.client.now() + secs(9));
     let mut message = stored(&shop, json!(body)).await?;
@@ -111,6 +106,7 @@ async fn a_failure_and_a_large_body_are_kept(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_failed_message_is_cancelled_while_the_store_fails_to_list(shop: Shop) -> Result<()> {
     let store = JsonStore::default();
     let client = store.open(&shop).await?;
@@ -121,6 +117,7 @@ async fn a_failed_message_is_cancelled_while_the_store_fails_to_list(shop: Shop)
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_newer_or_damaged_record_is_refused(_: Shop) -> Result<()> {
     let with_body = |body| {
         let mut record: Json = from_str(SAMPLE).unwrap();

@@ -3,14 +3,7 @@ use pocket_broker::prelude::PendingState::{Failed, Ready};
 
 use crate::support::*;
 
-mount! {
-    a_delayed_send_on_an_ended_conversation_says_where_and_why,
-    every_reader_of_the_error_queue_learns_where_and_why,
-    a_filter_selects_by_the_state_that_the_error_queue_lists,
-    a_failed_message_of_a_conversation_is_cancelled_wherever_it_is_listed,
-    an_error_keeps_its_causes,
-}
-
+#[apply(mount)]
 async fn a_delayed_send_on_an_ended_conversation_says_where_and_why(shop: Shop) -> Result<()> {
     let (client, start) = (&shop.client, shop.client.now());
     let dialog = client.service::<u32>("Counter").await?.begin_dialog("orders").await?;
@@ -30,6 +23,7 @@ async fn a_delayed_send_on_an_ended_conversation_says_where_and_why(shop: Shop) 
     Ok(())
 }
 
+#[apply(mount)]
 async fn every_reader_of_the_error_queue_learns_where_and_why(shop: Shop) -> Result<()> {
     shop.orders.enqueue(&1).time_to_live(secs(1)).await?;
     shop.clock.advance(secs(1)).await;
@@ -65,6 +59,7 @@ async fn every_reader_of_the_error_queue_learns_where_and_why(shop: Shop) -> Res
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_filter_selects_by_the_state_that_the_error_queue_lists(shop: Shop) -> Result<()> {
     let errors = shop.client.queue::<u32>("error").await?;
     for states in [[(Failed, 1), (Ready, 2)], [(Ready, 2), (Failed, 1)]] {
@@ -81,6 +76,7 @@ async fn a_filter_selects_by_the_state_that_the_error_queue_lists(shop: Shop) ->
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_failed_message_of_a_conversation_is_cancelled_wherever_it_is_listed(shop: Shop) -> Result<()> {
     let dialog = shop.client.service::<u32>("Counter").await?.begin_dialog("orders").await?;
     let _worker = shop.orders.activate(async |_| Err::<(), _>(HandlerError::give_up("no soup")));
@@ -98,6 +94,7 @@ async fn a_failed_message_of_a_conversation_is_cancelled_wherever_it_is_listed(s
     Ok(())
 }
 
+#[apply(mount)]
 async fn an_error_keeps_its_causes(shop: Shop) -> Result<()> {
     const WHOLE: &str = "reading the order: invalid digit found in string";
     let parse = || "soup".parse::<u32>().context("reading the order");

@@ -8,11 +8,6 @@ use serde_json::{Value as Json, json};
 
 use crate::support::*;
 
-mount! {
-    a_body_is_read_the_same_on_both_platforms_and_after_it_was_saved,
-    a_body_has_the_same_size_on_both_platforms,
-}
-
 #[derive(Debug, Serialize, Deserialize)]
 struct One<T> {
     a: T,
@@ -139,6 +134,7 @@ fn check(
     }
 }
 
+#[apply(mount)]
 async fn a_body_is_read_the_same_on_both_platforms_and_after_it_was_saved(shop: Shop) -> Result<()> {
     const TOO_DEEP: &str = "it contains itself, or is nested more than 128 levels deep";
     macro_rules! table {
@@ -246,6 +242,7 @@ async fn a_body_is_read_the_same_on_both_platforms_and_after_it_was_saved(shop: 
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_body_has_the_same_size_on_both_platforms(shop: Shop) -> Result<()> {
     for (message, size) in [
         (stored(&shop, u128::MAX).await?, "8"),

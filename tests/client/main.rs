@@ -3,6 +3,9 @@
 // A test that panics says where and why: that is what it is for.
 #![allow(clippy::indexing_slicing, clippy::panic, clippy::panic_in_result_fn, clippy::unwrap_used)]
 
+#[macro_use(apply)]
+extern crate macro_rules_attribute;
+
 #[macro_use]
 mod support;
 

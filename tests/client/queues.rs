@@ -3,22 +3,7 @@ use pocket_broker::prelude::PendingState::{Delayed, Failed, Ready};
 
 use crate::support::*;
 
-mount! {
-    a_pending_message_shows_what_it_was_enqueued_with,
-    priority_and_after_decide_the_order,
-    a_duplicate_gives_the_first_id_until_its_window_ends,
-    a_queue_keeps_its_limits_when_it_is_opened_without_them,
-    cancel_and_retry_take_an_id_a_key_or_a_state,
-    a_failed_message_is_retried_with_another_body,
-    outcomes_say_how_each_message_ended,
-    a_watch_gives_each_change_once_and_ends_when_the_client_closes,
-    a_transaction_commits_everything_or_nothing,
-    a_call_that_is_dropped_half_way_does_not_block_its_transaction,
-    a_number_is_the_same_key_as_its_text,
-    handles_are_equal_if_they_name_the_same_thing_of_one_client,
-    bad_input_gets_an_error_in_the_words_of_the_rust_api,
-}
-
+#[apply(mount)]
 async fn a_pending_message_shows_what_it_was_enqueued_with(shop: Shop) -> Result<()> {
     let id = shop.orders.enqueue(&1).key("table-7").header("__proto__", "Zoë").delay(secs(60)).await?;
     let order = shop.orders.pending().await?.remove(0);
@@ -29,6 +14,7 @@ async fn a_pending_message_shows_what_it_was_enqueued_with(shop: Shop) -> Result
     Ok(())
 }
 
+#[apply(mount)]
 async fn priority_and_after_decide_the_order(shop: Shop) -> Result<()> {
     let tables = shop.client.queue::<()>("tables").await?;
     let table = tables.enqueue(&()).key("7").await?;
@@ -44,6 +30,7 @@ async fn priority_and_after_decide_the_order(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_duplicate_gives_the_first_id_until_its_window_ends(shop: Shop) -> Result<()> {
     let enqueue = || shop.orders.enqueue(&1).dedupe_id("once", secs(10));
     let first = enqueue().await?;
@@ -53,6 +40,7 @@ async fn a_duplicate_gives_the_first_id_until_its_window_ends(shop: Shop) -> Res
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_queue_keeps_its_limits_when_it_is_opened_without_them(shop: Shop) -> Result<()> {
     shop.client.queue::<u32>("orders").time_to_live(secs(10)).max_length(2).await?;
     let orders = shop.client.queue::<u32>("orders").await?;
@@ -67,6 +55,7 @@ async fn a_queue_keeps_its_limits_when_it_is_opened_without_them(shop: Shop) -> 
     Ok(())
 }
 
+#[apply(mount)]
 async fn cancel_and_retry_take_an_id_a_key_or_a_state(shop: Shop) -> Result<()> {
     let first = shop.orders.enqueue(&1).key("a").await?;
     shop.orders.enqueue(&2).key("a").await?;
@@ -83,6 +72,7 @@ async fn cancel_and_retry_take_an_id_a_key_or_a_state(shop: Shop) -> Result<()> 
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_failed_message_is_retried_with_another_body(shop: Shop) -> Result<()> {
     let id = shop.orders.enqueue(&1).time_to_live(secs(1)).await?;
     shop.clock.advance(secs(1)).await;
@@ -92,6 +82,7 @@ async fn a_failed_message_is_retried_with_another_body(shop: Shop) -> Result<()>
     Ok(())
 }
 
+#[apply(mount)]
 async fn outcomes_say_how_each_message_ended(shop: Shop) -> Result<()> {
     shop.orders.cancel(shop.orders.enqueue(&1).await?).await?;
     shop.orders.enqueue(&2).key("a").await?;
@@ -110,6 +101,7 @@ async fn outcomes_say_how_each_message_ended(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_watch_gives_each_change_once_and_ends_when_the_client_closes(shop: Shop) -> Result<()> {
     let mut watch = shop.orders.watch_matching(Filter::key("a"));
     let mut next = async || {
@@ -136,6 +128,7 @@ async fn a_watch_gives_each_change_once_and_ends_when_the_client_closes(shop: Sh
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_transaction_commits_everything_or_nothing(shop: Shop) -> Result<()> {
     let (dropped, kept) = (shop.client.begin()?, shop.client.begin()?);
     dropped.enqueue(&shop.orders, &1).await?;
@@ -149,6 +142,7 @@ async fn a_transaction_commits_everything_or_nothing(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_call_that_is_dropped_half_way_does_not_block_its_transaction(shop: Shop) -> Result<()> {
     let tx = shop.client.begin()?;
     assert_eq!(tx.enqueue(&shop.orders, &1).into_future().now_or_never(), None);
@@ -157,6 +151,7 @@ async fn a_call_that_is_dropped_half_way_does_not_block_its_transaction(shop: Sh
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_number_is_the_same_key_as_its_text(shop: Shop) -> Result<()> {
     shop.orders.enqueue(&1).key("7").await?;
     let parent = shop.orders.enqueue(&2).key(7).replace().await?;
@@ -166,6 +161,7 @@ async fn a_number_is_the_same_key_as_its_text(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn handles_are_equal_if_they_name_the_same_thing_of_one_client(shop: Shop) -> Result<()> {
     let (client, other) = (shop.client.clone(), Shop::open().await);
     assert!(client == shop.client && client != other.client);
@@ -178,6 +174,7 @@ async fn handles_are_equal_if_they_name_the_same_thing_of_one_client(shop: Shop)
     Ok(())
 }
 
+#[apply(mount)]
 async fn bad_input_gets_an_error_in_the_words_of_the_rust_api(shop: Shop) -> Result<()> {
     let (plain, other) = (shop.client.queue::<u32>("plain").await?, Shop::open().await);
     for (error, part) in [

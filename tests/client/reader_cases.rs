@@ -8,10 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::*;
 
-mount! {
-    a_worker_gives_the_results_of_the_table,
-}
-
+#[apply(mount)]
 async fn a_worker_gives_the_results_of_the_table(_: Shop) -> Result<()> {
     for case in serde_json::from_str::<Vec<Value>>(include_str!("../reader-cases.json")).unwrap() {
         for (field, actual) in run(&case).await? {

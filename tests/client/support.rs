@@ -6,22 +6,27 @@ pub(crate) use pocket_broker::prelude::*;
 pub(crate) use pocket_broker::testing::TestClock;
 pub(crate) use serde::{Deserialize, Serialize};
 
-/// Makes tests of functions that take a [`Shop`]. Natively they run on an executor that knows nothing of the client.
+/// `#[apply(mount)]` makes a test of a function that takes a [`Shop`]. Natively it runs on an executor that knows nothing of the client.
 macro_rules! mount {
-    ($($name:ident,)+) => {
-        mod test {$(
+    ($(#[$attribute:meta])* async fn $name:ident $($rest:tt)+) => {
+        $(#[$attribute])*
+        async fn $name $($rest)+
+
+        mod $name {
+            use crate::support::Shop;
+
             #[cfg(not(target_arch = "wasm32"))]
             #[test]
-            fn $name() {
-                futures_executor::block_on(async { super::$name(super::Shop::open().await).await.unwrap() });
+            fn test() {
+                futures_executor::block_on(async { super::$name(Shop::open().await).await.unwrap() });
             }
 
             #[cfg(target_arch = "wasm32")]
             #[wasm_bindgen_test::wasm_bindgen_test]
-            async fn $name() {
-                super::$name(super::Shop::open().await).await.unwrap();
+            async fn test() {
+                super::$name(Shop::open().await).await.unwrap();
             }
-        )+}
+        }
     };
 }
 

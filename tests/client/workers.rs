@@ -7,16 +7,6 @@ use pocket_broker::prelude::PendingState::{Ready, Retrying};
 
 use crate::support::*;
 
-mount! {
-    extreme_options_do_not_overflow,
-    readers_take_different_keys_up_to_their_number,
-    dropping_the_last_clone_stops_the_handler_and_keeps_its_message,
-    a_dropped_idle_worker_takes_nothing,
-    stop_lets_the_running_handler_commit_and_starts_no_other,
-    a_detached_worker_runs_until_the_client_closes,
-    a_client_is_freed_with_its_last_handle,
-}
-
 /// A handler that logs each order, and finishes only once the sender is dropped.
 fn slow(shop: &Shop) -> (impl AsyncFn(u32) + use<>, oneshot::Sender<()>) {
     let (finish, finished) = oneshot::channel();
@@ -28,6 +18,7 @@ fn slow(shop: &Shop) -> (impl AsyncFn(u32) + use<>, oneshot::Sender<()>) {
     (handler, finish)
 }
 
+#[apply(mount)]
 async fn extreme_options_do_not_overflow(shop: Shop) -> Result<()> {
     let policy = shop.orders.worker().immediate_retries(u32::MAX).delayed_retries(u32::MAX).max_readers(0);
     let _worker = policy.handler_timeout(Duration::MAX).activate_with(async |order, _| match order.attempts {
@@ -40,6 +31,7 @@ async fn extreme_options_do_not_overflow(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn readers_take_different_keys_up_to_their_number(shop: Shop) -> Result<()> {
     for (order, key) in (1..).zip(["a", "a", "b", "c"]) {
         shop.orders.enqueue(&order).key(key).await?;
@@ -52,6 +44,7 @@ async fn readers_take_different_keys_up_to_their_number(shop: Shop) -> Result<()
     Ok(())
 }
 
+#[apply(mount)]
 async fn dropping_the_last_clone_stops_the_handler_and_keeps_its_message(shop: Shop) -> Result<()> {
     shop.orders.enqueue(&1).await?;
     let mut watch = shop.orders.watch();
@@ -68,6 +61,7 @@ async fn dropping_the_last_clone_stops_the_handler_and_keeps_its_message(shop: S
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_dropped_idle_worker_takes_nothing(shop: Shop) -> Result<()> {
     let worker = shop.orders.activate(shop.handler(drop));
     shop.clock.advance(secs(1)).await;
@@ -78,6 +72,7 @@ async fn a_dropped_idle_worker_takes_nothing(shop: Shop) -> Result<()> {
     Ok(())
 }
 
+#[apply(mount)]
 async fn stop_lets_the_running_handler_commit_and_starts_no_other(shop: Shop) -> Result<()> {
     let (handler, finish) = slow(&shop);
     let worker = shop.orders.activate(handler);
@@ -89,6 +84,7 @@ async fn stop_lets_the_running_handler_commit_and_starts_no_other(shop: Shop) ->
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_detached_worker_runs_until_the_client_closes(shop: Shop) -> Result<()> {
     let (handler, finish) = slow(&shop);
     shop.orders.activate(handler).detach();
@@ -101,6 +97,7 @@ async fn a_detached_worker_runs_until_the_client_closes(shop: Shop) -> Result<()
     Ok(())
 }
 
+#[apply(mount)]
 async fn a_client_is_freed_with_its_last_handle(shop: Shop) -> Result<()> {
     let owned = Rc::new(());
     let weak = Rc::downgrade(&owned);
