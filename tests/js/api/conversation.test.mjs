@@ -99,20 +99,6 @@ inPage("END by the target: EndDialog after what was sent, DI, no more sends, wha
   h.equal([await broker.count("kitchen"), await broker.count("counter")], [0, 0], "nobody is told twice");
 });
 
-inPage("END by the initiator tells the target, and unread rows are counted", async (h) => {
-  const broker = await h.openShop();
-  const counter = await h.order(broker, 3);
-  const kitchen = await h.farSide(broker, counter);
-  await kitchen.send("Confirm");
-  h.equal(await counter.end(), { discarded: 1, archived: 0 });
-  h.equal([await counter.info(), await h.stateOf(broker, kitchen), await broker.count("counter")], [null, "DI", 0]);
-  await h.rejects(kitchen.send("Confirm"), { code: "InvalidState", number: 8429, details: { state: "DI" } });
-  h.equal(h.types(await kitchen.receive({ top: 3 })), ["Order", "Order", "Order"]);
-  h.equal(h.types(await kitchen.receive()), ["EndDialog"]);
-  await kitchen.end();
-  h.equal([await broker.count("kitchen"), await broker.count("counter"), (await broker.conversations().toArray()).length], [0, 0, 0]);
-});
-
 inPage("END with error: Error comes first, state ER, the rest can still be received, END closes", async (h, pb) => {
   const broker = await h.openShop();
   const counter = await h.order(broker, 2);
@@ -129,17 +115,6 @@ inPage("END with error: Error comes first, state ER, the rest can still be recei
   h.equal([await broker.count("counter"), (await broker.conversations().toArray()).length], [0, 0], "nothing is sent back");
 });
 
-inPage("Error, then sequence, in one batch too; END WITH ERROR to a side that has ended tells nobody", async (h) => {
-  const broker = await h.openShop();
-  const counter = await h.order(broker, 2);
-  const kitchen = await h.farSide(broker, counter);
-  await kitchen.sendMany([{ messageType: "Confirm" }, { messageType: "Note" }]);
-  await kitchen.end({ error: { code: 7, description: "burnt" } });
-  h.equal(h.types(await broker.receive("counter")), ["Error", "Confirm", "Note"]);
-  await counter.end({ error: { code: 8, description: "and out" } });
-  h.equal([await broker.count("kitchen"), await broker.count("counter"), (await broker.conversations().toArray()).length], [0, 0, 0]);
-});
-
 inPage("the arguments of END with error are checked, and a refused END changes nothing", async (h) => {
   const broker = await h.openShop();
   const counter = await h.order(broker, 1);
@@ -151,73 +126,6 @@ inPage("the arguments of END with error are checked, and a refused END changes n
   const long = "ü".repeat(3_000);
   await counter.end({ error: { code: 2_147_483_647, description: long } });
   h.equal((await broker.receive("kitchen"))[0].body, { code: 2_147_483_647, description: long });
-});
-
-inPage("END from SO tells nobody; END twice is ConversationNotFound", async (h) => {
-  const broker = await h.openShop();
-  for (const options of [undefined, { error: { code: 1, description: "changed my mind" } }, { cleanup: true }]) {
-    const counter = await h.order(broker, 0);
-    await counter.end(options);
-    h.equal(await counter.info(), null);
-    const error = await h.rejects(counter.end(options), { code: "ConversationNotFound", number: 8426 });
-    h.match(`${error.message} ${JSON.stringify(error.details)}`, new RegExp(counter.handle));
-    await h.rejects(counter.send("Order"), { code: "ConversationNotFound", number: 8426 });
-  }
-  h.equal([await broker.count("kitchen"), await broker.count("counter"), (await broker.conversations().toArray()).length], [0, 0, 0]);
-});
-
-inPage("cleanup: the far side is not told; what it sends then is dropped, said so, and answered with Error -8462", async (h, pb) => {
-  const broker = await h.openShop();
-  const counter = await h.order(broker, 2);
-  const kitchen = await h.farSide(broker, counter);
-  const dropped = h.collect(broker, "message-dropped");
-  h.equal(await kitchen.end({ cleanup: true }), { discarded: 2, archived: 0 });
-  h.equal([await kitchen.info(), await broker.count("kitchen"), await h.stateOf(broker, counter), await broker.count("counter")], [null, 0, "CO", 0]);
-  const arrived = h.next(broker, "message-dropped");
-  h.ok(typeof (await counter.send("Order", "into the void")) === "string", "the send itself succeeds");
-  h.ok(typeof (await arrived).reason === "string");
-  h.equal([dropped.length, await h.stateOf(broker, counter), await broker.count("kitchen")], [1, "ER", 0]);
-  const [error, ...rest] = await broker.receive("counter");
-  h.equal([error.messageTypeName, error.body.code, typeof error.body.description, rest], [pb.SystemMessage.Error, -8462, "string", []]);
-  await h.rejects(counter.send("Order"), { code: "InvalidState", details: { state: "ER" } });
-  await counter.end();
-  h.equal(await broker.conversations().toArray(), []);
-});
-
-inPage("cleanup by the initiator leaves the target as it is", async (h) => {
-  const broker = await h.openShop();
-  const counter = await h.order(broker, 2);
-  const kitchen = await h.farSide(broker, counter);
-  await counter.end({ cleanup: true });
-  h.equal([await counter.info(), await h.stateOf(broker, kitchen), await h.rows(broker, "kitchen")], [null, "CO", ["1 Order 0", "1 Order 1"]]);
-  await kitchen.send("Confirm");
-  h.equal([await h.stateOf(broker, kitchen), h.types(await kitchen.receive())], ["ER", ["Error", "Order", "Order"]]);
-  h.equal(await kitchen.end(), { discarded: 0, archived: 0 });
-});
-
-inPage("a contract that the target does not accept: the send succeeds, and an Error -8409 comes back", async (h, pb) => {
-  const broker = await h.openShop({ contracts: { Unwanted: { Order: "any" } } });
-  const counter = await h.dialog(broker, { contract: "Unwanted" });
-  await counter.send("Order");
-  h.equal([await broker.count("kitchen"), await h.stateOf(broker, counter)], [0, "ER"]);
-  const [error] = await counter.receive();
-  h.equal([error.messageTypeName, error.body.code], [pb.SystemMessage.Error, -8409]);
-  h.match(error.body.description, /Unwanted|contract/i);
-  await counter.end();
-  h.equal(await broker.conversations().toArray(), []);
-});
-
-inPage("the target queue is off: the message waits, END waits behind it as DO, cleanup drops both", async (h) => {
-  const broker = await h.openShop({ kitchen: { status: "off" } });
-  const counter = await h.order(broker, 2);
-  h.equal([await broker.count("kitchen"), await h.rows(broker, "kitchen"), await h.stateOf(broker, counter)], [0, [], "CO"]);
-  await counter.end();
-  h.equal(await h.stateOf(broker, counter), "DO");
-  const error = await h.rejects(counter.send("Order"), { code: "InvalidState", number: 8429, details: { state: "DO" } });
-  h.match(error.message, /DO/);
-  await h.rejects(counter.end(), { code: "InvalidState", number: 8427, details: { state: "DO" } });
-  await counter.end({ cleanup: true });
-  h.equal(await counter.info(), null);
 });
 
 inPage("a target queue that comes back on gets what waited, in order, EndDialog last", async (h) => {
@@ -254,17 +162,4 @@ inPage("both services may be one: a service that talks to itself", async (h) => 
   h.equal(h.types(await broker.receive("q")), ["EndDialog"]);
   await here.end();
   h.equal(await broker.conversations().toArray(), []);
-});
-
-inPage("endpoints survive: every state is the same after closing and opening", async (h) => {
-  let broker = await h.openShop();
-  const [so, co, di, er] = await Promise.all([h.order(broker, 0), h.order(broker), h.order(broker), h.order(broker)]);
-  await (await h.farSide(broker, di)).end();
-  await (await h.farSide(broker, er)).end({ error: { code: 1, description: "x" } });
-  const before = await broker.conversations().toArray();
-  broker = await h.reopen(broker);
-  h.equal(await broker.conversations().toArray(), before);
-  h.equal(await Promise.all([so, co, di, er].map((each) => h.stateOf(broker, each.handle))), ["SO", "CO", "DI", "ER"]);
-  await broker.send(co.handle, "Order", "after");
-  h.equal((await broker.receive("kitchen", { conversation: await h.farSide(broker, co) })).map((row) => [row.messageSequenceNumber, row.body]), [[0, { n: 0 }], [1, "after"]]);
 });

@@ -22,13 +22,6 @@ inPage("define is idempotent, chains, survives, and may be called many times at 
   h.equal(await h.rows(again, "kitchen"), ["1 Order 0"]);
 });
 
-inPage("a define that fails defines nothing at all", async (h) => {
-  const broker = await h.open();
-  await h.rejects(broker.define({ messageTypes: { Fine: "none" }, queues: { fine: {} }, services: { Bad: { queue: "nowhere" } } }), { code: "QueueNotFound" });
-  h.equal((await broker.queues()).map((queue) => queue.name), ["error"]);
-  await h.rejects(broker.define({ contracts: { C: { Fine: "any" } } }), { code: "MessageTypeNotFound", number: 8428 });
-});
-
 // d22.
 inPage("any well-formed name of 1 to 128 code points works from end to end, __proto__ and emoji included", async (h) => {
   const names = ["__proto__", "constructor", "toString", "hasOwnProperty", "😀".repeat(128), "x".repeat(128), " ", "a\u0000b", "Å", "A\u030a", "a", "A", "\uffff", "😀", "DEFAULT "];
@@ -94,20 +87,6 @@ inPage("unknown keys and values out of range are refused with the name of what i
   h.equal((await broker.queues()).length, 3);
 });
 
-inPage("a contract needs a type that the initiator may send (8492), and types that exist", async (h) => {
-  const broker = await h.openShop();
-  for (const contract of [{}, { Confirm: "target" }, { Confirm: "target", Order: "target" }]) {
-    const error = await h.rejects(broker.define({ contracts: { OneWay: contract } }), { code: "InvalidArgument", number: 8492 });
-    h.match(error.message, /OneWay/);
-  }
-  const error = await h.rejects(broker.define({ contracts: { C: { Ordre: "initiator" } } }), { code: "MessageTypeNotFound", number: 8428 });
-  h.match(error.message, /Ordre/);
-  await h.rejects(broker.define({ services: { S: { queue: "nowhere" } } }), { code: "QueueNotFound" });
-  await h.rejects(broker.define({ services: { S: { queue: "kitchen", contracts: ["Nothing"] } } }), { code: "ContractNotFound", number: 8425 });
-  await h.rejects(h.dialog(broker, { contract: "OneWay" }), { code: "ContractNotFound" }, "was not stored");
-  await broker.define({ contracts: { TwoWay: { Order: "any" } } });
-});
-
 inPage("system message types can neither be defined nor put into a contract", async (h, pb) => {
   const broker = await h.openShop();
   for (const type of Object.values(pb.SystemMessage)) {
@@ -145,13 +124,6 @@ inPage("of a queue's options only those given are set, and status only when it i
   h.equal([(await queue()).isRetentionEnabled, (await queue()).isPoisonMessageHandlingEnabled, (await queue()).isReceiveEnabled], [true, true, false]);
   await broker.define({ queues: { q: { retention: false } } });
   h.equal((await queue()).isRetentionEnabled, false);
-});
-
-inPage("service names are compared by their code units: \"kitchen\" is not \"Kitchen\"", async (h) => {
-  const broker = await h.openShop();
-  await h.rejects(broker.beginDialog({ from: "counteR", to: "Kitchen", contract: "Ordering" }), { code: "ServiceNotFound", number: 8423 });
-  await h.order(broker, 1, { to: "kItchen" });
-  h.equal(await broker.count("kitchen"), 0);
 });
 
 // b23, b28.

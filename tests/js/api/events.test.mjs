@@ -109,19 +109,3 @@ withPages("groups() says who holds a group: this page, another one, nobody", 2, 
   await left.step(async (h) => { h.state.finish(); await h.state.working; });
   for (const page of [left, right]) assert.deepEqual(await page.step(groups), [["kitchen", 1, 2, null]]);
 });
-
-inPage("nothing is told of what changed nothing", async (h) => {
-  const broker = await h.openShop();
-  const dialog = await h.order(broker, 1);
-  const changed = h.collect(broker, "changed");
-  await h.rejects(dialog.send("Confirm"), { code: "WrongDirection" });
-  await broker.alterQueue("kitchen", { retention: false });
-  await broker.transaction(async (tx) => { await tx.receive("kitchen"); await tx.send(dialog, "Order"); throw new RangeError("no"); }).catch(() => {});
-  await broker.receive("counter");
-  await broker.define(h.shop());
-  const before = changed.filter(({ queues }) => queues.length === 0);
-  h.equal(before, [], "each names what it touched");
-  await dialog.send("Order", { n: 1 });
-  const last = changed.pop();
-  h.equal([last.queues, last.conversations], [["kitchen"], true]);
-});

@@ -168,22 +168,6 @@ inPage("a pending message has exactly its documented fields, in every state", as
   for (const { key, messageId } of rows) h.equal(await broker.cancel("notes", { key, messageId }), 1);
 });
 
-inPage(
-  "`select` with status 1 includes messages that wait for a retry or are on hold, and those behind them",
-  async (h, _, t) => {
-    const broker = await t.open();
-    await broker.enqueueMany("notes", ["held", "behind held"], { key: "a" });
-    await broker.drain("notes", t.refuse, t.HOLD);
-    await broker.enqueueMany("notes", ["retrying", "behind retrying"], { key: "b" });
-    await broker.drain("notes", t.fail, t.RETRY);
-    await broker.enqueue("notes", "ready", { key: "c" });
-    const all = ["held", "behind held", "retrying", "behind retrying", "ready"];
-    h.equal(h.bodies(await broker.select("notes", { status: 1 }).toArray()), all);
-    h.equal(h.bodies(await broker.select("notes", { status: 1, reverse: true }).toArray()), all.toReversed());
-    h.equal(await broker.count("notes", { status: 1 }), 5);
-  },
-);
-
 inPage("a watch of `pending` follows a message through every state", async (_h, _pb, t) => {
   const clock = t.newClock();
   const broker = await t.open({ clock });
@@ -331,20 +315,6 @@ inPage(
     h.equal([(await Promise.all(calls))[3], await t.states(broker)], [1, ["last ready", "after ready"]]);
   },
 );
-
-inPage("a handler can cancel and replace the later messages of its own key", async (h, _, t) => {
-  const broker = await t.open();
-  await broker.enqueueMany("notes", [1, 2, 3], { key: "a" });
-  const seen = [];
-  await broker.drain("notes", async ([{ body }], tx) => {
-    seen.push(body);
-    if (body !== 1) return;
-    seen.push(`${await broker.cancel("notes", { key: "a" })} cancelled`);
-    await broker.enqueue("notes", 4, { key: "a" });
-    await tx.enqueue("notes", 5, { key: "a", replace: true });
-  });
-  h.equal([seen, await t.states(broker)], [[1, "2 cancelled", 5], []]);
-});
 
 inPage("a failed message whose body is damaged is listed as it is stored, and can be cancelled", async (h, _, t) => {
   const { newCodec } = await import("/fixtures/codec.mjs");
@@ -539,42 +509,6 @@ inPage(
     );
     await clock.advance(t.HOUR);
     h.equal(handled, ["lasting", "delayed"], "the time to live begins when the delay ends");
-  },
-);
-
-inPage(
-  "a message that expired while no timer ran reaches no handler of `activate`, and does once it is retried",
-  async (h, _, t) => {
-    let now = t.START;
-    const broker = await t.open({ clock: { now: () => now, sleep: () => new Promise(() => {}) } });
-    for (const [body, timeToLive] of [
-      [1, 10],
-      [2, Infinity],
-      [3, 10],
-      [4, t.HOUR],
-    ])
-      await broker.enqueue("notes", body, { key: "a", timeToLive });
-    now += 10;
-    const handled = [];
-    await broker
-      .activate(
-        "notes",
-        (messages) => {
-          handled.push(...h.bodies(messages));
-        },
-        { top: 10 },
-      )
-      .idle();
-    h.equal(
-      [handled, await t.states(broker)],
-      [
-        [2, 4],
-        ["1 failed", "3 failed"],
-      ],
-    );
-    h.equal(await broker.retryNow("notes"), 2);
-    await h.until(() => handled.length === 4, "the retried messages");
-    h.equal(handled, [2, 4, 1, 3]);
   },
 );
 

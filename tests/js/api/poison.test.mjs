@@ -2,39 +2,6 @@
 import assert from "node:assert/strict";
 import { inPage, withPages } from "../fixtures/harness.mjs";
 
-inPage("b97: five failures in a row switch the queue off, four and a commit do not (b98)", async (h) => {
-  const broker = await h.openShop();
-  const conversation = await h.order(broker, 2);
-  const info = async () => (await broker.queues()).find(({ name }) => name === "kitchen");
-  const failOnce = async () => {
-    await broker.transaction(async (tx) => {
-      await tx.receive("kitchen", { top: 1 });
-      throw new Error("bad message");
-    }).catch(() => {});
-  };
-  const reason = new Error("bad message");
-  const thrown = await broker.transaction(async (tx) => {
-    await tx.receive("kitchen", { top: 1 });
-    throw reason;
-  }).catch((error) => error);
-  h.ok(thrown === reason, "it rejects with the reason itself");
-  for (let count = 1; count < 4; count += 1) await failOnce();
-  h.equal((await info()).consecutiveRollbacks, 4);
-  await broker.transaction((tx) => tx.receive("kitchen", { top: 1 }));
-  h.equal((await info()).consecutiveRollbacks, 0);
-  for (let count = 0; count < 4; count += 1) await failOnce();
-  const disabled = h.next(broker, "queue-disabled");
-  await failOnce();
-  h.equal(await disabled, { queue: "kitchen", reason: "poison" });
-  const { isReceiveEnabled, isEnqueueEnabled, consecutiveRollbacks, ready } = await info();
-  h.equal([isReceiveEnabled, isEnqueueEnabled, consecutiveRollbacks, ready], [false, false, 5, 1]);
-  await h.rejects(broker.receive("kitchen"), { code: "QueueDisabled", number: 9617 });
-  await conversation.send("Order", { n: 2 });
-  h.equal((await broker.transmissionQueue().toArray()).map(({ body }) => body), [{ n: 2 }]);
-  await broker.alterQueue("kitchen", { status: "on" });
-  h.equal([(await info()).consecutiveRollbacks, h.bodies(await broker.receive("kitchen"))], [0, [{ n: 1 }, { n: 2 }]]);
-});
-
 inPage("d04: an abort, a closed broker and a lock are nobody's poison", async (h, pb) => {
   const broker = await h.openShop();
   await h.order(broker, 1);

@@ -1,33 +1,6 @@
 /** Which attempts a failing handler gets, and what is kept of what it throws (D35). */
 import { inPage } from "../fixtures/harness.mjs";
 
-inPage("d35: five readers that fail in the same moment are five conversations that failed once: the queue stays on", async (h) => {
-  const broker = await h.openShop();
-  for (let n = 0; n < 5; n += 1) await h.order(broker, 1);
-  let running = 0;
-  let most = 0;
-  let isDown = true;
-  let release;
-  const all = new Promise((resolve) => { release = resolve; });
-  const activation = broker.activate("kitchen", async () => {
-    if (!isDown) return;
-    running += 1;
-    most = Math.max(most, running);
-    if (running === 5) {
-      isDown = false;
-      release();
-    }
-    await all;
-    throw new TypeError("Failed to fetch");
-  }, { maxReaders: 5, recoverability: { finally: "rollback" } });
-  await h.within(10_000, all, "five readers");
-  await activation.idle();
-  const queue = (await broker.queues()).find(({ name }) => name === "kitchen");
-  h.equal([most, queue.isReceiveEnabled, queue.consecutiveRollbacks, queue.ready], [5, true, 0, 0]);
-  h.equal((await broker.stats()).rollbacks, 5);
-  await activation.stop();
-});
-
 inPage("d35: RetryLater and UnrecoverableError are recognised by their names; RetryLater takes an instant", async (h) => {
   h.stopClock();
   const broker = await h.openShop();

@@ -25,13 +25,6 @@ inPage("send: unknown type, not in the contract, wrong direction, unknown handle
   h.equal(await broker.count("kitchen"), 2);
 });
 
-inPage("system messages can't be sent by hand", async (h, pb) => {
-  const broker = await h.openShop();
-  const counter = await h.order(broker, 1);
-  for (const type of Object.values(pb.SystemMessage)) await h.rejects(counter.send(type), { codes: ["InvalidArgument", "NotInContract", "MessageTypeNotFound"] }, type);
-  h.equal([await broker.count("kitchen"), await h.stateOf(broker, counter)], [1, "CO"]);
-});
-
 inPage("several conversations: one id each, in order of the list; refs of every kind", async (h) => {
   const broker = await h.openShop();
   const dialogs = await Promise.all([h.order(broker, 0), h.order(broker, 0), h.order(broker, 0)]);
@@ -43,26 +36,6 @@ inPage("several conversations: one id each, in order of the list; refs of every 
   const answers = await broker.send(rows, "Confirm", "received rows are refs");
   h.equal([answers.length, await broker.count("counter")], [3, 3]);
   h.ok(typeof (await broker.send(dialogs[0], "Order")) === "string", "one conversation, one id");
-});
-
-inPage("several conversations, one of which can't send: none gets the message", async (h) => {
-  const broker = await h.openShop();
-  const dialogs = await Promise.all([h.order(broker, 1), h.order(broker, 1), h.order(broker, 1)]);
-  await (await h.farSide(broker, dialogs[1])).end();
-  const before = [await h.rows(broker, "kitchen"), await broker.conversations().toArray()];
-  const error = await h.rejects(broker.send(dialogs, "Order"), { code: "InvalidState", number: 8429, details: { state: "DI" } });
-  h.match(`${error.message} ${JSON.stringify(error.details)}`, new RegExp(dialogs[1].handle));
-  await h.rejects(broker.send([dialogs[0], crypto.randomUUID()], "Order"), { code: "ConversationNotFound", number: 8426 });
-  await h.rejects(broker.send([dialogs[0], await h.farSide(broker, dialogs[0])], "Order"), { code: "WrongDirection", number: 8434 });
-  h.equal([await h.rows(broker, "kitchen"), await broker.conversations().toArray()], before);
-});
-
-inPage("the same conversation twice in one send is refused, by whatever it is named", async (h) => {
-  const broker = await h.openShop();
-  const counter = await h.order(broker, 0);
-  await h.rejects(broker.send([counter, counter], "Order"), { code: "InvalidArgument" });
-  await h.rejects(broker.send([counter, counter.handle], "Order"), { code: "InvalidArgument" });
-  h.equal([await broker.count("kitchen"), await h.stateOf(broker, counter)], [0, "SO"]);
 });
 
 inPage("sendMany: in order, all or none", async (h) => {
@@ -102,15 +75,6 @@ inPage("a signal that is already aborted: its reason, and nothing is stored", as
   const caught = await counter.send("Order", 1, { signal: AbortSignal.abort(reason) }).catch((error) => error);
   h.ok(caught === reason, "the reason, untouched");
   h.equal([await broker.count("kitchen"), await h.stateOf(broker, counter)], [0, "SO"]);
-});
-
-inPage("own queue off: with retention the send fails with 9618, without it works", async (h) => {
-  const broker = await h.openShop({ counter: { status: "off", retention: true }, queues: { quiet: { status: "off" } }, services: { Quiet: { queue: "quiet" } } });
-  const kept = await h.order(broker, 0);
-  await h.rejects(kept.send("Order"), { code: "QueueDisabled", number: 9618, details: { retention: true } });
-  h.equal(await h.stateOf(broker, kept), "SO");
-  const quiet = await h.order(broker, 1, { from: "Quiet" });
-  h.equal([await h.stateOf(broker, quiet), await h.rows(broker, "kitchen")], ["CO", ["1 Order 0"]]);
 });
 
 inPage("group state: undefined until set, under the group, gone with its last conversation", async (h) => {

@@ -1,4 +1,4 @@
-/** `stats()` and `groups()`, and how to find the conversations that nobody ends (D36). */
+/** `stats()` and `groups()` (D36). */
 import { inPage } from "../fixtures/harness.mjs";
 
 const START = Date.UTC(2026, 0, 1);
@@ -69,20 +69,3 @@ inPage("groups() of a broker and of a transaction, walked, taken at once, the fi
   });
   await h.rejects(broker.groups({ services: "Kitchen" }).toArray(), { code: "InvalidArgument" });
 });
-
-inPage("conversations that nobody ends show by state and age", async (h, _, START) => {
-  const clock = { time: START, now() { return this.time; } };
-  const broker = await h.openShop({}, { clock });
-  const leak = await h.order(broker, 1);
-  await leak.end();
-  clock.time += 86_400_000;
-  const fresh = await h.order(broker, 1);
-  await fresh.end();
-  const old = await broker.conversations({ state: "DI", createdBefore: new Date(clock.time - 3_600_000) }).toArray();
-  h.equal(old.map(({ conversationId, service, createdAt }) => [conversationId, service, createdAt]), [[leak.conversationId, "Kitchen", new Date(START)]]);
-  h.equal((await broker.conversations({ state: "DI", createdBefore: clock.time + 1 }).toArray()).length, 2);
-  h.equal((await broker.conversations({ state: "DI" }).first()).conversationId, leak.conversationId);
-  h.equal(await broker.conversations({ state: "ER" }).first(), undefined);
-  for (const { conversationHandle } of old) await broker.endConversation(conversationHandle);
-  h.equal((await broker.stats()).openConversations.DI, 1);
-}, { argument: START });

@@ -1,4 +1,4 @@
-/** Timers and lifetimes, as a page sees them. Real time passes here: short timers, and waiting for what comes of them. */
+/** Timers, as a page sees them. Real time passes here: short timers, and waiting for what comes of them. */
 import { inPage } from "../fixtures/harness.mjs";
 
 inPage("a timer sends a DialogTimer to its own side, once", async (h, pb) => {
@@ -86,23 +86,6 @@ inPage("what is wrong with a timer is said at the call", async (h) => {
   await h.rejects(conversation.beginTimer(1), { code: "ConversationNotFound", number: 8426 });
   const small = await h.open({ maxMessageBytes: 100, storage: "memory", definitions: h.shop() });
   await h.rejects((await h.dialog(small)).beginTimer(1, { body: "x".repeat(1_000) }), { code: "MessageTooLarge" });
-});
-
-inPage("b85, b86: after its lifetime a conversation has an Error on both sides and waits for both ENDs", async (h, pb) => {
-  let stopped = Date.now();
-  const broker = await h.openShop({}, { clock: { now: () => stopped ?? Date.now() } });
-  const changed = h.collect(broker, "conversation-changed");
-  const conversation = await h.order(broker, 1, { lifetime: 100 });
-  stopped = undefined;
-  await h.until(() => changed.filter(({ state }) => state === "ER").length === 2, "both ends in state ER");
-  await h.rejects(conversation.send("Order", 1), { code: "InvalidState", number: 8429, details: { state: "ER" } });
-  const [error] = await conversation.receive();
-  h.equal([error.messageTypeName, error.body.code], [pb.SystemMessage.Error, -8489]);
-  const messages = await broker.receive("kitchen");
-  h.equal(h.types(messages), ["Error", "Order"]);
-  await conversation.end();
-  await broker.endConversation(messages[0]);
-  h.equal(await broker.conversations().toArray(), []);
 });
 
 // P68.

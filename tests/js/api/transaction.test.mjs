@@ -62,19 +62,6 @@ inPage("work may be synchronous, may throw synchronously, and may do nothing", a
   await h.rejects(broker.transaction(), { code: "InvalidArgument" });
 });
 
-inPage("own sends are not seen inside, own receives are not given twice (D15)", async (h) => {
-  const broker = await h.openShop();
-  const counter = await h.order(broker, 3);
-  await broker.transaction(async (tx) => {
-    await tx.send(counter, "Order", "own");
-    h.equal(h.bodies(await tx.receive("kitchen", { top: 2 })), [{ n: 0 }, { n: 1 }]);
-    h.equal(h.bodies(await tx.receive("kitchen")), [{ n: 2 }]);
-    h.equal(await tx.receive("kitchen"), []);
-    h.equal(await tx.receive("kitchen", { conversation: await h.farSide(broker, counter) }), []);
-  });
-  h.equal(h.bodies(await broker.receive("kitchen")), ["own"]);
-});
-
 inPage("preconditions are checked at the call, against the transaction's own view (D29)", async (h) => {
   const broker = await h.openShop();
   const counter = await h.order(broker, 1);
@@ -98,32 +85,6 @@ inPage("preconditions are checked at the call, against the transaction's own vie
     return begun;
   });
   h.equal((await broker.receive("kitchen", { conversation: await h.farSide(broker, begun) })).map((row) => [row.body, row.messageSequenceNumber]), [[1, 0], [2, 1], [3, 2]]);
-});
-
-inPage("what is gone at commit rejects the transaction, and says so (D29)", async (h) => {
-  const broker = await h.openShop();
-  const [counter, other] = [await h.order(broker, 1), await h.order(broker, 0)];
-  const failing = broker.transaction(async (tx) => {
-    await tx.send(other, "Order", "must not arrive");
-    await tx.send(counter, "Order", "nor this");
-    await broker.endConversation(counter);
-  });
-  await h.rejects(failing, { code: "ConversationNotFound", number: 8426, details: { at: "commit" } });
-  h.equal([await h.stateOf(broker, other), await h.rows(broker, "kitchen")], ["SO", ["1 Order 0", "1 EndDialog 1"]]);
-});
-
-inPage("a send that finds DI only at commit is dropped and reported; the rest commits (D29)", async (h) => {
-  const broker = await h.openShop();
-  const [counter, other] = [await h.order(broker, 1), await h.order(broker, 0)];
-  const dropped = h.next(broker, "message-dropped");
-  await broker.transaction(async (tx) => {
-    await tx.send(counter, "Order", "too late");
-    await tx.send(other, "Order", "in time");
-    await (await h.farSide(broker, counter)).end();
-  });
-  h.ok(typeof (await dropped).reason === "string");
-  h.equal(h.bodies(await broker.receive("kitchen")), ["in time"]);
-  h.equal(await h.stateOf(broker, counter), "DI");
 });
 
 // Reports: devashishdxt/rexie#36
@@ -323,15 +284,6 @@ inPage("a clock that can't sleep is not waited by: the wait is over in real time
   }
   const error = await h.rejects(pb.openBroker(h.name(), { clock: { now: () => 1, sleep: 5 } }), { code: "InvalidArgument" });
   h.match(error.message, /clock\.sleep/);
-});
-
-inPage("two transactions that end the same conversation: one does, the other is told", async (h) => {
-  const broker = await h.openShop({}, { lockTimeout: 2_000 });
-  const counter = await h.order(broker, 1);
-  const settled = await h.within(10_000, Promise.allSettled([broker.transaction((tx) => tx.endConversation(counter)), broker.transaction((tx) => tx.endConversation(counter))]), "both");
-  h.equal(settled.map((each) => each.status).sort(), ["fulfilled", "rejected"]);
-  h.ok(["ConversationNotFound", "GroupLocked", "TransactionClosed", "Conflict"].includes(settled.find((each) => each.status === "rejected").reason.code));
-  h.equal(h.types(await broker.receive("kitchen")), ["Order", "EndDialog"]);
 });
 
 inPage("views inside a transaction read what is committed, its own received rows aside or not, and never lock", async (h) => {

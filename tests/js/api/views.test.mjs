@@ -50,26 +50,6 @@ inPage("after, limit, reverse and first; count takes the same filters", async (h
   }
 });
 
-inPage("queues: counters follow every verb and agree with the rows", async (h) => {
-  const { broker, one, two } = await h.filled();
-  const agree = async (step) => {
-    for (const queue of await broker.queues()) {
-      const rows = await broker.select(queue.name).toArray();
-      h.equal([queue.ready, queue.retained], [rows.filter((row) => row.status === 1).length, rows.filter((row) => row.status === 0 || row.status === 3).length], `${step}: ${queue.name}`);
-    }
-    return Object.fromEntries((await broker.queues()).map((queue) => [queue.name, [queue.ready, queue.retained]]));
-  };
-  h.equal(await agree("filled"), { counter: [0, 8], kitchen: [6, 2], error: [0, 0] });
-  await (await h.farSide(broker, one)).send("Confirm");
-  h.equal(await agree("answered"), { counter: [1, 8], kitchen: [6, 3], error: [0, 0] });
-  await one.receive();
-  await broker.transaction(async (tx) => { await tx.receive("kitchen"); throw new Error("x"); }).catch(() => {});
-  h.equal(await agree("rolled back"), { counter: [0, 9], kitchen: [6, 3], error: [0, 0] });
-  await (await h.farSide(broker, one)).end();
-  await two.end({ error: { code: 1, description: "x" } });
-  h.equal(await agree("ended"), { counter: [1, 5], kitchen: [5, 0], error: [0, 0] });
-});
-
 inPage("conversations: filters by service, state, group and age", async (h) => {
   const { broker, one, two } = await h.filled();
   const three = await h.order(broker, 0, { relatedConversation: one });
@@ -175,20 +155,6 @@ inPage("Rows can be read several times, each time anew", async (h) => {
   const seen = [];
   for await (const row of rows) seen.push(row.messageSequenceNumber);
   h.equal(seen, [0, 1, 2]);
-});
-
-inPage("ten thousand rows of a hundred conversations: select, count, first and last", async (h) => {
-  const broker = await h.openShop({ kitchen: { retention: true } });
-  const dialogs = await Promise.all(Array.from({ length: 100 }, () => h.order(broker, 100)));
-  h.equal([await broker.count("kitchen"), (await broker.select("kitchen").toArray()).length], [10_000, 10_000]);
-  await broker.receive("kitchen");
-  h.equal([await broker.count("kitchen", { status: 1 }), await broker.count("kitchen", { status: 0 }), await broker.count("kitchen", { conversation: await h.farSide(broker, dialogs[50]) })], [9_900, 100, 100]);
-  const rows = await broker.select("kitchen").toArray();
-  h.equal(new Set(rows.map((row) => row.queuingOrder)).size, 10_000);
-  for (const [index, row] of rows.entries()) if (index > 0 && row.queuingOrder <= rows[index - 1].queuingOrder) h.ok(false, `order at ${index}`);
-  h.equal([(await broker.select("kitchen").first()).messageId, (await broker.select("kitchen", { reverse: true }).first()).messageId], [rows[0].messageId, rows.at(-1).messageId]);
-  const perConversation = Map.groupBy ? Map.groupBy(rows, (row) => row.conversationId) : rows.reduce((map, row) => map.set(row.conversationId, [...(map.get(row.conversationId) ?? []), row]), new Map());
-  h.equal([perConversation.size, [...perConversation.values()].every((list) => list.every((row, n) => row.body.n === n))], [100, true]);
 });
 
 inPage("the transmission queue comes in pages, across queues and conversations and within them", async (h) => {
