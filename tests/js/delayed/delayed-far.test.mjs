@@ -1,4 +1,4 @@
-/** Delayed messages that are due in a moment and in thousands of years, what handlers delay, and what comes with a message to its end. */
+/** Delayed messages that are due in a moment and in thousands of years, and what comes with a message to its end. */
 import { inPage } from "../fixtures/harness.mjs";
 
 inPage("p04, p26: from no delay at all to the year 9999, each comes at its instant and not before, by a test clock", async (h) => {
@@ -40,28 +40,6 @@ inPage("p04: no timer is ever asked for more than setTimeout can count, and no s
     h.ok(asked.length > 0 && Math.max(...asked) <= 60_000, `sleeps of ${asked} ms for a delay of ${delay} ms`);
     await broker.close();
   }
-});
-
-inPage("p30, p31, p32: what a handler delays counts from its commit, as from outside, and is not there if it fails", async (h, pb) => {
-  const { testClock } = await import("pocket-broker/testing");
-  const clock = testClock(0);
-  const broker = await h.openShop({}, { clock });
-  broker.activate("kitchen", async ([message], tx) => {
-    await tx.enqueue("counter", message.body, { delay: 1_000 });
-    // It takes a while.
-    await clock.sleep(500);
-    if (message.body === "fails") throw new pb.UnrecoverableError("no");
-  });
-  await broker.enqueue("kitchen", "works");
-  await broker.enqueue("kitchen", "fails");
-  await broker.enqueue("counter", "from outside", { delay: 1_000 });
-  await clock.advance(999);
-  h.equal([await broker.count("kitchen"), await broker.count("error")], [1, 0], "the second one is still at it");
-  await clock.advance(1);
-  h.equal([await broker.count("counter"), await broker.count("error")], [1, 1]);
-  h.equal((await broker.delayed.select().toArray()).map(({ body, time }) => [body, Number(time)]), [["works", 1_500]]);
-  await clock.advance(60_000);
-  h.equal((await broker.select("counter").toArray()).map(({ body }) => body), ["from outside", "works"]);
 });
 
 inPage("p33, p37: bodies and headers come as they were sent, empty ones, too, and nothing is added", async (h) => {

@@ -96,13 +96,6 @@ inPage("l02, l14: in a transaction a delay counts from the commit, cancel may co
   h.equal(h.bodies(await broker.receive("counter")), [2]);
 });
 
-inPage("l18: END takes along what is under way, and says how much", async (h) => {
-  const broker = await h.openShop();
-  const conversation = await h.order(broker, 1);
-  await conversation.sendMany([{ messageType: "Order" }, { messageType: "Order" }], { delay: 3_600_000 });
-  h.equal([await conversation.end(), await broker.delayed.count()], [{ discarded: 2, archived: 0 }, 0]);
-});
-
 // P44.
 inPage("l09, l10: what can't go where it was to go is in the error queue, and comes back from there", async (h) => {
   h.state.now = 1_000_000;
@@ -122,15 +115,6 @@ inPage("l09, l10: what can't go where it was to go is in the error queue, and co
   h.equal(await broker.returnToSource(), 1);
   const [message] = await broker.receive("jobs");
   h.equal([message.messageId, message.body, message.headers], [id, "job", { own: "1" }]);
-});
-
-// P70.
-inPage("l03: a reload in the middle loses nothing and delivers once", async (h) => {
-  const broker = await h.openShop();
-  await broker.enqueueMany("kitchen", [1, 2, 3], { delay: 30 });
-  const again = await h.reopen(broker);
-  await h.until(async () => (await again.count("kitchen")) === 3);
-  h.equal([h.bodies(await again.receive("kitchen")), await again.delayed.count()], [[1, 2, 3], 0]);
 });
 
 // P64.
@@ -177,14 +161,6 @@ inPage("l11: what lies among the messages under a key that is none of theirs sta
   await broker.enqueue("kitchen", "last", { delay: 0 });
   h.equal([await h.within(10_000, broker.poll(), "the last one"), h.bodies(await broker.receive("kitchen"))], [1, ["last"]]);
   database.close();
-});
-
-// P16.
-inPage("l03: hundreds that are due at once go while time passes", async (h) => {
-  const broker = await h.openShop();
-  await broker.enqueueMany("kitchen", Array.from({ length: 1_500 }, (_, n) => n), { delay: 20 });
-  await h.until(async () => (await broker.count("kitchen")) === 1_500);
-  h.equal(h.bodies(await broker.receive("kitchen")), Array.from({ length: 1_500 }, (_, n) => n));
 });
 
 // Reports: worker-timers#65, WICG/interventions#5

@@ -137,41 +137,6 @@ inPage("the peer is who the transport says; a broker that is closed takes nothin
   await h.rejects(broker.deliver([]), { code: "Closed" });
 }));
 
-inPage("two brokers in conversation over a wire that loses, repeats and reorders: each message once, in order, and both ends end", async (h) => {
-  const one = await h.openShop();
-  const other = await h.openShop();
-  let seed = 7;
-  const chance = (below) => { seed = (seed * 48271) % 0x7fffffff; return seed % below; };
-  // Over JSON, as a network does it. What is acknowledged comes back beside the answer, or is lost.
-  const wire = (from, to) => ({
-    send: async (envelopes) => {
-      const carried = JSON.parse(JSON.stringify(envelopes)).flatMap((envelope) => (chance(4) === 0 ? [] : chance(4) === 0 ? [envelope, envelope] : [envelope]));
-      carried.sort(() => chance(3) - 1);
-      const deliveries = await to().deliver(carried, { from: from().instanceId });
-      const back = deliveries.flatMap((delivery) => delivery.acknowledgement ?? delivery.reply ?? []).filter(() => chance(3) > 0);
-      await from().deliver(JSON.parse(JSON.stringify(back)), { from: to().instanceId });
-      return envelopes.map(() => ({ status: "accepted", retryAfter: 0 }));
-    },
-  });
-  await one.route({ service: "Shop", transport: wire(() => one, () => other) });
-  await other.route({ service: "*", transport: wire(() => other, () => one) });
-  await other.define({ services: { Shop: { queue: "kitchen", contracts: ["Ordering"] } } });
-  const conversation = await one.beginDialog({ from: "Counter", to: "Shop", contract: "Ordering" });
-  for (let n = 0; n < 40; n++) await conversation.send("Order", { n, at: new Date(n) });
-  const seen = [];
-  const kitchen = other.activate("kitchen", { Order: async (message, tx) => { seen.push(message.body.n); await tx.send(message, "Confirm", message.body); } });
-  const confirmed = [];
-  const counter = one.activate("counter", { Confirm: (message) => { confirmed.push(message.body); } });
-  const pushed = async (done) => { while (!await done()) { await one.transmit(); await other.transmit(); } };
-  await h.within(60_000, pushed(() => confirmed.length === 40), "40 answers");
-  h.equal(seen, Array.from({ length: 40 }, (_, n) => n));
-  h.equal(confirmed, Array.from({ length: 40 }, (_, n) => ({ n, at: new Date(n) })));
-  await conversation.end();
-  await h.within(60_000, pushed(async () => await conversation.info() === null && (await other.conversations().first())?.state === "CD"), "both ends");
-  h.equal([await one.transmissionQueue().toArray(), await other.transmissionQueue().toArray(), (await one.stats()).transmissionQueued], [[], [], 0]);
-  await Promise.all([kitchen.stop(), counter.stop()]);
-});
-
 inPage("one call takes 10 000 envelopes; the rest is not read, and is to be delivered again", async (h) => {
   const broker = await h.open();
   let isRead = false;

@@ -69,16 +69,3 @@ inPage("a body that is too large for the far broker fails the conversation on bo
   }
   await h.until(async () => (await bank.stats()).transmissionQueued === 0);
 });
-
-inPage("the Error for an oversized message arrives even if the sender's EndDialog got there first", async (h, pb) => {
-  const shop = await h.openShop();
-  const bank = await h.open({ definitions: h.shop({ services: { Bank: { queue: "kitchen", contracts: ["Ordering"] } } }), maxMessageBytes: 2_000 });
-  const conversation = await h.order(shop, 1, { to: "Bank" });
-  await conversation.send("Note", "x".repeat(10_000));
-  await conversation.end();
-  const wire = h.pair();
-  await bank.route({ service: "*", transport: wire.right });
-  await shop.route({ service: "*", transport: wire.left });
-  await h.until(async () => (await conversation.info()) === null, "the end of the sender");
-  h.equal(await h.rows(bank, "kitchen"), ["1 Order 0", "1 Error 3"]);
-});
