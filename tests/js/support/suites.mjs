@@ -48,6 +48,7 @@ const NOT_IN_WEBKIT = [
 /** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. The others test Chromium's stores, or compare libraries. */
 const IN_CHROMIUM_ALONE = [
   "accessibility",
+  "background-sync-frame",
   "bench-page",
   "bench-remote",
   "comparison",
@@ -257,10 +258,8 @@ const BROWSERS_DIFFER = [
   "schemas",
   "stage",
   "stored-blobs",
-  "transaction",
   "values",
   // How pages, workers and their locks begin and end.
-  "background-sync-frame",
   "cached-opening",
   "contexts",
   "crash",
@@ -310,7 +309,6 @@ const STORES_DIFFER = [
   "quota-steps",
   "schemas",
   "unanswered",
-  "values",
 ];
 
 /** These damage the files of one store. */
