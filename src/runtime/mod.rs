@@ -13,6 +13,7 @@ pub(crate) mod election;
 mod forecast;
 pub(crate) mod heartbeat;
 mod leaving;
+mod poll;
 pub(crate) mod poller;
 mod range_deletes;
 pub(crate) mod repair;

@@ -1,8 +1,11 @@
-//! The poller: sleeps until the earliest due time, then commits `Verb::Poll`.
+//! The poller: sleeps until the earliest due time, then [polls](super::poll), which dispatches delayed messages and fires timers.
 //!
 //! Every context with an open broker has one, without a leader: the storage transaction that deletes a due row does its
 //! work. A poller knows only the earliest due time. It reads that at open and in each poll, and notifications move it
 //! earlier. It also rereads it about once a minute, because a tab may close between its commit and its notification.
+//!
+//! Each round of [`run`] has three states. The [`Pace`] that the last poll has left chooses a [`Sleep`], and the end of
+//! that sleep chooses a [`Step`].
 
 use std::cell::Cell;
 use std::rc::{Rc, Weak};
@@ -12,14 +15,12 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 
 use crate::base::{BLUR, BreakerState, Error, ErrorCode, Instant, Notifier, Result};
 use crate::model::NEVER;
-use crate::model::Services;
 use crate::model::delayed::all_messages;
-use crate::rules::clock_skew::{self, Scan};
+use crate::rules::clock_skew;
 use crate::runtime::breakers::{Breakers, Operation};
 use crate::runtime::core::Core;
-use crate::store::{Bound, Direction, Key, Mode, Range, StoreName, Tx, transact};
-use crate::verbs::{Answer, Poll, Polled, Verb, Which};
-use crate::work::Purpose;
+use crate::store::{Direction, Mode, Range, StoreName, Tx, transact};
+use crate::verbs::Polled;
 
 /// The shortest sleep, in milliseconds. Whatever is due by then is done together.
 const SHORTEST: f64 = 10.0;
@@ -27,8 +28,6 @@ const SHORTEST: f64 = 10.0;
 const LONGEST: f64 = 60_000.0;
 /// The sleep when nothing is scheduled.
 pub(crate) const IDLE: f64 = 50_000.0;
-/// The most due rows in one storage transaction.
-const ROWS: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Poller {
@@ -38,7 +37,7 @@ pub(crate) struct Poller {
     /// The last reading of the clock.
     seen: Cell<Instant>,
     /// The clock has gone back, and the stored waits have not been checked since.
-    was_set_back: Cell<bool>,
+    pub(super) was_set_back: Cell<bool>,
     /// Wakes the poller when `next` has changed.
     pub(crate) wake: Notifier,
     pub(crate) breakers: Breakers,
@@ -93,103 +92,6 @@ impl Core {
         }
     }
 
-    /// Does one batch of what is due. Falls back to single rows if one row fails the batch.
-    pub(crate) async fn poll(self: &Rc<Self>) -> Result<Polled> {
-        let mut repaired = None;
-        loop {
-            match self.poll_all().await {
-                // If the repair fails, as on a full disk, the other rows still go on.
-                Err(error) if self.repair(&error, &mut repaired).await.unwrap_or(false) => {}
-                Err(error) if is_row_error(&error) => return self.poll_singly().await,
-                polled => return polled,
-            }
-        }
-    }
-
-    /// After the clock was set back, this shortens the waits instead, a page at a time. Only the last page records that it is
-    /// done, so another context starts over if this one dies.
-    async fn poll_all(self: &Rc<Self>) -> Result<Polled> {
-        self.poller.observe(self.host.clock.now());
-        let mut polled = if self.poller.was_set_back.take() {
-            Polled { waits: Some(Scan::default()), ..Polled::default() }
-        } else {
-            self.poll_some(Which::All, ROWS).await?
-        };
-        if polled.waits.is_some() {
-            self.reset_backoffs().await?;
-            self.reset_backoffs_of(Some(Services::AllBut(Vec::new()))).await?;
-        }
-        while let Some(scan) = polled.waits.take() {
-            polled = self.commit_poll(Verb::ShortenWaits(scan)).await?;
-        }
-        Ok(polled)
-    }
-
-    /// Whether `next` was due when a poll began and still is. Without the second test, a clock that was set back would
-    /// make the caller spin.
-    pub(crate) fn is_still_due(&self, next: Option<Instant>, began: Instant) -> bool {
-        next.is_some_and(|next| next <= began && next <= self.host.clock.now())
-    }
-
-    /// Polls row by row, so that a row that is corrupt or exceeds the quota does not hold up the others.
-    async fn poll_singly(self: &Rc<Self>) -> Result<Polled> {
-        let now = self.host.clock.now();
-        let mut all = self.poll_delayed(now).await?;
-        let delayed = all.next.take();
-        let mut range = Range::all();
-        loop {
-            match self.poll_some(Which::Due(range.clone()), 1).await {
-                Ok(polled) => {
-                    all.moved += polled.moved;
-                    all.next = polled.next;
-                }
-                Err(error) if is_row_error(&error) => {
-                    let keys =
-                        transact::<Vec<Key>, Error>(&*self.host.store, &[StoreName::Due], Mode::ReadOnly, async |tx| {
-                            tx.get_keys(StoreName::Due, &range, Some(2)).await
-                        });
-                    let mut keys = keys.await?.into_iter();
-                    let Some(left) = keys.next() else { return Err(error) };
-                    range.lower = Bound::Excluding(left);
-                    all.next = keys.next().and_then(|key| key.to_value().item(0).number());
-                    all.problem = Some(error);
-                }
-                Err(error) => return Err(error),
-            }
-            if !self.is_still_due(all.next, now) {
-                break;
-            }
-        }
-        all.next = [all.next, delayed].into_iter().flatten().reduce(f64::min);
-        Ok(all)
-    }
-
-    /// Dispatches as many delayed messages as fit, before any lifetime that has ended meanwhile. A message that a
-    /// corrupt record keeps from being sent goes to the error queue.
-    async fn poll_delayed(self: &Rc<Self>, now: Instant) -> Result<Polled> {
-        let mut all = Polled::default();
-        let mut attempts = vec![(Which::Delayed(None), 1), (Which::Delayed(None), ROWS)];
-        while let Some((which, rows)) = attempts.pop() {
-            match self.poll_some(which.clone(), rows).await {
-                Ok(polled) => {
-                    all.moved += polled.moved;
-                    all.next = polled.next;
-                    if !self.is_still_due(polled.next, now) {
-                        break;
-                    }
-                    attempts = vec![(Which::Delayed(None), 1), (Which::Delayed(None), ROWS)];
-                }
-                Err(error) if is_row_error(&error) => {
-                    let may_refuse = rows == 1 && error.is_corrupt() && matches!(which, Which::Delayed(None));
-                    attempts.extend(may_refuse.then(|| (Which::Delayed(Some(error.clone())), 1)));
-                    all.problem = Some(error);
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(all)
-    }
-
     /// Rereads the earliest due time, in case a notification was missed.
     async fn look_up_next(self: &Rc<Self>) {
         let now = self.host.clock.now();
@@ -202,19 +104,163 @@ impl Core {
             self.poll_by(at);
         }
     }
+}
 
-    async fn poll_some(self: &Rc<Self>, which: Which, rows: usize) -> Result<Polled> {
-        self.commit_poll(Verb::Poll(Poll { which, rows })).await
-    }
+/// Runs while a broker is open and the page is not suspended.
+async fn run(weak: Weak<Core>) {
+    let mut pace = Pace::WhenDue;
+    while let Some(core) = weak.upgrade() {
+        if !core.is_open() {
+            core.poller.is_running.set(false);
+            return;
+        }
+        let now = core.host.clock.now();
+        core.poller.observe(now);
+        let due = core.poller.next.get();
+        let sleep = pace.next_sleep(due, now);
+        let sleeping = sleep.begin(&core);
+        // A sleeping poller must not keep the database open.
+        drop(core);
+        let waking = sleeping.await;
 
-    async fn commit_poll(self: &Rc<Self>, poll: Verb) -> Result<Polled> {
-        // Expiry may ask for the lock of a group, to learn whether a handler is running.
-        let locking = self.locking();
-        match self.commit(Rc::new(poll), Purpose::Commit, locking.call, None, None).await? {
-            Answer::Polled(polled) => Ok(polled),
-            _ => Err(crate::runtime::call::unexpected()),
+        let Some(core) = weak.upgrade() else { return };
+        match Step::after(&core, sleep, waking, due) {
+            Step::StartOver => {}
+            Step::LookUp => core.look_up_next().await,
+            Step::Poll { due } => pace = poll_and_report(&core, due).await,
         }
     }
+}
+
+/// How soon the next poll follows, given what the last one has found.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Pace {
+    /// It has caught up, or has moved no message.
+    WhenDue,
+    /// It has moved messages, and more are due. Even the shortest sleep may last a minute on a hidden page.
+    AtOnce,
+    /// It has failed. This pace lasts until a poll succeeds.
+    BackOff { pause: f64 },
+}
+
+impl Pace {
+    fn after(polled: &Polled, now: Instant) -> Self {
+        let has_backlog = polled.moved > 0 && polled.next.is_some_and(|next| next <= now);
+        if has_backlog { Self::AtOnce } else { Self::WhenDue }
+    }
+
+    /// Chooses the sleep for the earliest due time. [`Self::AtOnce`] skips only one sleep, so the poller can't spin.
+    fn next_sleep(&mut self, due: Option<Instant>, now: Instant) -> Sleep {
+        match (*self, due) {
+            (Self::AtOnce, _) => {
+                *self = Self::WhenDue;
+                Sleep::Skipped
+            }
+            (_, None) => Sleep::Idle,
+            (Self::BackOff { pause }, Some(_)) => Sleep::For(pause),
+            (Self::WhenDue, Some(due)) if due <= now => Sleep::Shortest { until: now + SHORTEST },
+            (Self::WhenDue, Some(due)) => Sleep::For((due - now).clamp(SHORTEST, LONGEST)),
+        }
+    }
+}
+
+/// The wait before a step.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Sleep {
+    Skipped,
+    /// Work is due already.
+    Shortest {
+        until: Instant,
+    },
+    /// The milliseconds until the due time, or of a back-off.
+    For(f64),
+    /// Nothing is scheduled.
+    Idle,
+}
+
+/// What has ended a sleep.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Waking {
+    Elapsed,
+    /// The poller was woken, or the store breaker needs a check.
+    Interrupted,
+}
+
+impl Sleep {
+    /// Starts the timers. The future does not hold `core`.
+    fn begin(self, core: &Rc<Core>) -> LocalBoxFuture<'static, Waking> {
+        let (timer, length) = match self {
+            Self::Skipped => return std::future::ready(Waking::Elapsed).boxed_local(),
+            Self::Shortest { .. } => (&core.host.timer, SHORTEST),
+            Self::For(length) => (&core.host.timer, length),
+            // Real time, because a test's clock stands still while nothing is due.
+            Self::Idle => (&core.host.pulse.timer, IDLE),
+        };
+        let interruption = select(core.poller.wake.listen(), watch_store_breaker(core));
+        let waking = select(timer.sleep(length), interruption).map(|first| match first {
+            Either::Left(_) => Waking::Elapsed,
+            Either::Right(_) => Waking::Interrupted,
+        });
+        waking.boxed_local()
+    }
+
+    /// A hidden page's timers are late. Restarting the shortest sleep at every interruption would starve due work.
+    fn is_overdue(self, now: Instant) -> bool {
+        matches!(self, Self::Shortest { until } if now > until)
+    }
+}
+
+/// What the poller does after a sleep.
+enum Step {
+    /// The due time may have changed, or the broker is no longer open.
+    StartOver,
+    /// Nothing is known to be due, but a notification may have been missed.
+    LookUp,
+    /// This due time has come.
+    Poll { due: Instant },
+}
+
+impl Step {
+    /// `due` is the earliest due time that was known before the sleep.
+    fn after(core: &Core, sleep: Sleep, waking: Waking, due: Option<Instant>) -> Self {
+        let now = core.host.clock.now();
+        let is_cut_short = waking == Waking::Interrupted && !sleep.is_overdue(now);
+        match due {
+            _ if is_cut_short || !core.is_open() => Self::StartOver,
+            Some(due) if due <= now => Self::Poll { due },
+            _ => Self::LookUp,
+        }
+    }
+}
+
+/// Polls, reports the result to the breakers, and schedules the next poll.
+async fn poll_and_report(core: &Rc<Core>, due: Instant) -> Pace {
+    // The poll reads what was committed before now, and notifications report the rest.
+    core.poller.next.set(None);
+    let polled = match core.poll().await {
+        Ok(polled) => polled,
+        // There is no caller to fail, so try again.
+        Err(error) => {
+            let pause = report_failure(core, &error).await;
+            core.poll_by(due);
+            return Pace::BackOff { pause };
+        }
+    };
+    // A transmission's retry may be due, even if another context took its row and the notification was lost.
+    core.transmit_by();
+    let pace = Pace::after(&polled, core.host.clock.now());
+    if let Some(next) = polled.next {
+        core.poll_by(next);
+    }
+    if let Some(problem) = &polled.problem {
+        // Only the skipped row waits for the pause. The others go on meanwhile.
+        let pause = report_failure(core, problem).await;
+        core.poll_by(core.host.clock.now() + pause);
+    } else {
+        core.poller.breakers.fetch.success();
+        core.poller.breakers.dispatch.success();
+    }
+    pace
 }
 
 /// The object stores that [`first_due`] reads.
@@ -228,11 +274,6 @@ pub(crate) async fn first_due(tx: &Tx, now: Instant) -> Result<(Option<Instant>,
     let due = due.iter().filter_map(|key| key.to_value().item(0).number());
     let (set_back, stamp) = clock_skew::next(tx, now).await?;
     Ok((due.chain(set_back).reduce(f64::min), stamp))
-}
-
-/// Whether a single row may have caused the error, so that the others can go on.
-fn is_row_error(error: &Error) -> bool {
-    error.is_corrupt() || error.code() == ErrorCode::QuotaExceeded
 }
 
 /// Records a failed poll. Returns the pause before the next one, which comes by the time that the breaker triggers.
@@ -269,75 +310,4 @@ fn watch_store_breaker(core: &Rc<Core>) -> LocalBoxFuture<'static, ()> {
         return core.host.timer.sleep((at - core.host.clock.now()).clamp(SHORTEST, LONGEST));
     }
     std::future::pending().boxed_local()
-}
-
-/// Runs while a broker is open and the page is not suspended. It does not keep the database open.
-async fn run(core: Weak<Core>) {
-    let (mut pause, mut is_more) = (0.0, false);
-    loop {
-        let Some(this) = core.upgrade() else { return };
-        let now = this.host.clock.now();
-        if !this.is_open() {
-            this.poller.is_running.set(false);
-            return;
-        }
-        this.poller.observe(now);
-        let next = this.poller.next.get();
-        if !std::mem::take(&mut is_more) {
-            let woken = select(this.poller.wake.listen(), watch_store_breaker(&this));
-            let sleep = match next {
-                Some(_) if pause > 0.0 => this.host.timer.sleep(pause),
-                Some(next) => this.host.timer.sleep((next - now).clamp(SHORTEST, LONGEST)),
-                // Real time, because a test's clock stands still while nothing is due.
-                None => this.host.pulse.timer.sleep(IDLE),
-            };
-            drop(this);
-            let was_woken = matches!(select(sleep, woken).await, Either::Right(_));
-            // A hidden page's timers are late. Restarting the shortest sleep at every wake would starve due work.
-            let was_shortest = pause == 0.0 && next.is_some_and(|next| next <= now);
-            let is_late = was_shortest && core.upgrade().is_some_and(|this| this.host.clock.now() > now + SHORTEST);
-            if was_woken && !is_late {
-                continue;
-            }
-        }
-
-        let Some(this) = core.upgrade() else { return };
-        if !this.is_open() {
-            continue;
-        }
-        let Some(next) = next.filter(|next| *next <= this.host.clock.now()) else {
-            this.look_up_next().await;
-            continue;
-        };
-        // The poll reads what was committed before now, and notifications report the rest.
-        this.poller.next.set(None);
-        match this.poll().await {
-            Ok(polled) => {
-                // A transmission's retry may be due, even if another context took its row and the notification was lost.
-                this.transmit_by();
-                pause = 0.0;
-                // Skip the sleep between two productive polls: on a hidden page it may last a minute.
-                is_more = polled.moved > 0 && polled.next.is_some_and(|next| next <= this.host.clock.now());
-                if let Some(next) = polled.next {
-                    this.poll_by(next);
-                }
-                match polled.problem {
-                    // The other rows go on meanwhile.
-                    Some(problem) => {
-                        let again = report_failure(&this, &problem).await;
-                        this.poll_by(this.host.clock.now() + again);
-                    }
-                    None => {
-                        this.poller.breakers.fetch.success();
-                        this.poller.breakers.dispatch.success();
-                    }
-                }
-            }
-            // There is no caller to fail, so try again.
-            Err(error) => {
-                pause = report_failure(&this, &error).await;
-                this.poll_by(next);
-            }
-        }
-    }
 }

@@ -49,7 +49,7 @@ pub(crate) struct Polled {
 
 impl Polled {
     /// Moves the next poll forward to `at`, if that is earlier.
-    fn again_by(&mut self, at: Option<Instant>) {
+    pub(crate) fn again_by(&mut self, at: Option<Instant>) {
         self.next = [self.next, at].into_iter().flatten().reduce(f64::min);
     }
 }
