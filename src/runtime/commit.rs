@@ -3,7 +3,9 @@
 //! Verbs issued while a storage transaction runs wait for the next one, so ten thousand calls without `await` need only
 //! a handful. A refused verb fails alone. If the shared transaction fails and the storage may be intact (a full
 //! quota, a File that is gone), the batch is split until the failing verbs are isolated. Order is kept.
-//! A verb that then still does not fit may use the [reserve].
+//! A verb that then still does not fit may use the [reserve](super::reserve).
+//!
+//! This file has the queue and the splitting. [`super::commit_batch`] commits one batch.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
@@ -14,38 +16,19 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use crate::base::{Error, ErrorCode, Notifier, Result};
+use crate::base::{Error, ErrorCode, Notifier};
 use crate::model::Tally;
 use crate::runtime::batch::{Cancelled, Command, Done};
 use crate::runtime::core::Core;
-use crate::runtime::forecast::{lock_ahead, lock_further};
-use crate::runtime::reserve;
-use crate::store::{Mode, StoreName, Tx, transact};
 use crate::verbs::{Answer, Verb};
-use crate::work::{Interrupt, Purpose, VerbResult};
+use crate::work::{Purpose, VerbResult};
 
 /// The most verbs, and bytes of bodies, in one storage transaction.
 const VERBS: usize = 4_096;
 const BYTES: f64 = 16_777_216.0;
 
-/// The stores that messages go through: a narrower scope costs less, and lets readers of the other stores go on.
-const PLAIN: [StoreName; 9] = [
-    StoreName::Meta,
-    StoreName::Queues,
-    StoreName::Conversations,
-    StoreName::Members,
-    StoreName::Messages,
-    StoreName::Bodies,
-    StoreName::Turns,
-    StoreName::Due,
-    StoreName::Seen,
-];
-
 /// Resolves in a later task of the event loop, after the microtasks that are due.
 pub(crate) type NextTask = Rc<dyn Fn() -> LocalBoxFuture<'static, ()>>;
-
-/// How often a batch as a whole requests locks that were not predicted. After that, each call requests its own.
-const ASKS: u32 = 4;
 
 /// The waiting commands, and whether a task is committing them.
 #[derive(Default)]
@@ -59,21 +42,35 @@ pub(crate) struct GroupCommit {
 }
 
 impl GroupCommit {
-    fn next(&self) -> Vec<Command> {
+    /// Takes the commands for the next storage transaction. A command that exceeds [`BYTES`] goes alone.
+    fn next_batch(&self) -> Option<Vec<Command>> {
         let mut waiting = self.waiting.borrow_mut();
+        if waiting.is_empty() {
+            return None;
+        }
         let mut size = 0.0;
         let fits = |command: &&Command| {
             size += command.verb.size();
             size <= BYTES
         };
-        let length = waiting.iter().take(VERBS).take_while(fits).count().max(1).min(waiting.len());
-        // Successors come last, so that each can have the group of any commit.
-        let (mut batch, mut successors) = (Vec::new(), Vec::new());
+        let length = waiting.iter().take(VERBS).take_while(fits).count().max(1);
+        let mut batch = Vec::new();
+        let mut successors = Vec::new();
         for command in (0..length).map_while(|_| waiting.pop_front()) {
-            if command.is_successor() { &mut successors } else { &mut batch }.push(command);
+            if command.is_successor() {
+                successors.push(command);
+            } else {
+                batch.push(command);
+            }
         }
+        // Successors come last, so that each can have the group of any commit.
         batch.append(&mut successors);
-        batch
+        Some(batch)
+    }
+
+    /// Whether a reader waits for its next messages.
+    fn has_successor(&self) -> bool {
+        self.waiting.borrow().iter().any(Command::is_successor)
     }
 }
 
@@ -125,16 +122,11 @@ impl Core {
     }
 
     async fn commit_waiting(self: Rc<Self>) {
-        loop {
-            let batch = self.commits.next();
-            if batch.is_empty() {
-                break;
-            }
+        while let Some(batch) = self.commits.next_batch() {
             let has_readers = batch.last().is_some_and(Command::is_successor);
-            self.commit_together(batch).await;
+            self.commit_or_split(batch).await;
             // Other readers are waiting. If these finish at once, they join them instead of taking turns with them for good.
-            let are_split = has_readers && self.commits.waiting.borrow().iter().any(Command::is_successor);
-            if are_split {
+            if has_readers && self.commits.has_successor() {
                 self.next_task().await;
             }
         }
@@ -142,130 +134,71 @@ impl Core {
         self.commits.idle.notify();
     }
 
-    /// Commits a batch. On failure, splits it in half and retries until the failing verbs are isolated.
-    async fn commit_together(self: &Rc<Self>, batch: Vec<Command>) {
+    /// Commits a batch, in parts if it fails as a whole, and answers each of its commands.
+    async fn commit_or_split(self: &Rc<Self>, batch: Vec<Command>) {
         let mut parts = vec![batch];
         while let Some(mut part) = parts.pop() {
-            match self.attempt(&part).await {
+            match self.commit_batch(&part).await {
                 Ok(results) => {
-                    for (command, (result, counts)) in part.into_iter().zip(results) {
-                        if result.is_ok() {
-                            self.count(command.tally.as_ref(), &counts);
-                            if command.verb.stores_delayed() {
-                                self.poller.breakers.store.success();
-                            }
-                        }
-                        drop(command.answer.send(result));
-                    }
+                    self.answer_each(part, results);
                     self.keep_reserve().await;
                 }
-                Err(error) => {
-                    self.forget_uncommitted();
-                    // The commit may have succeeded, so live views and waiting readers must check.
-                    if error.code() == ErrorCode::StorageLost && !error.is_rolled_back() {
-                        self.announce(&self.anything_changed());
+                Err(error) => match self.recover(&part, &error).await {
+                    Recovery::MadeRoom => parts.push(part),
+                    Recovery::Split => {
+                        // `parts` is a stack, so what was issued first is committed first.
+                        let second_half = part.split_off(part.len() / 2);
+                        parts.extend([second_half, part]);
                     }
-                    if let [command] = part.as_slice()
-                        && self.make_room(&command.verb, &error).await
-                    {
-                        parts.push(part);
-                    } else if part.len() == 1 || (error.is_storage() && !error.may_be_file()) {
-                        if part.iter().any(|command| command.verb.stores_delayed()) {
-                            self.storing_failed(&error);
-                        }
-                        for command in part {
-                            drop(command.answer.send(Err(error.clone().into())));
-                        }
-                    } else {
-                        // In order: what was issued first is committed first.
-                        let second = part.split_off(part.len() / 2);
-                        parts.extend([second, part]);
-                    }
-                }
+                    Recovery::GiveUp => self.fail_each(part, &error),
+                },
             }
         }
     }
 
-    /// Runs a batch in one storage transaction. Starts over for missing locks, a stale catalogue, a suspension or a rollback.
-    async fn attempt(self: &Rc<Self>, batch: &[Command]) -> Result<Vec<Done>> {
-        if batch.iter().any(|command| reserve::share(&command.verb) == 0) {
-            self.require_reserve().await?;
+    /// Cleans up after a batch that has failed, and decides what becomes of it.
+    async fn recover(self: &Rc<Self>, batch: &[Command], error: &Error) -> Recovery {
+        self.forget_uncommitted();
+        // The commit may have succeeded, so live views and waiting readers must check.
+        if error.code() == ErrorCode::StorageLost && !error.is_rolled_back() {
+            self.announce(&self.anything_changed());
         }
-        let (mut is_stale, mut retried, mut asks) = (false, false, ASKS);
-        let predicted = batch.iter().filter(|command| command.purpose == Purpose::Commit);
-        let predicted = predicted
-            .flat_map(|command| command.verb.predict_groups(self).into_iter().map(|group| (group, command.call)));
-        if self.locks.are_asked_for_cheaply() {
-            self.locks.ask_all(predicted.collect()).await;
-        }
-        let mut forecasts = Vec::new();
-        if batch.last().is_some_and(Command::is_successor) {
-            let verbs: Vec<_> = batch.iter().map(|command| (&*command.verb, command.call)).collect();
-            forecasts = lock_ahead(self, &verbs).await;
-        }
-        let _further = lock_further(self, forecasts.iter().flat_map(|forecast| forecast.next_groups.clone()).collect());
-        let is_plain = batch.iter().all(|command| command.verb.is_plain());
-        loop {
-            let scope: &[StoreName] = if is_plain && !is_stale { &PLAIN } else { &StoreName::ALL };
-            if asks > 0 {
-                self.locks.assume();
-            }
-            let closings = self.gate.closings();
-            let run = async |tx: &Tx| self.run_batch(tx, batch, &forecasts, is_stale).await;
-            let result = transact(&*self.host.store, scope, Mode::ReadWrite, run).await;
-            let wanted = self.locks.assumed();
-            self.locks.forget_committing();
-            for command in batch.iter().filter(|_| result.is_err()) {
-                if let Purpose::Successor(transaction) = command.purpose {
-                    self.locks.release(transaction);
-                }
-            }
-            match result {
-                Ok((results, mut changes, catalog)) => {
-                    self.keep_catalog(catalog);
-                    self.keep_block(changes.block);
-                    if let Some(numbers) = &changes.numbers {
-                        self.stamp_ages.note(numbers.next_stamp(), &*self.host.clock);
-                    }
-                    let later = self.commits.next_task.get().map(|_| changes.notification.split_off_states());
-                    self.announce(&changes.notification);
-                    self.watch_unrouted(&changes);
-                    self.speculation.keep(&changes);
-                    self.heads.apply(changes.index_changes);
-                    crate::runtime::sweeper::after_commit(self);
-                    for notification in later.unwrap_or_default() {
-                        self.next_task().await;
-                        self.announce(&notification);
-                    }
-                    return Ok(results);
-                }
-                // The whole batch waits for the locks, so that its verbs stay in order.
-                Err(Interrupt::NeedsLock(_)) if !wanted.is_empty() => {
-                    self.forget_uncommitted();
-                    asks = asks.saturating_sub(1);
-                    self.locks.ask_all(wanted).await;
-                }
-                Err(Interrupt::StaleRecords) => {
-                    self.forget_uncommitted();
-                    self.speculation.missed();
-                }
-                Err(Interrupt::StaleCatalog) if !is_stale => {
-                    self.forget_uncommitted();
-                    is_stale = true;
-                }
-                Err(Interrupt::Failed(error)) if self.was_cut_off(&error, closings) => self.forget_uncommitted(),
-                // Nothing was written and the cause may be transient, so retry once (D27).
-                Err(Interrupt::Failed(error)) if !retried && error.is_rolled_back() => {
-                    self.forget_uncommitted();
-                    retried = true;
-                    // The successors' reads may be the cause, and must not fail the commits before them.
-                    forecasts.clear();
-                    for command in batch {
-                        command.is_skipped.set(command.is_successor());
-                    }
-                }
-                Err(interrupt) => return Err(interrupt.into()),
-            }
+        match batch {
+            [only] if self.make_room(&only.verb, error).await => Recovery::MadeRoom,
+            [_] => Recovery::GiveUp,
+            _ if error.is_storage() && !error.may_be_file() => Recovery::GiveUp,
+            _ => Recovery::Split,
         }
     }
+
+    fn answer_each(&self, batch: Vec<Command>, results: Vec<Done>) {
+        for (command, (result, counts)) in batch.into_iter().zip(results) {
+            if result.is_ok() {
+                self.count(command.tally.as_ref(), &counts);
+                if command.verb.stores_delayed() {
+                    self.poller.breakers.store.success();
+                }
+            }
+            drop(command.answer.send(result));
+        }
+    }
+
+    fn fail_each(self: &Rc<Self>, batch: Vec<Command>, error: &Error) {
+        if batch.iter().any(|command| command.verb.stores_delayed()) {
+            self.storing_failed(error);
+        }
+        for command in batch {
+            drop(command.answer.send(Err(error.clone().into())));
+        }
+    }
+}
+
+/// What becomes of a batch whose commit has failed.
+enum Recovery {
+    /// Its only verb did not fit the quota. Space was freed, so it runs again.
+    MadeRoom,
+    /// One of its verbs may be the cause, so each half is committed by itself.
+    Split,
+    /// The failing verb is isolated, or the storage itself has failed. Every command gets the error.
+    GiveUp,
 }

@@ -7,6 +7,7 @@ mod body_references;
 pub(crate) mod breakers;
 pub(crate) mod call;
 pub(crate) mod commit;
+mod commit_batch;
 pub(crate) mod core;
 pub(crate) mod driver;
 pub(crate) mod election;

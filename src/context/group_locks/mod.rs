@@ -71,7 +71,7 @@ struct Contention {
 }
 
 /// A group and the call that claimed it before its lock was requested.
-type Assumed = (Rc<str>, u64);
+pub(crate) type Assumed = (Rc<str>, u64);
 
 /// The lock table of one context.
 #[derive(Default)]
