@@ -34,9 +34,9 @@ pub(crate) fn dispatch(work: &mut Work<'_>, run: &[Delayed]) -> VerbResult<u64> 
     }
 }
 
-/// The error for a destination queue that is not there.
+/// The error for a destination queue that is not there, or has lost the definition of its own service.
 fn missing_queue(work: &mut Work<'_>, queue: &str) -> VerbResult<Option<Error>> {
-    match work.look_up(|catalog| catalog.queue(queue)) {
+    match work.look_up(|catalog| catalog.queue(queue).and_then(|_| catalog.service(queue))) {
         Ok(_) => Ok(None),
         Err(Interrupt::Failed(error)) => Ok(Some(no_queue(error.code(), queue))),
         Err(interrupt) => Err(interrupt),
