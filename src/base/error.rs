@@ -218,6 +218,16 @@ impl Error {
         Self::new(ErrorCode::Closed, "The broker is closed. Open it again with openBroker.")
     }
 
+    /// A bug has broken an invariant. Unlike an early `Ok`, the error rolls back what the verb has done so far.
+    /// Never use it for a state that another context, a damaged record or an older format can cause.
+    pub(crate) fn internal(invariant: &str) -> Self {
+        Self::new(
+        ErrorCode::Terminated,
+        format!("A bug in the broker has broken the invariant that {invariant}. Nothing was changed. Reload the page, and please report it."),
+    )
+    .with("invariant", invariant)
+    }
+
     /// A storage transaction awaited something that is not its own.
     pub(crate) fn foreign_await() -> Self {
         Self::new(

@@ -11,6 +11,8 @@ pub(crate) mod locks;
 pub(crate) mod route;
 pub(crate) mod route_claims;
 pub(crate) mod stamp_ages;
+#[cfg(test)]
+pub(crate) mod test_host;
 pub(crate) mod warnings;
 
 use std::cell::{Cell, OnceCell, RefCell};

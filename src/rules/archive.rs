@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Instant, Part, Role, Value, sort};
+use crate::base::{EndpointId, Error, Instant, Part, Role, Value, sort};
 use crate::model::columns::Column;
 use crate::model::lane::LaneRecord;
 use crate::model::message::{self, ABOVE_ALL_ROWS, count};
@@ -57,7 +57,7 @@ pub(crate) fn copy(
     queue: &str,
     scope: Scope,
 ) -> VerbResult<u64> {
-    let Some(side) = conversation.side(role) else { return Ok(0) };
+    let side = conversation.require_side(role)?;
     let id = conversation.id_of(role);
     let expected = count_rows(work, id, side, scope);
     if work.is_dry_run() || expected == 0 {
@@ -149,7 +149,8 @@ impl Contents {
                 _ => continue,
             };
             let first_order = work.orders(service, rows)?;
-            let Some(pending) = work.changes.pending.get(index) else { continue };
+            let pending =
+                work.changes.pending.get(index).ok_or_else(|| Error::internal("pending rows stay until the flush"))?;
             for (run, large) in pending.runs(first_order) {
                 for (number, body) in large {
                     self.bodies.push(LargeBody { class: run.class, number, body });

@@ -22,9 +22,9 @@ pub(crate) fn arrive(
     ends: bool,
 ) -> VerbResult<()> {
     let id = conversation.id_of(role);
-    let Some(service) = conversation.side(role).map(|side| side.service) else { return Ok(()) };
+    let side = conversation.require_side_mut(role)?;
+    let service = side.service;
     let queue = work.queue_of(service)?;
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let added = count(rows.len());
     let first = side.next_expected;
     side.next_expected += added;
@@ -57,7 +57,7 @@ pub(crate) fn fail(
     code: i32,
     description: &str,
 ) -> VerbResult<()> {
-    let Some(side) = conversation.side(role) else { return Ok(()) };
+    let side = conversation.require_side(role)?;
     work.queue_of(side.service)?;
     if side.system.iter().any(|row| row.kind == System::Error && row.held) {
         // A held Error already reports the failure.
@@ -119,7 +119,7 @@ fn arrive_own(
     kind: System,
     row: Row,
 ) -> VerbResult<()> {
-    let sequence = conversation.side(role).map_or(0, |side| side.next_expected);
+    let sequence = conversation.require_side(role)?.next_expected;
     arrive_system(work, conversation, role, (kind, true), row, sequence)
 }
 
@@ -155,9 +155,9 @@ fn arrive_system(
     sequence: u64,
 ) -> VerbResult<()> {
     let id = conversation.id_of(role);
-    let Some(service) = conversation.side(role).map(|side| side.service) else { return Ok(()) };
+    let side = conversation.require_side_mut(role)?;
+    let service = side.service;
     let queue = work.queue_of(service)?;
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let held = !queue.enqueue_enabled;
     let number = side.next_system;
     side.next_system += 1;
@@ -191,6 +191,7 @@ fn arrive_system(
 
 /// Moves held rows into a queue that is on again. A peer that has ENDed and has nothing else to send is finished.
 pub(crate) fn release(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+    // The caller has the endpoint from the ready index, where damage may have left an entry behind.
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let released = side.held_count();
     let ends = side.held.take().is_some_and(|held| held.ends);
@@ -226,4 +227,72 @@ pub(crate) fn release(work: &mut Work<'_>, conversation: &mut Conversation, role
 pub(crate) fn finish_outbound(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let is_over = conversation.side(role).is_some_and(|side| side.state == State::DisconnectedOutbound);
     if is_over { closed::finish(work, conversation, role) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::{Bits, Error, ErrorCode};
+    use crate::context::Context;
+    use crate::context::test_host::{NOW, test_host};
+    use crate::model::{Catalog, DEFAULT, EndpointRecord};
+    use crate::rules::send::send;
+    use crate::work::{ChangeSet, Purpose, ReadSet};
+
+    fn dialog_without_target() -> Conversation {
+        Conversation {
+            number: 1,
+            bits: Bits::from_halves(1, 1),
+            id: "id".into(),
+            contract: DEFAULT.into(),
+            created_at: NOW,
+            lifetime: None,
+            initiator_service: "shop".into(),
+            target_service: "kitchen".into(),
+            to_broker: None,
+            far_broker: None,
+            local: Some(true),
+            initiator: Some(EndpointRecord::new(1, State::Conversing, 5, None)),
+            target: None,
+            reuse: None,
+            lane: None,
+            closes: None,
+        }
+    }
+
+    /// Runs a step with a row for the missing target, and expects an internal error without an effect.
+    fn assert_internal_error(step: impl FnOnce(&mut Work<'_>, &mut Conversation, Row) -> VerbResult<()>) {
+        let context = Context::new(test_host(), Rc::default(), "instance".into(), Catalog::default());
+        let mut work = Work {
+            context: &context,
+            catalog: context.catalog(),
+            is_fresh: true,
+            now: NOW,
+            purpose: Purpose::Commit,
+            call: 0,
+            reads: &mut ReadSet::default(),
+            changes: &mut ChangeSet::default(),
+        };
+        let row = system_row(&work, DEFAULT, Body::none());
+        let result = step(&mut work, &mut dialog_without_target(), row);
+        let error = Error::from(result.expect_err("the row would be lost"));
+        assert_eq!(error.code(), ErrorCode::Terminated);
+        assert!(error.details().iter().any(|(name, _)| *name == "invariant"));
+        assert_eq!(work.changes.effects, 0);
+    }
+
+    #[test]
+    fn a_message_for_a_missing_endpoint_is_an_internal_error() {
+        assert_internal_error(|work, dialog, row| arrive(work, dialog, Role::Target, vec![row], false));
+    }
+
+    #[test]
+    fn a_system_row_for_a_missing_endpoint_is_an_internal_error() {
+        assert_internal_error(|work, dialog, row| give_back(work, dialog, Role::Target, row, 0));
+    }
+
+    #[test]
+    fn a_message_from_a_missing_endpoint_is_an_internal_error() {
+        assert_internal_error(|work, dialog, row| send(work, dialog.boxed(), Role::Target, vec![row]));
+    }
 }

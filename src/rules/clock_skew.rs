@@ -180,6 +180,7 @@ pub(crate) fn move_timer(
     (at, countdown): (Instant, Countdown),
 ) -> VerbResult<()> {
     let id = EndpointId::from_number(due.number);
+    // Damage may have left a due row without its timer. That row is only deleted.
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
     side.has_bodies |= body.is_large();

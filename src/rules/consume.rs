@@ -142,7 +142,7 @@ impl Consume {
     /// Moves the cursor.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let mut conversation = self.unchanged(work)?;
-        let Some(side) = conversation.side_mut(self.side.role).as_mut() else { return Ok(()) };
+        let side = conversation.require_side_mut(self.side.role)?;
         let service = side.service;
         let consumed = self.count();
         work.changes.counts.receives += consumed;

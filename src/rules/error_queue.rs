@@ -53,8 +53,8 @@ impl Unread {
 
     /// Removes the row from its endpoint, as RECEIVE does.
     fn consume(&self, work: &mut Work<'_>) -> VerbResult<()> {
-        let Some(conversation) = work.conversation(self.id.conversation)? else { return Ok(()) };
-        let Some(side) = conversation.side(self.id.role) else { return Ok(()) };
+        let conversation = work.require_conversation(self.id.conversation)?;
+        let side = conversation.require_side(self.id.role)?;
         let run = &self.run;
         let is_system = self.class == Class::System;
         let kind = side.system.iter().find(|row| row.number == self.number).map(|row| row.kind);
@@ -85,7 +85,7 @@ impl Unread {
 
 /// Moves a message to the error queue. Its conversation continues with the next one.
 pub(crate) fn dead_letter(work: &mut Work<'_>, unread: Unread, retry: &Retry, failure: &Failure) -> VerbResult<()> {
-    let Some(conversation) = work.conversation(unread.id.conversation)? else { return Ok(()) };
+    let conversation = work.require_conversation(unread.id.conversation)?;
     let failed = FailedAt {
         queue: Rc::clone(&failure.queue),
         handle: conversation.handle(unread.id.role),
@@ -167,18 +167,14 @@ pub(crate) fn step_aside(
     retry: Retry,
     retry_at: Option<Instant>,
 ) -> VerbResult<Rc<str>> {
-    let conversation = work.conversation(unread.id.conversation)?;
-    let lane = conversation.as_ref().and_then(|conversation| Some((conversation, conversation.side(ROLE)?)));
-    let Some((conversation, side)) = lane else { return Ok("".into()) };
-    let (service, priority) = (side.service, side.priority);
+    let conversation = work.require_conversation(unread.id.conversation)?;
+    let side = conversation.require_side(unread.id.role)?;
     unread.consume(work)?;
     // The message stays in its queue, so a retained copy would be a second one.
     retention::forget_message(work, unread.id, unread.row.id, unread.sequence)?;
-    let mut lane = lane::of_one(work, (service, conversation.service(ROLE)), priority, None)?;
-    if let Some(side) = lane.side_mut(ROLE)
-        && unread.may_be_applied(conversation)
-    {
-        side.set_may_be_applied((Class::Received, 0));
+    let mut lane = lane::of_one(work, (side.service, conversation.service(ROLE)), side.priority, None)?;
+    if unread.may_be_applied(&conversation) {
+        lane.require_side_mut(ROLE)?.set_may_be_applied((Class::Received, 0));
     }
     arrival::arrive(work, &mut lane, ROLE, vec![unread.row], false)?;
     let (id, handle) = (lane.id_of(ROLE), lane.handle(ROLE));

@@ -39,6 +39,7 @@ impl Expire {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.after_others()?;
         let Expired { side: id, row, is_locked } = self.0;
+        // Another context may have emptied the lane since the RECEIVE.
         let Some(lane) = work.conversation(id.conversation)? else { return Ok(()) };
         let in_flight = removal::in_flight(&lane, |group| Ok(is_locked || work.try_lock(group)?))?;
         if lane.side(id.role).is_some_and(|side| side.is_replaced(row)) {
@@ -81,10 +82,8 @@ pub(crate) fn when_due(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<()> {
     })?;
     for (id, lane, expired, rest) in scans {
         dead_letter(work, &lane, id, expired)?;
-        let Some(mut lane) = work.conversation(id.conversation)? else { continue };
-        if let Some(side) = lane.side_mut(id.role) {
-            side.expiry = rest;
-        }
+        let mut lane = work.require_conversation(id.conversation)?;
+        lane.require_side_mut(id.role)?.expiry = rest;
         work.save(lane);
     }
     Ok(())

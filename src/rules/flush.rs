@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Map, Role};
+use crate::base::{EndpointId, Error, Map, Role};
 use crate::model::record::float;
 use crate::model::{Class, Lane, message};
 use crate::rules::delayed::pending::flush_delayed;
@@ -18,13 +18,13 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     change_log::flush(work)?;
     work.claim_orders()?;
     let arrivals = flush_rows(work)?;
-    flush_conversations(work, &arrivals);
+    flush_conversations(work, &arrivals)?;
     write_members(work);
     write_queues(work);
     Ok(())
 }
 
-fn flush_conversations(work: &mut Work<'_>, arrivals: &Map<EndpointId, u64>) {
+fn flush_conversations(work: &mut Work<'_>, arrivals: &Map<EndpointId, u64>) -> VerbResult<()> {
     let changed: Vec<u64> =
         work.changes.conversations.iter().filter(|(_, cached)| cached.dirty).map(|(number, _)| *number).collect();
     for number in changed {
@@ -35,18 +35,21 @@ fn flush_conversations(work: &mut Work<'_>, arrivals: &Map<EndpointId, u64>) {
         }
         flush_names(work, number);
         remember_lane(work, number);
-        write_conversation(work, number);
+        write_conversation(work, number)?;
     }
+    Ok(())
 }
 
-fn write_conversation(work: &mut Work<'_>, number: u64) {
-    let Some(cached) = work.changes.conversations.get(&number) else { return };
+fn write_conversation(work: &mut Work<'_>, number: u64) -> VerbResult<()> {
+    let cached = work.changes.conversations.get(&number);
+    let cached = cached.ok_or_else(|| Error::internal("a changed conversation stays in its unit of work"))?;
     let key = Key::from(float(number));
     if let Some(conversation) = &cached.current {
         work.changes.writes.push(Change::Put(StoreName::Conversations, key, conversation.record()));
     } else if cached.stored.is_some() {
         work.changes.writes.push(Change::Delete(StoreName::Conversations, key));
     }
+    Ok(())
 }
 
 fn write_members(work: &mut Work<'_>) {

@@ -6,8 +6,8 @@
 
 use std::rc::Rc;
 
-use crate::base::Value;
 use crate::base::ids::text;
+use crate::base::{Error, Value};
 use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
 use crate::model::{Conversation, DEFAULT, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
 use crate::rules::{membership, poison, recoverability, sweep};
@@ -107,12 +107,12 @@ fn touch_source(work: &mut Work<'_>, failed: &FailedAt) {
 
 /// Deletes a lane and any rows it still has in storage.
 pub(crate) fn remove(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> VerbResult<()> {
-    let (Some(lane), Some(side)) = (Lane::of(&conversation), conversation.side(ROLE).cloned()) else { return Ok(()) };
+    let lane = Lane::of(&conversation).ok_or_else(|| Error::internal("only a lane is removed as one"))?;
     let id = conversation.id_of(ROLE);
-    if let Some(side) = conversation.side_mut(ROLE) {
-        poison::settle(work, side)?;
-        recoverability::forget(work, id, side);
-    }
+    let current = conversation.require_side_mut(ROLE)?;
+    let side = current.clone();
+    poison::settle(work, current)?;
+    recoverability::forget(work, id, current);
     membership::leave(work, &conversation, ROLE)?;
     work.move_state(&conversation, ROLE, side.service, Some(side.state), None)?;
     if let Some(failed) = conversation.failed() {

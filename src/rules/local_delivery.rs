@@ -201,6 +201,7 @@ fn shares(work: &mut Work<'_>, entries: &[Key]) -> VerbResult<Vec<Share>> {
 
 impl Arriving {
     fn read(work: &mut Work<'_>, id: EndpointId, left: &mut u64) -> VerbResult<Option<Self>> {
+        // An entry that damage has left behind is skipped.
         let Some(conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
         let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
@@ -293,6 +294,7 @@ fn acknowledge(
     runs: &VecDeque<Rc<Run>>,
     moved: u64,
 ) -> VerbResult<()> {
+    // A stray second entry of the endpoint may come after its delivery is finished, and must not fail the poll.
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let service = side.service;
     let Some(outgoing) = &mut side.outgoing else { return Ok(()) };
@@ -316,7 +318,7 @@ pub(crate) fn drop_outgoing(
     reason: &str,
 ) -> VerbResult<()> {
     let id = conversation.id_of(role);
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let side = conversation.require_side_mut(role)?;
     let (service, next) = (side.service, side.next_send);
     let Some(outgoing) = side.outgoing.take() else { return Ok(()) };
     let waiting = next.saturating_sub(outgoing.acknowledged);

@@ -64,7 +64,7 @@ pub(crate) fn read_ahead(work: &mut Work<'_>, group: &str) -> VerbResult<()> {
 
 /// Removes an endpoint from its group when it ends or moves. The last member to leave deletes the group's state.
 pub(crate) fn leave(work: &mut Work<'_>, conversation: &Conversation, role: Role) -> VerbResult<()> {
-    let Some(side) = conversation.side(role) else { return Ok(()) };
+    let side = conversation.require_side(role)?;
     let id = conversation.id_of(role);
     match &side.group {
         None if side.has_group_state => forget_state(work, &conversation.own_group(role)),

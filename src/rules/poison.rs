@@ -44,6 +44,7 @@ impl Attempt {
 
 /// Counts an attempt. Returns whether the messages are poison, in which case the queue is off.
 pub(crate) fn count(work: &mut Work<'_>, id: EndpointId, attempt: Attempt) -> VerbResult<bool> {
+    // The conversation may have ended, or its messages may have been cancelled, during the attempt.
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let side = conversation.side_mut(id.role).as_mut();
     // An ended endpoint has nothing to retry, and nothing would ever reset its counts.

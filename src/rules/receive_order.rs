@@ -64,8 +64,8 @@ fn put(entries: &mut VecDeque<ReadyEntry>, entry: ReadyEntry) {
 
 /// Sets the order of an endpoint's entry to `order`, that of its oldest unread row.
 pub(crate) fn correct(work: &mut Work<'_>, id: EndpointId, order: u64) -> VerbResult<()> {
-    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
+    let mut conversation = work.require_conversation(id.conversation)?;
+    let side = conversation.require_side_mut(id.role)?;
     side.entry = Some(order);
     let service = side.service;
     work.count(service, |_| {})?;

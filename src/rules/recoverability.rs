@@ -344,8 +344,8 @@ fn take_retry(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord, ow
 
 /// Stores the retry state of an endpoint's first row. With `retry_at`, readers skip the endpoint until then.
 pub(crate) fn keep(work: &mut Work<'_>, id: EndpointId, mut retry: Retry, retry_at: Option<Instant>) -> VerbResult<()> {
-    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(()) };
+    let mut conversation = work.require_conversation(id.conversation)?;
+    let side = conversation.require_side_mut(id.role)?;
     retry.until = match retry_at {
         Some(at) => {
             let until = (at, clock_skew::begin(work)?);

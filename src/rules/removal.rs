@@ -58,8 +58,8 @@ pub(crate) fn to_mark(consumes: &[Consume]) -> impl Iterator<Item = EndpointId> 
 
 /// Marks what a transaction has received from an endpoint as in flight.
 pub(crate) fn mark(work: &mut Work<'_>, id: EndpointId, taken: &Taken, reader: u64) -> VerbResult<()> {
-    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
+    let mut conversation = work.require_conversation(id.conversation)?;
+    let side = conversation.require_side_mut(id.role)?;
     if side.attempt_counts.in_flight.reader != reader {
         side.clear_in_flight(None);
     }
@@ -87,6 +87,7 @@ pub(crate) fn first_free(work: &Work<'_>, lane: &Conversation, class: Class) -> 
 
 /// Removes the unread messages of a class with the numbers `from..to`, and returns how many. DialogTimers stay.
 pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, class: Class, from: u64, to: u64) -> VerbResult<u64> {
+    // The address may come from a node whose lane was lost to damage.
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(0) };
     let (unread, held, first) = (side.unread, side.held_count(), side.first_message());
@@ -137,8 +138,8 @@ pub(crate) fn remove_fired_timer(work: &mut Work<'_>, id: EndpointId, name: &Rc<
         work.changes.taken.change(id, |taken| taken.cancelled_timers.push(Rc::clone(name)));
         return Ok(());
     }
-    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
+    let mut conversation = work.require_conversation(id.conversation)?;
+    let side = conversation.require_side_mut(id.role)?;
     let Some(fired) = side.system.iter().find(|row| row.timer.as_ref() == Some(name)).cloned() else { return Ok(()) };
     remove_system(work, id, side, &|row| row.number == fired.number);
     // A poll in this storage transaction may have fired it.

@@ -6,8 +6,8 @@
 
 use uuid::Uuid;
 
-use crate::base::EndpointId;
 use crate::base::ids::text;
+use crate::base::{EndpointId, Error};
 use crate::model::conversation::attempted::Replaced;
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Finished, InFlight, MessageRef, OutcomeState};
@@ -17,7 +17,8 @@ use crate::work::{VerbResult, Work, pass_over};
 
 /// Notes the unread rows of a lane as replaced by these messages. `before` is the lane as it was without them.
 pub(crate) fn note(work: &mut Work<'_>, before: &Conversation, ids: &[Uuid]) -> VerbResult<()> {
-    let (Some(side), Some(&by)) = (before.side(ROLE), ids.first()) else { return Ok(()) };
+    let side = before.require_side(ROLE)?;
+    let by = *ids.first().ok_or_else(|| Error::internal("a replacement has at least one message"))?;
     let replaced = Replaced { received: side.next_expected, returned: side.next_system, by, unfinished: ids.to_vec() };
     set(work, before.number, Some(replaced))
 }
@@ -88,9 +89,8 @@ fn of(lane: &Conversation) -> Option<&Replaced> {
 }
 
 fn set(work: &mut Work<'_>, number: u64, replaced: Option<Replaced>) -> VerbResult<()> {
-    let Some(mut lane) = work.conversation(number)? else { return Ok(()) };
-    let Some(side) = lane.side_mut(ROLE) else { return Ok(()) };
-    side.attempted.replaced = replaced.map(Box::new);
+    let mut lane = work.require_conversation(number)?;
+    lane.require_side_mut(ROLE)?.attempted.replaced = replaced.map(Box::new);
     work.save(lane);
     Ok(())
 }

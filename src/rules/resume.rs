@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::base::{Decoded, EndpointId, Instant};
+use crate::base::{Decoded, EndpointId, Error, Instant};
 use crate::model::message::count;
 use crate::model::{Due, NEVER, Retry};
 use crate::rules::outcomes;
@@ -77,10 +77,9 @@ type IsMeant<'a> = &'a dyn Fn(&Retry, &Rc<str>) -> bool;
 pub(crate) fn retry_now(work: &mut Work<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> VerbResult<u64> {
     let ended = end_waits(work, sides, is_meant)?;
     for_all(ended.iter(), &mut |id| {
-        let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-        let Some(retry) = conversation.side_mut(id.role).as_mut().and_then(|side| side.retry.as_mut()) else {
-            return Ok(());
-        };
+        let mut conversation = work.require_conversation(id.conversation)?;
+        let retry = conversation.require_side_mut(id.role)?.retry.as_mut();
+        let retry = retry.ok_or_else(|| Error::internal("the retry state outlasts its wait"))?;
         retry.server_failures = 0;
         // Only the end of a hold clears the error.
         if let (row, None) = (retry.row, &retry.error) {

@@ -138,6 +138,7 @@ impl Trim {
     /// Returns the time of the run's first retained row that stays.
     fn drop_from_run(&mut self, work: &mut Work<'_>, run: &Run) -> VerbResult<Option<Instant>> {
         let conversation = pass_over(work.conversation(run.side.conversation), &mut None)?.flatten();
+        // The runs of an ended endpoint may still wait for the sweep.
         let Some(mut conversation) = conversation else { return Ok(None) };
         let Some(side) = conversation.side_mut(run.side.role).as_mut() else { return Ok(None) };
         let dropped = self.forget_rows(side, run);
@@ -258,8 +259,11 @@ pub(crate) fn delete(work: &mut Work<'_>, run: &Run, side: &EndpointRecord) {
 /// Deletes the retained copies of a message that is cancelled, returns to its dialog or moves to another lane. In a lane,
 /// a message can have several copies: the row with this sequence number, and one for each redrive.
 pub(crate) fn forget_message(work: &mut Work<'_>, id: EndpointId, message: Uuid, sequence: u64) -> VerbResult<()> {
-    let Some(mut lane) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = lane.side_mut(id.role).as_mut().filter(|side| side.kept > 0) else { return Ok(()) };
+    let mut lane = work.require_conversation(id.conversation)?;
+    let side = lane.require_side_mut(id.role)?;
+    if side.kept == 0 {
+        return Ok(());
+    }
     let mut runs = Vec::new();
     // Unless a system row is retained, this would read each unread one for each message of a large redrive.
     if side.kept > side.kept_intervals.iter().map(|kept| kept.to.saturating_sub(kept.from)).sum() {

@@ -19,7 +19,7 @@ pub(crate) fn send(
     role: Role,
     rows: Vec<Row>,
 ) -> VerbResult<()> {
-    let Some(side) = conversation.side(role).cloned() else { return Ok(()) };
+    let side = conversation.require_side(role)?.clone();
     work.changes.counts.sends += count(rows.len());
     if conversation.local.is_none() {
         conversation.local = Some(is_local(work, &conversation)?);
@@ -36,9 +36,7 @@ pub(crate) fn send(
     }
 
     let sequence = side.next_send;
-    if let Some(sender) = conversation.side_mut(role) {
-        sender.next_send = sequence + count(rows.len());
-    }
+    conversation.require_side_mut(role)?.next_send = sequence + count(rows.len());
     keep_copies(work, &mut conversation, role, sequence, &rows, is_local)?;
     if side.state == State::StartedOutbound {
         change_state(work, &mut conversation, role, State::Conversing)?;
@@ -62,7 +60,7 @@ fn keep_copies(
     is_local: bool,
 ) -> VerbResult<()> {
     let id = conversation.id_of(role);
-    let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let sender = conversation.require_side_mut(role)?;
     let service = sender.service;
     let retains = work.catalog.queue_of(service).is_some_and(|queue| queue.retention);
     if !retains && is_local {
@@ -90,7 +88,7 @@ fn keep_copies(
 fn transmit(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, added: u64) -> VerbResult<()> {
     let now = work.now;
     let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
-    let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let sender = conversation.require_side_mut(role)?;
     let may_go = sender.state.may_send();
     if sender.outgoing.is_none() && !work.context.transmission.leads_to(&far) {
         // Report it once, so that a misspelt service name is noticed.
@@ -122,7 +120,7 @@ pub(crate) fn append_last_word(
     reason: &str,
 ) -> VerbResult<()> {
     let (id, now, has_row) = (conversation.id_of(role), work.now, row.is_some());
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let side = conversation.require_side_mut(role)?;
     let (service, next) = (side.service, side.next_send);
     // After END, the last sequence number is the EndDialog's.
     let messages_end = next.saturating_sub(u64::from(side.state == State::DisconnectedOutbound));
@@ -182,7 +180,7 @@ pub(crate) fn change_state(
     role: Role,
     to: State,
 ) -> VerbResult<()> {
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let side = conversation.require_side_mut(role)?;
     let from = std::mem::replace(&mut side.state, to);
     let (service, next) = (side.service, side.next_send);
     let goes = side.has_last_word();

@@ -36,8 +36,8 @@ impl SetWaiting {
                 }
                 removal::mark(work, *id, &taken, self.reader)?;
             }
-            let Some(mut lane) = work.conversation(id.conversation)? else { continue };
-            let Some(side) = lane.side_mut(id.role) else { continue };
+            let mut lane = work.require_conversation(id.conversation)?;
+            let side = lane.require_side_mut(id.role)?;
             if self.is_waiting {
                 side.attempt_counts.in_flight =
                     InFlight { reader: self.reader, is_waiting: true, ..InFlight::default() };

@@ -138,10 +138,7 @@ impl Attempts {
     }
 
     fn count_begin(&self, work: &mut Work<'_>, id: EndpointId) -> VerbResult<Option<Counted>> {
-        let conversation = work.conversation(id.conversation)?;
-        let Some(service) = conversation.and_then(|conversation| Some(conversation.side(id.role)?.service)) else {
-            return Ok(None);
-        };
+        let service = work.require_conversation(id.conversation)?.require_side(id.role)?.service;
         let queue = work.queue_of(service)?.number;
         if self.first.borrow().contains_key(&queue) {
             return Ok(None);

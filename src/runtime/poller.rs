@@ -311,3 +311,25 @@ fn watch_store_breaker(core: &Rc<Core>) -> LocalBoxFuture<'static, ()> {
     }
     std::future::pending().boxed_local()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Instant = 1_000.0;
+
+    #[test]
+    fn a_backlog_skips_only_one_sleep() {
+        let mut pace = Pace::after(&Polled { moved: 1, next: Some(NOW), ..Polled::default() }, NOW);
+        assert_eq!(pace.next_sleep(Some(NOW), NOW), Sleep::Skipped);
+        assert_eq!(pace.next_sleep(Some(NOW), NOW), Sleep::Shortest { until: NOW + SHORTEST });
+    }
+
+    #[test]
+    fn a_back_off_outlasts_an_interrupted_sleep_and_is_never_overdue() {
+        let mut pace = Pace::BackOff { pause: 500.0 };
+        let first = pace.next_sleep(Some(NOW), NOW);
+        assert_eq!([first, pace.next_sleep(Some(NOW), NOW)], [Sleep::For(500.0); 2]);
+        assert!(!first.is_overdue(NOW + LONGEST));
+    }
+}

@@ -150,6 +150,7 @@ fn leave_to_queue(
 ) -> VerbResult<()> {
     let own = work.look_up(|catalog| catalog.service(&queue.name))?.number;
     for id in sides {
+        // END has removed the endpoints that had nothing left to deliver.
         let Some(mut conversation) = work.conversation(id.conversation)? else { continue };
         let Some(side) = conversation.side_mut(id.role) else { continue };
         side.service = own;

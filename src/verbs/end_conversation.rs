@@ -302,6 +302,7 @@ fn remove_runs(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord, trans
 /// itself (`own`: a DialogTimer, the Error of a lifetime) stay.
 fn drop_held(work: &mut Work<'_>, conversation: &mut Conversation, peer: Role, reason: &str) -> VerbResult<()> {
     let id = conversation.id_of(peer);
+    // The peer may be remote, not created yet, or gone.
     let Some(side) = conversation.side_mut(peer).as_mut() else { return Ok(()) };
     let dropped = side.held_from_far();
     if dropped == 0 {

@@ -21,10 +21,9 @@ pub(crate) fn end_lane(
 ) -> VerbResult<EndResult> {
     let id = conversation.id_of(ROLE);
     let handle = conversation.handle(ROLE);
-    let Some(mut side) = conversation.side(ROLE).cloned() else { return Ok(EndResult::default()) };
-    if let Some(side) = conversation.side_mut(ROLE) {
-        poison::settle(work, side)?;
-    }
+    let current = conversation.require_side_mut(ROLE)?;
+    let mut side = current.clone();
+    poison::settle(work, current)?;
     side.clear_in_flight(None);
     for timer in &side.timers {
         work.drop_timer(&Due::timer(id, timer), side.has_bodies);

@@ -60,7 +60,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{Body, EndpointId, Result};
+use crate::base::{Body, EndpointId, Error, Result};
 use crate::model::{
     Definitions, Dependency, Finally, Limits, Loss, MessageRef, OutcomeState, QueueOptions, ServiceChange,
 };
@@ -274,8 +274,7 @@ impl Verb {
             Self::Expire(expire) => expire.run(work).map(|()| Answer::Done),
             Self::Deliver(deliver) => deliver.run(work).map(Answer::Delivered),
             Self::Repair(place) => repair(work, place).map(Answer::RepairOutcome),
-            // Transactions do not nest.
-            Self::All(..) => Ok(Answer::Done),
+            Self::All(..) => Err(Error::internal("transactions do not nest").into()),
         }
     }
 

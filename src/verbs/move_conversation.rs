@@ -64,13 +64,12 @@ impl Move {
             membership::open(work, &to, other, other_role)?;
         }
         // Read again: the steps above may have changed either end of this conversation.
-        if let Some(mut conversation) = work.conversation(conversation.number)? {
-            membership::join(work, &to, conversation.id_of(role));
-            if let Some(side) = conversation.side_mut(role) {
-                (side.group, side.has_group_state) = (Some(to), false);
-            }
-            work.save(conversation);
-        }
+        let mut conversation = work.require_conversation(conversation.number)?;
+        membership::join(work, &to, conversation.id_of(role));
+        let side = conversation.require_side_mut(role)?;
+        side.group = Some(to);
+        side.has_group_state = false;
+        work.save(conversation);
         Ok(understood)
     }
 

@@ -225,6 +225,7 @@ fn fire_timer(work: &mut Work<'_>, due: &Due, body: Body) -> VerbResult<u64> {
         return clock_skew::move_timer(work, due, &body, original).map(|()| 0);
     }
     let id = EndpointId::from_number(due.number);
+    // A due row that no timer refers to must not fail the poll. It is only deleted.
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(0) };
     let Some(index) = side.timers.iter().position(|timer| (timer.at, timer.stamp) == (due.at, due.stamp)) else {

@@ -108,11 +108,9 @@ impl Send {
     fn send_later(&self, work: &mut Work<'_>, delay: Delay, shares: &[Share<'_>]) -> VerbResult<Vec<Uuid>> {
         let mut delayed = Vec::with_capacity(self.messages.len());
         for (side, messages) in shares {
-            let Some(mut conversation) = work.conversation(side.conversation)? else { continue };
+            let mut conversation = work.require_conversation(side.conversation)?;
             let handle = conversation.handle(side.role);
-            if let Some(side) = conversation.side_mut(side.role) {
-                side.delayed += count(messages.len());
-            }
+            conversation.require_side_mut(side.role)?.delayed += count(messages.len());
             work.save(conversation);
             let to = To::Conversation(handle);
             delayed.extend(messages.iter().map(|message| (to.clone(), Rc::clone(&message.message_type), message)));
@@ -146,7 +144,7 @@ fn check_retention(work: &mut Work<'_>, service: u32) -> VerbResult<()> {
 fn send_now(work: &mut Work<'_>, shares: &[Share<'_>]) -> VerbResult<()> {
     for (side, messages) in shares {
         // Read again: two handles may be the two ends of one conversation.
-        let Some(conversation) = work.conversation(side.conversation)? else { continue };
+        let conversation = work.require_conversation(side.conversation)?;
         let rows = messages.iter().map(|message| row(work.now, Rc::clone(&message.message_type), message)).collect();
         send(work, conversation, side.role, rows)?;
     }

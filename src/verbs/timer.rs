@@ -98,7 +98,7 @@ impl BeginTimer {
         id: EndpointId,
         at: Option<Instant>,
     ) -> VerbResult<()> {
-        let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(()) };
+        let side = conversation.require_side_mut(id.role)?;
         let before = side.timers.iter().position(|timer| timer.name == self.options.name);
         let before = before.map(|index| side.timers.remove(index));
         let begun = match at {

@@ -155,6 +155,12 @@ impl Work<'_> {
             .map(Conversation::boxed))
     }
 
+    /// A conversation that this verb has already found or saved. Its absence is an [internal error](Error::internal).
+    pub(crate) fn require_conversation(&mut self, number: u64) -> VerbResult<Box<Conversation>> {
+        self.conversation(number)?
+            .ok_or_else(|| Error::internal("a conversation exists while a verb changes it").into())
+    }
+
     /// In a dry run, the conversation as it is stored now, with this transaction's group moves applied. A receive in a
     /// transaction must see what has arrived since the transaction's last call.
     pub(crate) fn stored(&mut self, number: u64) -> VerbResult<Option<Box<Conversation>>> {

@@ -32,7 +32,7 @@ pub use state::State;
 
 use std::rc::Rc;
 
-use crate::base::{Bits, Decoded, EndpointId, Instant, Role};
+use crate::base::{Bits, Decoded, EndpointId, Error, Instant, Result, Role};
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::lane::LaneRecord;
 
@@ -135,6 +135,16 @@ impl Conversation {
         }
     }
 
+    /// An endpoint that the verb has already found. Its absence is an [internal error](Error::internal).
+    pub(crate) fn require_side(&self, role: Role) -> Result<&EndpointRecord> {
+        self.side(role).ok_or_else(no_endpoint)
+    }
+
+    /// [`Self::require_side`], to change the endpoint.
+    pub(crate) fn require_side_mut(&mut self, role: Role) -> Result<&mut EndpointRecord> {
+        self.side_mut(role).as_mut().ok_or_else(no_endpoint)
+    }
+
     pub(crate) fn id_of(&self, role: Role) -> EndpointId {
         EndpointId { conversation: self.number, role }
     }
@@ -189,4 +199,8 @@ impl Conversation {
         let is_open = self.side(role).is_some_and(|side| side.state != State::Closed);
         role == Role::Target && self.local == Some(false) && is_open
     }
+}
+
+fn no_endpoint() -> Error {
+    Error::internal("an endpoint exists while a verb changes it")
 }

@@ -68,6 +68,7 @@ pub(crate) fn needs_retry(work: &mut Work<'_>, delayed: &Delayed) -> VerbResult<
 /// Lowers an endpoint's count of pending delayed messages.
 pub(crate) fn leave(work: &mut Work<'_>, side: Option<EndpointId>, count: u64) -> VerbResult<()> {
     let Some(id) = side else { return Ok(()) };
+    // Repair keeps the delayed messages of a conversation that it removes.
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     if let Some(side) = conversation.side_mut(id.role) {
         side.delayed = side.delayed.saturating_sub(count);
@@ -81,7 +82,7 @@ fn on_conversation(work: &mut Work<'_>, handle: &Rc<str>, run: &[Delayed]) -> Ve
         let text = format!("The conversation {handle} is gone, so the delayed message could not be sent on it.");
         return fail(work, run, &Error::new(ErrorCode::ConversationNotFound, text));
     };
-    let Some(side) = conversation.side(role).cloned() else { return Ok(0) };
+    let side = conversation.require_side(role)?.clone();
     let own = work.queue_of(side.service)?;
     if !side.state.may_send() {
         return fail(work, run, &ended_too_soon(handle, &side));
@@ -100,7 +101,7 @@ fn on_conversation(work: &mut Work<'_>, handle: &Rc<str>, run: &[Delayed]) -> Ve
 }
 
 fn into_lane(work: &mut Work<'_>, to: &To, run: &[Delayed]) -> VerbResult<u64> {
-    let Some((lane, service)) = lane_of(work, to) else { return Ok(0) };
+    let (lane, service) = lane_of(work, to).ok_or_else(|| Error::internal("a queue is looked up before its lane"))?;
     let (rows, nodes) = (rows(work, run), nodes_of(work, run)?);
     arrival::arrive(work, (&lane, &service), rows, nodes)?;
     work.changes.counts.delayed_dispatched += count(run.len());

@@ -236,6 +236,7 @@ pub(crate) fn forget_all(work: &mut Work<'_>, id: EndpointId) -> VerbResult<(u64
     }
     let mut in_handoff = 0;
     for message in &ids {
+        // Damage may have left a mark without its name. The mark is deleted below.
         let Some(found) = find_name(work, *message)? else { continue };
         if !found.is_in_store {
             in_handoff += 1;

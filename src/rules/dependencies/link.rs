@@ -81,7 +81,7 @@ fn wait_for(work: &mut Work<'_>, key: &Dependency) -> VerbResult<Wait> {
         nodes::move_to(work, &mut node, location)?;
     }
     for mut lane in pending.lanes {
-        let Some(side) = lane.side_mut(ROLE) else { continue };
+        let side = lane.require_side_mut(ROLE)?;
         if side.links.as_ref().is_none_or(|links| links.ranked < side.next_expected) {
             side.links.get_or_insert_default().ranked = side.next_expected;
             work.count(side.service, |_| {})?;

@@ -75,9 +75,9 @@ pub(crate) fn follow(
     lane: &mut Conversation,
     row: (Class, u64),
 ) -> VerbResult<()> {
-    let (id, Some(node), Some(side)) = (lane.id_of(ROLE), node, lane.side_mut(ROLE)) else { return Ok(()) };
-    side.links.get_or_insert_default();
-    move_to(work, &mut Node { time_to_live: NEVER, ..node }, Location::Row((id, row)))
+    let Some(node) = node else { return Ok(()) };
+    lane.require_side_mut(ROLE)?.links.get_or_insert_default();
+    move_to(work, &mut Node { time_to_live: NEVER, ..node }, Location::Row((lane.id_of(ROLE), row)))
 }
 
 /// Deletes the nodes of finished messages, and returns them.

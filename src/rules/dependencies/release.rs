@@ -45,6 +45,7 @@ pub(crate) fn dependents_of(work: &mut Work<'_>, finished: &[Finished]) -> VerbR
         }
         let hold = (!is_done).then(|| hold_reason(&key));
         for_all(waits.iter(), &mut |lookup| {
+            // A lookup that damage has left without its node must not fail the commit of the dependency.
             let Some(mut node) = nodes::get(work, &lookup.message)? else { return Ok(()) };
             for wait in node.waits.iter_mut().filter(|wait| wait.on == key) {
                 wait.is_met = wait.rank < left;

@@ -1,7 +1,7 @@
 //! Removes rows from the transmission queue when they are acknowledged or given up.
 
 use super::failing;
-use crate::base::Role;
+use crate::base::{Error, Role};
 use crate::model::Conversation;
 use crate::rules::run_reader::read_sent;
 use crate::rules::{arrival, retention};
@@ -34,17 +34,16 @@ fn remove_sent(
     has_arrived: bool,
 ) -> VerbResult<u64> {
     let (id, handle) = (conversation.id_of(role), conversation.handle(role));
-    let Some(side) = conversation.side(role) else { return Ok(0) };
-    let Some(outgoing) = side.outgoing.as_ref() else { return Ok(0) };
+    let side = conversation.require_side_mut(role)?;
+    let outgoing =
+        side.outgoing.as_mut().ok_or_else(|| Error::internal("only a transmitting endpoint is acknowledged"))?;
     let (first, end) = (outgoing.acknowledged, end.min(side.next_send));
     let Some(arrived) = end.checked_sub(first).filter(|arrived| *arrived > 0) else { return Ok(0) };
     // Read one more row: its time becomes the entry's waiting-since time.
     let runs = read_sent(work, id, first, arrived + 1).map_err(|interrupt| interrupt.about(&handle))?;
     let queue = work.queue_of(side.service)?;
 
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(0) };
     let service = side.service;
-    let Some(outgoing) = side.outgoing.as_mut() else { return Ok(0) };
     let was_waiting = outgoing.entry.is_some();
     outgoing.acknowledged = end;
     outgoing.handed = outgoing.handed.max(end);

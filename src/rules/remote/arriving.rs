@@ -41,7 +41,7 @@ pub(crate) fn place(
     role: Role,
     Number { number, size }: Number,
 ) -> VerbResult<Result<SequencePosition, String>> {
-    let Some(side) = conversation.side(role) else { return Ok(Ok(SequencePosition::Ahead)) };
+    let side = conversation.require_side(role)?;
     let id = conversation.id_of(role);
     if number > side.next_expected {
         let wait = side.ahead.count();
@@ -102,25 +102,25 @@ pub(crate) fn next(
 ) -> VerbResult<()> {
     let mut rows = vec![row];
     let mut moved = 0;
-    if let Some(side) = conversation.side_mut(role) {
-        let mut bytes = 0.0;
-        for Following { run, rows: others } in following {
-            moved += count(others.len());
-            bytes += run.columns.size;
-            side.runs = side.runs.saturating_sub(1);
-            retention::delete(work, &run, side);
-            rows.extend(others);
-        }
-        if moved > 0 {
-            side.ahead.take(bytes);
-            side.parked = side.parked.saturating_sub(moved);
-            let service = side.service;
-            work.count(service, |counters| counters.parked = counters.parked.saturating_sub(moved))?;
-        }
+    let side = conversation.require_side_mut(role)?;
+    let mut bytes = 0.0;
+    for Following { run, rows: others } in following {
+        moved += count(others.len());
+        bytes += run.columns.size;
+        side.runs = side.runs.saturating_sub(1);
+        retention::delete(work, &run, side);
+        rows.extend(others);
+    }
+    if moved > 0 {
+        side.ahead.take(bytes);
+        side.parked = side.parked.saturating_sub(moved);
+        let service = side.service;
+        work.count(service, |counters| counters.parked = counters.parked.saturating_sub(moved))?;
     }
     let ends = rows.last().is_some_and(|row| *row.message_type == *system::END_DIALOG);
     arrival::arrive(work, conversation, role, rows, ends)?;
-    if let Some(side) = conversation.side_mut(role).as_mut().filter(|_| ends) {
+    if ends {
+        let side = conversation.require_side_mut(role)?;
         side.ahead.last = side.next_expected.checked_sub(1);
     }
     Ok(())
@@ -134,7 +134,7 @@ pub(crate) fn park(
     number: u64,
 ) -> VerbResult<()> {
     let id = conversation.id_of(role);
-    let Some(side) = conversation.side_mut(role) else { return Ok(()) };
+    let side = conversation.require_side_mut(role)?;
     let service = side.service;
     side.parked += 1;
     side.ahead.park(number, row.body.size);
@@ -163,16 +163,14 @@ pub(crate) fn error(
     number: u64,
 ) -> VerbResult<()> {
     arrival::arrive_error(work, conversation, role, row, number)?;
-    if let Some(side) = conversation.side_mut(role) {
-        side.ahead.last = Some(number);
-    }
+    conversation.require_side_mut(role)?.ahead.last = Some(number);
     Ok(())
 }
 
 /// Drops the parked rows of a failed endpoint, because their gap will never close.
 pub(crate) fn drop_parked(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let id = conversation.id_of(role);
-    let Some(side) = conversation.side_mut(role) else { return Ok(()) };
+    let side = conversation.require_side_mut(role)?;
     let (service, parked) = (side.service, std::mem::take(&mut side.parked));
     let Some(first) = side.ahead.parked.first().map(|first| first.from) else { return Ok(()) };
     side.ahead = crate::model::Ahead::default();

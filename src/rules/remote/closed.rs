@@ -45,6 +45,7 @@ pub(crate) fn finish(work: &mut Work<'_>, conversation: &mut Conversation, role:
 
 /// Removes an endpoint without rows, skipping state CD.
 pub(crate) fn remove(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
+    // A damaged record may have a due row for a target that it lacks. That must not fail the poll.
     let Some((service, state)) = conversation.side(role).map(|side| (side.service, side.state)) else { return Ok(()) };
     if conversation.is_from_outside(role) {
         remember(work, &conversation.id)?;
@@ -70,7 +71,7 @@ pub(crate) fn remove(work: &mut Work<'_>, conversation: &mut Conversation, role:
 
 fn close(work: &mut Work<'_>, conversation: &mut Conversation) -> VerbResult<()> {
     let role = Role::Target;
-    let Some(side) = conversation.side(role).cloned() else { return Ok(()) };
+    let side = conversation.require_side(role)?.clone();
     let closes = (work.now + SHOWN, work.claim(Number::Stamp, 1)?);
     remember(work, &conversation.id)?;
     membership::leave(work, conversation, role)?;

@@ -52,7 +52,7 @@ pub(crate) fn fail_salvaged(
 /// Handles the quarantine of rows that awaited transmission. A plain server can do without them. But a broker needs
 /// every number, and an ended endpoint needs a final row to finish, so those conversations fail.
 pub(crate) fn after_loss(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
-    let Some(side) = conversation.side(role) else { return Ok(()) };
+    let side = conversation.require_side(role)?;
     let is_empty = side.outgoing.as_ref().is_some_and(|sent| sent.acknowledged >= side.next_send);
     if conversation.is_with_far_broker() || (is_empty && side.state != State::Conversing) {
         fail_at_gap(work, conversation, role)?;
@@ -81,6 +81,7 @@ pub(crate) fn end(
     code: f64,
     text: &str,
 ) -> VerbResult<()> {
+    // An endpoint that had ENDed is gone once its last row is released.
     let Some(side) = conversation.side(role).filter(|side| !side.has_last_word()) else { return Ok(()) };
     // A transport may give any code and text, but a broker refuses an Error outside these bounds.
     let code = if is_error_code(code) { code } else { LOST };

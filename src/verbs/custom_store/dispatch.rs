@@ -154,6 +154,7 @@ impl Arrive {
 fn claim(work: &mut Work<'_>, delayed: &Delayed, name: Option<&handoff::Location>) -> VerbResult<ControlFlow<Arrived>> {
     if let Some(name) = name.filter(|name| !name.is_in_store) {
         // It is also in the handoff: the forwarder has not yet recorded that the store has it, or it was rescheduled.
+        // Without a row, repair has quarantined the message and could not read its id to delete the name.
         let Some(row) = handoff::find(work, name.place.stamp)? else { return Ok(ControlFlow::Break(Arrived::Done(0))) };
         if row.handoff.is_some_and(|handoff| handoff.replaces) {
             return Ok(ControlFlow::Break(Arrived::Moved));

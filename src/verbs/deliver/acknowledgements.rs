@@ -31,7 +31,7 @@ impl Deliver {
             return Ok(self.refuse(work, &refusal));
         }
         let is_pinned = conversation.far_broker.is_some();
-        let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(Delivery::Repeated(None)) };
+        let side = conversation.require_side_mut(role)?;
         if side.state == State::Closed {
             return Ok(Delivery::Repeated(None));
         }

@@ -114,7 +114,7 @@ impl Deliver {
         verdict: &Verdict,
     ) -> VerbResult<Delivery> {
         let role = receiver(message);
-        let Some(side) = conversation.side(role).cloned() else { return Ok(later(None, "the endpoint is gone")) };
+        let side = conversation.require_side(role)?.clone();
         let partner = self.check_partner(work, &conversation, role, &message.from_broker);
         if let Err(refusal) = partner.and_then(|()| check_names(&conversation, role, message)) {
             return Ok(self.refuse(work, &refusal));

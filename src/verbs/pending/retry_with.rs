@@ -26,6 +26,7 @@ impl RetryWith {
     /// False: the row is no failed message now, or it can't return from the error queue.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         work.after_others()?;
+        // A view has found the address, so the message may be gone since.
         let Some(conversation) = work.conversation(self.address.0.conversation)? else { return Ok(false) };
         let scope = Decoded::parse(&self.queue).is_none().then(|| Scope::of(work, &self.queue)).transpose()?;
         let is_retried = if conversation.has_failed() {
@@ -107,9 +108,8 @@ fn move_to_head(work: &mut Work<'_>, id: EndpointId, rows: Vec<((Class, u64), Re
     let counts = work.changes.counts;
     for ((class, number), row) in rows {
         removal::remove(work, id, class, number, number + 1)?;
-        if let Some(conversation) = work.conversation(id.conversation)? {
-            row.put_first(work, conversation, id.role)?;
-        }
+        let conversation = work.require_conversation(id.conversation)?;
+        row.put_first(work, conversation, id.role)?;
     }
     work.changes.counts = counts;
     Ok(())

@@ -203,6 +203,7 @@ impl Pick {
         id: EndpointId,
         large: &mut Vec<EndpointId>,
     ) -> VerbResult<Option<Handed>> {
+        // An entry that damage has left behind must not hold up the other conversations.
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
         let Some(before) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {

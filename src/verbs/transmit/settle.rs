@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::backoff;
 use super::reset_backoff::MissedWakeUps;
 use crate::base::ids::{is_id, text};
-use crate::base::{EndpointId, Instant, Role, Value};
+use crate::base::{EndpointId, Error, Instant, Role, Value};
 use crate::model::message::system;
 use crate::model::{
     Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Refusal, Reply, Report, Row, SendResult, State, Thrown,
@@ -83,7 +83,7 @@ impl Settle {
                             }
                             true
                         }
-                        Err(reason) => put_off(work, &mut conversation, role, None, &reason),
+                        Err(reason) => put_off(work, &mut conversation, role, None, &reason)?,
                     }
                 }
                 _ if is_known => true,
@@ -95,7 +95,7 @@ impl Settle {
                 }
                 SendResult::Retry { after, reason } => {
                     self.store_report(work, &mut conversation)?;
-                    put_off(work, &mut conversation, role, *after, reason)
+                    put_off(work, &mut conversation, role, *after, reason)?
                 }
                 SendResult::Refused(refusal) => refuse(work, &mut conversation, role, number, refusal)?,
             };
@@ -111,7 +111,7 @@ impl Settle {
     }
 
     fn store_report(&self, work: &mut Work<'_>, conversation: &mut Conversation) -> VerbResult<()> {
-        let Some(side) = conversation.side_mut(self.side.role) else { return Ok(()) };
+        let side = conversation.require_side_mut(self.side.role)?;
         if let (Some(outgoing), Some(sent)) = (&mut side.outgoing, self.report.sent) {
             outgoing.unsent = outgoing.handed.saturating_sub(self.first.saturating_add(sent));
             outgoing.refused_since = self.report.refused_since;
@@ -157,6 +157,7 @@ fn pin(work: &mut Work<'_>, conversation: &mut Conversation, from: Option<&Rc<st
 
 /// The transport has accepted the message. It is offered again unless it is acknowledged within `again` milliseconds.
 fn accept(work: &Work<'_>, conversation: &mut Conversation, role: Role, number: u64, again: f64) {
+    // The acknowledgement that came with this result may have finished the endpoint.
     let Some(outgoing) = conversation.side_mut(role).as_mut().and_then(|side| side.outgoing.as_mut()) else { return };
     let at = work.now + if again.is_nan() { OFFER_AGAIN } else { again.clamp(SOONEST, LATEST) };
     outgoing.accepted = outgoing.accepted.max(number + 1);
@@ -171,11 +172,10 @@ fn put_off(
     role: Role,
     after: Option<f64>,
     reason: &Rc<str>,
-) -> bool {
+) -> VerbResult<bool> {
     let handle = conversation.handle(role);
-    let Some(outgoing) = conversation.side_mut(role).as_mut().and_then(|side| side.outgoing.as_mut()) else {
-        return false;
-    };
+    let outgoing = conversation.require_side_mut(role)?.outgoing.as_mut();
+    let outgoing = outgoing.ok_or_else(|| Error::internal("only a transmitting endpoint backs off"))?;
     let reason: Rc<str> = if reason.is_empty() {
         "The transport could not take it, and did not say why.".into()
     } else {
@@ -188,7 +188,7 @@ fn put_off(
     }
     outgoing.reason = reason;
     work.changes.notification.transmission = true;
-    false
+    Ok(false)
 }
 
 /// Dead-letters a refused message, fails the conversation, or both. Returns whether the remaining results still apply.
@@ -199,16 +199,17 @@ fn refuse(
     number: u64,
     refusal: &Refusal,
 ) -> VerbResult<bool> {
-    let Some(side) = conversation.side(role) else { return Ok(false) };
+    let side = conversation.require_side(role)?;
     if side.outgoing.as_ref().is_some_and(|outgoing| outgoing.acknowledged != number) {
         // Earlier messages are unacknowledged, and an endpoint stores only one number up to which all are settled.
         let reason = format!("{} What was handed over before it is not acknowledged yet.", refusal.description);
-        return Ok(put_off(work, conversation, role, None, &reason.into()));
+        return put_off(work, conversation, role, None, &reason.into());
     }
     let handle = conversation.handle(role);
     let (id, attempts) = (conversation.id_of(role), side.outgoing.as_ref().map_or(0, |outgoing| outgoing.attempts) + 1);
     let runs = read_runs(work, (id, Class::Sent), number, 1).map_err(|interrupt| interrupt.about(&handle))?;
     let run = runs.front().filter(|run| run.first() <= number);
+    // If the run was lost, the next pick meets that and starts the repair.
     let Some((run, index)) = run.and_then(|run| Some((run, usize::try_from(number - run.first()).ok()?))) else {
         return Ok(false);
     };

@@ -1,0 +1,94 @@
+//! Commits in states that the public API can't set up.
+
+use std::rc::Rc;
+
+use futures_executor::LocalPool;
+use futures_util::future::join;
+use futures_util::task::LocalSpawn;
+
+use crate::base::{Body, Error, ErrorCode, Value};
+use crate::context::host::Host;
+use crate::context::test_host::{NOW, test_host};
+use crate::model::{DEFAULT, Definitions, Delay, Kind, OutgoingMessage, QueueOptions, Run};
+use crate::runtime::core::Core;
+use crate::store::{Change, Direction, Mode, Range, StoreName, transact};
+use crate::verbs::{Answer, Enqueue, EnqueueOptions, PendingOptions, Verb};
+use crate::work::Purpose;
+
+const QUEUE: &str = "mail";
+
+/// Runs a test on a database that has [`QUEUE`]. No poller runs, because no broker is open.
+fn with_core(test: impl AsyncFnOnce(Rc<Core>)) {
+    let mut pool = LocalPool::new();
+    let spawner = pool.spawner();
+    let host = Host {
+        spawn: Rc::new(move |task| spawner.spawn_local_obj(task.into()).expect("the pool runs")),
+        ..test_host()
+    };
+    pool.run_until(async {
+        let core = open(host).await;
+        let queues = vec![(QUEUE.into(), QueueOptions::default())];
+        let define = Verb::Define(Definitions { queues, ..Definitions::default() }, Vec::new());
+        commit(&core, define).await.expect("the queue is valid");
+        test(core).await;
+    });
+}
+
+async fn open(host: Host) -> Rc<Core> {
+    Core::open(host, Value::undefined()).await.expect("the store works").0
+}
+
+async fn commit(core: &Rc<Core>, verb: Verb) -> Result<Answer, Error> {
+    Ok(core.commit(Rc::new(verb), Purpose::Commit, 0, None, None).await?)
+}
+
+fn enqueue(core: &Core, delay: Option<Delay>) -> Verb {
+    let message =
+        OutgoingMessage { message_type: DEFAULT.into(), id: core.host.ids.uuid(), headers: None, body: Body::none() };
+    let options = (EnqueueOptions { delay, ..EnqueueOptions::default() }, PendingOptions::default());
+    Verb::Enqueue(Enqueue::new(QUEUE.into(), vec![message], options, Vec::new()))
+}
+
+/// The name of the queue of each stored row.
+async fn queues_of_rows(core: &Core) -> Vec<String> {
+    let read = transact::<_, Error>(&*core.host.store, &[StoreName::Messages], Mode::ReadOnly, async |tx| {
+        tx.get_range(StoreName::Messages, &Range::all(), None, Direction::Forward).await
+    });
+    let catalog = core.catalog();
+    let mut names = Vec::new();
+    for record in read.await.expect("the store works") {
+        let run = Run::read(&record).expect("the run is readable");
+        let queue = run.service.and_then(|service| catalog.queue_of(service)).expect("the run is in a queue");
+        names.extend(vec![queue.name.to_string(); run.count]);
+    }
+    names
+}
+
+#[test]
+fn an_internal_error_rolls_back_its_own_verb_and_spares_the_rest_of_the_batch() {
+    with_core(async |core| {
+        let nested = Verb::All(vec![Rc::new(enqueue(&core, None))], 0);
+        let broken = Verb::All(vec![Rc::new(enqueue(&core, None)), Rc::new(nested)], 0);
+        let (broken, sound) = join(commit(&core, broken), commit(&core, enqueue(&core, None))).await;
+
+        assert_eq!(broken.expect_err("transactions do not nest").code(), ErrorCode::Terminated);
+        sound.expect("it only shared the batch");
+        assert_eq!(queues_of_rows(&core).await, [QUEUE]);
+    });
+}
+
+#[test]
+fn a_delayed_message_whose_queue_has_lost_its_service_goes_to_the_error_queue() {
+    with_core(async |core| {
+        commit(&core, enqueue(&core, Some(Delay::At(NOW)))).await.expect("it is valid");
+        let damage = transact::<_, Error>(&*core.host.store, &[StoreName::Definitions], Mode::ReadWrite, async |tx| {
+            tx.apply(Change::Delete(StoreName::Definitions, Kind::Service.key(QUEUE)));
+            Ok(())
+        });
+        damage.await.expect("the store works");
+
+        let core = open(core.host.clone()).await;
+        core.poll().await.expect("damage does not fail the poll");
+        assert_eq!(queues_of_rows(&core).await, ["error"]);
+    });
+}
