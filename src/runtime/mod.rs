@@ -24,7 +24,8 @@ pub(crate) mod store_poller;
 pub(crate) mod suspend;
 pub(crate) mod sweeper;
 pub(crate) mod takeover;
-#[cfg(all(test, not(target_arch = "wasm32")))]
+#[cfg(test)]
+#[cfg(not(target_arch = "wasm32"))]
 mod tests;
 pub(crate) mod transaction;
 pub(crate) mod transmit;
