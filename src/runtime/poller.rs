@@ -4,8 +4,8 @@
 //! work. A poller knows only the earliest due time. It reads that at open and in each poll, and notifications move it
 //! earlier. It also rereads it about once a minute, because a tab may close between its commit and its notification.
 //!
-//! Each round of [`run`] has three states. The [`Pace`] that the last poll has left chooses a [`Sleep`], and the end of
-//! that sleep chooses a [`Step`].
+//! [`run`] is the loop. The last poll sets the [`Pace`], the pace chooses a [`Sleep`], and the end of that sleep chooses
+//! the next [`Step`].
 
 use std::cell::Cell;
 use std::rc::{Rc, Weak};
@@ -167,11 +167,10 @@ impl Pace {
 /// The wait before a step.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Sleep {
+    /// The last poll has left a backlog.
     Skipped,
     /// Work is due already.
-    Shortest {
-        until: Instant,
-    },
+    Shortest { until: Instant },
     /// The milliseconds until the due time, or of a back-off.
     For(f64),
     /// Nothing is scheduled.
@@ -181,6 +180,7 @@ enum Sleep {
 /// What has ended a sleep.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Waking {
+    /// Its time is over.
     Elapsed,
     /// The poller was woken, or the store breaker needs a check.
     Interrupted,
