@@ -10,7 +10,7 @@
 /// and that of step 4, which adds references to large bodies.
 pub const VERSION: u32 = 4;
 
-/// An object store of the broker's database. `docs/storage-format.md` lists the keys and values.
+/// An object store of the broker's database. `spec/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StoreName {
     /// The reserve: filler that is deleted when the quota is full.

@@ -330,7 +330,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   /**
    * Hands what arrived from outside to the broker: an Envelope, or an array of them. One {@link Delivery} per envelope, in order, after the commit. Whatever else it
    * is given is refused by name, never thrown, does nothing, and fires "message-dropped". What comes twice or out of turn is sorted out here; what the store
-   * can't keep now is "later". docs/wire.md has the envelope, and what each Delivery means.
+   * can't keep now is "later". spec/wire.md has the envelope, and what each Delivery means.
    * Errors: Closed; InvalidArgument for a `context` that is none.
    */
   deliver(envelopes: unknown, context?: {

@@ -26,7 +26,7 @@ pub trait Transport {
     }
 
     /// Whether the transport takes *early* messages: those that follow a conversation's first before it is acknowledged.
-    /// It must bring them to the broker that gets the first, with the field `early: true`. See docs/wire.md.
+    /// It must bring them to the broker that gets the first, with the field `early: true`. See spec/wire.md.
     fn takes_early(&self) -> bool {
         false
     }

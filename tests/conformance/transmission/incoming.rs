@@ -1,4 +1,4 @@
-//! What arrives from other brokers, row by row of the table in docs/wire.md.
+//! What arrives from other brokers, row by row of the table in spec/wire.md.
 
 use std::rc::Rc;
 
