@@ -1,4 +1,4 @@
-/** What docs/security.md says about the shipped files and their dependencies. Needs no browser. */
+/** What SECURITY.md says about the shipped files and their dependencies. Needs no browser. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";

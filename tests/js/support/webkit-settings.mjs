@@ -1,7 +1,7 @@
 // The environment of every WebKitGTK that the tests start.
 
 /**
- * WebKitGTK 2.50 now and then corrupts the stack in code of the BBQ tier: see "WebKit" in docs/browsers.md. Any test may run wasm on several
+ * WebKitGTK 2.50 now and then corrupts the stack in code of the BBQ tier: see "The browsers" in tests/README.md. Any test may run wasm on several
  * threads, so all run without that tier. STOCK_WEBKIT=1 runs with the defaults: try that with each new WebKitGTK.
  */
 const COMPILERS = process.env.STOCK_WEBKIT ? {} : { JSC_useBBQJIT: "0" };
