@@ -1,4 +1,4 @@
-// What docs/outbox.md says about dexie-encrypted and dexie-export-import.
+// What examples/notes/README.md says about dexie-encrypted and dexie-export-import.
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
