@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { build } from "vitepress";
 import { CONTENT, copyPages, OUTPUT, ROOT } from "./content.mjs";
 import { deadLinks } from "./links.mjs";
-import { copyRustdoc, writeTypeDoc } from "./reference.mjs";
+import { copyRustdoc, referenceOf, writeTypeDoc } from "./reference.mjs";
 
 for (const folder of [CONTENT, OUTPUT]) rmSync(folder, { recursive: true, force: true });
-copyPages();
 await writeTypeDoc();
+copyPages(referenceOf);
 await build(join(ROOT, "site"));
 copyRustdoc();
 

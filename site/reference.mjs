@@ -1,10 +1,11 @@
 // The generated references: TypeDoc as pages of the site, and rustdoc as a site of its own below /rust/.
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { Application } from "typedoc";
 import { CONTENT, OUTPUT, ROOT } from "./content.mjs";
 
 const { exports } = JSON.parse(readFileSync(join(ROOT, "pkg/package.json"), "utf8"));
+const RUSTDOC = resolve(ROOT, process.env.CARGO_TARGET_DIR ?? "target", "wasm32-unknown-unknown/doc");
 
 /** The package's entries that have types of their own. The classic script only repeats others. */
 export const ENTRIES = Object.entries(exports)
@@ -58,9 +59,31 @@ const accessible = (html) => html
 /** Copies what `cargo doc` has written. */
 export function copyRustdoc() {
   const folder = join(OUTPUT, "rust");
-  cpSync(resolve(ROOT, process.env.CARGO_TARGET_DIR ?? "target", "wasm32-unknown-unknown/doc"), folder, { recursive: true });
+  cpSync(RUSTDOC, folder, { recursive: true });
   cpSync(join(ROOT, "site/rustdoc.css"), join(folder, "contrast.css"));
   for (const name of readdirSync(folder, { recursive: true })) {
     if (name.endsWith(".html")) writeFileSync(join(folder, name), accessible(readFileSync(join(folder, name), "utf8")));
   }
+}
+
+function typeDocAddress(name, member) {
+  const page = readdirSync(join(CONTENT, "api"), { recursive: true }).find((path) => basename(path) === `${name}.md`);
+  return page && `/api/${page}${member ? `#${member.toLowerCase()}` : ""}`;
+}
+
+function rustdocAddress(name, member) {
+  const pages = readdirSync(RUSTDOC, { recursive: true }).filter((path) => path.startsWith("pocket_broker/") && path.endsWith(`.${name}.html`));
+  // A name that is also exported elsewhere has a page that only redirects.
+  const id = member ? new RegExp(`id="(\\w+\\.${member})"`) : /id="(main-content)"/;
+  for (const page of pages) {
+    const anchor = id.exec(readFileSync(join(RUSTDOC, page), "utf8"))?.[1];
+    if (anchor) return `/rust/${page}#${anchor}`;
+  }
+}
+
+/** The address of the generated page for a link whose text is `Name`, `Name.member` or `Name::member`, if there is one. */
+export function referenceOf(text, source) {
+  const [, name, member] = /^`(\w+)(?:(?:\.|::)(\w+))?`$/.exec(text) ?? [];
+  if (name === undefined) return undefined;
+  return source.endsWith(".rs") ? rustdocAddress(name, member) : typeDocAddress(name, member);
 }

@@ -37,23 +37,25 @@ async function install(commands) {
   }
 }
 
-/** On these pages messages fail on purpose. The test listens, so that they are not logged as errors. */
-const FAILING = ["docs/concepts/activation.md", "docs/from-workbox.md", "docs/outbox.md", "docs/pending.md"];
+/** Where messages fail on purpose, the test listens, so that they are not logged as errors. */
+const isFailing = (page) => read(page).includes("<!-- messages fail on purpose -->");
 const listening = (code) => code.replace(/^const broker = await openBroker\(.*\);$/m, '$&\nbroker.addEventListener("message-failed", () => {});');
 
 for (const page of pages().filter((path) => path.includes(process.env.PAGE ?? ""))) {
   if (blocks(read(page)).length === 0) continue;
   const { programs, shell, problems } = plan(read(page));
   test(`${page}: every block is accounted for`, () => assert.deepEqual(problems, []));
-  for (const { line, code } of programs) test(`${page}:${line} runs and prints what it states`, () => check(FAILING.includes(page) ? listening(code) : code));
+  for (const { line, code } of programs) test(`${page}:${line} runs and prints what it states`, () => check(isFailing(page) ? listening(code) : code));
   if (shell.length > 0) test(`${page}: its commands install the package`, () => install(shell));
 }
 
 test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));
 
 /** Rows of the fault tables that cite no test, and citations that are not part of a test's title. */
-function unproven(page) {
-  const citations = (text) => [...text.matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/.+?)\)/g)];
+function unproven(page, folder) {
+  const citations = (text) => [...text.matchAll(/\[“?([^[\]]+?)”?\]\(([^)]+\.(?:mjs|rs))\)/g)]
+    .map(([link, words, path]) => [link, words, join(folder, path)])
+    .filter(([, , file]) => file.startsWith("tests/"));
   const titles = (file) => (file.endsWith(".rs")
     ? [...read(file).matchAll(/(?<!#\[ignore.*\s+)^(?:async_test! \{ )?(?:async )?fn (\w+)\(/gm)].map(([, name]) => name.replaceAll("_", " "))
     : [...read(file).matchAll(/^(?:\w+|(?: +|for .*)(?:test|(?:in|on|with)[A-Z]\w+))\(\s*(["'`])(.+?)(?<!\\)\1,/gm)].map(([, , title]) => title));
@@ -66,9 +68,10 @@ function unproven(page) {
 }
 
 test("every guarantee and defence names a test that exists", () => {
-  assert.deepEqual(unproven(read("docs/guarantees.md") + read("docs/security.md")), []);
+  assert.deepEqual(unproven(read("tests/guarantees.md"), "tests"), []);
+  assert.deepEqual(unproven(read("SECURITY.md"), "."), []);
   for (const cell of ["none", "[“in the file, but no title”](../tests/js/docs/docs.test.mjs)", "[“renamed”](../tests/simulation/main.rs)"]) {
-    assert.equal(unproven(`| Fault | Test |\n|---|---|\n| Any | ${cell} |\n`).length, 1, cell);
+    assert.equal(unproven(`| Fault | Test |\n|---|---|\n| Any | ${cell} |\n`, "docs").length, 1, cell);
   }
 });
 
@@ -80,7 +83,7 @@ function linksToTestScaffolding(text) {
 }
 
 test("the manual links into tests/ only to test files", () => {
-  const found = pages().flatMap((page) => linksToTestScaffolding(read(page)).map((path) => `${page}: ${path}`));
+  const found = pages().filter((page) => page.startsWith("docs/") || page === "README.md").flatMap((page) => linksToTestScaffolding(read(page)).map((path) => `${page}: ${path}`));
   assert.ok(found.length === 0, `Put this code on the page or in examples/:\n${found.join("\n")}`);
   for (const link of ["[a](../../tests/js/fixtures/a.test.mjs)", "[a]\n\n[a]: tests/js/support/a.mjs", "[a](../tests)"]) {
     assert.equal(linksToTestScaffolding(link).length, 1, link);
@@ -98,6 +101,7 @@ test("a block that nothing runs is noticed, and so is an excerpt that has drifte
     [excerpt(`${file}, run by: tests/js/addons/service-worker.test.mjs`, "other()"), /differs/],
     [excerpt(`${file}, run by: tests/js/api/send.test.mjs`, read(file)), /does not mention/],
     [excerpt(file, read(file)), /is not a test/],
+    ["<!-- starts: examples/notes, run by: tests/packaging/rust.test.mjs -->\n~~~sh\nnpm start\n~~~", /does not mention/],
   ]) assert.match(plan(page).problems.join(), problem, page);
 });
 

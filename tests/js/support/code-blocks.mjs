@@ -1,5 +1,6 @@
 // Finds the code blocks of the documentation and decides how each one is tested. site/README.md describes the convention.
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import MarkdownIt from "markdown-it";
 import { ROOT } from "./paths.mjs";
@@ -12,8 +13,9 @@ export const read = (path) => readFileSync(join(ROOT, path), "utf8");
 
 /** Every page whose code is tested, by its path from the repository's root. */
 export function pages() {
-  const docs = readdirSync(join(ROOT, "docs"), { recursive: true }).filter((name) => name.endsWith(".md"));
-  return ["README.md", "pkg/npm-readme.md", "examples/nats/README.md", ...docs.sort().map((name) => `docs/${name}`)];
+  const patterns = ["README.md", "SECURITY.md", "pkg/npm-readme.md", "docs/*.md", "examples/*.md", "spec/*.md", "upgrades/*.md"];
+  const listed = execFileSync("git", ["ls-files", "--cached", "--others", "--exclude-standard", ...patterns], { cwd: ROOT, encoding: "utf8" });
+  return listed.trim().split("\n").filter((page) => existsSync(join(ROOT, page))).sort();
 }
 
 /** The blocks of a page in order, hidden ones included. `marker` is the text of the comment directly above a block. */
@@ -61,7 +63,11 @@ export function plan(text) {
   const problems = [];
   for (const { line, language, code, marker } of blocks(text)) {
     const excerpt = /^from: (\S+?)(?:, run by: (\S+))?$/.exec(marker);
-    if (excerpt) {
+    const start = /^starts: (examples\/\S+), run by: (\S+\.test\.mjs)$/.exec(marker);
+    if (start && language === "sh") {
+      const [, example, test] = start;
+      if (!read(test).includes(example)) problems.push(`line ${line}: ${test} does not mention ${example}`);
+    } else if (excerpt) {
       const problem = excerptProblem(code, excerpt[1], excerpt[2]);
       if (problem) problems.push(`line ${line}: ${problem}`);
     } else if (SCRIPTS.includes(language) && ["", "new program"].includes(marker)) {
