@@ -1,4 +1,4 @@
-// examples/rest-app on its json-server. docs/recipes/rest-app.md quotes its api.ts, client.ts and tasks.ts.
+// examples/rest-app on its json-server. Its README quotes its api.ts, client.ts and tasks.ts.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { press } from "../js/support/on-page.mjs";

@@ -1,4 +1,4 @@
-// `replay` against three idempotency packages, with the settings of docs/servers.md.
+// `replay` against three idempotency packages, with the settings of examples/idempotency/README.md.
 import assert from "node:assert/strict";
 import { mkdir, symlink } from "node:fs/promises";
 import { join } from "node:path";
@@ -206,8 +206,8 @@ test("the JavaScript of examples/idempotency passes the type checker", async () 
   await run(folder, "tsc");
 });
 
-test("each setting in the tables of docs/servers.md is in the file that its section links to", () => {
-  const sections = read("docs/servers.md").split("\n### ").slice(1);
+test("each setting in the tables of examples/idempotency/README.md is in the file that its section links to", () => {
+  const sections = read("examples/idempotency/README.md").split("\n### ").slice(1);
   assert.deepEqual(
     sections.map((section) => section.split(" ")[0]),
     PACKAGES,
@@ -215,7 +215,7 @@ test("each setting in the tables of docs/servers.md is in the file that its sect
   for (const section of sections) {
     const [module, version] = section.split(/\s/);
     const settings = [...section.matchAll(/^\|.+\|(.+)\|$/gm)].map(([, cell]) => cell).join();
-    const file = read(/\]\(\.\.\/(examples\/idempotency\/.+?)\)/.exec(section)[1]);
+    const file = read(`examples/idempotency/${/\]\((.+?)\)/.exec(section)[1]}`);
     const spans = [...settings.matchAll(/`(.+?)`/g)].map(([, code]) => code);
     assert.ok(spans.length > 0);
     assert.deepEqual(

@@ -20,7 +20,7 @@ const COMMANDS = {
 };
 export const PACKAGES = Object.keys(COMMANDS);
 
-/** `mode` is "settings" for those of docs/servers.md, or "defaults". Django servers of one mode share their database. */
+/** `mode` is "settings" for those of examples/idempotency/README.md, or "defaults". Django servers of one mode share their database. */
 export const startServer = (t, name, mode) => start(t, folder, `${COMMANDS[name]} ${mode}`);
 
 /** A form with a file of `size` bytes. */

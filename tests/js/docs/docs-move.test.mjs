@@ -1,4 +1,4 @@
-/** The module of docs/recipes/move-unsent-changes.md, tests/js/fixtures/move-unsent.js. Each device is an origin, and they share a server. */
+/** The module of examples/move-unsent-changes, move-unsent.js. Each device is an origin, and they share a server. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { buffer } from "node:stream/consumers";
