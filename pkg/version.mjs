@@ -7,7 +7,7 @@ writeFileSync("../Cargo.toml", readFileSync("../Cargo.toml", "utf8").replace(/^v
 writeFileSync("../package.json", readFileSync("../package.json", "utf8").replace(/"version": ".*"/, `"version": "${version}"`));
 
 // Cargo would need all crates of these two lock files to update them offline.
-const COPIES = ["examples/leptos/Cargo.lock", "tests/fuzz/Cargo.lock", "docs/bundlers.md", "docs/comparison.md", "docs/service-worker.md",
+const COPIES = ["examples/leptos/Cargo.lock", "tests/fuzz/Cargo.lock", "docs/bundlers.md", "bench/RESULTS.md", "docs/service-worker.md",
   "tests/js/fixtures/sync-classic.js", "tests/js/fixtures/sync-module.js", "docs/recipes/server-rendered-site.md",
   "tests/integrations/fixtures/rendered-site/layout.html"];
 const COPY = /(?<="pocket-broker"\nversion = "|pocket-broker-|pocket-broker(?:\/fetch)? \| |\.wasm\?|\.js\?)\d.*?(?="|\.tgz| )/g;

@@ -1,4 +1,4 @@
-/** The tables of docs/comparison.md and the sizes in docs/performance.md, cell by cell, against the real libraries at the named versions. */
+/** The tables of docs/comparison.md, cell by cell, against the real libraries at the named versions. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
@@ -76,14 +76,14 @@ function ownSize(row) {
   return Number(sizeReport.split("\n").map((line) => line.split(/ +/)).find(([name]) => name === row)[2]);
 }
 
-for (const [name, version] of table("Versions")) {
+for (const [name, version] of table("Versions", "bench/RESULTS.md")) {
   test(`${name} is version ${version}`, () => {
     const folder = name === "pocket-broker" ? "pkg" : `tests/js/node_modules/${name}`;
     assert.equal(JSON.parse(read(`${folder}/package.json`)).version, version);
   });
 }
 
-for (const [download, size] of table("Size", "docs/performance.md")) {
+for (const [download, size] of table("Size")) {
   const entry = /pocket-broker\/(\w+)/.exec(download)?.[1] ?? "engine";
   test(`${entry} weighs ${size} KiB`, () => {
     const kib = ownSize(entry);
@@ -93,7 +93,7 @@ for (const [download, size] of table("Size", "docs/performance.md")) {
   });
 }
 
-for (const [name, imported, size] of table("Other libraries", "docs/performance.md")) {
+for (const [name, imported, size] of table("Other libraries")) {
   test(`${name} weighs ${size} KiB`, async () => {
     const script = await bundle(`export { ${imported} } from "${name}";`, { minify: true });
     const kib = gzipSync(script, { level: 9 }).length / 1024;

@@ -16,7 +16,7 @@ const COPIES = [
   [["pkg/package-lock.json"], /"name": "pocket-broker",\s+"version": "(.*)"/g],
   [["docs/*.md", "tests/js/fixtures/*.js"], /(?:\.wasm|classic\.js)\?(\d[^"]*)"/g],
   [["docs/*.md"], /pocket-broker-(\d\S*)\.tgz/g],
-  [["docs/comparison.md"], /^\| pocket-broker\S* \| (\d\S*) \|/gm],
+  [["bench/RESULTS.md"], /^\| pocket-broker\S* \| (\d\S*) \|/gm],
 ];
 
 test("every copy of the version equals that of package.json", () => {
