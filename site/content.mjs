@@ -15,7 +15,8 @@ const read = (path) => readFileSync(join(ROOT, path), "utf8");
 
 /** The index's table of pages, which is also the site's navigation: `[{ text, items: [{ text, link }] }]`. */
 export function navigation() {
-  return [...read(INDEX).matchAll(/^\| (.+?) \| (\[.*) \|$/gm)].map(([, text, links]) => ({
+  const [table] = read(INDEX).split("\n## ");
+  return [...table.matchAll(/^\| (.+?) \| (\[.*) \|$/gm)].map(([, text, links]) => ({
     text,
     items: [...links.matchAll(/\[(.+?)\]\((.+?)\)/g)].map(([, title, path]) => ({ text: title, link: join("/docs", path) })),
   }));

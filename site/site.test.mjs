@@ -54,7 +54,7 @@ for (const path of new Set([...written, ...TYPEDOC, ...RUSTDOC])) {
 }
 
 test("on a narrow screen the page fits and is accessible, and so is its menu", async () => {
-  await visit("docs/concepts/queue.html", NARROW);
+  await visit("docs/queues.html", NARROW);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
   await assertAccessible();
   await page.click(".VPLocalNav .menu");

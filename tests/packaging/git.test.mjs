@@ -35,7 +35,7 @@ test("an install from git has the layout of the tarball, and the README's handle
   await run(app, `export NODE_ENV=production; ${fixture("install.sh")}`);
   assert.deepEqual(await filesIn(join(app, "node_modules/pocket-broker")), await filesIn((await packed()).root));
 
-  const { code } = blocks(read("README.md")).find((block) => block.code.includes("openBroker"));
+  const { code } = blocks(read("README.md")).find((block) => block.code.includes("delay:"));
   await writeFile(
     join(app, "main.js"),
     `console.log = (value) => { document.querySelector("output").value = value; };\n${code}`,
