@@ -8,6 +8,8 @@
 //!
 //! <!-- This layer converts types and calls `broker`. It must not contain broker rules, or use `wasm`. -->
 
+// A method or an option is in the file of its type. The engine's own API is public too, but `lib.rs` hides it from rustdoc.
+
 /// Makes a builder awaitable, through its `async fn run(self)`.
 macro_rules! awaitable {
     ($builder:ident $(<$body:ident>)? => $output:ty) => {

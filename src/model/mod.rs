@@ -5,6 +5,17 @@
 //! Three ideas shape the records. Runs of messages are immutable ([`message`]). Both endpoints of a conversation share
 //! one record ([`conversation`]). Commits maintain an index of pending work ([`ready_index`]) and all counters
 //! ([`queue`]), so that reads need not scan.
+//!
+//! Every commit must keep these invariants, which `features::audit` checks:
+//! - Every ready-index entry has work to do. Every endpoint with messages to receive has an entry, unless it is waiting
+//!   for a retry, blocked or on hold.
+//! - Exactly one lookup names a lane, and one more if its message has failed. A lane has one endpoint, and holds at least
+//!   one row or timer.
+//! - Exactly one record refers to each due row, apart from the kinds that [`due`] lists. A timer that fires and a lifetime
+//!   that ends are deleted with their due row.
+//! - A node leads to its message, and a row is blocked exactly while its node says so.
+//! - A large body stays where it was written, and is deleted with the last row that has it. Only the quarantine of a
+//!   damaged record copies one.
 
 pub(crate) mod attempts;
 pub(crate) mod change_log;

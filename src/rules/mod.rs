@@ -3,6 +3,19 @@
 //!
 //! Rules must not use `verbs` or any later layer, and must not await, except to read a storage transaction
 //! outside a unit of work: in `definitions::load`, `upgrade`, `clock_skew::next` and `message_reader::with_large_bodies`.
+//!
+//! These subjects span several modules:
+//! - **Cancelling and replacing.** [`by_key`] finds a key's messages, and [`removal`] takes their rows out of a lane.
+//!   [`replaced`] handles those that are running. If a running message is cancelled, `runtime::transaction::cancellation`
+//!   stops its transaction early, and [`consume`] refuses the commit.
+//! - **Retries.** [`recoverability`] decides, with the defaults of `model::failure`, and [`resume`] ends the wait. If a
+//!   message has to go behind the ready ones (`Retry::goes_last`), [`resume`] moves its ready-index entry, and
+//!   [`index_entries`] moves it back. [`verdicts`] applies the failures that `tx.fail` has collected.
+//! - **Time.** [`expiry`] ends a time to live, and [`lifetime`] a conversation's lifetime. [`clock_skew`] keeps waits from
+//!   growing when the clock is set back. `model::countdown` has a wait's length, and `context::stamp_ages` its age.
+//! - **Warnings** come from [`mistakes`] and `runtime::unrouted`.
+//!
+//! A step that moves an enqueued message must move its node. A step that removes one must call [`finish`].
 
 pub(crate) mod archive;
 pub(crate) mod arrival;

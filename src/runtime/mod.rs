@@ -1,5 +1,16 @@
 //! The async machinery that runs verbs: storage transactions, group commit, the application's transactions, the poller,
 //! heartbeats and elections. It must not use `features` or any later layer; it only wakes their tasks.
+//!
+//! | Subject | Modules |
+//! |---|---|
+//! | A commit | [`commit`] queues the verbs and retries, [`batch`] runs them together, and [`driver`] runs one |
+//! | Fewer requests | `speculation` runs verbs on cached records, `forecast` requests locks ahead, and `range_deletes` joins deletes |
+//! | Waiting | [`poller`] sleeps until something is due, and [`wait_for`] until a message may have arrived |
+//! | A failed poll | [`poller`] picks one of the [`breakers`] |
+//! | A holder that has stopped | [`takeover`] steals its lock when its [`heartbeat`] ends. The time limit is in `context::lease` |
+//! | A failure during a navigation | `leaving` excuses it, and `transaction::circumstances` has what the attempt remembers |
+//! | A full quota | `reserve` makes room. `store::indexed_db` has the remedies for Chromium |
+//! | An unreadable record | [`repair`] starts `rules::repair` |
 
 pub(crate) mod attempts;
 pub(crate) mod batch;

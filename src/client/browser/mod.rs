@@ -1,4 +1,7 @@
 //! The platform in a window or a worker: the connections of `web`, and the event loop. `native` offers the same names.
+//!
+//! `format` and `serializer` turn a Rust value into a body. `delayed` converts a `DelayedMessage` to a `JsValue`, and
+//! `client::delayed_record` has its form for serde.
 
 mod delayed;
 mod events;

@@ -1,5 +1,10 @@
 //! Views: queries that take no locks, and must not write except to repair a corrupt record. They show what is
 //! committed, even inside a transaction, whose own changes only verbs see.
+//!
+//! A live list is kept up to date from its queue's change log. `model::change_log` says what is logged, and
+//! `rules::change_log` writes it. [`pending_changes`] reads the places that it names, and [`outcomes`] learns from it
+//! which outcomes were deleted. So in a queue with a log, each commit that changes a pending message must log that
+//! message's place, and each that deletes an outcome must log its stamp. The simulations check that.
 
 pub(crate) mod archived;
 pub(crate) mod delayed;

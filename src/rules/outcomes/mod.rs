@@ -1,4 +1,12 @@
 //! Stores outcomes. Verbs only note them, and the flush writes them, so that a batch needs one read phase for all.
+//!
+//! | Outcome | Noted by |
+//! |---|---|
+//! | done, cancelled | `rules::finish` |
+//! | replaced | `verbs::enqueue::store`, or `rules::replaced` if the message was running |
+//! | failed | `rules::recoverability`, `rules::error_queue` and `rules::dependencies::release` |
+//!
+//! An outcome is in the list of its queue and in that of its key. Only a queue with `keepOutcomes` has any.
 
 pub(crate) mod expiry;
 

@@ -6,6 +6,7 @@
 //! Repair must not delete what could be recovered by hand: such records are quarantined, that is, moved to the error queue as
 //! they are. Derived records (ready-index entries, names, counters) are rebuilt. Repair must not touch a record of a newer
 //! build, which fails with `VersionTooNew`. A record that cannot be repaired stays, and fails the calls that need it.
+//! For a definition or the instance id, that call is `openBroker`.
 
 pub(crate) mod conversations;
 pub(crate) mod delayed;

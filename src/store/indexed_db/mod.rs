@@ -10,6 +10,17 @@
 //! tried once more. A loss during a commit is reported as an unknown outcome.
 //!
 //! This module must not interpret records, or expose IndexedDB types through the port.
+//!
+//! Several modules work around the behaviour of a browser:
+//!
+//! | Module | Ensures |
+//! |---|---|
+//! | `stall` | A transaction rolls back if microtasks stall after a write, so that IndexedDB cannot commit a part of it |
+//! | `request` | Its sentinel request rolls back if Firefox ends a closing tab's script between two writes |
+//! | `own_blobs` | No transaction reads a Blob that it has written |
+//! | `compact`, `recount` | Freed space can be used again, on Chromium's LevelDB and on its SQLite |
+//! | `lost` | A value whose file is lost can be repaired |
+//! | `cached_pages` | A page in the back/forward cache does not block the database |
 
 mod cached_pages;
 mod compact;

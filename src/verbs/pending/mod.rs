@@ -2,6 +2,9 @@
 //!
 //! A call for a whole queue is one commit, made of pages: each page answers with the verb for the next one. A message
 //! is found by its id with a view beforehand, so that the scan does not block writers.
+//!
+//! A missing value never widens the filter of `cancel` or `retryNow`. For compatibility, the error queue's
+//! `returnToSource` and `discardFailed` have an exception.
 
 pub(crate) mod cancel;
 mod retry;
