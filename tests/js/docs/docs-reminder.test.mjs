@@ -1,8 +1,8 @@
-/** The module of docs/recipes/scheduled-reminder.md, taken from the page. */
+/** The module of examples/scheduled-reminder/README.md, taken from the page. */
 import { inPage, scripts, withPages } from "../fixtures/harness.mjs";
 import { plan, read } from "../support/code-blocks.mjs";
 
-scripts.set("/reminders.js", plan(read("docs/recipes/scheduled-reminder.md")).programs[0].code);
+scripts.set("/reminders.js", plan(read("examples/scheduled-reminder/README.md")).programs[0].code);
 
 /** Runs in the page. Opens the recipe at a local time, with the series "pills". While `app.answer` is a promise, a reminder stays on the screen. */
 async function openApp(h, start, hour = 8, minute = 0) {
