@@ -5,6 +5,10 @@
 //! future. It ends the back-offs that began in the future. Any other retry, delay or timer becomes due after its length,
 //! less the time that this context has seen pass ([`crate::context::stamp_ages`]). That is never early, so any number of
 //! contexts may scan. Leases are checked separately, by their expiry time ([`crate::context::lease`]).
+//!
+//! The part of a wait that passed before a reload, or while the device slept, may therefore be waited again. A context
+//! reads its clock at least once a minute, so it may miss a smaller change. A clock that is set forward can't be told
+//! from sleep, so that counts as time that has passed.
 
 use crate::base::{BLUR, Body, EndpointId, Instant, Result, Value};
 use crate::model::countdown::Countdown;

@@ -5,6 +5,9 @@
 //!
 //! A relayed message has an *age*: the time since it was staged. Its window begins that much earlier, but its record
 //! expires as late as any other, so that the next batch still finds it.
+//!
+//! A duplicate with `replace` replaces nothing. A cancelled message's key stays taken for its window, unless the message
+//! was still delayed.
 
 use std::rc::Rc;
 

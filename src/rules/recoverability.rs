@@ -6,6 +6,9 @@
 //!
 //! The attempts and the wait are stored on the endpoint, so they hold across reloads and tabs, and apply to its first
 //! row only. A waiting endpoint has a due row and no ready-index entry, so readers do not see it.
+//!
+//! After three failures, or three postponements in a row, a message's retries go behind the ready messages of other keys
+//! with the same priority. Otherwise a few messages that always time out could occupy all readers.
 
 use std::rc::Rc;
 

@@ -2,7 +2,9 @@
 //!
 //! `replace` leaves rows that are in flight, and notes them in their lane. If their attempt commits, they are done.
 //! Otherwise they end as replaced: in the commit that ends the attempt or, if its tab has died, before a RECEIVE, an
-//! expiry or a redrive touches them. Only then do their dependents pass to the replacement.
+//! expiry or a redrive touches them. Only then do their dependents pass to the replacement. Until then they stay listed.
+//!
+//! A failed attempt of such a message fires no `message-failed`, even if the replacement has been cancelled.
 
 use uuid::Uuid;
 

@@ -1,4 +1,6 @@
 //! Redrive: returns failed messages to where they failed, or deletes them. It searches every queue that holds any.
+//!
+//! It skips a message that a reader or another tab's call has locked, and does not count it.
 
 use std::fmt;
 use std::rc::Rc;

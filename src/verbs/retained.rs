@@ -2,6 +2,9 @@
 //!
 //! It runs the transaction's verbs as their commit would, in a unit of work that is never flushed. So it repeats no rule
 //! about what a verb retains.
+//!
+//! A message that has moved to the error queue counts as received. If a dialog's message is retried from there, its row
+//! leaves the list until it is received again. If a lane's message is retried, its row stays, and it gets another one.
 
 use std::rc::Rc;
 

@@ -30,9 +30,18 @@ interface BatchRequest {
 }
 
 /**
- * `fetch` for a handler that sends all its messages in one request. Resolves with the response if that is a 2xx from the server and has arrived whole.
- * Otherwise it rejects with an error that the handler should let through: the batch then waits out an outage or a `Retry-After`, or is split if it may be
- * too large or have a bad item. docs/recipes/bulk-endpoint.md has the table.
+ * `fetch` for a handler that sends all its messages in one request. Unless the server accepts the request, it rejects with an error that tells the
+ * broker what to do with the batch, so do not catch that error.
+ *
+ * | Answer | Result |
+ * |---|---|
+ * | 2xx | It resolves with the response, once the whole body has arrived |
+ * | 400, 409, 413 or 422 | The batch is halved until the server accepts it. An item that is refused alone fails |
+ * | No answer, 408, or a 5xx other than 503 | The batch is halved, in case its size or one item is the cause. A single item waits |
+ * | 429 or 503 with `Retry-After` | The queue sends nothing to that server until then, from any tab, unless you call `retryNow` |
+ * | Anything else, such as 401, 503, a redirect or a web page, or the device is offline | The whole batch waits |
+ *
+ * Items that wait are retried with back-off until they arrive or you cancel them.
  *
  * `init` is that of `fetch`, with `timeout` as for `replay`. The request ends when `tx.signal` aborts.
  *

@@ -8,7 +8,9 @@ export interface OutcomeFilter extends Pick<PendingFilter, "key"> {
 }
 
 /**
- * How an enqueued message has ended. A queue stores outcomes if it has `keepOutcomes`.
+ * How an enqueued message has ended. A queue stores outcomes if it has `keepOutcomes`, and setting that option to 0 deletes them all.
+ *
+ * If a tab closes just as it stores an outcome, `broker.outcome` in another tab resolves up to 15 s late.
  * @typeParam R The handler's result.
  */
 export type Outcome<R = unknown> = {
@@ -26,7 +28,7 @@ export type Outcome<R = unknown> = {
       result: R;
     }
   | {
-      /** It is on hold or in the error queue. A retry withdraws this outcome. */
+      /** It is on hold or in the error queue. This outcome stays until you retry, cancel or replace the message. */
       state: "failed";
       /** The text of the failure. */
       error: string;

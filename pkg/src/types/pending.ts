@@ -6,7 +6,16 @@ import type { MessageId } from "./verbs.js";
  */
 export type Key = string | number;
 
-/** A key whose pending messages another message waits for. A bare key is of that message's own queue. */
+/**
+ * A key whose pending messages another message waits for. A bare key is of that message's own queue.
+ *
+ * - If an awaited message is replaced, the waiting message waits for the replacement.
+ * - A replacement also waits for whatever the replaced messages waited for.
+ * - If B waits for A, and A's replacement names B in `after`, both would wait for ever. So a replacement that would wait for itself replaces nothing, and is
+ *   enqueued behind the old message.
+ * - If you cancel a message that is on hold because its dependency was cancelled, the messages that wait for it go on hold in turn.
+ * - `drain` and `idle()` do not wait for an awaited message of another queue.
+ */
 export type Dependency =
   | Key
   | {
@@ -16,7 +25,7 @@ export type Dependency =
       key: Key;
     };
 
-/** Selects pending messages. An absent field matches every message. */
+/** Selects pending messages. An absent field matches every message. Without `key`, a call reads the whole queue. */
 export interface PendingFilter {
   /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. Null counts as absent. */
   key?: Key | null;
@@ -36,7 +45,24 @@ export interface Progress {
 
 /** Why a message has failed or waits. Decide by this, because the words of `lastError` may change. */
 export interface Reason {
-  /** docs/pending.md explains each. Later versions may add kinds. */
+  /**
+   * The cause. Most kinds describe a request that `replay` or `offline.fetch` sends. Later versions may add kinds.
+   *
+   * | Kind | Meaning |
+   * |---|---|
+   * | `"unanswered"` | The network failed, the time ran out, or the response broke off |
+   * | `"answered"` | The response calls for a retry, as a 401 or a 500 does |
+   * | `"portal"` | A web page came instead of JSON, as from a captive portal |
+   * | `"signIn"` | The request waits for its user to sign in |
+   * | `"paused"` | The request's server has asked for a pause |
+   * | `"outage"` | Other requests to the same server are failing |
+   * | `"failing"` | The request has failed with a 5xx, or it waits because the server can't deliver its form's page |
+   * | `"refused"` | The request has failed, because the server refused the last attempt |
+   * | `"unsure"` | The request has failed without showing whether it was applied |
+   * | `"dependencyCancelled"` | A message that it waited for with `after` was cancelled |
+   * | `"waiting"` | It has not failed, and waits for something else, such as a free connection or its queue |
+   * | `"thrown"` | A callback of `replay` has thrown, or the request could not be made |
+   */
   kind:
     | "unanswered"
     | "answered"
@@ -57,7 +83,16 @@ export interface Reason {
 }
 
 /**
- * A message that is not done.
+ * A message that is not done. `pending` lists these in the following order:
+ *
+ * 1. Messages in the error queue, in the order in which they moved there.
+ * 2. Messages in the queue, in the order in which they entered it, whatever their key or priority.
+ * 3. Delayed messages, by due time. Those of a custom store come last.
+ *
+ * Messages that enter the queue in one commit may be grouped by key. So if you enqueue with the keys A, B and A in one transaction, or without awaiting
+ * each call, the list can show A, A, B.
+ *
+ * In a `watch`, a large buffer or array in a body is copied only when your code reads it. If you show only progress, do not read the bodies.
  * @typeParam B The body.
  */
 export interface PendingMessage<B = unknown> {
@@ -82,7 +117,7 @@ export interface PendingMessage<B = unknown> {
   blockedBy: MessageId | null;
   /** With `replay`: the server may have applied it, so a retry keeps its idempotency key. With another handler: that has been called. True while it is running. */
   mayBeApplied: boolean;
-  /** Attempts that have failed. `RetryLater` is not counted. */
+  /** Attempts that have failed. `RetryLater` and the retries of `replay` are not counted. */
   attempts: number;
   /** The text of the last failure, or why it waits: its queue is off, its server is down or has asked for a pause, or the storage is full. */
   lastError: string | null;

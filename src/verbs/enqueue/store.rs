@@ -1,4 +1,7 @@
 //! The effects of `enqueue`: replacement, deduplication, dependencies, and the messages themselves.
+//!
+//! A full queue accepts a replacement if the old message is waiting or failed, if both messages are delayed, or if other
+//! messages wait for the old one with `after`.
 
 use std::rc::Rc;
 
