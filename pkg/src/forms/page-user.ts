@@ -7,6 +7,7 @@ const KEY = "/pocket-broker-user";
 /**
  * In a page, resolves with the content of `<meta name="pocket-broker-user">`, or "" if there is no such tag.
  * In a worker, it resolves with that of the page which was used last, among those that have called this function.
+ * Those pages leave the id in the cache `pocket-broker:user`. So if your worker calls this function, call it in every page too.
  */
 export async function pageUser(): Promise<string> {
   if (!globalThis.document) return (await globalThis.caches?.match(KEY, { cacheName: CACHE }))?.text() ?? "";

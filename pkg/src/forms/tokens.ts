@@ -1,4 +1,7 @@
 // Puts a page's CSRF token wherever a form had the old one. Every other byte stays as it is.
+//
+// The token comes from a hidden field of the same form, or else from the page's first token: a hidden field, a meta tag or `hx-headers`.
+// For a header, the cookie that is named after it comes last, except for `FROM_COOKIE`. If the page has no token, visit.ts loads other pages.
 import { safely } from "../util/errors.js";
 import { isForm, isToken } from "./fields.js";
 import type { Html } from "./html.js";

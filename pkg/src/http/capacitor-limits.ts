@@ -1,4 +1,17 @@
 // The requests that CapacitorHttp can't send.
+//
+// The plugin sends from native code, so these limits apply:
+// - A request fails unsent if its body is over 32 MiB, if its JSON is not UTF-8, or if it is an OPTIONS request with a body.
+//   The 32 MiB are an estimate of what fits in memory.
+// - A body without a Content-Type is sent as application/octet-stream.
+// - The plugin can hide a redirect, and follows redirects despite `redirect: "manual"` or `"error"`. A redirect of a GET is not noticed.
+// - It rounds JSON integers above 2^53.
+// - It reports no upload progress, and keeps sending after a timeout or a cancel.
+// - An application's own `fetch` option must call `fetch(url, init)`, because the plugin damages the body of a Request.
+//   Only redirects to an HTML page are then noticed.
+//
+// With the option `fetch: window.CapacitorWebFetch`, the web view sends instead. That needs CORS, and reports no upload progress either.
+// The tests run the JavaScript of @capacitor/android 9 in Chromium, with a stand-in for the native code.
 import { UnrecoverableError } from "../index.js";
 import { forBridge, goesNative } from "./capacitor.js";
 import type { RequestSettings } from "./settings.js";

@@ -23,7 +23,35 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  *
  * If it fails, it aborts the transaction, so that the change does not commit without its message.
  *
- * Errors: InvalidArgument, NotCloneable, and the store's own errors as they are.
+ * Errors: InvalidArgument, NotCloneable, and the store's own errors as they are. If `store` is not a store, the call fails without aborting your transaction.
+ *
+ * @remarks
+ * The relay may be unable to move the message at once:
+ *
+ * | Cause | The staged message |
+ * |---|---|
+ * | The database or store does not exist, or its name is misspelt | Is relayed once the store exists. `idle()` resolves without an error |
+ * | The queue is full | Stays staged, and `idle()` waits. The relay still moves other queues' messages, staged cancels, and replacements for failed messages |
+ * | Its `after` names a queue that has earlier staged messages | Stays staged, with the later messages of its queue |
+ * | Storage fails or is blocked for 30 s, the codec's key or the validator is missing, or a newer version staged it | Stays staged, and is retried within 5 s. `critical-error` fires, and `idle()` rejects |
+ * | The queue is not defined | Moves to the error queue. Define the queue, then call `returnToSource` |
+ * | It is too large | Moves to the error queue. Retry it on a broker with a higher `maxMessageBytes` |
+ * | Its body or an option is invalid | Moves to the error queue, and can't be retried |
+ * | A message that it waits for with `after` was cancelled since `stage` | Goes on hold with `DependencyCancelled`. That also happens if more than 1 024 other keys of the awaited queue were cancelled since `stage`, because a queue remembers no more than that |
+ * | It is a duplicate by `dedupeId` | Is dropped. Its outcome is `"replaced"`, with the original's id in `by` |
+ * | The browser has lost its file | Is lost, and a notice goes to the error queue |
+ *
+ * The relay skips records that `stage` did not write, and reports each once with `critical-error`.
+ *
+ * If the storage is too full for the relay to copy a body, the message enters its queue and the body stays staged. The relay tries again every 5 s. Meanwhile:
+ *
+ * - No handler gets the message, later messages of its key, or those that wait for it with `after`.
+ * - `pending` lists it with `QuotaExceeded` in `lastError`, and you can cancel or replace it.
+ * - `critical-error` fires once. After handling everything else, `idle()` rejects with QuotaExceeded, and `handleSync` fails its event.
+ * - If you delete the staged record, the message moves to the error queue without a body.
+ *
+ * If such a message is for an undefined queue or a custom delayed store, the whole message stays staged, and so do the later messages of its queue.
+ *
  * @typeParam D The broker's definitions, as in `stage<typeof shop>(…)`.
  * @param store A store with auto-increment keys that holds nothing else.
  * @param message The queue, the body and the options, as for `enqueue`.

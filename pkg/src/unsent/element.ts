@@ -27,11 +27,36 @@ const latest = new Map<string, Properties>();
 // A server that renders the app has no HTMLElement.
 const Base: typeof HTMLElement = globalThis.HTMLElement ?? Object;
 
-/** The element `<pocket-unsent>`. Setting a property to a wrong value throws InvalidArgument. */
+/**
+ * The element `<pocket-unsent>`. Setting a property to a wrong value throws InvalidArgument.
+ *
+ * When htmx or Turbo replaces the body, the new element takes over the properties of the old one. If a page has several elements, give each an `id`.
+ *
+ * A row shows the first 500 characters of the server's answer, and opens to the rest. Validation errors in JSON with `loc` and `msg`, such as FastAPI's, are
+ * shown as field and message. The element never shows a field with `type="password"`, or one whose name ends like that of a password, a token or a card number.
+ *
+ * Style these parts with `::part()`:
+ *
+ * | Within | Parts |
+ * |---|---|
+ * | `panel` | `stale`, `problem`, `heading`, `list`, `more`, `dismiss-all` |
+ * | `stale` | `warning`, `left`, `values`, `fill` |
+ * | `row`, in `list` | `label`, `status`, `reason`, `quote`, `left`, `values`, `notice`, `retry`, `discard`, `fix`, `dismiss` |
+ * | `quote` | `open`, `rest` |
+ *
+ * The part `problem` has the text `engine` and its cause. The button "Open again" is the part `fix`. A row also has its state as a part, such as `refused`.
+ */
 export class PocketUnsent extends Base {
   /** Whose unsent requests it shows. */
   declare offline: OfflineFetch | null | undefined;
-  /** Names a row. Default, also if it returns nothing: the form's action and a typed value, or else its first values. */
+  /**
+   * Names a row. If it is not set or returns nothing, the default applies. With `forms()`, that is the page's heading, the pressed button and a typed value. The
+   * heading and the button stay in `localStorage` while the form is queued or has a receipt. Any other request is named by its first two values other than an id,
+   * and a DELETE by its path.
+   *
+   * For a form that was sent, `row` has only `messageId`, `body` and empty `headers`. `row.body.body` then has the fields without secrets: as flat JSON with
+   * string values if the request was JSON, and otherwise URL-encoded.
+   */
   declare label: ((row: PendingMessage<StoredRequest>) => string | undefined) | null | undefined;
   /** Replaces any of its words. */
   declare texts: Partial<UnsentTexts> | null | undefined;

@@ -1,4 +1,8 @@
 // Fix: opens a form's page and fills it in. A failed form is discarded once a correction with all of its input is stored or saved.
+//
+// If Fix could not fill in all of the input, the form stays in the list, with the missing values to copy and the files to download.
+// It also stays if a hidden field may have held the user's input, and the correction has another value there.
+// A correction that is saved online is noticed only with `forms()`, and only if the next page has the element too.
 import { type Field, pageOf } from "../forms/fields.js";
 import { safely } from "../util/errors.js";
 import { FORMS, SAVED_FORMS } from "../util/forms-hook.js";
