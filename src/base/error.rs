@@ -161,7 +161,9 @@ codes! {
     /// Reload the page to get that build.
     VersionTooNew, false, None;
     /// The WebAssembly module could not be loaded.
-    /// Check its address and the Content Security Policy.
+    /// Check its address and the Content Security Policy. If `details.reason` is set, the failure may be temporary, so call again later.
+    /// The reasons are `"offline"`, `"unreachable"`, `"interrupted"`, `"stalled"` (no byte for 30 s) and `"unavailable"` (a 5xx, 408, 425 or 429).
+    /// If `details.madeProgress` is true, a resumed download got further, so call again at once.
     LoadFailed, true, None;
     /// The broker is closed.
     /// Open it again.
