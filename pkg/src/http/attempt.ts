@@ -1,4 +1,13 @@
 // One attempt to send one message, for `replay` and for the plain transport.
+//
+// A callback that throws postpones its request:
+// - `headers` usually lacks a token for every request, so `RetryLater` for five different requests in a row backs off their origin.
+// - `request` usually means one request, so that takes 100 different requests in a row, or five while the browser is offline.
+// - After `onResponse` throws, the retry still obeys `Retry-After` and `maxServerFailures`. A status that is retried for an hour still
+//   fails the request after that hour, unless the error is a `RetryLater`.
+//
+// While `Retry-After` pauses one origin, requests to other origins are sent in queue order, regardless of priority. The option `request`
+// may still be called during the pause, because it can change a request's origin.
 import type { Reason } from "../types/pending.js";
 import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../util/attempts.js";
 import { describe } from "../util/check.js";

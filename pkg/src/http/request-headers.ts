@@ -1,4 +1,6 @@
 // The headers of a Request that the option `request` of `replay` returns. One that it has left out is added; one that it has removed is not.
+// If that Request has another URL or method, the `headers` function runs again for it. A function without a parameter runs again only for
+// another origin.
 import { KEY_HEADER } from "./key.js";
 import type { RequestSettings } from "./settings.js";
 

@@ -1,5 +1,19 @@
 // The answer table: what a response means for a request of `replay`, of the plain transport or of `pocket-broker/fetch`.
 // A request is done only on evidence that the server applied it, and is retried only while a retry can help.
+//
+// docs/responses.md has the usual responses. The unusual ones are:
+// - Any 3xx that arrives, such as 304 or a redirect that is not followed, fails. So does a 2xx that does not match `integrity`.
+// - A 2xx with one of `REDIRECT_HEADERS` or with `Refresh` fails, unless it is 201 or 202. Such a redirect is not followed, but
+//   `onResponse` sees `redirected` and the target in `url`. Another origin must list the header in `Access-Control-Expose-Headers`.
+// - The 200 of a SvelteKit action that has failed or redirected fails.
+// - An opaque response is done with the mode "no-cors", and otherwise fails.
+// - The 202 of another offline fetch, as in a service worker, is retried if the request has an idempotency key, and otherwise fails.
+// - With `keepOutcomes`, a 2xx whose body breaks off is retried if the request has an idempotency key. Otherwise it is done, and
+//   its outcome has the body null.
+//
+// A redirect back to the same path is hidden in two setups, so an HTML page then fails the request, because it may be a sign-in form:
+// - `progress` is on, and either a service worker answers or another origin sends no `Timing-Allow-Origin`.
+// - A replacement for `fetch` sets `url` but not `redirected`, as CapacitorHttp and @tauri-apps/plugin-http do.
 import type { Reason } from "../types/pending.js";
 import type { Evidence } from "../util/attempts.js";
 import { safely } from "../util/errors.js";

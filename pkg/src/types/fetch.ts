@@ -3,7 +3,11 @@ import type { ReplayOptions, StoredRequest } from "./http.js";
 import type { Live } from "./live.js";
 import type { Key, PendingFilter, PendingMessage } from "./pending.js";
 
-/** Options of `createOfflineFetch`. `request`, `onResponse` and `maxServerFailures` apply only to queued requests. */
+/**
+ * Options of `createOfflineFetch`. `request`, `onResponse` and `maxServerFailures` apply only to queued requests, and the others to every attempt.
+ *
+ * If a call has an `Authorization` header and `headers` returns none, the console warns. The option `fetch` is called with `(url, init)`.
+ */
 export interface OfflineFetchOptions
   extends Pick<
     ReplayOptions,
@@ -11,12 +15,16 @@ export interface OfflineFetchOptions
   > {
   /**
    * The writes that may be queued: the start of their URL, such as "/api/notes", or a function that tests a request.
+   * Begin a relative URL with "/", and use a function for a pattern such as "/notes/:id".
    * Leave out sign-ins, searches and any request that `headers` makes.
    */
   match: string | ((request: Request) => boolean);
-  /** Requests with the same key are sent in call order, and others concurrently. Default: all have the same key. */
+  /** Requests with the same key are sent in call order, and others concurrently. It can't be async. Default: all have the same key. */
   key?(request: Request): Key;
-  /** A call without an answer after so many milliseconds resolves as queued. Default: 5 000. The default of `timeout` is never less. */
+  /**
+   * A call without an answer after so many milliseconds resolves as queued, and its attempt goes on until `timeout`.
+   * Default: 5 000. The default of `timeout` is never less.
+   */
   wait?: number;
   /**
    * What the caller gets for a queued request, in place of the 202. `isQueued` is true for it, and `request` has its body.
@@ -25,19 +33,41 @@ export interface OfflineFetchOptions
   queuedResponse?(request: Request, messageId: string): Response | Promise<Response>;
   /** An abort rejects the call, but the request stays stored and is sent. Default: false. */
   keepAborted?: boolean;
-  /** The URL of the engine's .wasm file. Default: the package's own copy. */
+  /** The URL of the engine's .wasm file. Default: the package's own copy. If you set it, also call `init(url)` before `deleteBroker`. */
   wasm?: string | URL;
 }
 
 /** A `fetch` whose writes are stored until they arrive. None of its functions needs `this`. */
 export interface OfflineFetch {
   /**
-   * Resolves with the server's response, or with a 202 that `isQueued` recognises.
+   * Resolves with the server's response, or with a 202 that `isQueued` recognises. The body of that 202 is
+   * `{ "queued": true, "messageId": "…" }`, and its header `Pocket-Broker-Queued` has the same id.
+   *
+   * A queued request keeps its `fetch` options, with these differences from plain `fetch`:
+   *
+   * | Case | Difference |
+   * |---|---|
+   * | Headers | `Idempotency-Key` is added, and `Authorization` is not stored. A service worker sends no client hints |
+   * | A redirect to a site without CORS | The call resolves as queued, and the request fails later |
+   * | `mode: "no-cors"` | There is no idempotency key, and any answer from another origin counts as saved |
+   * | `keepalive`, `signal` | They apply only to the attempt that the call itself makes |
+   * | A stream as the body | It is read to its end before sending. If that takes over half a second, later writes go first |
+   * | `integrity` | On plain HTTP and in a service worker, the request is never queued, because only the browser can check the hash there |
+   * | `priority` inside a `Request` | It is lost, because scripts can't read it |
+   *
+   * A call makes its attempt even while a request with another key waits for `Retry-After`. If the call is itself queued with
+   * `Retry-After`, all queued requests to its origin wait.
+   *
+   * A page that is closing stores a `keepalive` write without sending it if the write has no idempotency key, if an earlier request of
+   * its key is unanswered, or if `headers` has to wait for something.
    *
    * Errors: those of `fetch`, InvalidArgument, Closed, VersionTooNew; a storage error if earlier requests of its key are unsent.
    */
   fetch: typeof fetch;
-  /** The queued requests of all tabs, including failed ones. Without the engine, a large request may lack its body. */
+  /**
+   * The queued requests of all tabs, including failed ones. Until the engine has loaded, a request that an earlier visit has left in the
+   * engine's database is listed without its body if that has at least 65 536 characters or 8 KiB of binary data.
+   */
   unsent: Live<PendingMessage<StoredRequest>[]>;
   /**
    * Sends failed and retrying requests now, and resolves with their number. A failed one goes before the waiting requests of its key.
@@ -63,6 +93,20 @@ export interface OfflineFetch {
   }): Promise<number>;
   /**
    * Loads the engine, and resolves with the broker that sends the queue "requests". Outcomes are kept for a day.
+   *
+   * Without this call, the page retries queued requests itself, after waits that double from 1 to 10 s. It downloads the engine when:
+   *
+   * - Two retries of a request have not succeeded, or the server asks for a pause of over 10 s.
+   * - A request has failed for good. `retry` and `cancel` do not wait for that download.
+   * - An earlier visit has left requests in the engine's database.
+   * - A request is queued, and the app uses `forms`, CapacitorHttp, or the option `request` or `onResponse`. With these, only the
+   *   engine retries, except that forms are also sent if it can't start.
+   *
+   * For a status that is retried for an hour, such as 403, the hour starts again when the engine takes over.
+   *
+   * A failed download is retried. It resumes from the cache "pocket-broker:download" if the page's own origin serves the file and
+   * supports `Range`. Meanwhile, writes are still stored, and their `lastError` says why they wait. `retry` rejects with LoadFailed for a
+   * request that needs the engine, and so does `cancel` for one that an earlier visit has left in the engine's database.
    *
    * Errors: those of `openBroker`, Closed; NotSupported on a server.
    */

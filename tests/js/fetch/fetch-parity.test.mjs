@@ -1,5 +1,5 @@
 // Makes the same random calls with plain `fetch` and with `offline.fetch`, and compares what the servers got and what the caller saw.
-// It allows the differences of the table in docs/edge-cases.md. SEEDS=1000 runs more, and SEED=17 runs one.
+// It allows the differences of the table on `OfflineFetch.fetch`. SEEDS=1000 runs more, and SEED=17 runs one.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
