@@ -25,7 +25,7 @@ export function toStoredRequest(request: Request): Promise<StoredRequest> {
 }
 
 /**
- * A transport that POSTs messages to an HTTP endpoint, for `broker.route`. With the plain protocol, answers mean what they mean for `replay`; docs/replay.md has the table.
+ * A transport that POSTs messages to an HTTP endpoint, for `broker.route`. With the plain protocol, answers mean what they mean for `replay`; docs/responses.md has the table.
  * Messages of a conversation go one after the other; at most four requests are under way at once to one origin, or four uploads and a small request, over all transports and `replay` of this page or worker.
  * Each request has an `Idempotency-Key`, the same at each attempt: by it the server does nothing twice.
  *

@@ -110,21 +110,21 @@ test("a reader who follows the tutorial sees every text that it promises", async
 
   await page.setOfflineMode(true);
   await press("Save");
-  await sees(8, "The order for cake was queued.", "cake is waiting.");
+  await sees(7, "The order for cake was queued.", "cake is waiting.");
   assert.equal(await field(), "");
   await page.setOfflineMode(false);
-  await sees(8, REFUSED);
+  await sees(7, REFUSED);
   await page.reload();
-  await sees(8, "Unsent: 1", REFUSED);
+  await sees(7, "Unsent: 1", REFUSED);
 
   // The text is the same before and after this retry, so only a new list item shows that it has ended.
   const item = await page.$("li");
   await Promise.all([page.waitForResponse((response) => response.status() === 422), press("Retry")]);
   await page.waitForFunction((old) => !old.isConnected, { polling: "mutation" }, item);
-  await sees(9, REFUSED);
+  await shows(REFUSED);
   await remove("sold-out.txt");
   await press("Retry");
-  await sees(9, "Unsent: 0", "On the server: soup, tea, bread, cake");
+  await sees(7, "Unsent: 0", "On the server: soup, tea, bread, cake");
 
   assert.deepEqual(seen, PROMISED);
   assert.equal(loads(), 3, "Vite reloaded the page by itself");
@@ -154,12 +154,11 @@ test("the tutorial's app shows markup as text, discards a refused order, and sto
   await page.close();
 });
 
-test("the manual's table names every entry of the package that has code", () => {
+test("the manual's index names every entry of the package that has code", () => {
   const entries = Object.keys(JSON.parse(read("package.json")).exports).filter(
     (entry) => !["./wasm", "./package.json"].includes(entry),
   );
-  const named = read("docs/choosing.md")
-    .split("## Which entry to import")[1]
+  const named = read("docs/README.md")
     .match(/(?<=`pocket-broker)[\w/-]*(?=`)/g)
     .map((path) => `.${path}`);
   assert.deepEqual(new Set(named), new Set(entries));

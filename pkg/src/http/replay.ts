@@ -35,7 +35,7 @@ export interface Kept { readonly copy: Response | undefined; readonly result?: R
 
 /**
  * A handler for `activate` and `drain` that sends stored requests. Each gets the message's id as `Idempotency-Key`, the same at each attempt, unless it has one.
- * A request is removed when the answer shows that the server applied it, retried while that can help, and otherwise moved to the error queue; docs/replay.md has the table.
+ * A request is removed when the answer shows that the server applied it, retried while that can help, and otherwise moved to the error queue; docs/responses.md has the table.
  * Each request commits by itself, whatever `top` is. A conversation that the far side has ended is ended here, too.
  * With `keepOutcomes`, the result of each request is a {@link ReplayResult}. A handler that wraps this one must return what it resolves with.
  *

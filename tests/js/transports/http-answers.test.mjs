@@ -1,4 +1,4 @@
-// The answer table of docs/replay.md, through a broker, for `replay` over `fetch` and over XMLHttpRequest, and for the plain transport.
+// The answer table of docs/responses.md, through a broker, for `replay` over `fetch` and over XMLHttpRequest, and for the plain transport.
 import { after } from "node:test";
 import { allowErrors } from "../fixtures/harness.mjs";
 import { forBothSenders, forReplay, overXhr } from "../fixtures/http-tests.mjs";
