@@ -77,6 +77,9 @@ impl DelayedDelivery {
 ///
 /// A [`DelayedStore`](super::DelayedStore) can save and load it with serde, natively and in a browser. For IndexedDB,
 /// convert it to a plain object with `JsValue::from`, and back with `DelayedMessage::from`.
+///
+/// serde can't save a body with a `Blob` or a `Date`. Either save the plain object, or implement
+/// [`is_unrecoverable`](super::DelayedStore::is_unrecoverable), so that such a message moves to the error queue.
 #[derive(Clone, Debug)]
 pub struct DelayedMessage(pub(super) model::DelayedMessage);
 

@@ -84,6 +84,44 @@ impl<T> QueueBuilder<T> {
 /// assert_eq!(numbers.outcome::<u32>(id).await?.state, OutcomeState::Done(42));
 /// # Ok::<_, ClientError>(()) }).unwrap();
 /// ```
+///
+/// # Sharing messages with JavaScript
+///
+/// Rust and JavaScript code that open a database of the same name share its queues. A Rust body is stored as a plain
+/// JavaScript value, and serde's attributes, such as `rename_all`, apply. JavaScript's validators and its limit on a
+/// body's size do not run when Rust sends a message.
+///
+/// | Rust | JavaScript sees |
+/// |---|---|
+/// | A struct, or a map whose keys are all strings | A plain object |
+/// | A map with any key that is not a string | A `Map` |
+/// | A `Vec` or a tuple | An array. With `serde_bytes`, a `Vec<u8>` is a `Uint8Array` |
+/// | `None` or `()` | `null` |
+/// | An enum | `"Variant"`, or `{ Variant: value }` |
+/// | `u64` or `i64` | A number if it is a safe integer, and otherwise a `BigInt` |
+/// | `u128` or `i128` | A `BigInt` |
+/// | A `web_sys::Blob` field with `#[serde(with = "serde_wasm_bindgen::preserve")]` | The `Blob`. Such a body can't be used in a native test |
+///
+/// A body that does not fit `T` never reaches a handler. It moves to the error queue with an error that names the field,
+/// and its [`body`](PendingMessage::body) in the list is an `Err`. Stored messages outlive a release of your app, so give a
+/// new field `#[serde(default)]`.
+///
+/// # What serde can't read back
+///
+/// These limits apply in a browser and in native tests. In a browser, `usize` also has only 32 bits.
+///
+/// | Body | Result |
+/// |---|---|
+/// | `Some(None)` or `Some(())` | It is read as `None` |
+/// | A `u128` or `i128` under `flatten`, `untagged`, or `tag` without `content` | It can't be read. Under these attributes, an error also does not name the inner field |
+/// | A field that changes from `u64` to `u128` | Stored numbers below 2⁵³ can't be read |
+/// | An `untagged` enum | The first variant that fits is taken, and `5.0` fits an integer |
+/// | Extra fields of a struct, or extra items of a tuple | They are ignored, even with `deny_unknown_fields` |
+/// | A field named like a member of every JavaScript object, such as `constructor` | It gets no default when it is missing |
+/// | A field named `__proto__` | It is dropped, but only in a browser |
+/// | An array that is read as a struct | Only in a browser, a field such as `values` finds the array's method of that name |
+/// | `serde_json::value::RawValue` | It can't be read. Use `serde_json::Value` |
+/// | More than 128 levels of nesting | `enqueue` refuses it |
 pub struct Queue<T> {
     pub(super) connection: Rc<Connection>,
     pub(super) name: Rc<str>,

@@ -22,7 +22,7 @@ const SOON: f64 = 3_000.0;
 /// A `Stream` of the pending messages of a queue. See [`Queue::watch`](super::Queue::watch).
 ///
 /// Each item is the whole list. A consumer that is slow skips to the latest one. The stream goes on after an error, and
-/// ends when the client closes.
+/// ends when the client closes. Every body is deserialized again for each list.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct Watch<T>(Fuse<LocalBoxStream<'static, Result<Vec<PendingMessage<T>>>>>);
 

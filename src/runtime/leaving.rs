@@ -4,6 +4,10 @@
 //! ordinary network error. No event says whether the page will stay, as it does for a download. So such a failure is
 //! *excused*: it is not counted, and the message is ready for other pages. This one takes nothing from the queue for a
 //! while. If it is still there afterwards, it tries again.
+//!
+//! In every browser, an attempt is excused if it overlaps the half second after `beforeunload`, or 10 s in WebKit, and
+//! `message-failed` does not fire. A server's refusal that `replay` reports always counts. So does a failure in a worker,
+//! which gets no `beforeunload`.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -225,7 +225,7 @@ async fn a_body_is_read_the_same_on_both_platforms_and_after_it_was_saved(shop: 
         nested(129) => Json, Err(TOO_DEEP);
         keys([nested(126)]) => serde::de::IgnoredAny, Ok("IgnoredAny");
         keys([nested(127)]) => Json, Err(TOO_DEEP);
-        // The limits that docs/rust.md names
+        // The limits that the documentation of `Queue` names
         Some(None::<u32>) => Option<Option<u32>>, Ok("None");
         Some(()) => Option<()>, Ok("None");
         Flat { rest: One { a: 5_u128 } } => Flat<One<u128>>, Err("u128 is not supported");
