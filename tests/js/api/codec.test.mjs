@@ -1,4 +1,4 @@
-/** The `codec` option, with the codec of docs/encryption.md (fixtures/aes-gcm.js). */
+/** The `codec` option, with the codec of docs/security.md (fixtures/aes-gcm.js). */
 import { inPage } from "../fixtures/harness.mjs";
 
 /** A test whose body gets a new codec and some fixtures as its third argument. */

@@ -1,4 +1,4 @@
-/** Values as people type them (docs/limits.md). tests/packaging/unit-tests.test.mjs has the proxies of real libraries. */
+/** Values as people type them (docs/guarantees.md). tests/packaging/unit-tests.test.mjs has the proxies of real libraries. */
 import { inFreshPage, inPage } from "../fixtures/harness.mjs";
 import { inStagingPage } from "../fixtures/staging-tests.mjs";
 

@@ -1,4 +1,4 @@
-/** The route that docs/nats.md shows and the streams of examples/nats, against a real server. */
+/** The route that docs/remote.md shows and the streams of examples/nats, against a real server. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { launch } from "../support/browsers.mjs";

@@ -165,16 +165,16 @@ inPage("closing the broker cuts the request that is under way; the message is se
   h.equal((await t.seen(mark)).map(({ headers }) => headers["idempotency-key"]), [`${conversation.conversationId}/i/0`]);
 });
 
-// ── docs/http.md ──
+// ── docs/remote.md ──
 
 const fixture = (name) => join(ROOT, "tests/js/fixtures", name);
 
 test("the page about HTTP shows what is tested here", async () => {
-  const shown = [...(await readFile(join(ROOT, "docs/http.md"), "utf8")).matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code);
-  assert.ok(shown.includes(await readFile(fixture("http-page.js"), "utf8")), "docs/http.md does not show http-page.js as it is");
+  const shown = [...(await readFile(join(ROOT, "docs/remote.md"), "utf8")).matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code);
+  assert.ok(shown.includes(await readFile(fixture("http-page.js"), "utf8")), "docs/remote.md does not show http-page.js as it is");
 });
 
-test("the page of docs/http.md: an order, and its answer; its server stores no refusal, and a restart forgets no success", { timeout: 60_000 }, async () => {
+test("the page of docs/remote.md: an order, and its answer; its server stores no refusal, and a restart forgets no success", { timeout: 60_000 }, async () => {
   const handle = ({ body }) => {
     if (body.dish === "ice cream") throw new Refused(422, "There is no ice cream.");
     return { messageType: "Confirmed", body: { minutes: 5 } };
