@@ -1,4 +1,4 @@
-// docs/recipes/server-rendered-site.md on the stock Django admin (fixtures/django-admin).
+// docs/forms.md on the stock Django admin (fixtures/django-admin).
 import assert from "node:assert/strict";
 import { cp } from "node:fs/promises";
 import { basename } from "node:path";

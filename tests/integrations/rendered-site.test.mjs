@@ -1,4 +1,4 @@
-// docs/recipes/server-rendered-site.md (fixtures/rendered-site), with plain forms, htmx, Turbo and jQuery.
+// docs/forms.md (fixtures/rendered-site), with plain forms, htmx, Turbo and jQuery.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

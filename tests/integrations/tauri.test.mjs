@@ -1,4 +1,4 @@
-// The Tauri snippet of docs/native-apps.md (fixtures/your-server): the real JavaScript of its HTTP plugin, with a stand-in for the Rust side.
+// The Tauri snippet of docs/bundlers.md (fixtures/your-server): the real JavaScript of its HTTP plugin, with a stand-in for the Rust side.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ENTRIES, LIMIT, listen, openClient } from "./support/backends.mjs";

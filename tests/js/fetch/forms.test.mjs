@@ -1,4 +1,4 @@
-// The tables of docs/forms.md. tests/integrations has the real servers and libraries.
+// The rules of docs/forms.md and of the doc comment of `forms`. tests/integrations has the real servers and libraries.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { untilUnsent } from "../fixtures/fetch-site.mjs";

@@ -26,8 +26,8 @@ for (const name of ["zod", "valibot", "arktype", "dexie", "idb", "@types"]) syml
 symlinkSync(join(ROOT, "pkg/node_modules/@nats-io"), join(project, "node_modules/@nats-io"));
 writeFileSync(join(project, "untyped-contract.ts"), read("untyped.ts").replaceAll('"pocket-broker"', '"./contract"'));
 // docs.test.mjs runs these pages, but without checking their types.
-for (const page of ["typescript", "frameworks"]) {
-  const typed = blocks(readPage(`docs/${page}.md`)).filter(({ language, marker }) => language.startsWith("ts") && !marker.startsWith("from:"));
+for (const [page, path] of [["typescript", "docs/frameworks.md"], ["frameworks", "examples/frameworks/README.md"]]) {
+  const typed = blocks(readPage(path)).filter(({ language, marker }) => language.startsWith("ts") && !marker.startsWith("from:"));
   writeFileSync(join(project, `libraries/docs-${page}.tsx`), typed.map(({ code }) => code).join(""));
 }
 
