@@ -1,5 +1,5 @@
 // @ts-check
-// The page's store of its own: the worked one of docs/custom-delayed-message-store.md, over a second database, which can be made to fail.
+// The page's store of its own: the worked one of docs/delayed-delivery.md, over a second database, which can be made to fail.
 import { indexedDbStore } from "./indexed-db-store.js";
 
 /** @typedef {import("./broker.js").DelayedMessageStore} DelayedMessageStore */

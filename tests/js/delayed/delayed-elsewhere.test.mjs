@@ -1,4 +1,4 @@
-/** Delayed messages in stores of an application's own, those of docs/custom-delayed-message-store.md: pages that die, and pages that are closed before a message is due. */
+/** Delayed messages in stores of an application's own, those of docs/delayed-delivery.md: pages that die, and pages that are closed before a message is due. */
 import assert from "node:assert/strict";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

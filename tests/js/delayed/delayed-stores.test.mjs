@@ -1,4 +1,4 @@
-/** Delayed message stores of an application's own: the kit that checks them, and the two worked ones of docs/custom-delayed-message-store.md. */
+/** Delayed message stores of an application's own: the kit that checks them, and the two worked ones of docs/delayed-delivery.md. */
 import assert from "node:assert/strict";
 import { appendFile, mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -196,8 +196,12 @@ inPage("from a server: errors say what it answered, the signal reaches the reque
 });
 
 test("the page of custom stores links to what is tested here", async () => {
-  const page = await readFile(join(ROOT, "docs/custom-delayed-message-store.md"), "utf8");
-  for (const path of ["www/indexed-db-store.js", "examples/http-store/http-store.mjs", "examples/http-store/server.mjs"]) {
-    assert.ok(page.includes(`](../${path})`), `docs/custom-delayed-message-store.md does not link to ${path}`);
+  const page = await readFile(join(ROOT, "docs/delayed-delivery.md"), "utf8");
+  for (const path of ["www/indexed-db-store.js", "examples/http-store/README.md"]) {
+    assert.ok(page.includes(`](../${path})`), `docs/delayed-delivery.md does not link to ${path}`);
+  }
+  const example = await readFile(join(ROOT, "examples/http-store/README.md"), "utf8");
+  for (const path of ["http-store.mjs", "server.mjs"]) {
+    assert.ok(example.includes(`](${path})`), `examples/http-store/README.md does not link to ${path}`);
   }
 });
