@@ -1,8 +1,8 @@
-/** The code of docs/recipes/saga-timeout.md, in the cases that its own run leaves out. */
+/** The saga of docs/retention.md, in the cases that its own run leaves out. */
 import { inPage, scripts } from "../fixtures/harness.mjs";
 import { blocks, read } from "../support/code-blocks.mjs";
 
-const [open, start, finish] = blocks(read("docs/recipes/saga-timeout.md")).map(({ code }) => code);
+const [open, start, finish] = blocks(read("docs/retention.md")).map(({ code }) => code);
 const saga = `${open}${start}export const activate = () => ${finish}export { broker, clock, bookTrip };`;
 scripts.set("/saga.js", saga).set("/saga.js?refused", saga);
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { withPages } from "../fixtures/harness.mjs";
 
-/** How long a holder may be silent, as docs/concepts/conversation.md promises. */
+/** How long a holder may be silent, as docs/conversations.md promises. */
 const LIFE = 150_000;
 /** WebKit's driver speaks to one page at a time, which is enough here: no step waits for another page. */
 const options = { locks: true };
