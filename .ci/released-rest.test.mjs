@@ -1,4 +1,4 @@
-// Each fault that docs/upgrading.md names is in the REST module of 0.3.0, and its fix removes it. .ci/released runs this.
+// Each fault that upgrades/from-0.3.md names is in the REST module of 0.3.0, and its fix removes it. .ci/released runs this.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { EventEmitter, once } from "node:events";
@@ -201,7 +201,7 @@ fault("The last user's cache", { before: 1, after: 0 }, async ({ api, page, load
 });
 
 test("the page shows each fix in full, and each is tested", () => {
-  const shown = blocks(read("docs/upgrading.md")).flatMap(({ marker, code }) => (marker.includes(DIFFS) ? [code] : []));
+  const shown = blocks(read("upgrades/from-0.3.md")).flatMap(({ marker, code }) => (marker.includes(DIFFS) ? [code] : []));
   assert.deepEqual(shown, [...fixes.values()]);
   assert.deepEqual(tested, [...fixes.keys()]);
 });

@@ -67,7 +67,7 @@ test("search finds written and generated pages, and is accessible", async () => 
   await page.click("#local-search button");
   await page.locator("#localsearch-input").fill("dedupeWindow");
   await page.waitForSelector('.result[href*="/api/"]');
-  const result = '.result[href$="queue.html#deduplication"]';
+  const result = '.result[href$="queues.html#deduplication"]';
   await page.waitForSelector(result);
   await assertAccessible();
   await page.locator(result).click();

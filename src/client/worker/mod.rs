@@ -195,6 +195,24 @@ async fn end_unhandled(tx: &Transaction, row: &rows::Message) -> Result<()> {
 ///
 /// Dropping the last clone stops the worker at once. The futures of running handlers are dropped, and their messages stay
 /// in the queue.
+///
+/// # Differences from JavaScript's `activate`
+///
+/// A worker follows the same rules, with `give_up` for `UnrecoverableError` and `retry_later` for `RetryLater`, except:
+///
+/// | Situation | Rust | JavaScript |
+/// |---|---|---|
+/// | The handler gives up under `RetryForever` | The message moves to the error queue, and its key goes on | The message is retried without limit, and its key waits |
+/// | The handler postpones many messages | Each has its own wait, so a server that stays down gets one request a minute for each key or batch | The backlog backs off as a whole |
+/// | The waits of `retry_later` | Exactly 1 s, 2 s, 4 s and so on | Up to 30% shorter, at random |
+/// | The browser comes online | Waits after any error end | Only waits after `RetryLater` end |
+/// | An immediate retry | A ready message that is older or has a higher priority may go first | The reader retries before it takes another message |
+/// | An attempt times out or is cancelled | The handler's future is dropped | `tx.signal` aborts, and the handler must stop itself |
+/// | The tab closes during twenty attempts, under `RetryForever` | The message is postponed, as by `retry_later` | One failed attempt is counted, and the message waits for its next round |
+/// | A commit fails in storage | That reader pauses, and a free reader may take the message at once | All readers pause |
+/// | The queue is dropped | The worker reports a critical error, and keeps trying | The activation ends, and `done` rejects |
+///
+/// Only JavaScript has `drain`, `idle`, `finally: "rollback"` and batches from a single key.
 #[derive(Clone, Debug)]
 #[must_use = "dropping a worker stops it: keep it, or call `detach`"]
 pub struct Worker(Rc<AbortOnDrop>);

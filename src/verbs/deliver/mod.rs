@@ -1,4 +1,4 @@
-//! Takes in envelopes from remote brokers, following the table under "Receiving" in docs/wire.md row by row. Each envelope is
+//! Takes in envelopes from remote brokers, following the table under "Receiving" in spec/wire.md row by row. Each envelope is
 //! one verb, and those that arrive together share a storage transaction. This file handles the messages of known
 //! conversations; `opening.rs` handles unknown ones. Envelopes are untrusted. This folder must not await or call a transport.
 

@@ -75,14 +75,14 @@ test("every guarantee and defence names a test that exists", () => {
   }
 });
 
-/** The targets of a page's links into tests/ that are not test files. */
+/** The targets of a page's links into tests/ that are neither test files nor pages. */
 function linksToTestScaffolding(text) {
   const links = new MarkdownIt({ html: true }).render(text).matchAll(/href="(?:\.{0,2}\/)*(tests\b[^"#]*)/g);
-  const isTest = (path) => /\.(test\.mjs|rs)$|\/torture\/run\.mjs$/.test(path) && !/\/(fixtures|support)\b/.test(path);
+  const isTest = (path) => /\.(test\.mjs|rs|md)$|\/torture\/run\.mjs$/.test(path) && !/\/(fixtures|support)\b/.test(path);
   return [...links].map(([, path]) => path).filter((path) => !isTest(path));
 }
 
-test("the manual links into tests/ only to test files", () => {
+test("the manual links into tests/ only to test files and pages", () => {
   const found = pages().filter((page) => page.startsWith("docs/") || page === "README.md").flatMap((page) => linksToTestScaffolding(read(page)).map((path) => `${page}: ${path}`));
   assert.ok(found.length === 0, `Put this code on the page or in examples/:\n${found.join("\n")}`);
   for (const link of ["[a](../../tests/js/fixtures/a.test.mjs)", "[a]\n\n[a]: tests/js/support/a.mjs", "[a](../tests)"]) {

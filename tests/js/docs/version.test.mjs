@@ -14,7 +14,7 @@ const { version } = JSON.parse(read("package.json"));
 const COPIES = [
   [["Cargo.toml", "*Cargo.lock"], /^name = "pocket-broker"\nversion = "(.*)"/gm],
   [["pkg/package-lock.json"], /"name": "pocket-broker",\s+"version": "(.*)"/g],
-  [["docs/*.md", "tests/js/fixtures/*.js"], /(?:\.wasm|classic\.js)\?(\d[^"]*)"/g],
+  [["docs/*.md", "examples/*.md", "tests/js/fixtures/*.js"], /(?:\.wasm|classic\.js)\?(\d[^"]*)"/g],
   [["docs/*.md"], /pocket-broker-(\d\S*)\.tgz/g],
   [["bench/RESULTS.md"], /^\| pocket-broker\S* \| (\d\S*) \|/gm],
 ];
