@@ -31,8 +31,6 @@ export async function writeTypeDoc() {
     sanitizeComments: true,
     useCodeBlocks: true,
     parametersFormat: "table",
-    interfacePropertiesFormat: "table",
-    classPropertiesFormat: "table",
     typeDeclarationFormat: "table",
     indexFormat: "table",
     useFirstParagraphOfCommentAsSummary: true,
