@@ -101,3 +101,31 @@ test("no file of pkg/src imports from a higher layer", () => {
     `Move what is imported to a lower layer, or the importer to a higher one:\n${upward.join("\n")}`,
   );
 });
+
+const moduleOf = (path) => path.replace(/\.\w+$/, "");
+
+/** The groups of modules in pkg/src whose imports lead to each other. Type-only imports count. */
+function importCycles() {
+  const imports = new Map(sources.map((path) => [moduleOf(path), importsOf(path).map(moduleOf)]));
+  const modules = [...imports.keys()].sort();
+  const reachable = new Map();
+  for (const name of modules) {
+    const reached = new Set(imports.get(name));
+    // The loop also visits the modules that it adds.
+    for (const other of reached) for (const next of imports.get(other) ?? []) reached.add(next);
+    reachable.set(name, reached);
+  }
+  const groupOf = (name) => modules.filter((other) => reachable.get(name).has(other) && reachable.get(other).has(name));
+  return [...new Set(modules.map((name) => groupOf(name).join(", ")))].filter((group) => group !== "");
+}
+
+/** The types of these modules refer to each other, as a conversation and its verbs do. Add no group. */
+const RECURSIVE_TYPES = [
+  "client/conversation, client/verbs, client/views",
+  "types/activation, types/broker",
+  "types/messages, types/pending, types/receiving, types/sending, types/verbs",
+];
+
+test("no files of pkg/src import each other, except those with recursive types", () => {
+  assert.deepEqual(importCycles(), RECURSIVE_TYPES);
+});

@@ -5,14 +5,8 @@ import { isServiceWorker } from "../http/own-attempts.js";
 import { markedQueued, QUEUED_HEADER } from "../http/queued.js";
 import type { StoredRequest } from "../types/http.js";
 import { broadcast } from "../util/broadcast.js";
-import {
-  type FormsHook,
-  type FormCall,
-  type Write,
-  type Receipts,
-  SAVED_FORMS,
-  SUBMITTED,
-} from "../util/forms-hook.js";
+import { type FormCall, type Write, type Receipts, SAVED_FORMS, SUBMITTED } from "../util/forms-hook.js";
+import type { PanelHook } from "../util/panel-hook.js";
 import { sleep } from "../util/waiting.js";
 import { decideForm } from "./answer.js";
 import { bytesToRead, isDownload } from "./content.js";
@@ -28,7 +22,7 @@ import { renewTokens } from "./tokens.js";
 import { visit } from "./visit.js";
 import { notePostedPage, visitedPage } from "./worker-notes.js";
 
-export function hookFor(site: Site, queue: string, settings: Settings, receipts: Receipts): FormsHook {
+export function hookFor(site: Site, queue: string, settings: Settings, receipts: Receipts): PanelHook {
   const isSaved = async (request: StoredRequest, response: Response): Promise<boolean> =>
     (await decideForm(await readReply(response), { site, sent: await submissionOf(request) }))?.verdict === "done";
   const announce = async (request: StoredRequest, response: Response): Promise<void> => {

@@ -1,7 +1,6 @@
 // How the fetch entry and `<pocket-unsent>` reach `forms`: by a symbol, because they are bundled apart.
 import type { StoredRequest } from "../types/http.js";
 import type { PendingMessage } from "../types/pending.js";
-import type { OpenPanel } from "./panel-hook.js";
 
 /** What is left of a form that was sent. The storage promise covers it. */
 export interface Receipt {
@@ -81,7 +80,6 @@ export interface FormCall extends Press {
 }
 
 export interface FormsHook {
-  readonly panel: OpenPanel;
   /** The page at which a form can be opened with GET. */
   visitedPage(request: StoredRequest): Promise<string | undefined>;
   readonly receipts: Receipts;

@@ -4,7 +4,12 @@ import type { StoredRequest } from "../types/http.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { FORMS, FormsHook, MISSED_FORMS, MissedForms, Receipt } from "./forms-hook.js";
 
-export type HookedFetch = OfflineFetch & { [FORMS]?: FormsHook; [MISSED_FORMS]?: MissedForms };
+/** The hook of `forms`, with the part that only the panel uses. */
+export interface PanelHook extends FormsHook {
+  readonly panel: OpenPanel;
+}
+
+export type HookedFetch = OfflineFetch & { [FORMS]?: PanelHook; [MISSED_FORMS]?: MissedForms };
 
 /** What a page knew about a form, and its request does not say. It has no value of a field. */
 export interface Note {
