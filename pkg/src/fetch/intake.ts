@@ -11,14 +11,14 @@ import { uuid } from "../util/uuid.js";
 import { sleep, within } from "../util/waiting.js";
 import { attempt, responseOf, sendOnce, UNSENT } from "./attempt.js";
 import { POLL } from "./cache.js";
-import { answerQueued, type Respond, runCall, type Stored, type Write } from "./call.js";
+import { answerQueued, type Respond, type Stored, StoredCall, type Write } from "./call.js";
 import { type Capture, capture, hasStream } from "./capture.js";
 import { recordWith } from "./database.js";
 import type { Host } from "./host.js";
 import { leaseLength } from "./leases.js";
-import { laneOf, type Lease, sizeOf } from "./record.js";
+import { laneOf, type RequestRecord, sizeOf } from "./record.js";
 import { keyOf } from "./settings.js";
-import type { Added } from "./store.js";
+import type { Added, LeaseFor, RequestStore } from "./store.js";
 
 /** After so many milliseconds a call asks for a `sync` event, in case its tab is killed. A quicker one does not wake the worker. */
 const SLOW_CALL = 1_000;
@@ -32,11 +32,29 @@ interface Place {
   release(): void;
 }
 
-/** Calls `listener` if the page is left before `over` aborts, or has been left already. */
-function onLeave({ left }: Write, over: AbortSignal, listener: () => void): void {
-  if (left.aborted) listener();
-  else left.addEventListener("abort", listener, { signal: over });
+/** A call with what the steps of its intake share. */
+interface Incoming {
+  readonly write: Write;
+  readonly captured: Capture;
+  readonly place: Place;
+  /** Aborts when the call has ended. */
+  readonly over: AbortSignal;
 }
+
+/** The time for which a caller waits for the server's answer. */
+interface Wait {
+  /** When the caller gets "queued" instead, in epoch milliseconds. */
+  readonly queuedAt: number;
+  readonly waited: Stored["waited"];
+}
+
+/** How the storing of a request has ended. */
+type Storing =
+  | { state: "stored"; added: Stored }
+  /** The call is the second press of a form. It is not stored, and shares the answer to the first. */
+  | { state: "repeated"; awaitFirstAnswer: () => Promise<Response> }
+  /** The request is not in the database, but may be in the journal. */
+  | { state: "failed"; error: unknown };
 
 export class Intake {
   readonly #host: Host;
@@ -51,55 +69,31 @@ export class Intake {
 
   /** Calls `resolve` or rejects. */
   async write(request: Request, call: Parameters<typeof fetch>, resolve: Respond): Promise<void> {
-    const { settings, store, closed, left } = this.#host;
+    const [input, init] = call;
     request.signal.throwIfAborted();
-    const id = uuid();
-    const key = keyOf(settings, request);
-    const over = new AbortController();
-    const { signal } = settings.keepAborted ? new AbortController() : request;
-    const write: Write = {
-      id,
-      key,
-      request,
-      signal,
-      init: { ...call[1] },
-      settings,
-      left,
-      abort: new AbortController(),
-    };
+    const write = newWrite(this.#host, request, init);
+    const captured = capture(request, input, init);
+    const place = this.#takePlace(write.key);
+    const ending = new AbortController();
+    const incoming: Incoming = { write, captured, place, over: ending.signal };
     const respond: Respond = (response): void => {
-      this.#unsettled.delete(id);
+      this.#unsettled.delete(write.id);
       resolve(write.form?.answer(response) ?? response);
     };
-    const captured = capture(request, call[0], call[1]);
-    const place = this.#takePlace(key);
     const slow = setTimeout(() => this.#host.requestSync(), SLOW_CALL);
-    store.leases.own.add(id);
+    this.#host.store.leases.own.add(write.id);
     try {
-      const isGlobal = globalThis.fetch !== settings.globalFetch;
+      const isGlobal = globalThis.fetch !== write.settings.globalFetch;
       if (mayBeAnnounced(isGlobal) && (await this.#mustPass(request, isGlobal).catch(() => false))) {
-        const { globalFetch } = settings;
         place.release();
-        return respond(await (settings.forms?.pass(request, globalFetch) ?? globalFetch(request)));
+        return respond(await pass(write));
       }
-      this.#admit(write);
-      write.form = settings.forms?.begin(write, over.signal);
-      const storing = this.#store(write, captured, place, over.signal).finally(place.release);
-      onLeave(write, over.signal, () => this.#leave(write, captured, over.signal));
-      await storing.then(
-        (stored) => (typeof stored === "function" ? respond(stored()) : runCall(this.#host, write, stored, respond)),
-        async (error: unknown) =>
-          respond(write.storedIn ? answerQueued(write) : await this.#sendUnstored(write, captured, error)),
-      );
+      this.#admit(incoming);
+      await this.#storeAndSend(incoming, respond);
     } finally {
       place.release();
       clearTimeout(slow);
-      this.#unsettled.delete(id);
-      store.leases.own.delete(id);
-      // `flush` waits for the calls of its page.
-      store.cache.wake();
-      over.abort(0);
-      if (closed.aborted) store.disconnect();
+      this.#end(write, ending);
     }
   }
 
@@ -127,114 +121,198 @@ export class Intake {
     );
   }
 
-  #admit(write: Write): void {
+  #admit({ write, over }: Incoming): void {
+    const { id, request, settings } = write;
     this.#host.closed.throwIfAborted();
-    if (write.request.headers.has("authorization") && !write.settings.hasHeaders) {
+    if (request.headers.has("authorization") && !settings.hasHeaders) {
       throw invalid(
         "headers",
         "is missing. The request's Authorization header is never stored, so pass createOfflineFetch a function that returns the current one",
       );
     }
-    this.#unsettled.set(write.id, write);
+    this.#unsettled.set(id, write);
+    write.form = settings.forms?.begin(write, over);
   }
 
-  /** The second press of a form is not stored, and gets the function that waits for the answer to the first. */
-  async #store(
-    write: Write,
-    { now, read }: Capture,
-    place: Place,
-    over: AbortSignal,
-  ): Promise<Stored | (() => Promise<Response>)> {
-    const { id, key, request, settings, left } = write;
+  async #storeAndSend(incoming: Incoming, respond: Respond): Promise<void> {
+    const { write, place } = incoming;
+    const ended = this.#store(incoming).finally(place.release);
+    onLeave(incoming, () => this.#leave(incoming));
+    const storing = await ended.catch((error: unknown): Storing => ({ state: "failed", error }));
+    switch (storing.state) {
+      case "stored":
+        return new StoredCall(this.#host, write, storing.added, respond).run();
+      case "repeated":
+        return respond(storing.awaitFirstAnswer());
+      case "failed":
+        return respond(write.storedIn ? answerQueued(write) : await this.#sendUnstored(incoming, storing.error));
+    }
+  }
+
+  #end({ id }: Write, ending: AbortController): void {
+    const { store, closed } = this.#host;
+    this.#unsettled.delete(id);
+    store.leases.own.delete(id);
+    // `flush` waits for the calls of its page.
+    store.cache.wake();
+    ending.abort(0);
+    if (closed.aborted) store.disconnect();
+  }
+
+  /** Reads the request, waits for the earlier calls of its key, and stores it. Behind a backlog it gets no lease. */
+  async #store(incoming: Incoming): Promise<Storing> {
+    const { write, place, over } = incoming;
+    const { id, key, settings, left, signal } = write;
     const { store } = this.#host;
     const isBehind = store.cache.hasBacklog(laneOf(key));
     const locked = !isBehind && !left.aborted && store.leases.hold(id, left, over);
-    const beginWait = (): [number, Promise<void>] => [
-      Date.now() + settings.wait,
-      unlessAborted(
-        sleep(settings.wait, over),
-        write.form?.endOfWait ?? (settings.keepAborted ? request.signal : over),
-      ).catch(() => {}),
-    ];
-    let [queuedAt, waited] = beginWait();
-    const readInTime = async (): Promise<StoredRequest> => {
-      const later = read();
-      if (now) return later;
-      const quick = await Promise.race([later, sleep(Math.min(SLOW_STREAM, settings.wait / 2), over)]);
-      if (quick || !hasStream(request, write.init)) return later;
-      // The call counts as made when its stream ends.
-      place.release();
-      await later;
-      [queuedAt, waited] = beginWait();
-      return later;
-    };
-    const [stored, hasLock] = await unlessAborted(Promise.all([readInTime(), locked, place.earlier]), write.signal);
-    const shared = await write.form?.repeats(stored);
-    if (shared) return shared;
+    const reading = readRequest(incoming);
+    const [{ stored, wait }, hasLock] = await unlessAborted(Promise.all([reading, locked, place.earlier]), signal);
 
-    // Another page may have sent it from the journal while this one was in the back/forward cache.
-    const stopIfJournaled = (): void => {
-      if (write.storedIn) throw left.reason;
-    };
-    stopIfJournaled();
+    const awaitFirstAnswer = await write.form?.repeats(stored);
+    if (awaitFirstAnswer) return { state: "repeated", awaitFirstAnswer };
+    stopIfJournaled(write);
+
     const limit = timeLimit(settings, sizeOf(stored));
     let leasedAt = 0;
-    const leaseFor = (mayWait: boolean): Lease | undefined => {
-      stopIfJournaled();
+    const added = await this.#add(incoming, stored, (mayWait) => {
+      stopIfJournaled(write);
       if (isBehind) return undefined;
       leasedAt = performance.now();
       const ms = leaseLength(limit, hasLock, mayWait ? settings.wait : 0);
-      return { since: Date.now(), ms: left.aborted ? 0 : ms, hasLock, queuedAt };
-    };
-    const add = (form: StoredRequest): Promise<Added> =>
-      store.add({ id, key, lane: laneOf(key), request: form }, leaseFor);
+      return { since: Date.now(), ms: left.aborted ? 0 : ms, hasLock, queuedAt: wait.queuedAt };
+    });
+    if (write.storedIn === "journal") store.journal.remove(id);
+    write.storedIn = "database";
+    return { state: "stored", added: { ...added, stored, leasedAt, waited: wait.waited } };
+  }
+
+  /** Adds the request to the database. `leaseFor` runs inside that transaction. */
+  #add({ write, place }: Incoming, stored: StoredRequest, leaseFor: LeaseFor): Promise<Added> {
+    const { id, key } = write;
+    const { body } = stored;
+    const add = (request: StoredRequest): Promise<Added> =>
+      this.#host.store.add({ id, key, lane: laneOf(key), request }, leaseFor);
     const adding = add(stored);
     // The store keeps the order from here on, except for a Blob, which may need a second try.
-    if (!(stored.body instanceof Blob)) place.release();
-    const added = await adding.catch(async (error: unknown): Promise<Added> => {
+    if (!(body instanceof Blob)) place.release();
+    return adding.catch(async (error: unknown): Promise<Added> => {
       // Safari's private windows store bytes, but no Blob.
-      if (!(stored.body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;
-      return add({ ...stored, body: await stored.body.arrayBuffer() });
+      if (!(body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;
+      return add({ ...stored, body: await body.arrayBuffer() });
     });
-    if (write.storedIn) store.journal.remove(id);
-    write.storedIn = "database";
-    return { ...added, stored, leasedAt, waited };
   }
 
   /** A page that is left sees no commit end. So the request goes to the journal, and with `keepalive` to the server too. */
-  #leave(write: Write, { now }: Capture, over: AbortSignal): void {
+  #leave({ write, captured, over }: Incoming): void {
     const { store, closed } = this.#host;
-    const { id, key, request, settings } = write;
-    const lane = laneOf(key);
+    const { id, key, request } = write;
+    const { now } = captured;
     // When the page returns, the lease is over, and Firefox would never settle the attempt.
     if (request.keepalive) globalThis.addEventListener("pageshow", () => write.abort.abort(), { signal: over });
     if (!this.#unsettled.has(id) || write.signal.aborted) return;
-    const isFirst = [...store.journal.list(), ...this.#unsettled.values()].find((other) => other.key === key) === write;
-    if (!write.storedIn && now && store.journal.add({ id, key, lane, request: now })) write.storedIn = "journal";
 
-    const hasBacklog = store.cache.lastSeen.some((other) => other.lane === lane && !this.#unsettled.has(other.id));
+    // This has to be asked before the journal has the request itself.
+    const isFirst = this.#isFirstOfKey(write);
+    if (!write.storedIn && now && store.journal.add({ id, key, lane: laneOf(key), request: now }))
+      write.storedIn = "journal";
+
+    if (!request.keepalive || this.#hasBacklog(write)) return;
     // No page sees the answer, so the stored request is sent as well. Without a key, any server would apply both.
-    const hasKey = request.mode !== "no-cors" && (settings.idempotencyKey !== false || request.headers.has(KEY_HEADER));
-    if (request.keepalive && !hasBacklog && (!write.storedIn || (isFirst && hasKey)))
+    if (!write.storedIn || (isFirst && hasIdempotencyKey(write)))
       write.running ??= attempt(write, now, () => !closed.aborted);
   }
 
+  /** Whether no request of its key is in the journal, and no earlier call of its key is unsettled. */
+  #isFirstOfKey(write: Write): boolean {
+    const waiting = [...this.#host.store.journal.list(), ...this.#unsettled.values()];
+    return waiting.find(({ key }) => key === write.key) === write;
+  }
+
+  /** Whether a stored request of its key is known, apart from those of unsettled calls. */
+  #hasBacklog({ key }: Write): boolean {
+    return this.#host.store.cache.lastSeen.some(({ id, lane }) => lane === laneOf(key) && !this.#unsettled.has(id));
+  }
+
   /** Sends the request as plain `fetch` would, unless it is known to overtake a stored one. */
-  async #sendUnstored(write: Write, { read }: Capture, error: unknown): Promise<Response> {
+  async #sendUnstored({ write, captured }: Incoming, error: unknown): Promise<Response> {
     const { name, store, closed } = this.#host;
     const { id, key, request, running } = write;
     this.#unsettled.delete(id);
     request.signal.throwIfAborted();
     if (running && (await running) !== UNSENT) return responseOf(await running);
+
     await this.#storing.get(key);
     await store.added;
-    const listing = store.list();
-    // In a page that was frozen, the first timer may fire before the read has had any time.
-    const records = await within(POLL, listing)
-      .catch(() => within(POLL, listing))
-      .catch(() => store.cache.lastSeen);
+    const records = await listInTime(store);
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
+
     report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
-    return sendOnce(write, await read().catch(() => undefined), closed);
+    return sendOnce(write, await captured.read().catch(() => undefined), closed);
   }
+}
+
+function newWrite({ settings, left }: Host, request: Request, init: RequestInit | undefined): Write {
+  const id = uuid();
+  const key = keyOf(settings, request);
+  const { signal } = settings.keepAborted ? new AbortController() : request;
+  return { id, key, request, signal, init: { ...init }, settings, left, abort: new AbortController() };
+}
+
+/** Sends a request that must not be stored. */
+function pass({ request, settings }: Write): Promise<Response> {
+  const { forms, globalFetch } = settings;
+  return forms?.pass(request, globalFetch) ?? globalFetch(request);
+}
+
+/** Calls `listener` if the page is left before the call has ended, or has been left already. */
+function onLeave({ write, over }: Incoming, listener: () => void): void {
+  if (write.left.aborted) listener();
+  else write.left.addEventListener("abort", listener, { signal: over });
+}
+
+function beginWait({ write, over }: Incoming): Wait {
+  const { request, settings, form } = write;
+  const earlyEnd = form?.endOfWait ?? (settings.keepAborted ? request.signal : over);
+  return {
+    queuedAt: Date.now() + settings.wait,
+    waited: unlessAborted(sleep(settings.wait, over), earlyEnd).catch(() => {}),
+  };
+}
+
+/** Begins the caller's wait, and reads the request. */
+async function readRequest(incoming: Incoming): Promise<{ stored: StoredRequest; wait: Wait }> {
+  const { captured, place } = incoming;
+  const wait = beginWait(incoming);
+  const reading = captured.read();
+  if (captured.now || !(await isSlowStream(incoming, reading))) return { stored: await reading, wait };
+
+  // A call with a slow stream counts as made when the stream ends. Later calls go first, and its wait begins again.
+  place.release();
+  const stored = await reading;
+  return { stored, wait: beginWait(incoming) };
+}
+
+async function isSlowStream({ write, over }: Incoming, reading: Promise<StoredRequest>): Promise<boolean> {
+  const patience = Math.min(SLOW_STREAM, write.settings.wait / 2);
+  const readInTime = await Promise.race([reading, sleep(patience, over)]);
+  return !readInTime && hasStream(write.request, write.init);
+}
+
+/** Another page may have sent the request from the journal while this one was in the back/forward cache. */
+function stopIfJournaled({ storedIn, left }: Write): void {
+  if (storedIn) throw left.reason;
+}
+
+function hasIdempotencyKey({ request, settings }: Write): boolean {
+  return request.mode !== "no-cors" && (settings.idempotencyKey !== false || request.headers.has(KEY_HEADER));
+}
+
+/** The stored records, or those of the last read if this one fails or is slow. */
+function listInTime(store: RequestStore): Promise<RequestRecord[]> {
+  const listing = store.list();
+  // In a page that was frozen, the first timer may fire before the read has had any time.
+  return within(POLL, listing)
+    .catch(() => within(POLL, listing))
+    .catch(() => store.cache.lastSeen);
 }

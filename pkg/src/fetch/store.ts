@@ -249,7 +249,7 @@ export interface Added {
 }
 
 /** Gives a request's lease, if it is to have one. `mayWait`: an earlier direct attempt of its lane may come first. */
-type LeaseFor = (mayWait: boolean) => Lease | undefined;
+export type LeaseFor = (mayWait: boolean) => Lease | undefined;
 
 interface Batch {
   inserts: ((stores: Stores) => Promise<Added>)[];
