@@ -9,12 +9,16 @@ import {
   asText,
   check,
   checkOptions,
+  FLAG,
   FUNCTION,
   isObject,
   isText,
   KEY,
   MILLISECONDS,
+  POSITIVE_MILLISECONDS,
   type Rule,
+  TEXT,
+  unknownOption,
   urlText,
 } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
@@ -35,7 +39,7 @@ const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
   match: MATCH,
   key: FUNCTION,
   wait: MILLISECONDS,
-  timeout: [(value) => typeof value === "number" && value > 0, "a number of milliseconds above 0"],
+  timeout: POSITIVE_MILLISECONDS,
   headers: [
     Boolean,
     "an object of valid header names and values, or a function that returns one",
@@ -54,13 +58,13 @@ const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
     "a whole number from 1 on",
   ],
   queuedResponse: FUNCTION,
-  keepAborted: [(value) => typeof value === "boolean", "true or false"],
+  keepAborted: FLAG,
   fetch: FUNCTION,
   wasm: [(value) => isText(value) && value !== "", "the URL of the .wasm file", urlText],
 };
 const FILTER: Record<keyof PendingFilter, Rule> = {
   key: KEY,
-  messageId: [isText, "a string"],
+  messageId: TEXT,
   state: [
     (value) => ["ready", "delayed", "retrying", "failed"].includes(value as string),
     '"ready", "delayed", "retrying" or "failed"',
@@ -129,8 +133,7 @@ export function readFilter(given: unknown): PendingFilter {
   );
   return Object.fromEntries(
     fields.map(([name, value]) => {
-      if (!Object.hasOwn(FILTER, name))
-        throw invalid(`filter.${name}`, "is not an option here. Options: key, messageId, state");
+      if (!Object.hasOwn(FILTER, name)) throw unknownOption(`filter.${name}`, FILTER);
       // It is the key of a row without one, as in `{ key: row.key, messageId: row.messageId }`.
       if (name === "key" && value === null && "messageId" in (given as object)) return [name, value];
       return [name, check(value, `filter.${name}`, FILTER[name as keyof PendingFilter])];

@@ -1,7 +1,7 @@
 // The checked options of `forms`.
 import type { FormsOptions } from "../types/forms.js";
 import { safely } from "../util/errors.js";
-import { asText, checkOptions, isText, type Rule, urlText } from "../util/rules.js";
+import { asText, checkOptions, FLAG, isText, type Rule, urlText } from "../util/rules.js";
 import { isSamePath } from "./submission.js";
 
 export type Site = Readonly<{
@@ -24,7 +24,7 @@ const OPTIONS: Record<keyof FormsOptions, Rule> = {
   signIn: [isPage, 'the URL of the sign-in page, such as "/login"', urlText],
   user: [isText, "the user's id, as a string or a number", asText],
   afterQueued: [isPage, 'the URL of a page, such as "/notes"', urlText],
-  retryServerErrors: [(value) => typeof value === "boolean", "true or false"],
+  retryServerErrors: FLAG,
 };
 
 export const readSite = (given: unknown): Site => checkOptions(given, OPTIONS);

@@ -2,12 +2,22 @@
 // The checks of `client/outgoing.ts` would not fit this entry's size. The relay applies them too, so these only report mistakes early.
 import { BrokerError, invalid } from "../util/errors.js";
 import { epochOf, INSTANT } from "../util/instant.js";
-import { asText, check, checkOptions, isObject, isText, KEY, MILLISECONDS, NAME, type Rule } from "../util/rules.js";
+import {
+  asText,
+  check,
+  checkOptions,
+  FLAG,
+  isObject,
+  isText,
+  KEY,
+  MILLISECONDS,
+  NAME,
+  type Rule,
+} from "../util/rules.js";
 import { snapshot } from "../util/snapshot.js";
 import { cancelTime, FORMAT, MOST_DEPENDENCIES, type StagedValue, stagedValue } from "../util/staged.js";
 import { tagOf } from "../util/tag.js";
 
-const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
 const HEADER: Rule = [isText, "a string or a finite number", asText];
 const QUEUE_AND_KEY: Rule = [
   (value) =>

@@ -1,6 +1,7 @@
 // What every argument goes through: strings that survive the wasm boundary, plain objects, options without misspelt keys.
-import { BrokerError, invalid } from "./errors.js";
+import { invalid } from "./errors.js";
 import { epochOf, INSTANT } from "./instant.js";
+import { FLAG, MILLISECONDS, POSITIVE_MILLISECONDS, type Rule, TEXT, unknownOption } from "./rules.js";
 import { tagOf } from "./tag.js";
 
 const surrogate = /\p{Surrogate}/u;
@@ -55,6 +56,12 @@ export function quoted(value: string): string {
   return JSON.stringify(value.length > LONGEST_TEXT ? `${value.slice(0, 32)}…` : value);
 }
 
+/** The value, if it passes the rule's test. Otherwise the error ends with what `show` says of the value. */
+function meeting<T>([test, expected]: Rule, value: unknown, argument: string, show: (value: unknown) => string = describe): T {
+  if (!test(value)) throw invalid(argument, `must be ${expected}, not ${show(value)}`);
+  return value as T;
+}
+
 /** A name, key, handle or id. */
 export function text(value: unknown, argument: string): string {
   if (typeof value === "string" && value.length > LONGEST_TEXT) throw invalid(argument, "is far too long: a key or an id has at most 1 024 characters, and a name 128");
@@ -63,9 +70,9 @@ export function text(value: unknown, argument: string): string {
 
 /** A text whose length the caller limits. */
 export function longText(value: unknown, argument: string): string {
-  if (typeof value !== "string") throw invalid(argument, `must be a string, not ${describe(value)}`);
-  if (!isWellFormed(value)) throw invalid(argument, "holds a lone surrogate, half of a character: it can't be stored as text");
-  return value;
+  const given = meeting<string>(TEXT, value, argument);
+  if (!isWellFormed(given)) throw invalid(argument, "holds a lone surrogate, half of a character: it can't be stored as text");
+  return given;
 }
 
 /** A key, a dedupe id or a header's value. A number stands for its decimal text. */
@@ -86,8 +93,7 @@ export function duration(value: unknown, argument: string): number {
 
 /** A duration of 0 or more, including Infinity. */
 export function milliseconds(value: unknown, argument: string): number {
-  if (duration(value, argument) >= 0) return value as number;
-  throw invalid(argument, `must be a number of milliseconds from 0 on, not ${value}`);
+  return meeting(MILLISECONDS, duration(value, argument), argument, String);
 }
 
 /** The same, without Infinity. */
@@ -98,16 +104,14 @@ export function finiteMilliseconds(value: unknown, argument: string): number {
 
 /** A duration above 0, including Infinity. */
 export function positiveMilliseconds(value: unknown, argument: string): number {
-  if (duration(value, argument) > 0) return value as number;
-  throw invalid(argument, `must be a number of milliseconds above 0, not ${value}`);
+  return meeting(POSITIVE_MILLISECONDS, duration(value, argument), argument, String);
 }
 
 /** Any value. It is the one reader for which null is a value. */
 export const anyValue = (value: unknown): unknown => value;
 
 export function flag(value: unknown, argument: string): boolean {
-  if (typeof value !== "boolean") throw invalid(argument, `must be true or false, not ${describe(value)}`);
-  return value;
+  return meeting(FLAG, value, argument);
 }
 
 export function number(value: unknown, argument: string): number {
@@ -187,9 +191,7 @@ export function options<R extends Readers>(value: unknown, argument: string, rea
   const given = plain(value, argument);
   for (const key of Object.keys(given)) {
     const name = argument === "options" ? member("", key) : member(argument, key);
-    if (!Object.hasOwn(readers, key)) {
-      throw new BrokerError("InvalidArgument", `\`${name}\` is not an option here. Options: ${Object.keys(readers).join(", ")}.`, { details: { argument: name, option: key } });
-    }
+    if (!Object.hasOwn(readers, key)) throw unknownOption(name, readers, { option: key });
     const one = given[key];
     if (one !== undefined && (one !== null || readers[key] === anyValue)) {
       const result = (readers as Readers)[key]?.(one, name);

@@ -1,5 +1,6 @@
-// Argument checks for the entries that load without the engine. Those of check.ts say more, but would add 1 KiB.
-import { invalid } from "./errors.js";
+// The rules for arguments, each with its test and its words. The entries that load without the engine apply them with `check`.
+// check.ts applies them too, and says in its errors what was given. The code for those descriptions would not fit the small entries.
+import { type BrokerError, invalid } from "./errors.js";
 import { tagOf } from "./tag.js";
 
 /** A test of a value, what it expects in words, and a conversion to apply first. */
@@ -14,6 +15,7 @@ export const isObject = (value: unknown): boolean => tagOf(value) === "Object";
 export const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);
 export const urlText = (value: unknown): unknown => (tagOf(value) === "URL" ? String(value) : value);
 
+export const TEXT: Rule = [isText, "a string"];
 export const NAME: Rule = [
   (value) => isText(value) && /^.{1,128}$/su.test(value as string),
   "a string of 1 to 128 characters",
@@ -27,6 +29,11 @@ export const MILLISECONDS: Rule = [
   (value) => typeof value === "number" && value >= 0,
   "a number of milliseconds from 0 on",
 ];
+export const POSITIVE_MILLISECONDS: Rule = [
+  (value) => typeof value === "number" && value > 0,
+  "a number of milliseconds above 0",
+];
+export const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
 export const FUNCTION: Rule = [(value) => typeof value === "function", "a function"];
 
 /** Returns the converted value. */
@@ -36,14 +43,17 @@ export function check(given: unknown, argument: string, [test, expected, convert
   return value;
 }
 
+/** The error for an option that is not among the keys of `known`. */
+export const unknownOption = (argument: string, known: object, details?: Record<string, unknown>): BrokerError =>
+  invalid(argument, `is not an option here. Options: ${Object.keys(known).join(", ")}`, details);
+
 /** Returns the converted options. undefined and null count as absent. */
 export function checkOptions(options: unknown, rules: Record<string, Rule>): Record<string, unknown> {
   const copy: Record<string, unknown> = {};
   const given = check(options ?? {}, "options", [isObject, "a plain object"]) as Record<string, unknown>;
   // The getters of a class are not among its instance's keys.
   for (const name of new Set([...Object.keys(given), ...Object.keys(rules)])) {
-    if (!Object.hasOwn(rules, name))
-      throw invalid(name, `is not an option here. Options: ${Object.keys(rules).join(", ")}`);
+    if (!Object.hasOwn(rules, name)) throw unknownOption(name, rules);
     const value = given[name];
     if (value != null) copy[name] = check(value, name, rules[name] as Rule);
   }
