@@ -95,7 +95,7 @@ $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.m
 	@.ci/tools wasm-target
 	@$(MAKE) --jobs=2 compile-engine prepare-tools TOOLS="$(TOOLS)"
 	$(BINDGEN) $(TARGET)/$(WASM32)/npm/pocket_broker.wasm $(TARGET)/bindgen --omit-default-module-path
-	@echo "Optimizing the engine (about a minute)"
+	@echo "Optimizing the engine (under a minute)"
 	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
 	node pkg/order-wasm.mjs $(BOUND)
 	mkdir -p pkg/wasm
@@ -105,7 +105,7 @@ $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.m
 # Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
 .PHONY: compile-engine prepare-tools
 compile-engine:
-	@echo "Compiling the engine (about 3 minutes on two cores, or 1 after a change)"
+	@echo "Compiling the engine (1 to 3 minutes on two cores)"
 	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(INLINING)
 
 # The crate is compiled and linked on one core, so these get another. A target that needs more tools adds them to TOOLS.
