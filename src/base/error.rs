@@ -168,7 +168,7 @@ codes! {
     /// The broker is closed.
     /// Open it again.
     Closed, false, None;
-    /// The WebAssembly instance has crashed.
+    /// The WebAssembly instance has crashed, or the broker has found a bug in itself.
     /// Reload the page, and report the bug.
     Terminated, false, None;
 }
@@ -223,11 +223,9 @@ impl Error {
     /// A bug has broken an invariant. Unlike an early `Ok`, the error rolls back what the verb has done so far.
     /// Never use it for a state that another context, a damaged record or an older format can cause.
     pub(crate) fn internal(invariant: &str) -> Self {
-        Self::new(
-        ErrorCode::Terminated,
-        format!("A bug in the broker has broken the invariant that {invariant}. Nothing was changed. Reload the page, and please report it."),
-    )
-    .with("invariant", invariant)
+        let text = format!("A bug in the broker has broken the invariant that {invariant}.");
+        let advice = "Nothing was changed. Reload the page, and please report it.";
+        Self::new(ErrorCode::Terminated, format!("{text} {advice}")).with("invariant", invariant)
     }
 
     /// A storage transaction awaited something that is not its own.
