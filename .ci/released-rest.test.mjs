@@ -201,7 +201,9 @@ fault("The last user's cache", { before: 1, after: 0 }, async ({ api, page, load
 });
 
 test("the page shows each fix in full, and each is tested", () => {
-  const shown = blocks(read("upgrades/from-0.3.md")).flatMap(({ marker, code }) => (marker.includes(DIFFS) ? [code] : []));
+  const shown = blocks(read("upgrades/from-0.3.md")).flatMap(({ marker, code }) =>
+    marker.includes(DIFFS) ? [code] : [],
+  );
   assert.deepEqual(shown, [...fixes.values()]);
   assert.deepEqual(tested, [...fixes.keys()]);
 });
