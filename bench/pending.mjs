@@ -39,6 +39,8 @@ async function fill(broker, size) {
     }
   };
   await enqueue(failed);
+  // Without a listener these failures are logged as errors, which would end the run.
+  broker.addEventListener("message-failed", () => {});
   await broker.drain(
     QUEUE,
     () => {
