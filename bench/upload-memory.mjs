@@ -50,6 +50,9 @@ function peakOf(pid) {
   }
 }
 
+/** Chromium draws parts of its own window in a renderer, which grows by over 30 MB while the browser starts. */
+const isMeasured = (pid) => !readFileSync(`/proc/${pid}/cmdline`, "utf8").includes("--top-chrome-webui");
+
 /** Resets the peaks of these processes. The returned function gives the sum of their growth since. */
 function watchPeaks(pids) {
   for (const pid of pids) writeFileSync(`/proc/${pid}/clear_refs`, "5");
@@ -70,8 +73,8 @@ async function measure(name, way, path, bytes) {
       `import("/bench/upload-page.mjs").then(async ({ WAYS }) => { globalThis.send = await WAYS[${JSON.stringify(way)}](); })`,
     );
     const { pid } = browser.process();
-    const pages = processesOf(pid, "renderer");
-    const growth = watchPeaks(processesOf(pid));
+    const pages = processesOf(pid, "renderer").filter(isMeasured);
+    const growth = watchPeaks(processesOf(pid).filter(isMeasured));
     const began = performance.now();
     received = 0;
     await input.evaluate(({ files }) => globalThis.send(files[0]));
