@@ -266,7 +266,7 @@ bench-rust: build ## a Rust handler beside a JavaScript one
 	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8)
 
 GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
-bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a night
+bench-growth: build ## the lines about growth with 1 000 000 of each kind, in 15 minutes or more
 	@.ci/tools npm-js chromium firefox
 	node bench/run.mjs --largest 1000000 $(GROWTH:%=--line %) --json $(TARGET)/bench-growth.json
 
