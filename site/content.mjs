@@ -6,6 +6,8 @@ import { fileURLToPath } from "node:url";
 export const ROOT = fileURLToPath(new URL("..", import.meta.url));
 export const CONTENT = join(ROOT, "site/content");
 export const OUTPUT = join(ROOT, "site/dist");
+/** How to serve the site. The server would otherwise answer /pkg/ and /bench/ from the repository. */
+export const MOUNTS = { "/": OUTPUT, "/pkg/": join(OUTPUT, "pkg"), "/bench/": join(OUTPUT, "bench") };
 
 const INDEX = "docs/README.md";
 /** Code is matched first, so that nothing in it is taken for a link. A link's groups are its text, its path and its anchor. */

@@ -7,7 +7,7 @@ import { after, before, test } from "node:test";
 import { violations } from "../tests/js/support/axe.mjs";
 import { launch, openPage } from "../tests/js/support/browsers.mjs";
 import { serve } from "../tests/js/support/server.mjs";
-import { OUTPUT } from "./content.mjs";
+import { MOUNTS, OUTPUT } from "./content.mjs";
 import { builtPages, deadLinks } from "./links.mjs";
 
 const WIDE = 1400;
@@ -18,7 +18,7 @@ const RUSTDOC = ["index", "client/struct.Transaction"].map((name) => `rust/pocke
 
 let browser, server, page;
 before(async () => {
-  server = await serve({ mounts: { "/": OUTPUT }, headers: { "Cache-Control": "max-age=600" } });
+  server = await serve({ mounts: MOUNTS, headers: { "Cache-Control": "max-age=600" } });
   browser = await launch("chromium");
   page = await openPage(browser, server.url);
 });
