@@ -258,6 +258,7 @@ const BROWSERS_DIFFER = [
   "schemas",
   "stage",
   "stored-blobs",
+  "transaction",
   "values",
   // How pages, workers and their locks begin and end.
   "cached-opening",
@@ -309,6 +310,7 @@ const STORES_DIFFER = [
   "quota-steps",
   "schemas",
   "unanswered",
+  "values",
 ];
 
 /** These damage the files of one store. */
