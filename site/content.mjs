@@ -73,7 +73,7 @@ export function copyPages(referenceOf) {
 
   // The loop also visits the pages that `rewrite` adds.
   for (const page of pages) {
-    const text = read(page).replace(CODE_OR_LINK, (match, ...parts) => (parts[1] === undefined ? match : rewrite(page, match, ...parts.slice(0, 3))));
+    const text = read(page).replace(CODE_OR_LINK, (match, label, path, anchor) => (path === undefined ? match : rewrite(page, match, label, path, anchor)));
     const copy = join(CONTENT, addressOf(page));
     mkdirSync(dirname(copy), { recursive: true });
     writeFileSync(copy, text);

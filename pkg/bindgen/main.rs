@@ -1,5 +1,5 @@
 //! Writes the JavaScript glue of a wasm file, as `wasm-bindgen --target web --no-typescript --remove-producers-section` does.
-//! This program compiles in under a minute, and wasm-bindgen-cli in nine.
+//! A build needs nothing else of wasm-bindgen-cli, which takes several times as long to compile.
 
 use anyhow::{Result, bail};
 use wasm_bindgen_cli_support::Bindgen;
