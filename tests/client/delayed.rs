@@ -373,6 +373,8 @@ mod browser {
         let _patch = Patch::new("console.error", "function log() { log.calls = (log.calls ?? 0) + 1; }");
         for (queue, warnings) in [("orders", None), ("error", Some(1.0)), ("error", Some(1.0))] {
             shop.client.queue::<u32>(queue).time_to_live(secs(1)).await?;
+            // A warning is logged by a task of its own.
+            shop.clock.advance(Duration::ZERO).await;
             assert_eq!(js_sys::eval("console.error.calls").unwrap().as_f64(), warnings);
         }
         Ok(())
