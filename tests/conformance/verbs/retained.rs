@@ -31,6 +31,11 @@ fn messages(rows: &[Rows]) -> Vec<Message> {
     rows.iter().flat_map(Rows::messages).collect()
 }
 
+/// Every field of the rows. In a browser, `==` would compare an Error's body by identity.
+fn printed(rows: &[Message]) -> String {
+    format!("{rows:?}")
+}
+
 #[apply(mount)]
 async fn it_has_the_message_in_hand_and_the_reply_which_select_lacks(shop: &Shop) {
     shop.retain("kitchen", true).await;
@@ -114,12 +119,12 @@ async fn it_equals_what_select_and_the_archive_have_after_the_commit(shop: &Shop
         for (rows, filter) in expected {
             let filter = RowFilter { status: Some(vec![0.0, 3.0]), ..filter };
             if !is_archived {
-                assert_eq!(rows, shop.messages("house", filter).await, "round {round}");
+                assert_eq!(printed(&rows), printed(&shop.messages("house", filter).await), "round {round}");
             } else if filter.conversation == ended {
                 let archive = shop.broker.archive(&filter, None, Extent::All).await.expect("the archive is readable");
                 // The archive numbers new rows without those of other conversations.
                 let unordered = |rows: &[Message]| {
-                    Vec::from_iter(rows.iter().map(|row| Message { queuing_order: 0, ..row.clone() }))
+                    printed(&Vec::from_iter(rows.iter().map(|row| Message { queuing_order: 0, ..row.clone() })))
                 };
                 assert_eq!(unordered(&rows), unordered(&messages(&archive.rows)), "round {round}");
             } else {
