@@ -2,14 +2,14 @@
 //! it was created with: `[id, encoded sample]`, or undefined for none.
 //!
 //! A failure of the codec never removes a message. The error has what the codec threw as its `cause`. Its `details` have
-//! `codec` and, if a message is affected, `messageId` and `conversationHandle`.
+//! `codec`, and what was affected: a `path`, a `group`, or a `messageId` with its `conversationHandle` if that is known.
 //!
 //! - If `encode` fails, the call rejects with `NotCloneable` and stores nothing. For another broker's message, `deliver`
 //!   answers "later". For a server's reply, the request is sent again.
-//! - If `decode` fails for the sample too, as without a key, calls reject with `StorageUnavailable`. `activate` fires
-//!   `critical-error` and retries, without counting an attempt.
+//! - If `decode` fails for the sample too, as without a key, `openBroker` rejects with `InvalidArgument`, and later
+//!   calls with `StorageUnavailable`. `activate` fires `critical-error` and retries, without counting an attempt.
 //! - If `decode` fails for one body, calls reject with `StorageCorrupt`. `activate` and `drain` count failed attempts,
-//!   until the message moves to the error queue.
+//!   until the message moves to the error queue. Lists then show its body as it is stored.
 //! - A transaction that has received an undecodable message can't commit, even if the application catches the error.
 //! - An undecodable message in the transmission queue fires `transmission-failed`. Its conversation waits until it
 //!   decodes, or is ended with `cleanup: true`.

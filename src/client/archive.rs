@@ -19,8 +19,8 @@ impl Client {
     ///
     /// To upload an audit trail, take [`now`](Self::now), upload these rows, and then pass that time to
     /// [`purge_archive`](Self::purge_archive), so that nothing unread is deleted. A reload can make you upload a message
-    /// twice, and one that came back from the error queue has a row for each time that it was received. Its `id` and
-    /// `conversation` together identify the repeats.
+    /// twice, and an enqueued message that came back from the error queue has a row for each time that it was received.
+    /// The `id` and `conversation` of [`Row::message`] together identify the repeats.
     pub async fn archive(&self) -> Result<Vec<Row>> {
         list(&self.connection, RowFilter::default()).await
     }

@@ -15,7 +15,8 @@
 //!   growing when the clock is set back. `model::countdown` has a wait's length, and `context::stamp_ages` its age.
 //! - **Warnings** come from [`mistakes`] and `runtime::unrouted`.
 //!
-//! A step that moves an enqueued message must move its node. A step that removes one must call [`finish`].
+//! A step that moves an enqueued message must move its node. A step that removes one must call [`finish`], unless it hands
+//! the dependents over, as [`replaced`] does.
 
 pub(crate) mod archive;
 pub(crate) mod arrival;

@@ -37,8 +37,9 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  * - If the page has no token, `afterQueued` or `/` is loaded too. Only as a last resort is the form's `action` loaded with a GET.
  *
  * **Refused forms.** A form is refused by a status such as 400 or 422, by SvelteKit's failure, or, without a redirect, by the same form with a new error inside
- * it. An error is text whose class or id has a word such as `error` or `invalid`. Laravel is asked for JSON, so that it answers 422. With
- * `retryServerErrors: false`, the second 403 or 419 refuses a form. Otherwise those statuses are retried for an hour. Other statuses mean what they mean for `replay`.
+ * it. An error is text whose class or id has a word such as `error` or `invalid`. Laravel is asked for JSON, so that it answers 422. A 403 or 419 is
+ * retried for an hour, or once with `retryServerErrors: false`. It refuses the form at once if the form's page is gone. Statuses that are not named here mean
+ * what they mean for `replay`.
  *
  * **Unsure forms.** A form fails with `mayBeApplied` when its answer could mean either success or refusal:
  *
@@ -50,12 +51,13 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  * - The server redirects to a sign-in page, and the option `signIn` is not set.
  * - The server redirects back to the form and shows an error or the submitted values, but they are gone when the page is loaded again.
  * - The server redirects to another page that has the form, its values and an error.
- * - The answer is cut off, asks for a password, or is HTML of over 2 MiB or 1 024 nested elements.
+ * - With `retryServerErrors: false`, the status is 500, or a 502, 504 or 524 arrives after more than 20 s on a working connection.
+ * - An answer without a redirect is cut off, asks for a password, or is HTML of over 2 MiB or 1 024 nested elements.
  * - The form's receipt can't be stored.
  * - A plain form's redirect arrives after `wait`, on a Laravel site or a site with a sign-in. The browser hides its target, so raise `wait` for a slow server.
  *
  * **Slow servers.** A form is unsure after five minutes without an answer. Meanwhile the connection is checked with HEAD requests without cookies, to the service
- * worker's script or `/`. If you set `timeout`, that limit applies instead, without these checks.
+ * worker's script or `/`. If the connection fails, the form is sent again. If you set `timeout`, that limit applies instead, without these checks.
  *
  * **Quotes and receipts.** Each result quotes the text that is new in the server's answer, with errors and alerts first, up to 5 000 characters. If nothing is
  * new, it quotes the page's main text. A failed row of `offline.unsent` has the quote in `headers.HttpBody`. A form that was sent leaves a receipt, which has

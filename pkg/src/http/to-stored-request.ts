@@ -30,6 +30,7 @@ const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
  * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. The request may still be used afterwards, but must not have been before: give a service worker's
  * `event.request.clone()` to `fetch`. It keeps the URL, method, headers and body, and `credentials`, `redirect`, `referrer`, `referrerPolicy`, `cache`, `integrity` and the `mode` "same-origin" unless they have their defaults.
  * It drops the mode "no-cors", which would remove the idempotency key and hide the response. To keep that mode, add it to the result.
+ * It also leaves out the headers that the browser adds, such as `sec-*` and `user-agent`, and the `redirect` of a navigation.
  *
  * Errors: InvalidArgument.
  */

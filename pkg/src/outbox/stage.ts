@@ -23,7 +23,7 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  *
  * If it fails, it aborts the transaction, so that the change does not commit without its message.
  *
- * Errors: InvalidArgument, NotCloneable, and the store's own errors as they are. If `store` is not a store, the call fails without aborting your transaction.
+ * Errors: InvalidArgument, NotCloneable, and the store's own errors as they are. If `store` is neither a store nor a transaction, the call fails without aborting your transaction.
  *
  * @remarks
  * The relay may be unable to move the message at once:
@@ -32,7 +32,7 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  * |---|---|
  * | The database or store does not exist, or its name is misspelt | Is relayed once the store exists. `idle()` resolves without an error |
  * | The queue is full | Stays staged, and `idle()` waits. The relay still moves other queues' messages, staged cancels, and replacements for failed messages |
- * | Its `after` names a queue that has earlier staged messages | Stays staged, with the later messages of its queue |
+ * | Its `after` names a queue whose earlier messages have to stay staged | Stays staged, with the later messages of its queue |
  * | Storage fails or is blocked for 30 s, the codec's key or the validator is missing, or a newer version staged it | Stays staged, and is retried within 5 s. `critical-error` fires, and `idle()` rejects |
  * | The queue is not defined | Moves to the error queue. Define the queue, then call `returnToSource` |
  * | It is too large | Moves to the error queue. Retry it on a broker with a higher `maxMessageBytes` |
@@ -41,7 +41,7 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  * | It is a duplicate by `dedupeId` | Is dropped. Its outcome is `"replaced"`, with the original's id in `by` |
  * | The browser has lost its file | Is lost, and a notice goes to the error queue |
  *
- * The relay skips records that `stage` did not write, and reports each once with `critical-error`.
+ * The relay skips records that `stage` did not write, and reports the first with `critical-error`.
  *
  * If the storage is too full for the relay to copy a body, the message enters its queue and the body stays staged. The relay tries again every 5 s. Meanwhile:
  *

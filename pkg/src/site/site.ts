@@ -20,7 +20,8 @@ export type { OfflineSiteOptions } from "../types/site.js";
  * **Forms that are never queued.** Whatever `match` says, these go straight to the server, and fail offline as they do without the package:
  *
  * - A form that is sent to `signIn`. Without that option, one that is sent to a usual sign-in path, such as `/login`, `/sign_in` or `/session/new`.
- * - One whose URL ends in `logout`, `logoff`, `signout` or `session`, also spelt as in `sign_out` or `log-out`.
+ * - One whose last path segment, or a value in its query, is `logout`, `logoff`, `signout` or `session`, also spelt as in `sign_out` or `log-out`. Leave a
+ *   longer name, such as `/user-logout`, out of `match`.
  * - One with a value in an `<input type="password">`, or in a field with a name such as `new_password1`.
  *
  * **When a copy is shown.** The worker shows a copy if the network fails, the status is 429 or at least 502, or the site has answered no request for five
@@ -29,7 +30,8 @@ export type { OfflineSiteOptions } from "../types/site.js";
  *
  * A copy answers only the request that it was made for: the same URL with the same query, the same `Vary` headers and, for a fragment, the same `Accept` and
  * the same target of htmx or Turbo. If htmx or Turbo loads only a fragment of a page, list that page in `ahead`. An outdated copy of a fragment that has a form
- * is never shown, because `<pocket-unsent>` can warn only on a whole page.
+ * is never shown, because `<pocket-unsent>` can warn only on a whole page. For a whole page, `Vary` does not apply to `Accept`, `User-Agent` and the other
+ * headers that differ between a navigation and a visit by htmx or Turbo.
  *
  * **What is copied.** Pages are copied whatever their `Cache-Control`. A URL that redirects has no copy, because it may have changed a record. If it only leads
  * elsewhere, as `/` often does, list it in `ahead`. The pages of `ahead` are copied after a sign-in and once a day, with their scripts, styles and imports, but

@@ -6,7 +6,8 @@ import type { Key, PendingFilter, PendingMessage } from "./pending.js";
 /**
  * Options of `createOfflineFetch`. `request`, `onResponse` and `maxServerFailures` apply only to queued requests, and the others to every attempt.
  *
- * If a call has an `Authorization` header and `headers` returns none, the console warns. The option `fetch` is called with `(url, init)`.
+ * A matching call with an `Authorization` header rejects with InvalidArgument unless you set `headers`. If that returns no such header, the console warns.
+ * The option `fetch` is called with `(url, init)`.
  */
 export interface OfflineFetchOptions
   extends Pick<
@@ -59,7 +60,8 @@ export interface OfflineFetch {
    * `Retry-After`, all queued requests to its origin wait.
    *
    * A page that is closing stores a `keepalive` write without sending it if the write has no idempotency key, if an earlier request of
-   * its key is unanswered, or if `headers` has to wait for something.
+   * its key is unanswered, or if `headers` has to wait for something. A write that it can't store at once, such as one with a file, is sent
+   * instead, unless its key has queued requests.
    *
    * Errors: those of `fetch`, InvalidArgument, Closed, VersionTooNew; a storage error if earlier requests of its key are unsent.
    */

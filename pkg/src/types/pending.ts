@@ -27,7 +27,7 @@ export type Dependency =
 
 /** Selects pending messages. An absent field matches every message. Without `key`, a call reads the whole queue. */
 export interface PendingFilter {
-  /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. Null counts as absent. */
+  /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. Null counts as absent, but `cancel` and `retryNow` accept it only with a `messageId`. */
   key?: Key | null;
   /** The message with this id. Without `key`, finding it reads the queue. */
   messageId?: MessageId;

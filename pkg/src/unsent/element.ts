@@ -52,7 +52,7 @@ export class PocketUnsent extends Base {
   /**
    * Names a row. If it is not set or returns nothing, the default applies. With `forms()`, that is the page's heading, the pressed button and a typed value. The
    * heading and the button stay in `localStorage` while the form is queued or has a receipt. Any other request is named by its first two values other than an id,
-   * and a DELETE by its path.
+   * or by its path if it has none.
    *
    * For a form that was sent, `row` has only `messageId`, `body` and empty `headers`. `row.body.body` then has the fields without secrets: as flat JSON with
    * string values if the request was JSON, and otherwise URL-encoded.

@@ -1,7 +1,7 @@
 // Finds a stored form in the page, and puts its values back.
 //
-// A hidden field is filled in only if it holds markup, JSON or several words, as from a rich text editor. On a page that lacks a change, numbered rows
-// without an id, such as `items-1-text`, are left out.
+// A hidden field is filled in only if it holds markup, JSON, several words or text beyond ASCII, as from a rich text editor. On a page that lacks a change,
+// numbered rows without an id, such as `items-1-text`, are left out.
 import { controlsOf, isProse } from "../forms/controls.js";
 import type { Field } from "../forms/fields.js";
 import type { Entry } from "../util/panel-hook.js";

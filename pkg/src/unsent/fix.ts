@@ -2,7 +2,7 @@
 //
 // If Fix could not fill in all of the input, the form stays in the list, with the missing values to copy and the files to download.
 // It also stays if a hidden field may have held the user's input, and the correction has another value there.
-// A correction that is saved online is noticed only with `forms()`, and only if the next page has the element too.
+// A correction that is saved online is noticed only with `forms()`. If its submit loads another page, that page needs the element too.
 import { type Field, pageOf } from "../forms/fields.js";
 import { safely } from "../util/errors.js";
 import { FORMS, SAVED_FORMS } from "../util/forms-hook.js";

@@ -209,7 +209,7 @@ async fn end_unhandled(tx: &Transaction, row: &rows::Message) -> Result<()> {
 /// | An immediate retry | A ready message that is older or has a higher priority may go first | The reader retries before it takes another message |
 /// | An attempt times out or is cancelled | The handler's future is dropped | `tx.signal` aborts, and the handler must stop itself |
 /// | The tab closes during twenty attempts, under `RetryForever` | The message is postponed, as by `retry_later` | One failed attempt is counted, and the message waits for its next round |
-/// | A commit fails in storage | That reader pauses, and a free reader may take the message at once | All readers pause |
+/// | A commit fails in storage, other than for the quota | That reader pauses, and a free reader may take the message at once | All readers pause |
 /// | The queue is dropped | The worker reports a critical error, and keeps trying | The activation ends, and `done` rejects |
 ///
 /// Only JavaScript has `drain`, `idle`, `finally: "rollback"` and batches from a single key.
