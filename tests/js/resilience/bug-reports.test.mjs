@@ -308,7 +308,7 @@ test("tests/bug-reports.md and the tests name the same reports", () => {
   const filesIn = (folder, recursive) => readdirSync(`${ROOT}/${folder}`, { recursive }).map((file) => `${folder}/${file}`);
   const files = [...TEST_FILES.map((file) => `tests/js/${file}`), ...filesIn("tests/packaging", false), ...filesIn("tests/conformance", true)];
   const named = files.filter((file) => /\.(mjs|rs)$/.test(file)).flatMap((file) =>
-    [...read(file).matchAll(/^ *\/\/ Reports: (.+)\n *(.+)/gm)].flatMap(([, reports, line]) => {
+    [...read(file).matchAll(/^ *\/\/ Reports: (.+)\n *(?:#\[apply\(mount\w*\)\]\n *)?(.+)/gm)].flatMap(([, reports, line]) => {
       assert.match(line, /^\w+\(["`]|\bfn \w+\(/, `${file}: ${reports} must be directly above a test that runs`);
       return reports.split(", ");
     }));
