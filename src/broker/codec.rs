@@ -6,8 +6,9 @@
 //!
 //! - If `encode` fails, the call rejects with `NotCloneable` and stores nothing. For another broker's message, `deliver`
 //!   answers "later". For a server's reply, the request is sent again.
-//! - If `decode` fails for the sample too, as without a key, `openBroker` rejects with `InvalidArgument`, and later
-//!   calls with `StorageUnavailable`. `activate` fires `critical-error` and retries, without counting an attempt.
+//! - If `decode` fails for the sample too, as without a key, `openBroker` rejects with `InvalidArgument`. On a
+//!   broker that is already open, calls reject with `StorageUnavailable`, and `activate` fires `critical-error` and
+//!   retries without counting an attempt.
 //! - If `decode` fails for one body, calls reject with `StorageCorrupt`. `activate` and `drain` count failed attempts,
 //!   until the message moves to the error queue. Lists then show its body as it is stored.
 //! - A transaction that has received an undecodable message can't commit, even if the application catches the error.

@@ -38,8 +38,8 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  *
  * **Refused forms.** A form is refused by a status such as 400 or 422, by SvelteKit's failure, or, without a redirect, by the same form with a new error inside
  * it. An error is text whose class or id has a word such as `error` or `invalid`. Laravel is asked for JSON, so that it answers 422. A 403 or 419 is
- * retried for an hour, or once with `retryServerErrors: false`. It refuses the form at once if the form's page is gone. Statuses that are not named here mean
- * what they mean for `replay`.
+ * retried for an hour, or once with `retryServerErrors: false`. If the form's page is gone, the first one refuses the form. Statuses that are not named
+ * here mean what they mean for `replay`.
  *
  * **Unsure forms.** A form fails with `mayBeApplied` when its answer could mean either success or refusal:
  *

@@ -1,6 +1,7 @@
 // Whether the page shows a record as it was before a form that was submitted from it. Saving that would revert the change.
 //
-// A form that came empty adds a record, and gets no warning. A form with an empty `required` field to type in counts as empty, even if it has defaults such as today's date.
+// A form that came empty adds a record, and gets no warning. A form with an empty `required` text, number or date field counts as empty,
+// even if it has defaults such as today's date.
 import { controlsOf } from "../forms/controls.js";
 import type { Entry } from "../util/panel-hook.js";
 import { formFor, missingIn } from "./fill.js";
