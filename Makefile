@@ -36,8 +36,6 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package-lock.json pkg/tsconfig*.json) $(s
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 BINDGEN := cargo run --quiet --locked --package pocket-broker-bindgen --
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
-# Functions with small stack frames use the same offsets, which compresses well. Inlining only those saves 14 KiB after gzip.
-INLINING := -C llvm-args=-inline-max-stacksize=64
 # Inlining and merging make the file smaller, but its gzip larger.
 # The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip.
 WASM_PASSES := -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
@@ -106,7 +104,7 @@ $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.m
 .PHONY: compile-engine prepare-tools
 compile-engine:
 	@echo "Compiling the engine (1 to 3 minutes on two cores)"
-	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(INLINING)
+	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32)
 
 # The crate is compiled and linked on one core, so these get another. A target that needs more tools adds them to TOOLS.
 prepare-tools:

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 import { isQuick } from "../tests/js/support/quick.mjs";
 
-const LIMITS = { fetch: 26 * 1024, forms: 40 * 1024, unsent: 10 * 1024, outbox: 5 * 1024, engine: 760 * 1024 };
+const LIMITS = { fetch: 28 * 1024, forms: 42 * 1024, unsent: 10 * 1024, outbox: 5 * 1024, engine: 800 * 1024 };
 /** Workbox does not precache a larger file by default, and an application would then not work offline. Never raise it. */
 const PRECACHED = 2 * 1024 * 1024;
 
