@@ -74,6 +74,7 @@ fn write_queues(work: &mut Work<'_>) {
 fn remove_empty_lanes(work: &mut Work<'_>) -> VerbResult<()> {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
+    let lanes = lanes.filter(|lane| !work.changes.spared_lanes.contains(&lane.number));
     let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
     for conversation in empty {
         lane::remove(work, conversation.boxed())?;

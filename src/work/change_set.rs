@@ -83,6 +83,8 @@ pub(crate) struct ChangeSet {
     pub(crate) group_states: Map<Rc<str>, Option<Body>>,
     /// The conversation numbers of new lanes.
     pub(crate) lanes: Map<Lane, u64>,
+    /// Lanes that a flush keeps even if they are empty, because more verbs of the same transaction follow it.
+    pub(crate) spared_lanes: Vec<u64>,
     /// Changed dedupe keys, by their keys in the store `seen`.
     pub(crate) seen: Map<Key, Noted>,
     /// Changes to delayed messages.
