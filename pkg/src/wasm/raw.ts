@@ -199,6 +199,13 @@ export interface RawTransaction extends RawVerbs {
   /** The first messages of a reserved batch that are still ready. */
   receivePart(reservation: RawTransaction, queue: string, top: number): Promise<Batch[]>;
   retained(filter: RawFilter): Promise<Batch[]>;
+  /** As those of the broker, with its own changes. */
+  select: RawBroker["select"];
+  count: RawBroker["count"];
+  /** Resolves to how many its commit will remove. */
+  cancelPending(queue: string, filter: RawPendingFilter, running: boolean): Promise<number>;
+  /** Locks a group, which need not exist yet, in order to wait for its messages. */
+  hold(group: string): Promise<void>;
   /** Rolls back before a handler has got the messages. */
   putBack(): void;
   /** It stays open if the storage is too full for its result. `toleratesUnfinished`: attempts that never ended do not switch the queue off. */
@@ -316,6 +323,8 @@ export interface RawBroker extends RawVerbs {
   transmit(): Promise<Rust.Transmitted>;
   /** Whether something waits that a route of this context could hand over, now or after a failure. */
   isTransmittable(): Promise<boolean>;
+  /** Whether a reader in any context has messages of the queue, or with `orReady` could get some. */
+  isBusy(queue: string, orReady: boolean): Promise<boolean>;
   /** Something goes wrong that is no message's fault: every open broker of the origin hears of it. */
   warn(source: BrokerEvents["critical-error"]["source"], name: string, message: string, code: string | undefined): void;
   onWarning(log: (text: string) => void): void;
