@@ -142,6 +142,14 @@ pub(crate) enum Verb {
     Redrive(Redrive),
     /// `cancel` or `retryNow`.
     Pending(ChangePending),
+    /// A transaction's `cancel`, which `runtime::transaction::stages` runs.
+    CancelAtCommit {
+        change: ChangePending,
+        /// In place of the target: a message that the transaction has enqueued, and that has no row yet.
+        own: Option<Uuid>,
+        /// How many messages it has reported. The commit fails if it finds fewer.
+        reported: u64,
+    },
     RetryWith(RetryWith),
     /// Expires the messages that a RECEIVE has met.
     Expire(Expire),
@@ -274,6 +282,7 @@ impl Verb {
             Self::Expire(expire) => expire.run(work).map(|()| Answer::Done),
             Self::Deliver(deliver) => deliver.run(work).map(Answer::Delivered),
             Self::Repair(place) => repair(work, place).map(Answer::RepairOutcome),
+            Self::CancelAtCommit { .. } => Err(Error::internal("a transaction's cancel runs in stages").into()),
             Self::All(..) => Err(Error::internal("transactions do not nest").into()),
         }
     }
@@ -321,7 +330,7 @@ impl Verb {
     pub(crate) fn is_plain(&self) -> bool {
         match self {
             Self::All(verbs, _) => verbs.iter().all(|verb| verb.is_plain()),
-            Self::End(_) | Self::PurgeArchive(_) => false,
+            Self::End(_) | Self::PurgeArchive(_) | Self::CancelAtCommit { .. } => false,
             // These use the object store `delayed`.
             Self::Poll(_) | Self::ShortenWaits(_) => false,
             Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) | Self::Pending(_) | Self::RetryWith(_) => false,
