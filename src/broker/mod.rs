@@ -188,7 +188,8 @@ impl Broker {
     }
 
     /// Moves messages from the error queue back to where they failed, ahead of the messages there. A message stays if
-    /// its source has since been dropped or ended. Returns how many were moved.
+    /// its source has since been dropped or ended. Those that handlers have left on hold are retried in their place.
+    /// Returns how many were moved or retried.
     ///
     /// # Errors
     /// `InvalidArgument`; storage errors.
@@ -196,7 +197,7 @@ impl Broker {
         self.redrive(filter, None, None, false).await
     }
 
-    /// Deletes messages from the error queue. Returns how many.
+    /// Deletes messages from the error queue, and those that handlers have left on hold. Returns how many.
     ///
     /// # Errors
     /// `InvalidArgument`; storage errors.

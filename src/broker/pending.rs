@@ -233,7 +233,7 @@ impl Broker {
                     "is a timer, an end or an Error, whose body can't be changed",
                 ));
             }
-            if tried == Some(address) && found.failed.is_some() {
+            if tried == Some(address) && found.failed.is_some() && !found.is_on_hold {
                 return Err(cannot_return(&found.message_id));
             }
             // Only a message that no handler has had can move while it stays failed. Any other has failed anew.

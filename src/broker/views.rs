@@ -46,7 +46,8 @@ impl Broker {
         extract!(self.see(&view, position, extent).await?, QueryResult::Rows(page) => page)
     }
 
-    /// The rows of all error queues: the configured one, "error", and any other that holds failed messages.
+    /// The rows of all error queues: the configured one, "error", and any other that holds failed messages. Then the
+    /// messages that handlers have left on hold, oldest first, to which `limit` and `reverse` do not apply.
     ///
     /// # Errors
     /// `InvalidArgument`.

@@ -1,4 +1,4 @@
-//! Where a message in the error queue came from, and why.
+//! Where a message has failed, and why.
 
 use std::time::SystemTime;
 
@@ -8,7 +8,7 @@ use super::time::system_time;
 use crate::base::ErrorCode;
 use crate::model::FailedAt;
 
-/// Where a message in the error queue came from, and why.
+/// Where a message has failed, and why. It is in the error queue or on hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeadLetter {
@@ -18,11 +18,11 @@ pub struct DeadLetter {
     pub conversation: Option<ConversationHandle>,
     /// Why it failed.
     pub error: String,
-    /// The code of that error, if it is the broker's. A handler's error and an expiry have none.
+    /// The code of that error, if it is the broker's. The application's own error and an expiry have none.
     pub code: Option<ErrorCode>,
     /// How many attempts had failed.
     pub attempts: u64,
-    /// When it moved to the error queue.
+    /// When it moved to the error queue, or was put on hold.
     pub failed_at: SystemTime,
 }
 

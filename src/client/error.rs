@@ -1,5 +1,6 @@
 //! The error of the typed API. Unlike the engine's, it holds no JavaScript value, so it is `Send` and `Sync`.
 
+use std::cell::Cell;
 use std::fmt;
 
 use crate::base::{Error, ErrorCode};
@@ -15,7 +16,20 @@ pub struct ClientError {
     operation: Option<Box<str>>,
 }
 
+thread_local! {
+    /// The code of the error that was displayed last: see [`ClientError::find_in`].
+    static DISPLAYED: Cell<Option<ErrorCode>> = const { Cell::new(None) };
+}
+
 impl ClientError {
+    /// Formats a handler's error, and finds the code of a `ClientError` in it. Such an error only has to implement
+    /// `Display`, and may wrap ours, as anyhow does. So it can't be downcast, but ours notes that it was displayed.
+    pub(super) fn find_in(error: &dyn fmt::Display) -> (String, Option<ErrorCode>) {
+        DISPLAYED.set(None);
+        let text = format!("{error:#}");
+        (text, DISPLAYED.take())
+    }
+
     pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), operation: None }
     }
@@ -50,6 +64,7 @@ impl From<Error> for ClientError {
 
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        DISPLAYED.set(Some(self.code));
         f.write_str(&self.message)
     }
 }

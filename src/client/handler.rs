@@ -26,6 +26,7 @@ const LONGEST_TEXT: usize = 16_384;
 /// | Any error that implements `Display`, as with `?` | Is retried by the [worker's policy](super::WorkerBuilder), by default for a minute, and then fails |
 /// | [`retry_later`](Self::retry_later) or [`retry_after`](Self::retry_after) | Waits and is retried, without limit. Use these for network errors |
 /// | [`give_up`](Self::give_up) | Fails at once |
+/// | A [`ClientError`] that no retry can mend, such as `ValidationFailed`, also inside an error that displays it | Skips its remaining attempts |
 ///
 /// An error is formatted with `{:#}`, so one of anyhow or eyre keeps its causes.
 ///
@@ -35,6 +36,8 @@ pub struct HandlerError {
     pub(super) kind: FailureKind,
     name: &'static str,
     message: String,
+    /// That of the [`ClientError`] that it was made from.
+    code: Option<ErrorCode>,
     pub(super) is_unreadable: bool,
 }
 
@@ -50,9 +53,9 @@ impl HandlerError {
         Self::new(FailureKind::Later(Some(millis(wait))), "RetryLater", &reason)
     }
 
-    /// No retry can succeed. The message moves to the error queue, or with [`Finally::Hold`](super::Finally::Hold) is put
-    /// on hold. It also moves there with [`Finally::RetryForever`](super::Finally::RetryForever), whereas JavaScript
-    /// keeps retrying an `UnrecoverableError` under `"retry-forever"`.
+    /// No retry can succeed. The message is put on hold or moves to the error queue, as [`Finally`](super::Finally) says.
+    /// With `RetryForever` it fails as with the default, whereas JavaScript keeps retrying an `UnrecoverableError` under
+    /// `"retry-forever"`.
     pub fn give_up(reason: impl Display) -> Self {
         Self::new(FailureKind::Unrecoverable, "UnrecoverableError", &reason)
     }
@@ -68,12 +71,13 @@ impl HandlerError {
     }
 
     fn new(kind: FailureKind, name: &'static str, reason: &dyn Display) -> Self {
-        let message = format!("{reason:#}").chars().take(LONGEST_TEXT).collect();
-        Self { kind, name, message, is_unreadable: false }
+        let (text, code) = ClientError::find_in(reason);
+        Self { kind, name, message: text.chars().take(LONGEST_TEXT).collect(), code, is_unreadable: false }
     }
 
     pub(crate) fn failure(&self, message_id: Rc<str>, queue: &Rc<str>, broker: &Rc<str>) -> Failure {
-        let code = self.is_unreadable.then(|| ErrorCode::ValidationFailed.name().into());
+        let code = if self.is_unreadable { Some(ErrorCode::ValidationFailed) } else { self.code };
+        let code = code.map(|code| code.name().into());
         Failure {
             kind: self.kind,
             error: Thrown { name: self.name.into(), message: self.message.as_str().into(), code },
@@ -98,8 +102,11 @@ impl RetryPolicy {
     /// The failure to count, its policy, and whether the message is put on hold after its last attempt.
     pub(super) fn terms(&self, message_id: Rc<str>, error: &HandlerError) -> (Failure, Recoverability, bool) {
         let mut recoverability = self.recoverability.clone();
-        if error.kind == FailureKind::Unrecoverable {
-            recoverability.finally = Finally::ErrorQueue;
+        // An unreadable body must not hold up the messages without a key, which have no order to keep.
+        if (error.kind == FailureKind::Unrecoverable && recoverability.finally == Finally::RetryForever)
+            || (error.is_unreadable && self.holds)
+        {
+            recoverability.finally = Finally::KeepOrder;
         }
         (error.failure(message_id, &self.queue, &self.broker), recoverability, self.holds && !error.is_unreadable)
     }

@@ -9,12 +9,14 @@ use serde::de::DeserializeOwned;
 use super::body::{decode, headers};
 use super::dead_letter::DeadLetter;
 use super::error::{ClientError, Result, with_rust_names};
+use super::handle::Client;
 use super::id::MessageId;
 use super::time::system_time;
 use crate::base::ErrorCode;
 use crate::broker::Broker;
 use crate::context::lease;
-use crate::model::{self, ERROR_QUEUE, PendingFilter, PendingState};
+use crate::features::views::Extent;
+use crate::model::{self, ERROR_QUEUE, PendingFilter, PendingState, RowFilter, Status};
 
 /// Selects messages of a queue. A [`MessageId`] or a [`PendingState`] converts into one.
 #[derive(Clone, Debug)]
@@ -102,10 +104,28 @@ pub struct PendingMessage<T> {
 }
 
 impl<T> PendingMessage<T> {
-    /// Of a message in the error queue: where it came from, and why. One that is [on hold](super::Finally::Hold) has not
-    /// left its queue, and has only a `last_error`.
+    /// Of a failed message: where it has failed, and why. One whose dependency was cancelled has only a `last_error`.
     pub fn dead_letter(&self) -> Option<&DeadLetter> {
         self.dead_letter.as_deref()
+    }
+}
+
+impl Client {
+    /// The failed messages of all queues: those in the error queue, and then those that handlers have left on hold. Each
+    /// one's [`dead_letter`](PendingMessage::dead_letter) names the queue on which to retry or cancel it.
+    pub async fn failed<T: DeserializeOwned>(&self) -> Result<Vec<PendingMessage<T>>> {
+        let ready = RowFilter { status: Some(vec![Status::Ready.number().into()]), ..RowFilter::default() };
+        let all = self.connection.run(async move |broker| broker.select_failed(&ready, None, Extent::All).await);
+        let mut messages = Vec::new();
+        for rows in all.await?.rows {
+            let Some(failed) = &rows.failed else { continue };
+            for row in model::PendingMessage::of_rows(&rows, &failed.queue) {
+                if row.state == PendingState::Failed {
+                    messages.push(PendingMessage::read(&model::PendingMessage { failed: rows.failed.clone(), ..row }));
+                }
+            }
+        }
+        Ok(messages)
     }
 }
 

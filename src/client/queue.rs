@@ -102,7 +102,7 @@ impl<T> QueueBuilder<T> {
 /// | `u128` or `i128` | A `BigInt` |
 /// | A `web_sys::Blob` field with `#[serde(with = "serde_wasm_bindgen::preserve")]` | The `Blob`. Such a body can't be used in a native test |
 ///
-/// A body that does not fit `T` never reaches a handler. It moves to the error queue with an error that names the field,
+/// A body that does not fit `T` never reaches a handler. It fails with an error that names the field,
 /// and its [`body`](PendingMessage::body) in the list is an `Err`. Stored messages outlive a release of your app, so give a
 /// new field `#[serde(default)]`.
 ///
@@ -160,7 +160,7 @@ impl<T> Queue<T> {
     }
 
     /// Removes pending messages, by [`MessageId`] or [`Filter`], and returns how many. A message whose handler is running
-    /// stays, and so does a conversation's message, unless it is in the error queue.
+    /// stays, and so does a conversation's message, unless it has failed.
     pub async fn cancel(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, filter) = (Rc::clone(&self.name), filter.into());
         self.connection.run(async move |broker| cancel(broker, &name, &filter).await).await

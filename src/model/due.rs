@@ -7,7 +7,7 @@
 //! | dedupe key expires (the id is a fifth part of the key) | of the queue | |
 //! | oldest retained row expires | of the queue | |
 //! | delivery to services that were defined late | 0 | the last outgoing entry that was handled |
-//! | back-off after a failure ends; for a hold, the time is infinity | of the side | side, start of the wait |
+//! | back-off after a failure ends; for a hold, the time is infinity | of the side | side, start of the wait; for a hold also the error's name, code and stack, and the broker's name |
 //! | back-off of a delayed message ends | 0 | start of the wait |
 //! | endpoint in state CD is removed | of the conversation | conversation |
 //! | transmission may be retried | of the side | |
@@ -200,6 +200,18 @@ pub(crate) fn timer_countdown(record: &Value) -> Option<Countdown> {
 /// The value of a `Retry` row.
 pub(crate) fn retry_record(side: EndpointId, since: Instant) -> Value {
     Value::list(vec![Value::from(1u32), record::value(side.number()), Value::from(since)])
+}
+
+/// The value of a hold's `Retry` row, with four optional texts about the failure.
+pub(crate) fn hold_record(side: EndpointId, since: Instant, details: [Value; 4]) -> Value {
+    let mut record = vec![Value::from(1u32), record::value(side.number()), Value::from(since)];
+    record.extend(details);
+    Value::list(record)
+}
+
+/// The time and the texts of [`hold_record`].
+pub(crate) fn read_hold(record: &Value) -> (Instant, [Option<Rc<str>>; 4]) {
+    (record.item(2).number().unwrap_or_default(), [3, 4, 5, 6].map(|index| record.item(index).text().map(Rc::from)))
 }
 
 /// The value of a `PutBack` row.

@@ -140,13 +140,16 @@ pub struct Recoverability {
 
 impl Default for Recoverability {
     fn default() -> Self {
-        Self { immediate_retries: 5, delayed_retries: 3, time_increase: 10_000.0, finally: Finally::ErrorQueue }
+        Self { immediate_retries: 5, delayed_retries: 3, time_increase: 10_000.0, finally: Finally::KeepOrder }
     }
 }
 
 /// What happens after the last attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finally {
+    /// The default. A message of a dialog or with a key is put on hold, so that no later one overtakes it. Any other, and
+    /// a system message, is treated as by [`ErrorQueue`](Self::ErrorQueue).
+    KeepOrder,
     /// The message moves to the error queue and its conversation continues. A system message is retried every minute
     /// instead.
     ErrorQueue,
@@ -187,6 +190,22 @@ pub struct Thrown {
 impl Thrown {
     pub(crate) fn is_too_large(&self) -> bool {
         self.code.as_deref() == Some(ErrorCode::MessageTooLarge.name())
+    }
+}
+
+impl Failure {
+    /// Whether the handler has failed with a refusal of the broker that it would get again at every attempt.
+    ///
+    /// A commit is refused over a conversation only if that has changed since the call was checked. The next attempt
+    /// sees the change and may act on it. If it does not, its call is refused.
+    pub(crate) fn is_lasting_refusal(&self, is_of_commit: bool) -> bool {
+        use ErrorCode::{ConversationNotFound, GroupNotFound, InUse, InvalidState, RemoteError};
+        match self.error.code.as_deref().and_then(ErrorCode::named) {
+            // What uses a definition may end, and another request may get another answer.
+            None | Some(InUse | RemoteError) => false,
+            Some(ConversationNotFound | GroupNotFound | InvalidState) => !is_of_commit,
+            Some(code) => !code.is_retryable() && !code.is_trouble(),
+        }
     }
 }
 

@@ -65,7 +65,7 @@ pub struct Rows {
     /// Of rows that activation receives: what is known about earlier attempts.
     pub(crate) history: Option<Box<History>>,
     pub(crate) precedents: Option<Box<Precedents>>,
-    /// Of a message in the error queue: where and how it failed.
+    /// Of a message in the error queue, or in the list of failed ones: where and how it failed.
     pub(crate) failed: Option<Rc<FailedAt>>,
     pub(crate) types: Column<Rc<str>>,
     pub(crate) validations: Column<&'static str>,

@@ -10,7 +10,8 @@
 //!   stops its transaction early, and [`consume`] refuses the commit.
 //! - **Retries.** [`recoverability`] decides, with the defaults of `model::failure`, and [`resume`] ends the wait. If a
 //!   message has to go behind the ready ones (`Retry::goes_last`), [`resume`] moves its ready-index entry, and
-//!   [`index_entries`] moves it back. [`verdicts`] applies the failures that `tx.fail` has collected.
+//!   [`index_entries`] moves it back. [`verdicts`] applies the failures that `tx.fail` has collected. After the last
+//!   attempt, a message is in [`holds`] or in the [`error_queue`].
 //! - **Time.** [`expiry`] ends a time to live, and [`lifetime`] a conversation's lifetime. [`clock_skew`] keeps waits from
 //!   growing when the clock is set back. `model::countdown` has a wait's length, and `context::stamp_ages` its age.
 //! - **Warnings** come from [`mistakes`] and `runtime::unrouted`.
@@ -34,6 +35,7 @@ pub(crate) mod error_queue;
 pub(crate) mod expiry;
 pub(crate) mod finish;
 pub(crate) mod flush;
+pub(crate) mod holds;
 pub(crate) mod index_entries;
 pub(crate) mod lane;
 pub(crate) mod lane_rows;

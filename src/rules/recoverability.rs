@@ -1,7 +1,7 @@
 //! Decides what follows a handler's failure (D35), in the storage transaction that counts it.
 //!
 //! The failed message stays first in its conversation and is retried at once a few times. Then the endpoint waits while
-//! others proceed. After the last round, the policy dead-letters the message, holds it or lets it wait again; a
+//! others proceed. After the last round, the policy holds the message, dead-letters it or lets it wait again; a
 //! rollback policy leaves it to the poison rule instead. A message of an unordered lane waits in a new lane of its own.
 //!
 //! The attempts and the wait are stored on the endpoint, so they hold across reloads and tabs, and apply to its first
@@ -23,9 +23,9 @@ use crate::rules::consume::Consume;
 use crate::rules::error_queue::Unread;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
-use crate::rules::resume::MissedResume;
+use crate::rules::resume::{MissedResume, end_outage};
 use crate::rules::run_reader::read_id;
-use crate::rules::{clock_skew, error_queue, outcomes, pauses, replaced};
+use crate::rules::{clock_skew, error_queue, holds, outcomes, pauses, replaced};
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The cap, in milliseconds, for waits that keep growing.
@@ -238,6 +238,8 @@ impl Recover {
             let unread = Unread::read(work, id, retry.row)?;
             if decision.next == Next::ErrorQueue && !unread.may_be_moved(work, &self.failure.queue)? {
                 decision = Decision::retry_after(LONGEST);
+            } else if decision.next == Next::ErrorQueue && self.keeps_order(work, id)? {
+                decision = Decision::HOLD;
             }
             leaving = Some(unread);
         }
@@ -246,6 +248,7 @@ impl Recover {
         }
         let next = decision.next;
         let attempts = retry.attempts;
+        let row = if steps_aside { (Class::Received, 0) } else { retry.row };
         let mut until = decision.wait.map(|wait| work.now + wait);
         match leaving {
             Some(unread) if next == Next::ErrorQueue => {
@@ -254,10 +257,18 @@ impl Recover {
             Some(unread) if steps_aside => handle = error_queue::step_aside(work, unread, retry, until)?,
             _ => keep(work, id, retry, until)?,
         }
-        if next == Next::Delayed && self.resume.catch_up(work, &handle)? {
+        if decision.wait == Some(NEVER) {
+            holds::describe(work, &handle, row, &self.failure)?;
+        } else if next == Next::Delayed && self.resume.catch_up(work, &handle)? {
             until = Some(work.now);
         }
         Ok(Recovered { attempts, next, retry_at: until.filter(|at| *at < NEVER), handle })
+    }
+
+    /// Whether the default policy holds a message of this endpoint. Messages without a key share their lanes by chance.
+    fn keeps_order(&self, work: &mut Work<'_>, id: EndpointId) -> VerbResult<bool> {
+        let lane = work.require_conversation(id.conversation)?.lane;
+        Ok(self.policy.finally == Finally::KeepOrder && lane.is_none_or(|lane| lane.key.text().is_some()))
     }
 
     fn notify(&self, work: &mut Work<'_>, message_id: &Rc<str>, handle: Rc<str>, recovered: &Recovered) {
@@ -326,8 +337,8 @@ impl Recover {
             return if ends_round { Decision::retry_after(wait) } else { Decision::RETRY_NOW };
         }
         match policy.finally {
-            Finally::ErrorQueue if self.holds => Decision::HOLD,
-            Finally::ErrorQueue => Decision::DEAD_LETTER,
+            Finally::KeepOrder | Finally::ErrorQueue if self.holds => Decision::HOLD,
+            Finally::KeepOrder | Finally::ErrorQueue => Decision::DEAD_LETTER,
             _ => Decision::retry_after(wait.clamp(FIRST, LONGEST)),
         }
     }
@@ -375,12 +386,4 @@ pub(crate) fn forget(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRec
         work.drop_due(&Due::retry(id, until));
     }
     Some(*retry)
-}
-
-/// Forgets that a destination of a queue is down.
-pub(crate) fn end_outage(work: &mut Work<'_>, queue: u32, destination: &str) -> VerbResult<()> {
-    if work.queue(queue)?.outages.iter().any(|outage| *outage.destination == *destination) {
-        work.change_queue(queue, |queue| queue.outages.retain(|outage| *outage.destination != *destination));
-    }
-    Ok(())
 }

@@ -138,9 +138,18 @@ pub(crate) fn remove_fired_timer(work: &mut Work<'_>, id: EndpointId, name: &Rc<
         work.changes.taken.change(id, |taken| taken.cancelled_timers.push(Rc::clone(name)));
         return Ok(());
     }
+    remove_timer_or_error(work, id, &|row| row.timer.as_ref() == Some(name)).map(drop)
+}
+
+/// Removes the first unread system row that is meant. Returns how many it has removed.
+pub(crate) fn remove_timer_or_error(
+    work: &mut Work<'_>,
+    id: EndpointId,
+    is_meant: &dyn Fn(&SystemRow) -> bool,
+) -> VerbResult<u64> {
     let mut conversation = work.require_conversation(id.conversation)?;
     let side = conversation.require_side_mut(id.role)?;
-    let Some(fired) = side.system.iter().find(|row| row.timer.as_ref() == Some(name)).cloned() else { return Ok(()) };
+    let Some(fired) = side.system.iter().find(|row| is_meant(row)).cloned() else { return Ok(0) };
     remove_system(work, id, side, &|row| row.number == fired.number);
     // A poll in this storage transaction may have fired it.
     work.changes.drop_rows(&|new| new.side == id && new.class == Class::System && new.first == fired.number);
@@ -152,7 +161,7 @@ pub(crate) fn remove_fired_timer(work: &mut Work<'_>, id: EndpointId, name: &Rc<
     poison::settle(work, side)?;
     count_removed(work, side.service, u64::from(!fired.held), u64::from(fired.held))?;
     work.save(conversation);
-    Ok(())
+    Ok(1)
 }
 
 /// Drops the retry state of a removed row, and wakes the readers for the rows that waited behind it.

@@ -8,7 +8,6 @@ use crate::base::{Decoded, EndpointId, Error, Instant};
 use crate::model::message::count;
 use crate::model::{Due, NEVER, Retry};
 use crate::rules::outcomes;
-use crate::rules::recoverability::end_outage;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{VerbResult, Work, for_all};
 
@@ -44,6 +43,14 @@ impl Resume {
         };
         resume(work, &sides, failed_in).map(drop)
     }
+}
+
+/// Forgets that a destination of a queue is down.
+pub(crate) fn end_outage(work: &mut Work<'_>, queue: u32, destination: &str) -> VerbResult<()> {
+    if work.queue(queue)?.outages.iter().any(|outage| *outage.destination == *destination) {
+        work.change_queue(queue, |queue| queue.outages.retain(|outage| *outage.destination != *destination));
+    }
+    Ok(())
 }
 
 /// A [`Resume::All`] that came during an attempt, before there was a wait to end. It holds `failed_in`.

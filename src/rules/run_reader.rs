@@ -49,7 +49,7 @@ pub(crate) fn read_id(work: &mut Work<'_>, id: EndpointId, (class, number): (Cla
 }
 
 /// The run of an unread row, and its index there.
-fn find_row(work: &mut Work<'_>, id: EndpointId, class: Class, number: u64) -> VerbResult<(Rc<Run>, usize)> {
+pub(crate) fn find_row(work: &mut Work<'_>, id: EndpointId, class: Class, number: u64) -> VerbResult<(Rc<Run>, usize)> {
     let run = match class {
         Class::System => Rc::new(read_system(work, id, number)?),
         _ => read_runs(work, (id, Class::Received), number, 1)?

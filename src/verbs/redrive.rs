@@ -1,6 +1,7 @@
-//! Redrive: returns failed messages to where they failed, or deletes them. It searches every queue that holds any.
+//! Redrive: returns failed messages to where they failed, or deletes them. It searches every queue that holds any,
+//! and then the messages on hold, which are retried in their place.
 //!
-//! It skips a message that a reader or another tab's call has locked, and does not count it.
+//! In an error queue, it skips a message that a reader or another tab's call has locked, and does not count it.
 
 use std::fmt;
 use std::rc::Rc;
@@ -15,8 +16,9 @@ use crate::model::lane::{ROLE, named, names_of};
 use crate::model::{Class, Conversation, Delay, FailedAt, Lane, LaneKey, Row, State, message};
 use crate::rules::dependencies::{self, nodes};
 use crate::rules::error_queue::Unread;
+use crate::rules::run_reader::read_id;
 use crate::rules::send::send;
-use crate::rules::{arrival, by_key, error_queue, finish, lane, mistakes, outcomes, replaced, retention};
+use crate::rules::{arrival, by_key, error_queue, finish, holds, lane, mistakes, outcomes, replaced, retention};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::work::{VerbResult, Work, for_all, pass_over};
@@ -24,10 +26,16 @@ use crate::work::{VerbResult, Work, for_all, pass_over};
 /// The most messages examined in one storage transaction.
 const PAGE: u32 = 256;
 
-/// Where a page begins: a service, and the key of the last lane examined in it.
-pub(crate) type From = (u32, Option<Key>);
+/// Where a page begins.
+#[derive(Clone, Debug)]
+pub(crate) enum From {
+    /// A service of an error queue, and the key of the last lane examined in it.
+    Lanes(u32, Option<Key>),
+    /// The stamp of a hold.
+    Holds(u64),
+}
 
-/// Selects messages of the error queue.
+/// Selects failed messages.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct FailedFilter {
@@ -99,6 +107,11 @@ impl Redrive {
         if let Some(before) = self.filter.failed_before {
             mistakes::check_time(work, "`failedBefore`", Delay::At(before));
         }
+        if let Some(From::Holds(stamp)) = self.from {
+            return self.holds(work, stamp, 0);
+        }
+        // Requested early, so that it shares a read phase. `holds` meets any error again.
+        drop(holds::page(work, self.key.as_ref(), 0));
         let queues = error_queue::queues(work)?;
         let (numbers, next) = match &self.key {
             Some(key) => (by_key::lanes(work, None, key)?.iter().map(|lane| lane.number).collect(), None),
@@ -109,11 +122,33 @@ impl Redrive {
             if count == self.limit {
                 return Ok(Redriven { count, next: None });
             }
-            if self.ids.as_ref().is_none_or(|ids| ids.binary_search(&text(candidate.row.id)).is_ok()) {
+            if self.has_id(&text(candidate.row.id)) {
                 count += u64::from(pass_over(self.one(work, candidate), &mut None)?.unwrap_or(false));
             }
         }
-        Ok(Redriven { count, next })
+        if next.is_some() { Ok(Redriven { count, next }) } else { self.holds(work, 0, count) }
+    }
+
+    fn has_id(&self, id: &Rc<str>) -> bool {
+        self.filter.message_id.as_ref().is_none_or(|wanted| wanted == id)
+            && self.ids.as_ref().is_none_or(|ids| ids.binary_search(id).is_ok())
+    }
+
+    /// Retries or deletes a page of the messages on hold. `count`: those of the error queue in this commit.
+    fn holds(&self, work: &mut Work<'_>, from: u64, mut count: u64) -> VerbResult<Redriven> {
+        let (holds, next) = holds::page(work, self.key.as_ref(), from)?;
+        let mut meant = Vec::new();
+        for_all(holds.iter().filter(|hold| self.filter.has(&hold.failed)), &mut |hold| {
+            let id = pass_over(read_id(work, hold.id, hold.row), &mut None)?;
+            meant.extend(id.filter(|id| self.has_id(id)).map(|_| hold));
+            Ok(())
+        })?;
+        meant.truncate(usize::try_from(self.limit.saturating_sub(count)).unwrap_or(usize::MAX));
+        for_all(meant.into_iter(), &mut |hold| {
+            count += if self.discard { hold.discard(work)? } else { hold.retry(work)? };
+            Ok(())
+        })?;
+        Ok(Redriven { count, next: next.filter(|_| count < self.limit).map(From::Holds) })
     }
 
     /// The numbers of the next lanes in these queues, and where the page after them begins.
@@ -123,7 +158,7 @@ impl Redrive {
             services.extend(work.catalog.services_on(queue).map(|service| service.number));
         }
         sort::ascending(&mut services);
-        let from = self.from.as_ref();
+        let from = if let Some(From::Lanes(service, after)) = &self.from { Some((service, after)) } else { None };
         let mut services = services.into_iter().filter(|service| from.is_none_or(|(first, _)| service >= first));
         let (Some(service), next) = (services.next(), services.next()) else { return Ok((Vec::new(), None)) };
         let range = match from {
@@ -133,7 +168,10 @@ impl Redrive {
         let numbers = work.read_range(StoreName::Members, range.clone(), Some(PAGE), named)?;
         let last = work.get_keys(StoreName::Members, range, Some(PAGE))?.last().and_then(Key::from_value);
         let is_full = message::count(numbers.len()) == u64::from(PAGE);
-        Ok((numbers, if is_full { Some((service, last)) } else { next.map(|service| (service, None)) }))
+        Ok((
+            numbers,
+            if is_full { Some(From::Lanes(service, last)) } else { next.map(|service| From::Lanes(service, None)) },
+        ))
     }
 
     fn one(&self, work: &mut Work<'_>, candidate: Candidate) -> VerbResult<bool> {

@@ -129,7 +129,8 @@ pub(super) fn recoverability(policy: &JsValue) -> Result<(Recoverability, bool)>
         finally: match raw.finally {
             Some(RawFinally::Rollback) => Finally::Rollback,
             Some(RawFinally::RetryForever) => Finally::RetryForever,
-            Some(RawFinally::ErrorQueue | RawFinally::Hold) | None => Finally::ErrorQueue,
+            Some(RawFinally::ErrorQueue | RawFinally::Hold) => Finally::ErrorQueue,
+            None => default.finally,
         },
     };
     Ok((policy, raw.finally == Some(RawFinally::Hold)))

@@ -30,7 +30,12 @@ async fn every_reader_of_the_error_queue_learns_where_and_why(shop: Shop) -> Res
     shop.orders.enqueue(&2).key("a").await?;
     shop.client.service::<u32>("Counter").await?.begin_dialog("orders").await?.send("three").await?;
     let end = shop.client.service::<u32>("orders").await?.select().await?[1].message::<String>()?.conversation;
-    let _worker = shop.orders.worker().delayed_retries(0).activate(async |_| Err::<(), _>("no soup"));
+    let _worker = shop
+        .orders
+        .worker()
+        .delayed_retries(0)
+        .finally(Finally::ErrorQueue)
+        .activate(async |_| Err::<(), _>("no soup"));
     shop.clock.advance(Duration::ZERO).await;
 
     let (errors, pending) = (shop.client.service::<serde_json::Value>("error").await?, shop.orders.pending().await?);
@@ -79,7 +84,8 @@ async fn a_filter_selects_by_the_state_that_the_error_queue_lists(shop: Shop) ->
 #[apply(mount)]
 async fn a_failed_message_of_a_conversation_is_cancelled_wherever_it_is_listed(shop: Shop) -> Result<()> {
     let dialog = shop.client.service::<u32>("Counter").await?.begin_dialog("orders").await?;
-    let _worker = shop.orders.activate(async |_| Err::<(), _>(HandlerError::give_up("no soup")));
+    let worker = shop.orders.worker().finally(Finally::ErrorQueue);
+    let _worker = worker.activate(async |_| Err::<(), _>(HandlerError::give_up("no soup")));
     for queue in [shop.orders.clone(), shop.client.queue("error").await?] {
         let first = dialog.send(&1).await?;
         dialog.send(&2).await?;
@@ -91,6 +97,62 @@ async fn a_failed_message_of_a_conversation_is_cancelled_wherever_it_is_listed(s
         }
         assert_eq!(shop.states().await, []);
     }
+    Ok(())
+}
+
+#[apply(mount)]
+async fn a_held_message_is_listed_as_failed_and_can_be_cancelled(shop: Shop) -> Result<()> {
+    let dialog = shop.client.service::<u32>("Counter").await?.begin_dialog("orders").await?;
+    let ids = [dialog.send(&1).await?, shop.orders.enqueue(&2).key("a").await?];
+    dialog.send(&3).await?;
+    shop.orders.enqueue(&4).key("a").await?;
+    let refuse = |order| if order < 3 { Err(HandlerError::give_up("no soup")) } else { Ok(()) };
+    let _worker = shop.orders.activate(shop.handler(refuse));
+    assert_eq!(shop.handled_after(0).await, [1, 2]);
+
+    for failed in [shop.client.failed::<u32>().await?, shop.orders.pending_matching(Failed).await?] {
+        assert_eq!(Vec::from_iter(failed.iter().map(|message| message.id)), ids);
+        for letter in failed.iter().map(|message| message.dead_letter().unwrap()) {
+            assert_eq!((letter.queue.as_deref(), &*letter.error), (Some("orders"), "no soup"));
+            assert_eq!((letter.attempts, letter.failed_at), (1, shop.client.now()));
+        }
+    }
+    for (id, next) in ids.into_iter().zip([3, 4]) {
+        assert_eq!(shop.orders.cancel(id).await?, 1);
+        assert_eq!(shop.handled_after(0).await, [next]);
+    }
+    Ok(())
+}
+
+#[apply(mount)]
+async fn an_unreadable_body_holds_up_its_key(shop: Shop) -> Result<()> {
+    shop.client.queue("orders").await?.enqueue(&"one").key("a").await?;
+    shop.orders.enqueue(&2).key("a").await?;
+    shop.orders.enqueue(&3).key("b").await?;
+    let _worker = shop.orders.activate(shop.handler(|_| ()));
+    assert_eq!(shop.handled_after(0).await, [3]);
+    Ok(())
+}
+
+#[apply(mount)]
+async fn a_refusal_that_cannot_succeed_later_ends_the_attempts_unless_it_is_caught(shop: Shop) -> Result<()> {
+    let orders = shop.orders.clone();
+    let _worker = shop.orders.worker().delayed_retries(0).activate_with(async move |order, tx| {
+        let refusal = tx.enqueue(&orders, &0).priority(99).await.unwrap_err();
+        Err::<(), HandlerError>(match order.body {
+            1 => refusal.into(),
+            2 => anyhow::Error::from(refusal).context("billing").into(),
+            _ => "no soup".into(),
+        })
+    });
+    for order in 1..=3 {
+        shop.orders.enqueue(&order).await?;
+    }
+    shop.clock.advance(Duration::ZERO).await;
+    let failed = shop.orders.pending().await?;
+    let letters = failed.iter().map(|order| order.dead_letter().unwrap());
+    let refused = (1, Some(ErrorCode::InvalidArgument));
+    assert_eq!(Vec::from_iter(letters.map(|letter| (letter.attempts, letter.code))), [refused, refused, (6, None)]);
     Ok(())
 }
 

@@ -55,7 +55,7 @@ fn a_panic_is_a_failed_attempt_and_holds_up_nothing() -> Result<()> {
         let shop = Shop::open().await;
         let bills = shop.client.queue::<u32>("bills").await?;
         let (policy, own) = (shop.orders.worker().immediate_retries(1).delayed_retries(1), bills.clone());
-        let worker = policy.activate_with(async move |order, tx| {
+        let worker = policy.finally(Finally::ErrorQueue).activate_with(async move |order, tx| {
             tx.enqueue(&own, &order.body).await?;
             assert!(order.body != 1, "no dish {}", order.body);
             Ok(())

@@ -75,6 +75,7 @@ fn with_option(worker: WorkerBuilder<String>, (name, value): (&String, &Value)) 
         ("timeIncrease", _) => worker.time_increase(Duration::from_millis(number())),
         ("handlerTimeout", _) => worker.handler_timeout(Duration::from_millis(number())),
         ("maxReaders", _) => worker.max_readers(number().try_into().unwrap()),
+        ("finally", Some("error-queue")) => worker.finally(Finally::ErrorQueue),
         ("finally", Some("hold")) => worker.finally(Finally::Hold),
         ("finally", Some("retry-forever")) => worker.finally(Finally::RetryForever),
         _ => panic!("unknown option {name}: {value}"),

@@ -3,6 +3,7 @@
 mod error_queue;
 mod error_queue_named;
 mod history;
+mod holds;
 mod navigation;
 mod poison;
 pub(crate) mod recoverability;

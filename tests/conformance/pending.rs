@@ -33,8 +33,8 @@ use std::rc::Rc;
 use pocket_broker::body::Body;
 use pocket_broker::error::Result;
 use pocket_broker::{
-    Broker, Delay, Dependency, EnqueueOptions, Extent, FailureKind, OutgoingMessage, PendingFilter, PendingMessage,
-    PendingOptions, Recoverability, Recovered, Report, Transaction,
+    Broker, Delay, Dependency, EnqueueOptions, Extent, FailureKind, Finally, OutgoingMessage, PendingFilter,
+    PendingMessage, PendingOptions, Recoverability, Recovered, Report, Transaction,
 };
 use uuid::Uuid;
 
@@ -166,7 +166,12 @@ enum Then {
 }
 
 async fn fail_with(transaction: &Transaction, kind: FailureKind, then: Then, report: Report) -> Recovered {
-    let policy = Recoverability { immediate_retries: 0, delayed_retries: 1, ..Recoverability::default() };
+    let policy = Recoverability {
+        immediate_retries: 0,
+        delayed_retries: 1,
+        finally: Finally::ErrorQueue,
+        ..Recoverability::default()
+    };
     let recovered = match then {
         Then::ErrorQueue => transaction.recover_with(failure(kind), policy, report).await,
         Then::Hold => transaction.recover_or_hold(failure(kind), policy, report).await,

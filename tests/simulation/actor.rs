@@ -279,6 +279,11 @@ impl Actor {
         if origin.has_pending && origin.one_in(2) {
             (failed.policy.finally, failed.holds) = (Finally::ErrorQueue, true);
             failed.kind = kinds[origin.below(2)];
+        } else if origin.has_pending
+            && failed.policy.finally == Finally::ErrorQueue
+            && failed.policy.delayed_retries == 0
+        {
+            failed.policy.finally = Finally::KeepOrder;
         }
         origin.note_failed(message);
         failed

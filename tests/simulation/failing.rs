@@ -71,7 +71,7 @@ impl Recovering {
         match self.policy.finally {
             Finally::Rollback => (Next::Rollback, None),
             Finally::ErrorQueue if is_last && self.holds => (Next::Delayed, None),
-            Finally::ErrorQueue if is_last => (Next::ErrorQueue, None),
+            Finally::ErrorQueue | Finally::KeepOrder if is_last => (Next::ErrorQueue, None),
             Finally::RetryForever if is_last => (Next::Delayed, Some(wait.clamp(1_000.0, 60_000.0))),
             _ if attempts % round == 0 => (Next::Delayed, Some(wait)),
             _ => (Next::Immediate, None),
@@ -139,6 +139,11 @@ impl Model {
             && (["EndDialog", "Error", "DialogTimer"].contains(&row.kind) || failed.queue == ERROR)
         {
             (next, wait) = (Next::Delayed, Some(60_000.0));
+        } else if next == Next::ErrorQueue
+            && failed.policy.finally == Finally::KeepOrder
+            && self.key_of(&end).is_none_or(|key| key.text().is_some())
+        {
+            next = Next::Delayed;
         } else if next == Next::ErrorQueue {
             let failed = self.failed_at(&end, &row, failed.queue, (retry.attempts, Some(failed.error.clone())));
             self.take_row(&end, &row);
@@ -267,6 +272,23 @@ impl Model {
             first.is_some_and(is_one) && (which.discard || self.has_source(failed))
         };
         self.world.sides.keys().filter(is_meant).cloned().collect()
+    }
+
+    /// The sides whose message on hold is meant.
+    pub(crate) fn on_hold(&self, which: &Unbury) -> Vec<End> {
+        let is_meant = |end: &&End| {
+            let retry = self.world.sides[*end].retry.as_ref().filter(|retry| retry.held_since.is_some());
+            retry.is_some_and(|retry| which.one.as_ref().is_none_or(|(_, body)| *body == retry.row.body))
+        };
+        self.world.sides.keys().filter(is_meant).cloned().collect()
+    }
+
+    /// Retries or deletes the message that a side has on hold.
+    pub(crate) fn end_hold(&mut self, end: &End, discard: bool) {
+        let Some(retry) = self.world.sides.get_mut(end).and_then(|side| side.retry.take()) else { return };
+        if discard {
+            self.remove_with_copies(end, &[retry.row]);
+        }
     }
 
     pub(crate) fn has_source(&self, failed: &FailedAt) -> bool {

@@ -110,7 +110,7 @@ impl Model {
     }
 
     /// A queue may have retained copies when the messages failed. Those go too.
-    fn remove_with_copies(&mut self, end: &End, gone: &[Row]) {
+    pub(crate) fn remove_with_copies(&mut self, end: &End, gone: &[Row]) {
         gone.iter().for_each(|row| self.remove_row(end, row));
         for side in self.world.sides.values_mut() {
             side.rows.retain(|copy| copy.status != 0 || gone.iter().all(|row| row.body != copy.body));

@@ -103,7 +103,7 @@ function rowsOf(batch: Batch): Message[] {
   return rows;
 }
 
-/** The messages of the error queue among these. */
+/** The failed messages among these. */
 export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promise<FailedMessage[]> {
   return inTurns(batches, (rows: FailedMessage[], batch) => {
     const { failed } = batch;

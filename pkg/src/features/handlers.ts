@@ -15,8 +15,8 @@ import type { Instant } from "../types/verbs.js";
 import { SystemMessage, type Message } from "../types/messages.js";
 
 /**
- * Thrown by a handler: this attempt is the last, and `recoverability.finally` follows at once. By default the message moves to the error queue. With
- * "retry-forever" it is still retried, and holds up its key. Recognised by its name or that of a base class.
+ * Thrown by a handler: this attempt is the last, and `recoverability.finally` follows at once. By default the message is put on hold if it has a
+ * key or belongs to a dialog, and else moves to the error queue. With "retry-forever" it is still retried, and holds up its key. Recognised by its name or that of a base class.
  */
 export class UnrecoverableError extends Error {
   static {

@@ -4,7 +4,7 @@ import type { Broker, FailedMessage } from "../index.js";
 import { conversationsOf } from "./conversations.js";
 
 export interface Failure extends Omit<FailedMessage, "body"> {
-  /** The handle of the endpoint where it failed. Null if it came from `enqueue`. */
+  /** The handle of the endpoint where it failed. Null if it came from `enqueue`, or is on hold and has not left its endpoint. */
   failedAt: string | null;
 }
 
@@ -51,7 +51,8 @@ export class Failures {
   async #index(): Promise<FailureIndex> {
     const all: Failure[] = [];
     for await (const { body: _, ...row } of this.#broker.failed()) {
-      this.#queues.add(row.serviceName);
+      // A message on hold is still in the queue where it failed.
+      this.#queues.add(row.lastError === null ? row.serviceName : row.failedQueue);
       all.push({ ...row, failedAt: null });
     }
     const byEndpoint = new Map<string, Failure[]>();

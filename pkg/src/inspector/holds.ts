@@ -1,8 +1,11 @@
-// Finds the messages that are on hold. The broker keeps no count of them, and a search reads the whole queue, so it is repeated only when needed.
+// Finds the messages that are on hold. The broker keeps no count of them by queue, and a search reads the whole queue, so it is repeated only when needed.
 import type { Broker } from "../index.js";
 import { Pacer } from "./pacer.js";
 
-const NONE: ReadonlySet<string> = new Set();
+/** By message id: whether a cancelled dependency is the cause. `failed()` lists the others. */
+type OnHold = ReadonlyMap<string, boolean>;
+
+const NONE: OnHold = new Map();
 /** Rows that are read before the page gets a turn. Memory storage never yields on its own. */
 const SLICE = 1_000;
 
@@ -12,7 +15,7 @@ export class Holds {
   readonly #broker: Broker;
   readonly #signal: AbortSignal;
   readonly #pacer: Pacer;
-  readonly #ids = new Map<string, ReadonlySet<string>>();
+  readonly #ids = new Map<string, OnHold>();
   /** Queues that may have a hold that is not known yet. */
   readonly #suspected = new Set<string>();
   /** Queues that have changed since their last search began. */
@@ -47,8 +50,8 @@ export class Holds {
     this.#pacer.request();
   }
 
-  /** The ids of a queue's messages on hold. */
-  in(queue: string): ReadonlySet<string> {
+  /** A queue's messages on hold. */
+  in(queue: string): OnHold {
     return this.#ids.get(queue) ?? NONE;
   }
 
@@ -66,17 +69,14 @@ export class Holds {
     }
   }
 
-  async #search(queue: string): Promise<ReadonlySet<string>> {
+  async #search(queue: string): Promise<OnHold> {
     if (this.#signal.aborted || (await this.#broker.count(queue, { status: 1 })) === 0) return NONE;
-    // Read first: a message that moves to the error queue in between changes its own queue, which corrects the result.
-    const inErrorQueue = new Set<string>();
-    for await (const { messageId } of this.#broker.failed({ failedQueue: queue })) inErrorQueue.add(messageId);
-    const ids = new Set<string>();
+    const ids = new Map<string, boolean>();
     let rows = 0;
     // The filter `state` would search in one storage transaction, and hold up the application's commits for that long.
-    for await (const { messageId, state } of this.#broker.pending(queue)) {
+    for await (const { messageId, state, onHold, reason } of this.#broker.pending(queue)) {
       if (state === "delayed" || this.#signal.aborted) break;
-      if (state === "failed" && !inErrorQueue.has(messageId)) ids.add(messageId);
+      if (onHold) ids.set(messageId, reason?.kind === "dependencyCancelled");
       rows += 1;
       if (rows % SLICE === 0) await new Promise((resume) => setTimeout(resume));
     }

@@ -51,7 +51,10 @@ export interface ActivationOptions {
   signal?: AbortSignal;
 }
 
-/** What a failing handler means. Attempts in all: (immediateRetries + 1) × (delayedRetries + 1). */
+/**
+ * What a failing handler means. Attempts in all: (immediateRetries + 1) × (delayedRetries + 1).
+ * If it fails with a BrokerError that no retry can mend, such as ValidationFailed or QueueNotFound, that attempt is the last.
+ */
 export interface Recoverability {
   /** Attempts more at once, in each round. Default 5. */
   immediateRetries?: number;
@@ -60,9 +63,10 @@ export interface Recoverability {
   /** The first wait in milliseconds, added once more each round. Default 10 000. */
   timeIncrease?: number;
   /**
-   * After the last attempt. "error-queue", the default: the message moves there and its conversation goes on. "retry-forever": more attempts, in order,
-   * with waits of up to a minute. "rollback": no rounds at all, each failure counts for the poison rule of the queue.
-   * "hold": the message stays first in its key, as "failed", and later ones of that key wait until `retryNow` or `cancel`.
+   * After the last attempt. "hold": the message stays first in its key or conversation, as "failed", and the later ones wait until it is retried,
+   * cancelled or discarded. "error-queue": the message moves there and the later ones go on. "retry-forever": more attempts, in order, with waits of up to
+   * a minute. "rollback": no rounds at all, each failure counts for the poison rule of the queue.
+   * Default: "hold" for a message with a `key` or of a dialog, and "error-queue" for any other. A system message is then retried every minute.
    */
   finally?: "error-queue" | "retry-forever" | "rollback" | "hold";
 }

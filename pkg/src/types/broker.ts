@@ -111,7 +111,8 @@ export interface Views<D extends Definitions = any> {
     service?: string;
   }): Rows<ConversationGroup>;
   /**
-   * The failed messages, in the order in which they came to the error queue: "error", and those that `delayedDelivery.errorQueue` names or named. What could not be read has 0 `attempts`, and the body `{ store, key, record, bodies }`:
+   * The failed messages, in the order in which they came to the error queue: "error", and those that `delayedDelivery.errorQueue` names or named. Then those that handlers
+   * have left on hold, oldest first, which are still in their queue. What could not be read has 0 `attempts`, and the body `{ store, key, record, bodies }`:
    * the record as it was, and the large bodies that belonged to it, each with its number.
    */
   failed(filter?: FailedFilter): Rows<FailedMessage>;
@@ -309,10 +310,11 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   retryWith<Q extends NamesOf<D>["queue"]>(queue: Q, messageId: MessageId, body: Received<D, Q>["body"]): Promise<boolean>;
   /**
    * Moves messages from the error queue back to where they failed, ahead of the others there, under their old ids and numbers. Default: all. What was ENDed
-   * or dropped meanwhile stays, with an event "message-failed"; so does what could not be read. Resolves with the number of messages moved.
+   * or dropped meanwhile stays, with an event "message-failed"; so does what could not be read. Those that handlers have left on hold are
+   * retried in their place. Resolves with the number of messages moved or retried.
    */
   returnToSource(filter?: FailedFilter): Promise<number>;
-  /** Deletes messages from the error queue; {} means all. Resolves with their number. */
+  /** Deletes the messages that `failed` lists; {} means all. Resolves with their number. */
   discardFailed(filter: FailedFilter): Promise<number>;
   /** Deletes archive rows older than `before`; resolves with their number. */
   purgeArchive(before: Instant): Promise<number>;

@@ -107,7 +107,7 @@ export type RetainedFilter = ({
   conversation?: never;
 }) & Pick<RowFilter, "messageType" | "reverse">;
 
-/** Which messages of the error queue. All of it is optional; together they narrow. */
+/** Which failed messages. All of it is optional; together they narrow. */
 export interface FailedFilter {
   /** This one. */
   messageId?: MessageId;
@@ -121,7 +121,7 @@ export interface FailedFilter {
   limit?: number;
 }
 
-/** A message of the error queue, with what failed, where and why. Its `headers` say the same, for other tools. */
+/** A message in the error queue or on hold, with what failed, where and why. Its `headers` say the same, for other tools. */
 export type FailedMessage = Message & {
   /**
    * Where it failed, and where `returnToSource` puts it. Of a delayed message where it was to go: a queue, or the handle of the conversation that it was to be
@@ -235,7 +235,7 @@ export interface BrokerStats {
   delayed: number;
   /** Messages that wait for their transmission, or for a queue that is off. */
   transmissionQueued: number;
-  /** Messages in the queue "error". */
+  /** The messages that `failed` lists: those in the error queue, and those that handlers have left on hold. */
   failed: number;
   /** When the ready message that has waited longest was sent; null: none waits. */
   oldestReady: Date | null;

@@ -9,7 +9,7 @@ export interface HandleSyncOptions<D extends Definitions = any> {
   tag?: string;
   /** Queues to drain, by name, each with its handler, as for `drain`. Default: none. */
   queues?: IsUntyped<D> extends true ? Record<string, Handler> : { [Q in NamesOf<D>["queue"]]?: HandlerOf<D, Q> };
-  /** As for `drain`, for all of `queues`. If pages use `finally: "hold"`, give it here too. */
+  /** As for `drain`, for all of `queues`. If pages set `finally`, give it here too. */
   recoverability?: Recoverability;
   /** As for `drain`, for all of `queues`. */
   top?: number;

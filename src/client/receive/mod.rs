@@ -23,7 +23,7 @@ use super::signals::{Latch, unless};
 use super::time::millis;
 use super::transaction::Transaction;
 use crate::base::{Error, Instant, doubled};
-use crate::model::{Assessment, Recoverability};
+use crate::model::{Assessment, Finally, Recoverability};
 use crate::runtime::call::{Call, unexpected};
 use crate::verbs::receive::Span;
 use crate::verbs::{Answer, ReceiveOptions, Verb};
@@ -127,7 +127,10 @@ impl<T: 'static> Receive<T> {
             let host = &tx.engine.core.host;
             if let Err(error) = read(&row).map_err(HandlerError::unreadable) {
                 let failure = error.failure(row.stored.message_id, &queue, &host.name);
-                tx.engine.recover(failure, Recoverability::default()).await?;
+                // Without a worker, nothing would tell the caller why the conversation gives no more messages.
+                tx.engine
+                    .recover(failure, Recoverability { finally: Finally::ErrorQueue, ..Default::default() })
+                    .await?;
             } else {
                 // Real time counts too, because a test's clock may stand still.
                 let expired = select(host.timer.sleep(lock_time), host.pulse.timer.sleep(lock_time));

@@ -33,8 +33,11 @@ const MOST_RETRIES: u32 = 1_000_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finally {
-    /// It moves to the error queue, and the later messages of its key go on.
+    /// [`Hold`](Self::Hold) for a message that has a key or belongs to a conversation, and
+    /// [`ErrorQueue`](Self::ErrorQueue) for any other. A conversation's timer, end or error is retried every minute.
     #[default]
+    KeepOrder,
+    /// It moves to the error queue, and the later messages of its key go on.
     ErrorQueue,
     /// It stays first in its key, and holds up the later ones until it is retried or cancelled.
     Hold,
@@ -101,6 +104,7 @@ impl<T: 'static> WorkerBuilder<T> {
     /// What happens after the last round.
     pub fn finally(mut self, finally: Finally) -> Self {
         (self.options.policy.finally, self.options.holds) = match finally {
+            Finally::KeepOrder => (model::Finally::KeepOrder, false),
             Finally::ErrorQueue => (model::Finally::ErrorQueue, false),
             Finally::Hold => (model::Finally::ErrorQueue, true),
             Finally::RetryForever => (model::Finally::RetryForever, false),
@@ -111,7 +115,7 @@ impl<T: 'static> WorkerBuilder<T> {
     /// Starts the worker, which calls `handler` with the body of each message.
     ///
     /// If the handler returns `()` or `Ok`, the message is removed. [`HandlerError`] says what an error does. A body that
-    /// can't be deserialized moves to the error queue without a call.
+    /// can't be deserialized fails without a call.
     ///
     /// If the tab closes before the commit, the handler runs again. To give a server the message's id as an idempotency
     /// key, use [`activate_with`](Self::activate_with).
@@ -202,7 +206,7 @@ async fn end_unhandled(tx: &Transaction, row: &rows::Message) -> Result<()> {
 ///
 /// | Situation | Rust | JavaScript |
 /// |---|---|---|
-/// | The handler gives up under `RetryForever` | The message moves to the error queue, and its key goes on | The message is retried without limit, and its key waits |
+/// | The handler gives up under `RetryForever` | The message fails as under `KeepOrder` | The message is retried without limit, and its key waits |
 /// | The handler postpones many messages | Each has its own wait, so a server that stays down gets one request a minute for each key or batch | The backlog backs off as a whole |
 /// | The waits of `retry_later` | Exactly 1 s, 2 s, 4 s and so on | Up to 30% shorter, at random |
 /// | The browser comes online | Waits after any error end | Only waits after `RetryLater` end |

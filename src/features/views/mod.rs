@@ -9,6 +9,7 @@
 pub(crate) mod archived;
 pub(crate) mod delayed;
 pub(crate) mod endpoints;
+mod failed;
 pub(crate) mod groups;
 pub(crate) mod inspection;
 pub(crate) mod outcomes;
@@ -79,7 +80,7 @@ pub struct Page<T> {
 #[derive(Clone, Debug)]
 pub(crate) enum View {
     Select(Rc<str>, RowQuery),
-    /// The rows of all queues that hold failed messages.
+    /// The rows of all error queues, and the messages on hold.
     SelectFailed(RowQuery),
     Count(Rc<str>, RowQuery),
     Pending(PendingQuery),
@@ -186,7 +187,9 @@ async fn query_once(
         View::NextDue => &[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns],
         View::Pending(_) | View::PendingChanges(_) => &StoreName::ALL,
         // The due rows show whether an endpoint is waiting for a retry.
-        View::Select(..) | View::SelectFailed(_) | View::Count(..) => &[&SCOPE[..], &[StoreName::Due]].concat(),
+        View::Select(..) | View::SelectFailed(_) | View::Count(..) | View::Stats => {
+            &[&SCOPE[..], &[StoreName::Due]].concat()
+        }
         _ => &SCOPE,
     };
     let result = transact(&*core.host.store, scope, Mode::ReadOnly, async |tx| {
@@ -223,9 +226,7 @@ async fn answer(
         View::Select(queue, filter) => {
             select(driver, Selection::of(Some(queue)), filter, position, extent).await.map(QueryResult::Rows)
         }
-        View::SelectFailed(filter) => {
-            select(driver, Selection::of(None), filter, position, extent).await.map(QueryResult::Rows)
-        }
+        View::SelectFailed(filter) => failed::failed(driver, filter, position, extent).await.map(QueryResult::Rows),
         View::Pending(query) => pending(driver, query, position, extent).await.map(QueryResult::Pending),
         View::PendingChanges(query) => {
             changes(driver, query, position.unwrap_or_default()).await.map(QueryResult::PendingChanges)

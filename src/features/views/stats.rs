@@ -7,6 +7,7 @@ use num_traits::ToPrimitive;
 use crate::base::{BreakerState, EndpointId, Instant};
 use crate::model::message::{self, count};
 use crate::model::{Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntry, RUN_ROWS, ReadyEntry, Run, State};
+use crate::rules::holds;
 use crate::store::{Bound, Range, StoreName};
 use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
@@ -33,8 +34,9 @@ pub struct Gauges {
     pub transmission_queued: u64,
     /// Messages in the delayed store.
     pub delayed: u64,
-    /// Failed messages that have not been received from an error queue, over all error queues. It counts their lanes,
-    /// up to each queue's ready rows, and not the messages that the application itself has sent to such a queue.
+    /// Failed messages that have not been received from an error queue, over all error queues, and those that
+    /// handlers have left on hold. In an error queue it counts their lanes, up to the queue's ready rows, and not the
+    /// messages that the application itself has sent there.
     pub failed: u64,
     /// When the ready message that has waited longest was sent.
     pub oldest_ready: Option<Instant>,
@@ -42,7 +44,8 @@ pub struct Gauges {
     pub oldest_transmission: Option<Instant>,
 }
 
-/// Uses the stored counters, and a few short reads per queue that has ready or held messages. It counts no rows.
+/// Uses the stored counters, and a few short reads per queue that has ready or held messages. It counts only the
+/// keys of the holds.
 pub(crate) fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
     let catalog = Rc::clone(&work.catalog);
     let numbers = work.numbers();
@@ -50,7 +53,7 @@ pub(crate) fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
     // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
     work.queue(FIRST_QUEUE)?;
     let mut gauges = Gauges { delayed: numbers?.delayed, ..Gauges::default() };
-    let mut outgoing = 0;
+    let (mut outgoing, mut has_unread) = (0, false);
     let (mut ready, mut outside) = (Oldest::default(), Oldest::default());
     for queue in catalog.queues.values() {
         let mut sum = Counters::default();
@@ -65,6 +68,7 @@ pub(crate) fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
         // A lane that was received may stay, retained.
         gauges.failed += sum.failed.min(sum.ready);
         if sum.ready > 0 {
+            has_unread = true;
             ready.among(oldest_ready(work, queue.number))?;
         }
         if sum.held > 0 {
@@ -73,6 +77,9 @@ pub(crate) fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
     }
     if outgoing > 0 {
         outside.among(oldest_outgoing(work))?;
+    }
+    if has_unread {
+        gauges.failed += holds::total(work)?;
     }
     (gauges.oldest_ready, gauges.oldest_transmission) = (ready.time()?, outside.time()?);
     Ok(gauges)

@@ -11,11 +11,11 @@ use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Node, RANKS, Wait};
 use crate::model::pending::{Lifetime, MAX_AWAITED};
 use crate::model::{
-    Awaited, Class, EndpointRecord, MessageRef, Obstacles, PendingMessage, PendingState, Reason, System,
+    Awaited, Class, Due, EndpointRecord, FailedAt, MessageRef, Obstacles, PendingMessage, PendingState, Reason, System,
 };
 use crate::rules::dependencies::nodes;
-use crate::rules::pauses;
 use crate::rules::run_reader::read_id;
+use crate::rules::{holds, pauses};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::store::{Key, Range};
@@ -30,7 +30,11 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
         dependencies(work, &blocked)
     });
     let dependencies = dependencies.await?;
+    let mut failures = driver.look(|work| failures_on_hold(work, messages)).await?.into_iter();
     for (message, dependency) in messages.iter_mut().zip(dependencies) {
+        if message.state == PendingState::Failed {
+            message.failed = failures.next().flatten();
+        }
         let Some((id, row)) = message.address else { continue };
         let conversation =
             driver.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
@@ -64,6 +68,21 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
         }
     }
     Ok(())
+}
+
+/// For each message that a handler has left on hold: how it has failed.
+fn failures_on_hold(work: &mut Work<'_>, messages: &[PendingMessage]) -> VerbResult<Vec<Option<Rc<FailedAt>>>> {
+    let mut failures = Vec::new();
+    for_all(messages.iter().filter(|message| message.state == PendingState::Failed), &mut |message| {
+        let due = message.address.and_then(|(id, row)| {
+            let side = work.changes.conversations.get(&id.conversation)?.current.as_ref()?.side(id.role)?;
+            Some(Due::retry(id, side.retry_of(row)?.until?))
+        });
+        let hold = due.map(|due| holds::read(work, &due)).transpose()?.flatten();
+        failures.push(hold.map(|hold| hold.failed));
+        Ok(())
+    })?;
+    Ok(failures)
 }
 
 /// A tab that dies leaves its marks behind, so a marked message is running only while its group is held.

@@ -205,6 +205,11 @@ impl EndpointRecord {
         self.unread > 0 && !self.waits() && !self.is_blocked()
     }
 
+    /// Whether a row is an unread DialogTimer or Error.
+    pub(crate) fn is_timer_or_error(&self, (class, number): (Class, u64)) -> bool {
+        class == Class::System && self.system.iter().any(|row| row.number == number && row.kind != System::Returned)
+    }
+
     /// Whether it has any unread message, in the queue or held.
     pub(crate) fn has_pending(&self) -> bool {
         self.cursor < self.next_expected || self.system.iter().any(|row| row.kind == System::Returned)

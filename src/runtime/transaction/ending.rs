@@ -107,7 +107,8 @@ impl Transaction {
 
     /// Rolls back because the handler of the first received message failed, counts the failure, and returns what
     /// happens to the message next. Also works after a failed commit. Returns `None` and counts nothing if no message
-    /// was received, the transaction is lost, or its commit failed with a storage error.
+    /// was received, the transaction is lost, or its commit failed with a storage error. If the error's code is that of a
+    /// refusal that can't succeed later, this attempt is the last.
     ///
     /// # Errors
     /// Storage errors; the failure is not counted then.
@@ -129,7 +130,7 @@ impl Transaction {
         self.count_failure(failure, policy, report, false).await
     }
 
-    /// [`recover_with`](Self::recover_with), but a message that the policy would move to the error queue is put *on hold*:
+    /// [`recover_with`](Self::recover_with), but any message that the policy would move to the error queue is put *on hold*:
     /// it stays first in its conversation, which no reader gets until [`Broker::retry_now`](crate::broker::Broker::retry_now),
     /// or until the message is cancelled or expires.
     ///
@@ -188,11 +189,15 @@ impl Transaction {
     pub(super) fn recovery(
         &self,
         (id, row): RowAddress,
-        failure: Failure,
+        mut failure: Failure,
         policy: Recoverability,
         report: Report,
         holds: bool,
     ) -> Recover {
+        let is_of_commit = matches!(self.phase.get(), Phase::Refused(_));
+        if failure.kind == FailureKind::Ordinary && failure.is_lasting_refusal(is_of_commit) {
+            failure.kind = FailureKind::Unrecoverable;
+        }
         let (attempts, mut marks) = self.attempts.current();
         marks.applied = marks.applied.or(report.sent);
         let assessment = self.attempts.assessment.borrow().clone();

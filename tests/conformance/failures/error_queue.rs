@@ -21,7 +21,12 @@ async fn fails_in(shop: &Shop, queue: &str, policy: &Recoverability) -> Recovere
 }
 
 fn at_once() -> Recoverability {
-    Recoverability { immediate_retries: 0, delayed_retries: 0, ..Recoverability::default() }
+    Recoverability {
+        immediate_retries: 0,
+        delayed_retries: 0,
+        finally: Finally::ErrorQueue,
+        ..Recoverability::default()
+    }
 }
 
 async fn buried(shop: &Shop, queue: &str) {
@@ -86,7 +91,7 @@ async fn messages_are_redriven_in_the_order_in_which_they_failed(shop: &Shop) {
         let transaction = broker.begin().expect("the broker is open");
         transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
         let failure = failure(FailureKind::Unrecoverable);
-        transaction.recover(failure, Recoverability::default()).await.expect("it can be stored");
+        transaction.recover(failure, at_once()).await.expect("it can be stored");
     }
     assert_eq!(shop.broker.return_to_source(&FailedFilter::default()).await.expect("it works"), 3);
     let rows = shop.broker.receive("kitchen", top_of(3), None).await.expect("the queue is on");

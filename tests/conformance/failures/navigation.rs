@@ -18,7 +18,8 @@ async fn attempt(shop: &Shop) -> Rc<Transaction> {
 }
 
 async fn give_up(transaction: &Transaction, report: Report) -> (u64, Next) {
-    let recovered = transaction.recover_with(failure(FailureKind::Unrecoverable), Recoverability::default(), report);
+    let policy = Recoverability { finally: Finally::ErrorQueue, ..Recoverability::default() };
+    let recovered = transaction.recover_with(failure(FailureKind::Unrecoverable), policy, report);
     let recovered = recovered.await.expect("it commits").expect("it is not lost");
     (recovered.attempts, recovered.next)
 }

@@ -23,7 +23,7 @@ async fn try_and_fail(shop: &Shop, kind: FailureKind) -> Option<(String, Recover
 
 /// (5 + 1) × (3 + 1), with 10, 20 and 30 seconds between the rounds.
 #[apply(mount)]
-async fn d35_by_default_a_message_is_dead_lettered_after_24_attempts(shop: &Shop) {
+async fn d35_by_default_a_message_of_a_dialog_is_held_after_24_attempts(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     let mut waits = Vec::new();
@@ -41,10 +41,9 @@ async fn d35_by_default_a_message_is_dead_lettered_after_24_attempts(shop: &Shop
     }
     assert_eq!(waits, [(6, 10_000.0), (12, 20_000.0), (18, 30_000.0)]);
     let (_, last) = try_and_fail(shop, FailureKind::Ordinary).await.expect("once more");
-    assert_eq!((last.attempts, last.next, last.retry_at), (24, Next::ErrorQueue, None));
-    assert_eq!(shop.receive("kitchen").await, ["0 Note 1 m2"], "its conversation goes on");
-    let texts: Vec<_> = failed(shop).await.iter().map(|row| row.body.text()).collect();
-    assert_eq!(texts, [Some("m1".to_owned())]);
+    assert_eq!((last.attempts, last.is_on_hold()), (24, true));
+    assert!(shop.receive("kitchen").await.is_empty(), "its conversation waits");
+    assert!(failed(shop).await.is_empty(), "it stays in its queue");
 }
 
 /// Whoever has to reach somebody outside puts his messages off for as long as that can't be done.

@@ -3,7 +3,7 @@
 use pocket_broker::body::Body;
 use pocket_broker::error::Error;
 use pocket_broker::store::{Key, Mode, Range, StoreName};
-use pocket_broker::{EnqueueOptions, FailedFilter, Failure, FailureKind, Recoverability, TimerOptions};
+use pocket_broker::{EnqueueOptions, FailedFilter, Failure, FailureKind, Finally, Recoverability, TimerOptions};
 
 use super::super::failures::recoverability::failure;
 use super::super::support::shop::{Shop, archived, begin, keyed, named, top_of};
@@ -32,7 +32,12 @@ async fn fail(shop: &Shop, delayed_retries: u64) {
     let transaction = begin(shop);
     let rows = transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
     let failure = Failure { message_id: rows[0].messages().remove(0).message_id, ..failure(FailureKind::Ordinary) };
-    let policy = Recoverability { immediate_retries: 0, delayed_retries, ..Recoverability::default() };
+    let policy = Recoverability {
+        immediate_retries: 0,
+        delayed_retries,
+        finally: Finally::ErrorQueue,
+        ..Recoverability::default()
+    };
     transaction.recover(failure, policy).await.expect("it can be stored").expect("it counts");
 }
 

@@ -32,13 +32,19 @@ impl Search<'_> {
             }
             (Call::Unbury(unbury), answer) => {
                 let count = if let Some(Answer::Count(count)) = answer { Some(*count as usize) } else { None };
-                let buried = model.buried(unbury);
+                let (lanes, holds) = (model.buried(unbury), model.on_hold(unbury));
+                // A message on hold in the error queue counts once.
+                let holds =
+                    holds.into_iter().filter(|end| !unbury.alone || !lanes.contains(end)).map(|end| (end, true));
+                let buried: Vec<(End, bool)> = lanes.iter().map(|end| (end.clone(), false)).chain(holds).collect();
                 let most = unbury.limit.map_or(buried.len(), |limit| (limit as usize).min(buried.len()));
                 let is_it = |count: usize| if unbury.alone { count == most } else { (1..=most).contains(&count) };
                 let counts = (0..=most).filter(|taken| is_it(*taken) && count.is_none_or(|count| count == *taken));
-                let taken = |ends: Vec<End>| {
+                let taken = |ends: Vec<(End, bool)>| {
                     let mut after = model.clone();
-                    after.unbury(&ends, unbury.discard);
+                    let (holds, lanes): (Vec<_>, Vec<_>) = ends.into_iter().partition(|(_, is_hold)| *is_hold);
+                    after.unbury(&lanes.into_iter().map(|(end, _)| end).collect::<Vec<_>>(), unbury.discard);
+                    holds.iter().for_each(|(end, _)| after.end_hold(end, unbury.discard));
                     (after, None)
                 };
                 counts.flat_map(|count| subsets(&buried, count)).map(taken).collect()

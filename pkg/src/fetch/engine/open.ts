@@ -43,6 +43,8 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
   const handler = sender(host, broker, handOver, pending, (id) => waiting.delete(id));
   const activation = broker.activate(QUEUE, handler, {
     maxReaders: MOST_AT_ONCE,
+    // As with plain `fetch`, a refused request does not stop the later ones.
+    recoverability: { finally: "error-queue" },
     signal: closed,
   });
   // A server-rendered site loads a page after each sign-in, for which forms may be waiting.

@@ -62,12 +62,12 @@ export function FailedButtons({ row, whole, canReturn = true }: { row: Omit<Fail
   );
 }
 
-/** Only the message's lane knows the dialog where it has failed. */
+/** A message on hold is still in its dialog. In the error queue, only its lane knows the dialog where it has failed. */
 function SourceLink({ row }: { row: FailedMessage }) {
   const { monitor, queues, say } = useInspection();
   const [failedAt, setFailedAt] = useState<string | null>();
   useLayoutEffect(() => {
-    monitor.hook.conversations([row.conversationHandle]).then(([lane]) => setFailedAt(lane?.failedAt), (error) => say(errorText(error)));
+    monitor.hook.conversations([row.conversationHandle]).then(([own]) => setFailedAt(own?.isLane === false ? row.conversationHandle : own?.failedAt), (error) => say(errorText(error)));
   }, [row.conversationHandle]);
   if (failedAt) return <GoButton view="Conversations" timeline={{ conversation: failedAt }} selected={row.messageId}>Show timeline</GoButton>;
   if (failedAt === undefined || !queues.some(({ name }) => name === row.failedQueue)) return null;
@@ -83,7 +83,7 @@ export function Errors() {
   const messages = useMemo<LiveSource<FailedMessage>>(() => ({
     rows: () => broker.failed(queue === "" ? {} : { failedQueue: queue }),
     ...(queue === "" && { count: async () => (await broker.stats()).failed }),
-    key: (row) => row.conversationHandle,
+    key: (row) => row.conversationHandle + row.messageId,
     isAffected,
   }), [queue]);
   const groups = useMemo<LiveSource<ErrorGroup>>(() => ({
@@ -108,7 +108,7 @@ export function Errors() {
     return actionsOf(monitor).map((bulk) => <BulkButton key={bulk.verb} bulk={bulk} noun="failed message" scope="group" rows={rows} />);
   }
 
-  const empty = queue === "" ? "The error queue is empty." : `The error queue has no message of ${quoted(queue)}.`;
+  const empty = queue === "" ? "No message has failed." : `No message of ${quoted(queue)} has failed.`;
   const filters = (
     <>
       <Select label="Queue" value={queue} options={[["", "All queues"], ...queues.map(({ name }) => [name, name] as const)]} onChange={setQueue} />

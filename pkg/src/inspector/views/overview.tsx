@@ -11,8 +11,9 @@ const RATES: [keyof Totals, string][] = [["enqueued", "Enqueued"], ["received", 
 const BREAKER_TONES = { disarmed: "good", armed: "warn", triggered: "bad" } as const;
 
 export function Overview() {
-  const { stats, queues } = useInspection();
-  const failed = stats.failed + sum(queues.map((queue) => queue.onHold));
+  const { monitor, stats, queues } = useInspection();
+  const dependents = queues.flatMap(({ name }) => [...monitor.holds.in(name).values()].filter(Boolean));
+  const failed = stats.failed + dependents.length;
   const figures = {
     "Queued": Math.max(0, sum(queues.map((queue) => queue.ready)) - failed),
     "Retained": sum(queues.map((queue) => queue.retained)),
