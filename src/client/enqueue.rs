@@ -107,10 +107,13 @@ impl Enqueue {
         self
     }
 
-    /// For the length of `window`, further messages with this id are ignored. Outside a transaction, their `enqueue`
-    /// gives the [`MessageId`] of the first.
-    pub fn dedupe_id(mut self, id: impl Display, window: Duration) -> Self {
-        (self.options.dedupe_id, self.options.dedupe_window) = (Some(id.to_string().into()), millis(window));
+    /// Further messages with this id are ignored, and their `enqueue` gives the [`MessageId`] of the first. That lasts
+    /// for `window` or, with `None`, while the first waits or runs and at least for five minutes.
+    ///
+    /// Cancelling, discarding or replacing the first frees the id. Its handler may use the id again in its transaction.
+    pub fn dedupe_id(mut self, id: impl Display, window: impl Into<Option<Duration>>) -> Self {
+        self.options.dedupe_id = Some(id.to_string().into());
+        self.options.dedupe_window = window.into().map(millis);
         self
     }
 

@@ -168,6 +168,8 @@ pub(crate) struct Queue {
     /// A dependency was cancelled since the last `retryNow` of the whole queue. Only then does that read all lanes.
     pub(crate) has_dependents_on_hold: bool,
     pub(crate) log: Option<ChangeLog>,
+    /// How many of its pending messages have a dedupe id, wherever they are.
+    pub(crate) dedupe_holders: u64,
 }
 
 impl Queue {
@@ -184,6 +186,7 @@ impl Queue {
             outages: Vec::new(),
             has_dependents_on_hold: false,
             log: None,
+            dedupe_holders: 0,
         }
     }
 
@@ -232,6 +235,7 @@ impl Queue {
             outages: fields.list()?.iter().map(Outage::read).collect::<Read<_>>()?,
             has_dependents_on_hold: fields.flag()?,
             log: ChangeLog::read(&fields.any()),
+            dedupe_holders: fields.optional_number()?.unwrap_or(0),
         })
     }
 
@@ -240,12 +244,14 @@ impl Queue {
         record.extend(record::values(&[self.stamp, self.next_order, self.end_of_orders, self.index_version]));
         record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
-        if !self.pauses.is_empty() || !self.outages.is_empty() || self.has_dependents_on_hold || self.log.is_some() {
+        let has_more = self.log.is_some() || self.dedupe_holders > 0;
+        if !self.pauses.is_empty() || !self.outages.is_empty() || self.has_dependents_on_hold || has_more {
             record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
             record.push(Value::list(self.outages.iter().map(Outage::record).collect()));
             record.push(Value::from(self.has_dependents_on_hold));
         }
-        record.extend(self.log.as_ref().map(ChangeLog::record));
+        record.extend(has_more.then(|| self.log.as_ref().map_or_else(Value::undefined, ChangeLog::record)));
+        record.extend((self.dedupe_holders > 0).then(|| record::value(self.dedupe_holders)));
         Value::list(record)
     }
 

@@ -1,13 +1,15 @@
 //! Deduplication for `enqueue`: a second message with the same dedupe key is not stored (D38).
 //!
 //! A record in the store `seen` holds the first message's id and the expiry time. Exactly one due row deletes it
-//! shortly after that. Queue number 0 is used for delayed-message tombstones and finished remote conversations.
+//! shortly after that, unless it is marked as pending: see [`holders`].
+//! Queue number 0 is used for delayed-message tombstones and finished remote conversations.
 //!
 //! A relayed message has an *age*: the time since it was staged. Its window begins that much earlier, but its record
 //! expires as late as any other, so that the next batch still finds it.
 //!
-//! A duplicate with `replace` replaces nothing. A cancelled message's key stays taken for its window, unless the message
-//! was still delayed.
+//! A duplicate with `replace` replaces nothing.
+
+pub(crate) mod holders;
 
 use std::rc::Rc;
 
@@ -16,12 +18,15 @@ use uuid::Uuid;
 
 use crate::base::{Instant, Value};
 use crate::model::{Due, DueKind, Fields, Read, Unreadable};
+use crate::rules::delayed::handoff;
 use crate::store::{Change, Key, StoreName};
-use crate::work::change_set::DedupeRecord;
-use crate::work::{VerbResult, Work};
+use crate::work::dedupe::DedupeRecord;
+use crate::work::{Purpose, VerbResult, Work};
 
 /// Expired keys are deleted in batches, at multiples of this many milliseconds.
 const STEP: f64 = 60_000.0;
+/// A message that is overdue for so many milliseconds in a custom store may have gone to another device.
+const OVERDUE: f64 = 300_000.0;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct DedupeKey {
@@ -42,9 +47,10 @@ impl DedupeKey {
     }
 
     /// The due row that deletes the record.
-    fn due(&self, expires_at: Instant) -> Due {
-        let at = ((expires_at / STEP).floor() + 1.0) * STEP;
-        Due { at, stamp: 0, kind: DueKind::Dedupe(Rc::clone(&self.id)), number: self.queue.into() }
+    fn due(&self, record: &DedupeRecord) -> Option<Due> {
+        let at = ((record.expires_at / STEP).floor() + 1.0) * STEP;
+        let due = Due { at, stamp: 0, kind: DueKind::Dedupe(Rc::clone(&self.id)), number: self.queue.into() };
+        (!record.is_pending).then_some(due)
     }
 
     /// The message that holds this key, unless the key has expired.
@@ -52,10 +58,17 @@ impl DedupeKey {
         self.find_for(work, 0.0)
     }
 
-    /// The message that held this key `age` milliseconds ago.
+    /// The message that holds this key, or whose window was open `age` milliseconds ago. A transaction may use the key
+    /// of a message that it has received, so that a handler can schedule its next run.
     pub(crate) fn find_for(&self, work: &mut Work<'_>, age: f64) -> VerbResult<Option<Uuid>> {
-        let holder = self.known(work)?;
-        Ok(holder.filter(|holder| holder.expires_at - holder.age > work.now - age).map(|holder| holder.message))
+        let Some(record) = self.known(work)? else { return Ok(None) };
+        let is_in_hand = match work.purpose {
+            Purpose::CommitOf(transaction) => record.done_in == Some(transaction),
+            _ => work.changes.taken.values().any(|taken| taken.ids.contains(&record.message)),
+        };
+        let is_in_window = record.expires_at - record.age > work.now - age;
+        let is_held = !is_in_hand && (is_in_window || (record.is_pending && !may_be_elsewhere(work, record.message)?));
+        Ok(is_held.then_some(record.message))
     }
 
     /// The record, including changes by this unit of work that are not stored yet.
@@ -71,54 +84,69 @@ impl DedupeKey {
     }
 
     /// Frees the key if `message` holds it.
-    pub(crate) fn forget(&self, work: &mut Work<'_>, message: Uuid) -> VerbResult<()> {
-        let Some(holder) = self.known(work)?.filter(|holder| holder.message == message) else { return Ok(()) };
-        work.drop_due(&self.due(holder.expires_at));
-        work.write(Change::Delete(StoreName::Seen, self.key()));
-        work.changes.note_dedupe_key(self.key(), None);
-        Ok(())
+    fn forget(&self, work: &mut Work<'_>, message: Uuid) -> VerbResult<()> {
+        let is_own = self.known(work)?.is_some_and(|record| record.message == message);
+        if is_own { self.set(work, None) } else { Ok(()) }
     }
 
     /// Returns the message that already holds the key. If there is none, gives it to `message` for `window` milliseconds.
     pub(crate) fn take(&self, work: &mut Work<'_>, message: Uuid, window: f64) -> VerbResult<Option<Uuid>> {
-        self.take_for(work, message, window, 0.0)
-    }
-
-    /// The same for a message of an age.
-    pub(crate) fn take_for(
-        &self,
-        work: &mut Work<'_>,
-        message: Uuid,
-        window: f64,
-        age: f64,
-    ) -> VerbResult<Option<Uuid>> {
-        if let Some(first) = self.find_for(work, age)? {
+        if let Some(first) = self.find(work)? {
             return Ok(Some(first));
         }
-        if let Some(expired) = self.known(work)? {
-            work.drop_due(&self.due(expired.expires_at));
-        }
-        let expires_at = work.now + window;
-        work.changes.note_dedupe_key(self.key(), Some(DedupeRecord { message, expires_at, age }));
-        let mut record = vec![Value::from(1u32), Value::from_bytes(message.as_bytes()), Value::from(expires_at)];
-        record.extend((age > 0.0).then(|| Value::from(age)));
-        work.write(Change::Put(StoreName::Seen, self.key(), Value::list(record)));
-        work.put_due(&self.due(expires_at), Value::list(vec![Value::from(1u32)]));
-        Ok(None)
+        let record = DedupeRecord { message, expires_at: work.now + window, age: 0.0, is_pending: false, done_in: None };
+        self.set(work, Some(record)).map(|()| None)
     }
+
+    /// Replaces or deletes the record, with its due row.
+    fn set(&self, work: &mut Work<'_>, new: Option<DedupeRecord>) -> VerbResult<()> {
+        let old = self.known(work)?;
+        work.changes.note_dedupe_key(self.key(), new);
+        let stored = |record: DedupeRecord| DedupeRecord { done_in: None, ..record };
+        if old.map(stored) == new.map(stored) {
+            return Ok(());
+        }
+        if let Some(due) = old.and_then(|old| self.due(&old)) {
+            work.drop_due(&due);
+        }
+        let Some(new) = new else {
+            work.write(Change::Delete(StoreName::Seen, self.key()));
+            return Ok(());
+        };
+        let mut record = vec![Value::from(1u32), Value::from_bytes(new.message.as_bytes()), Value::from(new.expires_at)];
+        record.extend((new.age > 0.0 || new.is_pending).then(|| Value::from(new.age)));
+        record.extend(new.is_pending.then(|| Value::from(true)));
+        work.write(Change::Put(StoreName::Seen, self.key(), Value::list(record)));
+        if let Some(due) = self.due(&new) {
+            work.put_due(&due, Value::list(vec![Value::from(1u32)]));
+        }
+        Ok(())
+    }
+}
+
+/// Whether another device may have taken the message from a custom store. This database would never learn of its end.
+fn may_be_elsewhere(work: &mut Work<'_>, message: Uuid) -> VerbResult<bool> {
+    let name = if work.context.host.delayed_store.is_some() { handoff::find_name(work, message)? } else { None };
+    Ok(name.is_some_and(|name| name.is_in_store && name.place.at + OVERDUE < work.now))
 }
 
 pub(crate) fn read(record: &Value) -> Read<DedupeRecord> {
     let mut fields = Fields::open(record)?;
     let message = fields.any().bytes().and_then(|bytes| Uuid::from_slice(&bytes).ok());
-    let message = message.ok_or(Unreadable::Field("the id of a message is missing"))?;
-    Ok(DedupeRecord { message, expires_at: fields.float()?, age: fields.any().number().unwrap_or_default() })
+    Ok(DedupeRecord {
+        message: message.ok_or(Unreadable::Field("the id of a message is missing"))?,
+        expires_at: fields.float()?,
+        age: fields.any().number().unwrap_or_default(),
+        is_pending: fields.any().boolean().unwrap_or(false),
+        done_in: None,
+    })
 }
 
-/// The key of the due row that belongs to a record, for the audit.
+/// A record and the key of its due row, for the audit. `None` if it can't be read.
 #[cfg(feature = "audit")]
-pub(crate) fn due_key(key: &Key, record: &Value) -> Option<Key> {
-    Some(DedupeKey::of(key)?.due(read(record).ok()?.expires_at).key())
+pub(crate) fn audited(key: &Key, record: &Value) -> Option<(DedupeRecord, Option<Key>)> {
+    let record = read(record).ok()?;
+    Some((record, DedupeKey::of(key)?.due(&record).map(|due| due.key())))
 }
 
 /// Deletes the record of an expired key when its due row fires.

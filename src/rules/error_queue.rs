@@ -17,9 +17,11 @@ use crate::model::{
     Run, ServiceDefinition, Thrown, was_attempted,
 };
 use crate::rules::consume::{Consume, ConsumedRun};
+use crate::rules::dedupe::holders;
 use crate::rules::dependencies::nodes;
 use crate::rules::run_reader::read_row;
 use crate::rules::{arrival, lane, outcomes, recoverability, retention};
+use crate::work::dedupe::Fate;
 use crate::work::{Interrupt, VerbResult, Work};
 
 /// An unread row that is to be moved.
@@ -120,6 +122,7 @@ pub(crate) fn put_with(work: &mut Work<'_>, mut failed: FailedAt, row: Row, node
     nodes::follow(work, node, &mut lane, (Class::Received, 0))?;
     if let Some(message) = lane.message(row.id) {
         outcomes::set(work, &message, Some(OutcomeState::Failed { error }));
+        holders::note(work, &message, Fate::Failed)?;
     }
     arrival::arrive(work, &mut lane, ROLE, vec![Row { expires: NEVER, ..row }], false)?;
     work.save(lane);

@@ -1,4 +1,4 @@
-//! The end of an enqueued message: it gets its outcome, and its dependents are released or put on hold.
+//! The end of an enqueued message: it gets its outcome, it gives up its dedupe key, and its dependents are released or put on hold.
 //!
 //! The steps that remove messages only note them. [`settle`] runs at the end of the verb, so a `cancel` never matches
 //! the holds that it causes itself.
@@ -11,8 +11,10 @@ use crate::base::{Body, Instant, Part};
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState, System, was_attempted};
 use crate::rules::consume::Consume;
+use crate::rules::dedupe::holders;
 use crate::rules::dependencies::{cancellations, release};
 use crate::rules::{lane_rows, outcomes};
+use crate::work::dedupe::Fate;
 use crate::work::{Interrupt, VerbResult, Work};
 
 /// Consumes received rows, which are then done. `results` is sorted by message id.
@@ -21,12 +23,14 @@ pub(crate) fn received(work: &mut Work<'_>, consume: &Consume, results: &[(Uuid,
     if consume.ids.is_empty() {
         return Ok(());
     }
-    let Some(lane) = work
-        .conversation(consume.side.conversation)?
-        .filter(|lane| is_tracked(work, lane) || (lane.has_failed() && !work.is_dry_run()))
-    else {
+    let Some(lane) = work.conversation(consume.side.conversation)? else { return Ok(()) };
+    if has_dedupe_ids(work, &lane)? {
+        let fate = if lane.has_failed() { Fate::Removed } else { Fate::Done };
+        work.changes.fates.extend(consume.ids.iter().filter_map(|id| Some((lane.message(*id)?, fate))));
+    }
+    if !is_tracked(work, &lane) && (!lane.has_failed() || work.is_dry_run()) {
         return Ok(());
-    };
+    }
     for message in consume.ids.iter().filter_map(|id| lane.message(*id)) {
         let result = results.binary_search_by_key(&message.id, |(id, _)| *id).ok().and_then(|index| results.get(index));
         let result = result.map_or_else(Body::none, |(_, result)| result.clone());
@@ -43,6 +47,7 @@ pub(crate) fn received(work: &mut Work<'_>, consume: &Consume, results: &[(Uuid,
 /// Notes unread rows of a lane as cancelled. The caller removes them afterwards.
 pub(crate) fn cancelled(work: &mut Work<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> VerbResult<()> {
     let Some(side) = lane.side(ROLE).filter(|_| !work.is_dry_run()) else { return Ok(()) };
+    free_dedupe_keys(work, lane, class, rows.clone())?;
     if !is_tracked(work, lane) {
         // Only the key matters, to dependents that are still staged. So no row is read.
         let has_any = match class {
@@ -61,6 +66,25 @@ pub(crate) fn cancelled(work: &mut Work<'_>, lane: &Conversation, class: Class, 
         work.changes.note_finished(Finished { message, is_linked: lane.is_linked(), state });
     }
     Ok(())
+}
+
+/// Frees the dedupe keys of unread rows that get no further attempt.
+pub(crate) fn free_dedupe_keys(
+    work: &mut Work<'_>,
+    lane: &Conversation,
+    class: Class,
+    rows: Range<u64>,
+) -> VerbResult<()> {
+    if has_dedupe_ids(work, lane)? {
+        for (_, message) in lane_rows::messages(work, lane, class, rows)? {
+            work.changes.fates.push((message, Fate::Removed));
+        }
+    }
+    Ok(())
+}
+
+fn has_dedupe_ids(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
+    lane.enqueued_to().map_or(Ok(false), |queue| holders::are_in(work, queue))
 }
 
 /// Notes a message as cancelled that has no node, and that no handler has had.
@@ -108,17 +132,22 @@ pub(crate) fn settle(work: &mut Work<'_>) -> VerbResult<()> {
 
 /// `staged_at`: the time of a staged cancel.
 pub(crate) fn settle_as_of(work: &mut Work<'_>, staged_at: Option<Instant>) -> VerbResult<()> {
-    if work.changes.finished.is_empty() {
+    if work.changes.finished.is_empty() && work.changes.fates.is_empty() {
         return Ok(());
     }
-    // A copy, because the earlier pages of a verb do not run again after an interrupt.
-    let finished = work.changes.finished.clone();
+    // Copies, because the earlier pages of a verb do not run again after an interrupt.
+    let (finished, fates) = (work.changes.finished.clone(), work.changes.fates.clone());
     for one in &finished {
         outcomes::set(work, &one.message, Some(one.state.clone()));
     }
-    // Both run before the `?`, so that they share a read phase.
-    let noted = cancellations::note(work, &finished, staged_at);
-    release::dependents_of(work, &finished).and(noted)?;
+    // All run before the `?`, so that they share a read phase.
+    let applied = holders::apply(work, &fates);
+    if !finished.is_empty() {
+        let noted = cancellations::note(work, &finished, staged_at);
+        release::dependents_of(work, &finished).and(noted)?;
+    }
+    applied?;
     work.changes.finished.clear();
+    work.changes.fates.clear();
     Ok(())
 }

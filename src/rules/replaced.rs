@@ -14,7 +14,7 @@ use crate::model::conversation::attempted::Replaced;
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Finished, InFlight, MessageRef, OutcomeState};
 use crate::rules::dependencies::hand_over::hand_over;
-use crate::rules::{by_key, discard, lane_rows, outcomes, removal};
+use crate::rules::{by_key, discard, finish, lane_rows, outcomes, removal};
 use crate::work::{VerbResult, Work, pass_over};
 
 /// Notes the unread rows of a lane as replaced by these messages. `before` is the lane as it was without them.
@@ -22,6 +22,8 @@ pub(crate) fn note(work: &mut Work<'_>, before: &Conversation, ids: &[Uuid]) -> 
     let side = before.require_side(ROLE)?;
     let by = *ids.first().ok_or_else(|| Error::internal("a replacement has at least one message"))?;
     let replaced = Replaced { received: side.next_expected, returned: side.next_system, by, unfinished: ids.to_vec() };
+    finish::free_dedupe_keys(work, before, Class::System, lane_rows::ALL)?;
+    finish::free_dedupe_keys(work, before, Class::Received, lane_rows::ALL)?;
     set(work, before.number, Some(replaced))
 }
 

@@ -12,7 +12,7 @@ use crate::store::{StoreName, Tx};
 use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult, Work};
 
 /// The object stores that views and dry runs read.
-pub(crate) const SCOPE: [StoreName; 8] = [
+pub(crate) const SCOPE: [StoreName; 9] = [
     StoreName::Meta,
     StoreName::Definitions,
     StoreName::Queues,
@@ -21,6 +21,7 @@ pub(crate) const SCOPE: [StoreName; 8] = [
     StoreName::Messages,
     StoreName::Bodies,
     StoreName::Turns,
+    StoreName::Seen,
 ];
 
 /// The state that the verbs of one storage transaction share.

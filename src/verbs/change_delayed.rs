@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::base::ids::is_id;
 use crate::base::{Error, Instant, Result};
 use crate::model::{Delay, Delayed, Handoff, To};
-use crate::rules::dedupe::DedupeKey;
+use crate::rules::dedupe::holders;
 use crate::rules::delayed::change::find;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
@@ -62,13 +62,7 @@ impl Cancel {
             }
             work.save(conversation);
         }
-        if let (To::Lane { queue, .. }, Some(id)) = (&delayed.to, &delayed.seen)
-            && let Ok(queue) = work.look_up(|catalog| catalog.queue(queue))
-            && !work.is_dry_run()
-        {
-            // A cancelled message frees its dedupe key, so that it can be enqueued again.
-            DedupeKey { queue: queue.number, id: Rc::clone(id) }.forget(work, delayed.id)?;
-        }
+        holders::free_delayed(work, delayed.message(), delayed.seen.as_ref())?;
         if delayed.handoff.is_some() {
             handoff::withdraw(work, delayed, true);
         } else if delayed.is_named {

@@ -126,7 +126,7 @@ pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, Pendin
         ordered: raw.ordered.unwrap_or(usual.ordered),
         priority: raw.priority.unwrap_or(usual.priority),
         dedupe_id: raw.dedupe_id,
-        dedupe_window: raw.dedupe_window.unwrap_or(usual.dedupe_window),
+        dedupe_window: raw.dedupe_window,
         delay: delay(given)?,
     };
     let pending = PendingOptions { replace: raw.replace.unwrap_or_default(), time_to_live: raw.time_to_live };

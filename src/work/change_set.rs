@@ -5,14 +5,15 @@ use std::rc::Rc;
 use litemap::LiteMap;
 use uuid::Uuid;
 
-use crate::base::{Body, EndpointId, Error, Instant, Map, Role, Value};
+use crate::base::{Body, EndpointId, Error, Map, Role, Value};
 use crate::context::cache::IndexChange;
 use crate::model::change_log::Changed;
 use crate::model::outcome::{Finished, OutcomeChange};
 use crate::model::{
-    Checkpoint, Conversation, Counts, Lane, Notification, Numbers, Queue, Row, Shift, System, SystemRow,
+    Checkpoint, Conversation, Counts, Lane, MessageRef, Notification, Numbers, Queue, Row, Shift, System, SystemRow,
 };
 use crate::store::{Change, Key};
+use crate::work::dedupe::{DedupeRecord, Fate};
 use crate::work::pending::Pending;
 
 /// A record as it is stored, and as it will be.
@@ -44,6 +45,8 @@ pub(crate) struct Taken {
     /// The names of the timers that it has cancelled or replaced.
     pub(crate) cancelled_timers: Vec<Rc<str>>,
     pub(crate) rows: u64,
+    /// In a lane: the ids of the messages.
+    pub(crate) ids: Vec<Uuid>,
 }
 
 impl Taken {
@@ -52,15 +55,6 @@ impl Taken {
         self.system.contains(&(row.kind, row.number))
             || row.timer.as_ref().is_some_and(|name| self.cancelled_timers.contains(name))
     }
-}
-
-/// The message that has a dedupe key.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct DedupeRecord {
-    pub(crate) message: Uuid,
-    pub(crate) expires_at: Instant,
-    /// How long the message had been staged when it was enqueued.
-    pub(crate) age: f64,
 }
 
 /// `None`: the key was deleted.
@@ -92,6 +86,7 @@ pub(crate) struct ChangeSet {
     /// The records of [`Work::set_member`](super::Work::set_member). `None`: deleted.
     pub(crate) members: Map<Key, Option<Value>>,
     pub(crate) finished: Vec<Finished>,
+    pub(crate) fates: Vec<(MessageRef, Fate)>,
     pub(crate) outcomes: Vec<OutcomeChange>,
     /// For the change logs, each with its queue.
     pub(crate) logged: Vec<(Rc<str>, Changed)>,
@@ -140,6 +135,7 @@ pub(super) enum Undo {
 pub(crate) struct Mark {
     undo: usize,
     finished: usize,
+    fates: usize,
     outcomes: usize,
     logged: usize,
     effects: u64,
@@ -213,6 +209,7 @@ impl ChangeSet {
         Mark {
             undo: self.undo.len(),
             finished: self.finished.len(),
+            fates: self.fates.len(),
             outcomes: self.outcomes.len(),
             logged: self.logged.len(),
             effects: self.effects,
@@ -272,6 +269,7 @@ impl ChangeSet {
         self.ended.truncate(mark.ended);
         self.late.truncate(mark.late);
         self.finished.truncate(mark.finished);
+        self.fates.truncate(mark.fates);
         self.outcomes.truncate(mark.outcomes);
         self.logged.truncate(mark.logged);
         self.writes.truncate(mark.writes);

@@ -10,6 +10,7 @@
 
 pub(crate) mod bodies;
 pub(crate) mod change_set;
+pub(crate) mod dedupe;
 mod first_runs;
 pub(crate) mod interrupt;
 mod locking;

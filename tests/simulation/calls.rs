@@ -314,7 +314,7 @@ impl Enqueue {
             ordered: self.ordered,
             priority: self.priority.into(),
             dedupe_id: self.dedupe.map(|(id, _)| id.into()),
-            dedupe_window: self.dedupe.map_or(0.0, |(_, window)| window),
+            dedupe_window: self.dedupe.map(|(_, window)| window),
             delay: None,
         }
     }

@@ -73,8 +73,8 @@ export interface Verbs<D extends Definitions = any> {
    * those of different keys side by side. Each key and priority is a lane: a conversation of the queue's own service that only the receiving
    * side has, with retention, group and timers as any other. END of a lane takes what was received of it, and what is unread begins the next one;
    * with `cleanup` it takes that as well. Nothing can be sent on a lane, and an empty one goes by itself.
-   * With a `dedupeId` that a message had less than its `dedupeWindow` ago nothing is stored, and the result is that message's id; in a transaction that
-   * is found out at the commit only. What the body has to be says the queue's option `body`.
+   * If another message holds its `dedupeId`, nothing is stored, and the result is that message's id. A transaction checks again at its commit, which decides.
+   * What the body has to be says the queue's option `body`.
    * Errors: QueueNotFound, QueueFull, NotSupported (`replace` with a custom delayed store that has no `select`; `after` from or to a message in such a store), ValidationFailed, NotCloneable,
    * MessageTooLarge, Conflict (another tab has altered what the queue takes: enqueue it again).
    */
@@ -191,9 +191,12 @@ export interface EnqueueOptions extends SendOptions {
   timeToLive?: number;
   /** Default true. false: any order, side by side in sixteen lanes of the broker's own choosing. Not together with `key`. */
   ordered?: boolean;
-  /** At most 1 024 characters. Of one queue, whatever the key. */
+  /**
+   * Repeats with this id are dropped while the message waits or runs, and for at least five minutes from its commit. Cancelling, discarding or replacing
+   * the message frees the id, and its handler may use the id again on `tx`. At most 1 024 characters. Of one queue, whatever the key.
+   */
   dedupeId?: Key;
-  /** Milliseconds from the commit, whether the message has been received or not. Default 300 000. */
+  /** Repeats are dropped for exactly so many milliseconds from the commit, whether the message still waits or is done. Default: see `dedupeId`. */
   dedupeWindow?: number;
   /** 1 to 10, higher first, default 5. Each priority of a key is a lane of its own. */
   priority?: number;

@@ -16,7 +16,7 @@ use crate::store::{Key, StoreName, Tx};
 /// What the checks need besides conversations and runs.
 pub(super) struct Related {
     members: Vec<(Key, Value)>,
-    delayed: Vec<MessageRef>,
+    pub(super) delayed: Vec<MessageRef>,
     delayed_nodes: u64,
 }
 

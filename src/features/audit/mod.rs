@@ -12,10 +12,12 @@
 //! | a lane | has one endpoint, something in it, and a record that names it; a failed one is found by its key |
 //! | an unread row that expires | is covered by its lane's summary; only a lane has such rows, or gaps |
 //! | a node | leads to its message, and agrees with its lane and with the ranks that it waits for |
+//! | the holder of a dedupe key | is counted, and leads to a pending message; a key without a due row has one |
 //! | an outcome | is in its lists, in a queue that keeps outcomes |
 //! | an endpoint that is gone | leaves nothing, or runs that are listed for the sweep |
 
 mod bodies;
+mod dedupe;
 pub(crate) mod delayed;
 mod dependencies;
 pub(crate) mod rows;
@@ -25,13 +27,12 @@ use std::fmt;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Result, Role};
+use crate::base::{EndpointId, Result, Role, Value};
 use crate::model::record::float;
 use crate::model::{
     Catalog, Conversation, Counters, Due, DueKind, EndpointRecord, HeldEntry, Lane, OutgoingEntry, Queue, ReadyEntry,
     Run, State,
 };
-use crate::rules::dedupe::due_key;
 use crate::rules::definitions::load;
 use crate::rules::membership::{member_key, state_key};
 use crate::rules::remote::name::name_of;
@@ -64,8 +65,7 @@ struct Audit {
     members: BTreeSet<Key>,
     /// Conversation numbers by the keys of their reuse and lane records.
     named: BTreeMap<Key, u64>,
-    /// Dedupe keys, each with the key of its due row.
-    dedupe_keys: Vec<(Key, Option<Key>)>,
+    dedupe_keys: Vec<(Key, Value)>,
     due: BTreeSet<Key>,
     swept: BTreeSet<EndpointId>,
     waiting: delayed::Waiting,
@@ -85,7 +85,7 @@ impl Audit {
             entries: keys(tx, StoreName::Turns).await?,
             members: keys(tx, StoreName::Members).await?,
             named: BTreeMap::new(),
-            dedupe_keys: Vec::new(),
+            dedupe_keys: records(tx, StoreName::Seen).await?,
             due: keys(tx, StoreName::Due).await?,
             swept: BTreeSet::new(),
             waiting: delayed::Waiting::read(tx).await?,
@@ -117,10 +117,6 @@ impl Audit {
             if is_name {
                 audit.named.insert(key, named(&record).unwrap_or(0));
             }
-        }
-        for (key, record) in records(tx, StoreName::Seen).await? {
-            let due = due_key(&key, &record);
-            audit.dedupe_keys.push((key, due));
         }
         for key in keys(tx, StoreName::Meta).await? {
             if let Key::List(parts) = &key
@@ -158,12 +154,7 @@ impl Audit {
         }
         expected.due.extend(deliveries);
         expected.due.extend(put_back);
-        for (key, due) in std::mem::take(&mut self.dedupe_keys) {
-            match due {
-                Some(due) => _ = expected.due.insert(due),
-                None => self.find("id", &key, "it can't be read"),
-            }
-        }
+        self.check_dedupe_keys(&conversations, &mut expected);
         self.check_delayed(&conversations, &mut expected);
         self.check_nodes(&conversations, &mut expected);
         self.check_outcomes(&mut expected);

@@ -1,4 +1,4 @@
-//! Keeps damage from blocking dependents for good.
+//! Keeps damage from blocking dependents and dedupe keys for good.
 
 use crate::base::Value;
 use crate::model::conversation::links::LinkState;
@@ -7,6 +7,7 @@ use crate::model::lane::{ROLE, named, names_of};
 use crate::model::pending::failed_lookups;
 use crate::model::relay::SourceRecord;
 use crate::model::{Class, Fields, Finished, MessageRef, OutcomeState};
+use crate::rules::dedupe::holders;
 use crate::rules::dependencies::{nodes, release};
 use crate::rules::{by_key, lane_rows};
 use crate::store::{Key, Range, StoreName};
@@ -35,6 +36,8 @@ pub(crate) fn hold_dependents_of_lost(work: &mut Work<'_>, delayed: bool) -> Ver
         lost.extend((!is_there).then_some(Finished { message: node.message, is_linked: true, state }));
         Ok(())
     })?;
+    // Nothing says which of their messages are lost.
+    pass_over(holders::release(work, None), &mut None)?;
     release::dependents_of(work, &lost)
 }
 

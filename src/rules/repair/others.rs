@@ -212,6 +212,7 @@ pub(crate) fn repair_queue(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
         services,
         oldest_due,
         has_dependents_on_hold: true,
+        dedupe_holders: dedupe::holders::recount(work, &definition.name)?,
         ..Queue::new(number, catalog.stamp)
     };
     work.write(Change::Put(StoreName::Queues, key.clone(), queue.record()));

@@ -8,7 +8,7 @@ use crate::base::Instant;
 use crate::base::ids::text;
 use crate::model::delayed::Place;
 use crate::model::{Delay, Delayed, Handoff, MessageRef, Number};
-use crate::rules::dedupe::DedupeKey;
+use crate::rules::dedupe::holders;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::delayed::tombstones::{self, Known, Removal, may_have_expired, recall, remember};
@@ -100,15 +100,16 @@ pub(crate) fn cancel(work: &mut Work<'_>, id: Uuid) -> VerbResult<bool> {
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
         headers = delayed.headers;
     }
-    if let Some((queue, dedupe_id)) = name.seen
-        && let Ok(queue) = work.look_up(|catalog| catalog.queue(&queue))
-        && !work.is_dry_run()
-    {
-        DedupeKey { queue: queue.number, id: dedupe_id }.forget(work, id)?;
-    }
+    free_dedupe_key(work, id, &name)?;
     finish::cancelled_delayed(work, name.lane.map(|(queue, key)| MessageRef { queue, key, id }), headers.as_ref())?;
     work.shift(id, None, None);
     Ok(true)
+}
+
+pub(super) fn free_dedupe_key(work: &mut Work<'_>, id: Uuid, name: &handoff::Location) -> VerbResult<()> {
+    let Some((queue, dedupe_id)) = &name.seen else { return Ok(()) };
+    let key = name.lane.as_ref().and_then(|(_, key)| key.clone());
+    holders::free_delayed(work, Some(MessageRef { queue: Rc::clone(queue), key, id }), Some(dedupe_id))
 }
 
 /// Reschedules a message that was found in the store. It goes through the handoff again.

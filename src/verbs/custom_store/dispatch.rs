@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
+use super::change::free_dedupe_key;
 use crate::base::{Body, EndpointId, Error, Instant};
 use crate::model::{Delayed, TransactionMode};
 use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave, needs_retry};
@@ -137,6 +138,7 @@ impl Arrive {
                 && name.is_in_store
             {
                 handoff::forget(work, id, name.side, name.place.stamp);
+                free_dedupe_key(work, id, &name)?;
                 if let Some(side) = name.side {
                     leave_side(work, side)?;
                 }

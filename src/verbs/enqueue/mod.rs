@@ -22,7 +22,7 @@ use crate::store::StoreName;
 use crate::verbs::errors;
 use crate::work::{ReadSet, VerbResult, Work};
 
-/// The default time for which a `dedupe_id` is remembered, in milliseconds.
+/// The least time for which a `dedupe_id` without a window is remembered, in milliseconds.
 pub const DEDUPE_WINDOW: f64 = 300_000.0;
 /// The longest key and id, in code points.
 const MAX_TEXT: usize = 1_024;
@@ -38,17 +38,19 @@ pub struct EnqueueOptions {
     pub ordered: bool,
     /// 1 to 10, higher first; each is a lane of its own. Default 5.
     pub priority: f64,
-    /// A second message with this id is ignored. Only for a single message.
+    /// A second message with this id is ignored. Cancelling, discarding or replacing the first frees the id, and a
+    /// transaction that has received the first may use it again. Only for a single message.
     pub dedupe_id: Option<Rc<str>>,
-    /// How long `dedupe_id` is remembered, in milliseconds from the commit.
-    pub dedupe_window: f64,
+    /// How long `dedupe_id` is remembered, in milliseconds from the commit. `None`: while the message waits or runs,
+    /// and at least for [`DEDUPE_WINDOW`].
+    pub dedupe_window: Option<f64>,
     /// When the messages enter the queue; `None` is now.
     pub delay: Option<Delay>,
 }
 
 impl Default for EnqueueOptions {
     fn default() -> Self {
-        Self { key: None, ordered: true, priority: 5.0, dedupe_id: None, dedupe_window: DEDUPE_WINDOW, delay: None }
+        Self { key: None, ordered: true, priority: 5.0, dedupe_id: None, dedupe_window: None, delay: None }
     }
 }
 
@@ -130,7 +132,7 @@ impl Enqueue {
         if options.dedupe_id.is_some() && self.messages.len() > 1 {
             return Err(Error::invalid_argument("dedupeId", "is for one message: give each its own with enqueue"));
         }
-        if !(0.0..=MAX_WINDOW).contains(&options.dedupe_window) {
+        if options.dedupe_window.is_some_and(|window| !(0.0..=MAX_WINDOW).contains(&window)) {
             let problem = "is not a number of milliseconds from 0 to 3 155 760 000 000, a hundred years";
             return Err(Error::invalid_argument("dedupeWindow", problem));
         }
@@ -213,7 +215,7 @@ impl Enqueue {
     }
 
     fn dedupe_key(&self, queue: u32) -> Option<DedupeKey> {
-        let id = self.options.dedupe_id.as_ref().filter(|_| self.options.dedupe_window > 0.0)?;
+        let id = self.options.dedupe_id.as_ref().filter(|_| self.options.dedupe_window != Some(0.0))?;
         Some(DedupeKey { queue, id: Rc::clone(id) })
     }
 

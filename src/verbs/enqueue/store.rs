@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::{Enqueue, Enqueued, Share, slot_of};
+use super::{DEDUPE_WINDOW, Enqueue, Enqueued, Share, slot_of};
 use crate::base::ids::text;
 use crate::model::dependency::{Location, Node, Wait};
 use crate::model::lane::{ROLE, UNORDERED_LANES};
@@ -18,6 +18,7 @@ use crate::model::{
     Conversation, DEFAULT, Delay, Dependency, MessageRef, OutcomeState, OutgoingMessage, QueueDefinition, Row, To,
 };
 use crate::rules::dedupe::DedupeKey;
+use crate::rules::dedupe::holders::{self, Holder};
 use crate::rules::delayed::schedule::schedule;
 use crate::rules::dependencies::{arrival, cycles, link, nodes};
 use crate::rules::{lane, outcomes, replaced};
@@ -45,6 +46,7 @@ struct Links {
 impl Enqueue {
     pub(super) fn store(&self, work: &mut Work<'_>, queue: &QueueDefinition, mode: Mode) -> VerbResult<Enqueued> {
         let before_replacing = if mode == Mode::Replace { Some(work.changes.savepoint()) } else { None };
+        let earlier_fates = work.changes.fates.len();
         let running = self.make_room(work, queue, mode)?;
         let first = match self.messages.first() {
             Some(first) if !work.is_dry_run() => self.message(first.id),
@@ -64,6 +66,9 @@ impl Enqueue {
         };
         let id = enqueued.first_delayed().unwrap_or(first.id);
         self.replace_running(work, &running, &enqueued)?;
+        // The next record of a relay's batch may have the dedupe id of a message that this one has replaced.
+        let replaced = work.changes.fates.split_off(earlier_fates);
+        holders::apply(work, &replaced)?;
         self.take_dedupe_key(work, queue, id)?;
         links.note_replaced(work, id);
 
@@ -89,7 +94,7 @@ impl Enqueue {
             cancel::check_store(work)?;
             work.after_others()?;
         }
-        // A dry run can't tell what will be replaced, or whether this is a duplicate. The commit decides.
+        // A dry run can't tell what will be replaced, or whether this is still a duplicate at the commit, which decides.
         if work.is_dry_run() && (replaced.is_some() || self.dedupe_key(queue.number).is_some()) {
             return Ok(Vec::new());
         }
@@ -131,6 +136,16 @@ impl Enqueue {
 
     /// Answers without touching a lane: messages are invisible until the commit, even to their own transaction.
     fn preview(&self, work: &mut Work<'_>, queue: &QueueDefinition) -> VerbResult<Enqueued> {
+        if let Some(first) = self.messages.first() {
+            if let Some(original) = self.find_original(work, queue)? {
+                return Ok(Enqueued::Before(original));
+            }
+            // The transaction's later calls must find the dedupe keys as its commit will.
+            if let Some(key) = self.message(first.id).dependency().filter(|_| self.pending.replace) {
+                holders::free_key(work, &key)?;
+            }
+            self.take_dedupe_key(work, queue, first.id)?;
+        }
         let Some(delay) = self.options.delay else { return Ok(Enqueued::Now) };
         self.schedule(work, None, (delay, self.time_left(queue))).map(Enqueued::Later)
     }
@@ -225,10 +240,10 @@ impl Enqueue {
 
     /// A delayed message takes the key now, not when it is due.
     fn take_dedupe_key(&self, work: &mut Work<'_>, queue: &QueueDefinition, id: Uuid) -> VerbResult<()> {
-        if let Some(key) = self.dedupe_key(queue.number) {
-            key.take_for(work, id, self.options.dedupe_window, self.age)?;
-        }
-        Ok(())
+        let Some(key) = self.dedupe_key(queue.number) else { return Ok(()) };
+        let window = self.options.dedupe_window;
+        let holder = Holder { message: self.message(id), id: key.id, outlasts: window.is_none() };
+        holder.begin(work, queue.number, window.unwrap_or(DEDUPE_WINDOW), self.age)
     }
 
     fn node_of(&self, id: Uuid, queue: &QueueDefinition, links: &Links) -> Option<Node> {
@@ -264,7 +279,7 @@ impl Links {
     }
 }
 
-/// A transaction and `stage` have returned the duplicate's id already, so its outcome leads to the original.
+/// A transaction or `stage` may have returned the duplicate's id already, so its outcome leads to the original.
 fn note_duplicate(work: &mut Work<'_>, duplicate: &MessageRef, original: Uuid) {
     if work.purpose != Purpose::Commit && original != duplicate.id {
         outcomes::set(work, duplicate, Some(OutcomeState::Replaced { by: text(original) }));

@@ -12,7 +12,7 @@ use crate::model::delayed::all_messages;
 use crate::model::delayed::run::Run;
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, ready_index};
-use crate::rules::dedupe::DedupeKey;
+use crate::rules::dedupe::holders;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
 use crate::rules::{by_key, discard, finish};
@@ -66,7 +66,7 @@ pub(crate) fn remove_key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) 
     for id in own.map(|delayed| text(delayed.id)).collect::<Vec<_>>() {
         delayed += u64::from(Cancel { id }.run(work)?);
     }
-    delayed += delayed_runs(work, scope, &stored)? + custom(work, scope, Some(key))?;
+    delayed += delayed_runs(work, &stored)? + custom(work, scope, Some(key))?;
     Ok(Removed { rows, delayed, left })
 }
 
@@ -151,8 +151,7 @@ fn remove(work: &mut Work<'_>, lane: &Conversation, class: Class, from: u64, to:
 }
 
 /// Deletes whole runs. A message that this unit of work has changed is no longer where its run says.
-fn delayed_runs(work: &mut Work<'_>, scope: &Scope<'_>, stored: &[Run]) -> VerbResult<u64> {
-    let queue = work.look_up(|catalog| catalog.queue(scope.queue))?.number;
+fn delayed_runs(work: &mut Work<'_>, stored: &[Run]) -> VerbResult<u64> {
     let mut count = 0;
     for run in stored {
         runs::delete(work, run)?;
@@ -164,10 +163,7 @@ fn delayed_runs(work: &mut Work<'_>, scope: &Scope<'_>, stored: &[Run]) -> VerbR
         due::forget(work, delayed);
         finish::cancelled_delayed(work, delayed.message(), delayed.headers.as_ref())?;
         count += 1;
-        if let Some(id) = &delayed.seen {
-            DedupeKey { queue, id: Rc::clone(id) }.forget(work, delayed.id)?;
-        }
-        Ok(())
+        holders::free_delayed(work, delayed.message(), delayed.seen.as_ref())
     })?;
     if count > 0 {
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(count))?;
@@ -199,7 +195,7 @@ fn all_delayed(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> V
     let is_own = |run: &Run| {
         run.messages.first().and_then(|first| first.to.queue_and_key()).is_some_and(|(queue, _)| queue == scope.queue)
     };
-    Ok((delayed_runs(work, scope, &found.filter(is_own).collect::<Vec<_>>())?, last))
+    Ok((delayed_runs(work, &found.filter(is_own).collect::<Vec<_>>())?, last))
 }
 
 fn all_custom(work: &mut Work<'_>, scope: &Scope<'_>, _: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {

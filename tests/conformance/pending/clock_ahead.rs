@@ -49,7 +49,7 @@ async fn retained_rows_expire_behind_one_from_the_future(shop: &Shop) {
 
 #[apply(mount)]
 async fn a_time_to_live_and_a_dedupe_window_end_behind_those_from_the_future(shop: &Shop) {
-    let once = |id: &str| EnqueueOptions { dedupe_id: Some(id.into()), dedupe_window: KEEP, ..keyed("a") };
+    let once = |id: &str| EnqueueOptions { dedupe_id: Some(id.into()), dedupe_window: Some(KEEP), ..keyed("a") };
     for (body, id, ms) in [("future", "x", YEAR), ("first", "y", -YEAR), ("second", "y", KEEP)] {
         shop.pass(ms).await;
         enqueue(shop, body, expiring(KEEP, once(id))).await;

@@ -246,7 +246,7 @@ async fn a_delay_and_a_time_to_live_count_from_staging(shop: &Shop) {
 
 #[apply(mount)]
 async fn a_dedupe_window_counts_from_staging(shop: &Shop) {
-    let once = || EnqueueOptions { dedupe_id: Some("x".into()), dedupe_window: 100.0, ..keyed("a") };
+    let once = || EnqueueOptions { dedupe_id: Some("x".into()), dedupe_window: Some(100.0), ..keyed("a") };
     let mut records = Vec::new();
     for (body, wait) in [("0", 99.0), ("99", 1.0), ("100", 99.0), ("199", 3_600_000.0)] {
         records.push(staged(shop, body, once()));

@@ -13,7 +13,7 @@ fn with_id(id: &str) -> EnqueueOptions {
 }
 
 fn within(id: &str, window: f64) -> EnqueueOptions {
-    EnqueueOptions { dedupe_window: window, ..with_id(id) }
+    EnqueueOptions { dedupe_window: Some(window), ..with_id(id) }
 }
 
 /// Whether the message is dropped as a second one.

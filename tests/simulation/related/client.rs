@@ -251,7 +251,7 @@ impl Client {
                 ordered: call.lane.is_ordered,
                 priority: call.lane.priority.into(),
                 dedupe_id: call.dedupe.map(|id| id.to_string().into()),
-                dedupe_window: ms(DAY),
+                dedupe_window: Some(ms(DAY)),
                 delay: call.delay.map(|delay| Delay::After(ms(delay))),
             },
             pending: PendingOptions {
