@@ -115,7 +115,8 @@ macro_rules! shared_verbs {
                 extract!(answer, Answer::GroupState(state, _) => state)
             }
 
-            /// Sets the state of a group. It is kept until the group's last conversation ends.
+            /// Sets the state of a group. It is kept until the group's last conversation ends. A key's lane stays while
+            /// it has a state, even without messages. [`Body::none`] clears the state.
             ///
             /// # Errors
             /// `GroupNotFound`, `GroupLocked`, `NotCloneable`.

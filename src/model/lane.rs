@@ -167,7 +167,13 @@ impl Conversation {
         self.side(ROLE).is_some_and(|side| side.links.is_some())
     }
 
-    /// Whether it is a lane with nothing in it.
+    /// Whether it is a lane that later messages join in order, and whose group may have a state.
+    pub(crate) fn may_keep_state(&self) -> bool {
+        self.lane.as_ref().is_some_and(|lane| lane.key.keeps_order())
+            && self.side(ROLE).is_some_and(|side| side.has_group_state || side.group.is_some())
+    }
+
+    /// Whether it is a lane without rows and timers.
     pub(crate) fn is_empty_lane(&self) -> bool {
         let is_empty = |side: &EndpointRecord| {
             side.unread + side.kept + side.copies + side.parked + side.held_count() == 0 && side.timers.is_empty()

@@ -10,7 +10,7 @@
 //! - Every ready-index entry has work to do. Every endpoint with messages to receive has an entry, unless it is waiting
 //!   for a retry, blocked or on hold.
 //! - Exactly one lookup names a lane, and one more if its message has failed. A lane has one endpoint, and holds at least
-//!   one row or timer.
+//!   one row, a timer or a group state.
 //! - Exactly one record refers to each due row, apart from the kinds that [`due`] lists. A timer that fires and a lifetime
 //!   that ends are deleted with their due row.
 //! - A node leads to its message, and a row is blocked exactly while its node says so.

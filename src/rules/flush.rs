@@ -9,7 +9,7 @@ use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::remote::name::flush_names;
 use crate::rules::{change_log, index_entries, lane, outcomes};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Pending, VerbResult, Work};
+use crate::work::{Pending, VerbResult, Work, for_all};
 
 pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     outcomes::flush(work)?;
@@ -70,16 +70,15 @@ fn write_queues(work: &mut Work<'_>) {
     }
 }
 
-/// Removes lanes that are now empty. RECEIVE does not, because a timer or message may follow in the same transaction.
+/// Removes lanes that are now empty and have no state. RECEIVE does not, because a timer or message may follow in the same transaction.
 fn remove_empty_lanes(work: &mut Work<'_>) -> VerbResult<()> {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
     let lanes = lanes.filter(|lane| !work.changes.spared_lanes.contains(&lane.number));
     let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
-    for conversation in empty {
-        lane::remove(work, conversation.boxed())?;
-    }
-    Ok(())
+    for_all(empty.into_iter(), &mut |conversation| {
+        if lane::keeps_state(work, &conversation)? { Ok(()) } else { lane::remove(work, conversation.boxed()) }
+    })
 }
 
 /// Writes pending rows as runs. Returns the order of each endpoint's first new row to receive, held or not.

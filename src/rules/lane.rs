@@ -1,8 +1,8 @@
 //! Lanes: the partitions of a queue, by key and priority, that `enqueue` writes to.
 //!
 //! A lane is a conversation with only a receiving endpoint, on the queue's own service. A record in the store `members`
-//! maps the lane to its conversation, which stores the lane in turn. A lane exists while it has a row of any status or
-//! a timer. The commit that empties it removes it, so a million different keys leave nothing behind.
+//! maps the lane to its conversation, which stores the lane in turn. A lane exists while it has a row of any status, a
+//! timer or a group state. The commit that empties it removes it, so a million different keys leave nothing behind.
 
 use std::rc::Rc;
 
@@ -103,6 +103,11 @@ fn touch_source(work: &mut Work<'_>, failed: &FailedAt) {
     if work.catalog.queues.contains_key(&failed.queue) {
         work.changes.notification.touch(&failed.queue);
     }
+}
+
+/// Whether a lane stays without rows, so that its key's next message finds the group's state.
+pub(crate) fn keeps_state(work: &mut Work<'_>, conversation: &Conversation) -> VerbResult<bool> {
+    Ok(conversation.may_keep_state() && membership::has_state(work, &conversation.group(ROLE))?)
 }
 
 /// Deletes a lane and any rows it still has in storage.

@@ -193,6 +193,14 @@ pub(crate) fn state(work: &mut Work<'_>, group: &Rc<str>) -> VerbResult<Option<B
     Ok(Some(read_state(&record).map_err(|problem| problem.at(StoreName::Members, &state_key(group)))?))
 }
 
+/// Whether the group has a state that was not cleared.
+pub(crate) fn has_state(work: &mut Work<'_>, group: &Rc<str>) -> VerbResult<bool> {
+    if let Some(state) = work.changes.group_states.get(group) {
+        return Ok(state.as_ref().is_some_and(|state| !state.value.value().is_undefined()));
+    }
+    Ok(work.get(StoreName::Members, state_key(group))?.is_some_and(|record| !record.item(1).is_undefined()))
+}
+
 pub(crate) fn read_state(record: &Value) -> Read<Body> {
     let mut fields = Fields::open(record)?;
     Ok(Body { value: fields.any().into(), packing: fields.small()?, size: fields.float()? })

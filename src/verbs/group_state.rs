@@ -6,7 +6,7 @@ use crate::base::{Body, Role};
 use crate::model::Conversation;
 use crate::rules::membership;
 use crate::verbs::errors;
-use crate::work::{VerbResult, Work};
+use crate::work::{VerbResult, Work, pass_over};
 
 /// A group, by its id or by the handle of a conversation in it.
 pub(crate) struct GroupState<'a>(pub(crate) &'a Rc<str>);
@@ -41,11 +41,14 @@ impl GroupState<'_> {
         Ok((state, Some(StateRead { group, revision })))
     }
 
-    /// Sets the state. It is deleted with the group's last conversation.
+    /// Sets the state. It is deleted with the group's last conversation. A body without a value clears it.
     pub(crate) fn set(&self, work: &mut Work<'_>, state: &Body) -> VerbResult<()> {
         let (group, mut conversation, role) = self.locked(work)?;
         // A dry run stores nothing, so it needs no revision.
         let revision = if work.is_dry_run() { 0 } else { membership::state_revision(work, &group)? };
+        if state.value.value().is_undefined() && !work.is_dry_run() {
+            let_empty_lanes_go(work, &group, &conversation)?;
+        }
         if let Some(side) =
             conversation.side_mut(role).as_mut().filter(|side| side.group.is_none() && !side.has_group_state)
         {
@@ -63,4 +66,17 @@ impl GroupState<'_> {
         work.lock(&group)?;
         Ok((group, conversation, role))
     }
+}
+
+/// Saves the lanes that only the state has kept, so that the flush removes them. `member` is any of the group's.
+fn let_empty_lanes_go(work: &mut Work<'_>, group: &str, member: &Conversation) -> VerbResult<()> {
+    let mut numbers = vec![member.number];
+    numbers.extend(membership::members(work, group)?.iter().map(|side| side.conversation));
+    work.need(numbers.iter().copied(), [])?;
+    for number in numbers {
+        if let Some(lane) = pass_over(work.conversation(number), &mut None)?.flatten().filter(|it| it.is_empty_lane()) {
+            work.save(lane);
+        }
+    }
+    Ok(())
 }

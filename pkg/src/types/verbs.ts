@@ -72,7 +72,7 @@ export interface Verbs<D extends Definitions = any> {
    * The short way in: no service, contract or dialog to set up. The messages of one `key` are received in their order, by one reader at a time over all tabs;
    * those of different keys side by side. Each key and priority is a lane: a conversation of the queue's own service that only the receiving
    * side has, with retention, group and timers as any other. END of a lane takes what was received of it, and what is unread begins the next one;
-   * with `cleanup` it takes that as well. Nothing can be sent on a lane, and an empty one goes by itself.
+   * with `cleanup` it takes that as well. Nothing can be sent on a lane, and an empty one goes by itself, unless it has a group state.
    * If another message holds its `dedupeId`, nothing is stored, and the result is that message's id. A transaction checks again at its commit, which decides.
    * What the body has to be says the queue's option `body`.
    * Errors: QueueNotFound, QueueFull, NotSupported (`replace` with a custom delayed store that has no `select`; `after` from or to a message in such a store), ValidationFailed, NotCloneable,
@@ -119,7 +119,7 @@ export interface Verbs<D extends Definitions = any> {
    * Errors: GroupNotFound, ConversationNotFound, GroupLocked.
    */
   getGroupState<T = any>(group: GroupRef): Promise<T | undefined>;
-  /** See `getGroupState`. Errors: GroupNotFound, ConversationNotFound, GroupLocked, NotCloneable, MessageTooLarge. */
+  /** See `getGroupState`. A key keeps its state while it has no messages, until you pass `undefined` or end its lane. Errors: GroupNotFound, ConversationNotFound, GroupLocked, NotCloneable, MessageTooLarge. */
   setGroupState(group: GroupRef, state: unknown): Promise<void>;
 }
 

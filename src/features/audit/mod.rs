@@ -180,7 +180,9 @@ impl Audit {
         }
         if let Some(lane) = Lane::of(conversation) {
             let is_named = self.named.get(&lane.name()) == Some(&conversation.number);
-            if !is_named || conversation.initiator.is_some() || conversation.is_empty_lane() {
+            let state = state_key(&conversation.group(Role::Target));
+            let has_state = conversation.may_keep_state() && self.members.contains(&state);
+            if !is_named || conversation.initiator.is_some() || (conversation.is_empty_lane() && !has_state) {
                 self.find("lane", &lane, "it is not named, is not alone, or has nothing");
             }
             expected.members.insert(lane.name());
