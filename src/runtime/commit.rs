@@ -20,7 +20,7 @@ use crate::base::{Error, ErrorCode, Notifier};
 use crate::model::Tally;
 use crate::runtime::batch::{Cancelled, Command, Done};
 use crate::runtime::core::Core;
-use crate::verbs::{Answer, Verb};
+use crate::verbs::{Answer, Poll, Verb, Which};
 use crate::work::{Purpose, VerbResult};
 
 /// The most verbs, and bytes of bodies, in one storage transaction.
@@ -68,6 +68,12 @@ impl GroupCommit {
         Some(batch)
     }
 
+    /// Whether a waiting command dispatches the delayed messages that are due.
+    fn has_dispatch(&self) -> bool {
+        let is_dispatch = |verb: &Verb| matches!(verb, Verb::Poll(Poll { which: Which::Delayed(None), rows: VERBS }));
+        self.waiting.borrow().iter().any(|command| is_dispatch(&command.verb))
+    }
+
     /// Whether a reader waits for its next messages.
     fn has_successor(&self) -> bool {
         self.waiting.borrow().iter().any(Command::is_successor)
@@ -90,6 +96,11 @@ impl Core {
         cancelled: Option<Cancelled>,
         tally: Option<Rc<Tally>>,
     ) -> impl Future<Output = VerbResult<Answer>> + use<> {
+        if verb.skips_delay(self.host.clock.now()) && !self.commits.has_dispatch() {
+            // Its message must not overtake delayed ones that were due before. If this fails, the poller reports why.
+            let dispatch = Verb::Poll(Poll { which: Which::Delayed(None), rows: VERBS });
+            drop(self.commit(Rc::new(dispatch), Purpose::Commit, 0, None, None));
+        }
         let (answer, result) = oneshot::channel();
         self.commits.waiting.borrow_mut().push_back(Command {
             verb,

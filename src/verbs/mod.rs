@@ -36,6 +36,7 @@ pub(crate) mod send;
 pub(crate) mod timer;
 pub(crate) mod transmit;
 pub(crate) mod unrouted;
+mod times;
 mod wait;
 
 pub(crate) use answer::Answer;

@@ -29,7 +29,7 @@ pub struct Send {
 type Share<'a> = (EndpointId, &'a [OutgoingMessage]);
 
 impl Send {
-    /// All or none: every conversation is checked before the first effect. Returns the messages' ids if they are delayed.
+    /// All or none: every conversation is checked before the first effect. Returns the messages' ids if they were given a delay.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Vec<Uuid>>> {
         // Checked again with the current time, which may push the due time beyond the range of a Date.
         if let Some(delay) = self.delay {
@@ -37,6 +37,10 @@ impl Send {
         }
         let shares = self.check_conversations(work)?;
         match self.delay {
+            // As a delayed message, it could be overtaken by the next one.
+            Some(delay) if delay.is_over(work.now) => {
+                send_now(work, &shares).map(|()| Some(self.messages.iter().map(|message| message.id).collect()))
+            }
             Some(delay) => self.send_later(work, delay, &shares).map(Some),
             None => send_now(work, &shares).map(|()| None),
         }

@@ -44,9 +44,9 @@ const RANDOM_BITS: u32 = 32;
 /// When a message is to be delivered. Whole milliseconds: fractions are rounded up, so that nothing comes early.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Delay {
-    /// This many milliseconds after the commit.
+    /// This many milliseconds after the commit. With 0 the message is not delayed.
     After(f64),
-    /// At this instant. An instant in the past means now.
+    /// At this instant. With one in the past the message is not delayed.
     At(Instant),
 }
 
@@ -68,6 +68,14 @@ impl Delay {
                 Err(Error::invalid_argument("deliverAt", "is beyond the last instant that a Date has"))
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Whether a message that is stored at `now` has nothing to wait for.
+    pub(crate) fn is_over(self, now: Instant) -> bool {
+        match self {
+            Self::After(delay) => delay == 0.0,
+            Self::At(at) => at <= now,
         }
     }
 

@@ -70,7 +70,7 @@ pub struct PendingOptions {
 pub(crate) enum Enqueued {
     /// They are in the queue.
     Now,
-    /// They are delayed, under these ids.
+    /// They were given a delay, and have these ids.
     Later(Vec<Uuid>),
     /// The id of an earlier message with the same `dedupeId`. Nothing was enqueued.
     Before(Uuid),
@@ -152,7 +152,12 @@ impl Enqueue {
             mistakes::check_time(work, "`timeToLive`", Delay::After(time_to_live));
         }
         self.check_dependencies(work)?;
-        self.store(work, &queue, if self.pending.replace { Mode::Replace } else { Mode::Append })
+        match self.store(work, &queue, if self.pending.replace { Mode::Replace } else { Mode::Append })? {
+            Enqueued::Now if self.options.delay.is_some() => {
+                Ok(Enqueued::Later(self.messages.iter().map(|message| message.id).collect()))
+            }
+            enqueued => Ok(enqueued),
+        }
     }
 
     /// Refuses a queue that was altered after the bodies were validated.
@@ -184,7 +189,12 @@ impl Enqueue {
     }
 
     fn goes_to_custom_store(&self, work: &Work<'_>) -> bool {
-        self.options.delay.is_some() && work.context.host.delayed_store.is_some()
+        self.delay(work).is_some() && work.context.host.delayed_store.is_some()
+    }
+
+    /// `None` also for a delay that is over, so that the next message can't overtake these. A relay has decided that itself.
+    fn delay(&self, work: &Work<'_>) -> Option<Delay> {
+        self.options.delay.filter(|delay| self.from_relay.staged_at.is_some() || !delay.is_over(work.now))
     }
 
     pub(super) fn message(&self, id: Uuid) -> MessageRef {

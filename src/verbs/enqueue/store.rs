@@ -60,7 +60,7 @@ impl Enqueue {
         }
 
         let links = self.link(work, &first, &running)?;
-        let enqueued = match self.options.delay {
+        let enqueued = match self.delay(work) {
             Some(delay) => self.store_delayed(work, queue, delay, &links)?,
             None => self.store_in_lanes(work, queue, &service.name, shares, &links)?,
         };
@@ -114,7 +114,7 @@ impl Enqueue {
         let added = count(self.messages.len());
         // Delayed messages take no room yet, but a full queue refuses them too, unless they replace as many.
         let (freed, needed) =
-            if self.options.delay.is_some() { (removed.rows + removed.delayed, 1) } else { (removed.rows, added) };
+            if self.delay(work).is_some() { (removed.rows + removed.delayed, 1) } else { (removed.rows, added) };
         // In a dry run, the rows that the transaction has received are still counted as ready.
         let taken = work.changes.taken.values().map(|taken| taken.rows).sum();
         let length = work.queue(queue.number)?.total(|of| of.ready).saturating_sub(taken);
@@ -146,13 +146,13 @@ impl Enqueue {
             }
             self.take_dedupe_key(work, queue, first.id)?;
         }
-        let Some(delay) = self.options.delay else { return Ok(Enqueued::Now) };
+        let Some(delay) = self.delay(work) else { return Ok(Enqueued::Now) };
         self.schedule(work, None, (delay, self.time_left(queue))).map(Enqueued::Later)
     }
 
     /// An unreadable lane fails the verb here, before a message is stored. Delayed messages need no lane yet.
     fn read_lanes(&self, work: &mut Work<'_>, service: u32) -> VerbResult<Vec<Share<'_>>> {
-        let shares = if self.options.delay.is_none() { self.shares(service) } else { Vec::new() };
+        let shares = if self.delay(work).is_none() { self.shares(service) } else { Vec::new() };
         lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
         Ok(shares)
     }
