@@ -31,7 +31,7 @@ struct Scan {
     rest: Option<Expiry>,
 }
 
-/// Expires the row that interrupted a RECEIVE, and others near it. A replaced row ends as replaced.
+/// Expires the row that interrupted a RECEIVE, and others near it. A replaced or cancelled row ends as such.
 #[derive(Debug)]
 pub(crate) struct Expire(pub(crate) Expired);
 
@@ -43,7 +43,7 @@ impl Expire {
         let Some(lane) = work.conversation(id.conversation)? else { return Ok(()) };
         let in_flight = removal::in_flight(&lane, |group| Ok(is_locked || work.try_lock(group)?))?;
         if lane.side(id.role).is_some_and(|side| side.is_replaced(row)) {
-            return if in_flight == InFlight::default() { replaced::end(work, &lane).map(drop) } else { Ok(()) };
+            return if in_flight == InFlight::default() { replaced::end_all(work, &lane) } else { Ok(()) };
         }
         let (Class::Received, number) = row else { return Ok(()) };
         let found = scan(work, &lane, id, (number, in_flight.received), true)?;

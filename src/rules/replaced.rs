@@ -1,18 +1,21 @@
-//! Messages that are replaced while they run.
+//! Messages that are replaced or cancelled while they run.
 //!
 //! `replace` leaves rows that are in flight, and notes them in their lane. If their attempt commits, they are done.
 //! Otherwise they end as replaced: in the commit that ends the attempt or, if its tab has died, before a RECEIVE, an
 //! expiry or a redrive touches them. Only then do their dependents pass to the replacement. Until then they stay listed.
+//! `cancel` does the same, and its rows end as cancelled.
 //!
 //! A failed attempt of such a message fires no `message-failed`, even if the replacement has been cancelled.
+
+use std::ops::Range;
 
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, Error};
+use crate::base::{EndpointId, Error, sort};
 use crate::model::conversation::attempted::Replaced;
 use crate::model::lane::ROLE;
-use crate::model::{Class, Conversation, Finished, InFlight, MessageRef, OutcomeState};
+use crate::model::{Class, Conversation, EndpointRecord, Finished, InFlight, MessageRef, OutcomeState};
 use crate::rules::dependencies::hand_over::hand_over;
 use crate::rules::{by_key, discard, finish, lane_rows, outcomes, removal};
 use crate::work::{VerbResult, Work, pass_over};
@@ -25,6 +28,21 @@ pub(crate) fn note(work: &mut Work<'_>, before: &Conversation, ids: &[Uuid]) -> 
     finish::free_dedupe_keys(work, before, Class::System, lane_rows::ALL)?;
     finish::free_dedupe_keys(work, before, Class::Received, lane_rows::ALL)?;
     set(work, before.number, Some(replaced))
+}
+
+/// Notes those of these rows as cancelled that are in flight, unless they are replaced already.
+pub(crate) fn note_cancelled(work: &mut Work<'_>, number: u64, class: Class, rows: Range<u64>) -> VerbResult<()> {
+    let Some(mut lane) = work.conversation(number)? else { return Ok(()) };
+    let side = lane.require_side(ROLE)?;
+    let is_meant = |row: &(Class, u64)| row.0 == class && rows.contains(&row.1) && !side.is_replaced(*row);
+    let running: Vec<_> = side.rows_in_flight().filter(is_meant).collect();
+    let Some((first, last)) = running.first().zip(running.last()) else { return Ok(()) };
+    finish::free_dedupe_keys(work, &lane, class, first.1..last.1 + 1)?;
+    let cancelled = &mut lane.require_side_mut(ROLE)?.attempted.cancelled;
+    cancelled.extend(running);
+    sort::by(cancelled, |one: &(Class, u64), other| one.cmp(other));
+    work.save(lane);
+    Ok(())
 }
 
 /// Notes that a replacement is done. In a lane of another priority, it can finish first.
@@ -40,32 +58,62 @@ pub(crate) fn note_done(work: &mut Work<'_>, message: &MessageRef) -> VerbResult
     Ok(())
 }
 
-/// [`end`] for those of the endpoints that have no mark left.
+/// [`end_all`] for those of the endpoints that have no mark left.
 pub(crate) fn end_unmarked(work: &mut Work<'_>, sides: &[EndpointId]) -> VerbResult<()> {
     for id in sides {
         let lane = pass_over(work.conversation(id.conversation), &mut None)?.flatten();
         if let Some(lane) =
             lane.filter(|lane| lane.side(ROLE).is_some_and(|side| side.rows_in_flight().next().is_none()))
         {
-            end(work, &lane)?;
+            end_all(work, &lane)?;
         }
     }
     Ok(())
 }
 
-/// [`end`], unless a handler has the rows.
+/// [`end_all`], unless a handler has the rows.
 pub(crate) fn end_abandoned(work: &mut Work<'_>, number: u64) -> VerbResult<()> {
-    if let Some(lane) = work.conversation(number)?.filter(|lane| of(lane).is_some())
+    if let Some(lane) = work.conversation(number)?.filter(|lane| of(lane).is_some() || !cancelled(lane).is_empty())
         && removal::in_flight(&lane, |group| work.is_abandoned(group))? == InFlight::default()
     {
-        end(work, &lane)?;
+        end_all(work, &lane)?;
     }
     Ok(())
 }
 
-/// Removes the replaced rows of a lane. False: it has none, or they stay because the replacement waits for one of their
-/// dependents. In any case the note is gone.
+/// Removes the replaced and the cancelled rows of a lane.
+pub(crate) fn end_all(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<()> {
+    let rows = cancelled(lane);
+    for together in rows.chunk_by(|one, next| *next == (one.0, one.1 + 1)) {
+        if let Some((first, last)) = together.first().zip(together.last()) {
+            cancel(work, lane, first.0, first.1..last.1 + 1)?;
+        }
+    }
+    end_replaced(work, &*work.require_conversation(lane.number)?).map(drop)
+}
+
+/// Removes the lane's first message if it is cancelled, and otherwise the replaced ones. Returns whether it has gone.
+/// Later cancelled rows stay, because the attempt at them may have succeeded.
 pub(crate) fn end(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
+    let first = lane.side(ROLE).map(EndpointRecord::first_message);
+    match first.filter(|first| cancelled(lane).contains(first)) {
+        Some((class, number)) => cancel(work, lane, class, number..number + 1).map(|()| true),
+        None => end_replaced(work, lane),
+    }
+}
+
+fn cancelled(lane: &Conversation) -> Vec<(Class, u64)> {
+    lane.side(ROLE).into_iter().flat_map(EndpointRecord::cancelled_rows).collect()
+}
+
+fn cancel(work: &mut Work<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> VerbResult<()> {
+    finish::cancelled(work, lane, class, rows.clone())?;
+    discard::rows(work, lane, class, rows.start, rows.end).map(drop)
+}
+
+/// False: the lane has no replaced rows, or they stay because the replacement waits for one of their dependents. In any
+/// case the note is gone.
+fn end_replaced(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
     let Some(replaced) = of(lane) else { return Ok(false) };
     let rows = [(Class::System, replaced.returned), (Class::Received, replaced.received)];
     let state = OutcomeState::Replaced { by: text(replaced.by) };

@@ -23,6 +23,8 @@ pub(crate) struct Attempted {
     /// The retry state of a row that a redriven one has overtaken. Its headers hold the row's idempotency key.
     pub(crate) overtaken: Option<Box<Retry>>,
     pub(crate) replaced: Option<Box<Replaced>>,
+    /// The rows that `cancel` had to leave, because they were in flight. Sorted.
+    pub(crate) cancelled: Vec<(Class, u64)>,
 }
 
 /// The rows that `replace` had to leave, because they were in flight.
@@ -65,18 +67,33 @@ impl Attempted {
             Value::list(self.system.iter().copied().map(record::value).collect()),
             self.overtaken.as_ref().map_or_else(Value::null, |retry| retry.record()),
         ];
-        record.extend(self.replaced.as_deref().map(Replaced::record));
+        if self.replaced.is_some() || !self.cancelled.is_empty() {
+            record.push(self.replaced.as_deref().map_or_else(Value::undefined, Replaced::record));
+        }
+        if !self.cancelled.is_empty() {
+            for class in [Class::System, Class::Received] {
+                let numbers = self.cancelled.iter().filter(|row| row.0 == class).map(|row| record::value(row.1));
+                record.push(Value::list(numbers.collect()));
+            }
+        }
         Value::list(record)
     }
 
     pub(super) fn read(value: &Value) -> Read<Self> {
         let mut fields = Fields::part(value)?;
-        Ok(Self {
+        let mut attempted = Self {
             received: fields.number()?,
             system: fields.list()?.iter().map(record::whole).collect::<Read<_>>()?,
             overtaken: Retry::read(&fields.any())?.map(Box::new),
             replaced: Replaced::read(&fields.any())?.map(Box::new),
-        })
+            cancelled: Vec::new(),
+        };
+        for class in [Class::System, Class::Received] {
+            for number in fields.list()? {
+                attempted.cancelled.push((class, record::whole(&number)?));
+            }
+        }
+        Ok(attempted)
     }
 }
 
@@ -95,8 +112,16 @@ impl EndpointRecord {
         number < if class == Class::System { mark.returned } else { mark.received }
     }
 
-    /// Whether an unread message was replaced while it was in flight.
+    /// The unread messages that were cancelled while they were in flight.
+    pub(crate) fn cancelled_rows(&self) -> impl Iterator<Item = (Class, u64)> {
+        self.attempted.cancelled.iter().copied().filter(|row| self.is_unread(*row))
+    }
+
+    /// Whether an unread message was replaced or cancelled while it was in flight, and so gets no further attempt.
     pub(crate) fn is_replaced(&self, (class, number): (Class, u64)) -> bool {
+        if self.attempted.cancelled.binary_search(&(class, number)).is_ok() {
+            return true;
+        }
         self.attempted.replaced.as_ref().is_some_and(|replaced| match class {
             Class::System => {
                 number < replaced.returned
@@ -125,6 +150,7 @@ impl EndpointRecord {
             self.set_may_be_applied(row);
         }
         self.attempt_counts.in_flight = Default::default();
+        self.attempted.cancelled = self.cancelled_rows().collect();
     }
 
     /// The first row after those that show anything of an attempt or a dependency. `None` unless the rows from there on

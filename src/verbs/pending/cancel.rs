@@ -15,7 +15,7 @@ use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, re
 use crate::rules::dedupe::holders;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
-use crate::rules::{by_key, discard, finish};
+use crate::rules::{by_key, discard, finish, replaced};
 use crate::store::{Key, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::{Cancel, errors};
@@ -34,7 +34,11 @@ pub(crate) fn check_store(work: &Work<'_>) -> VerbResult<()> {
 
 /// Removes the messages of a key. In a transaction's commit, that includes those that it has enqueued itself.
 pub(crate) fn key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<u64> {
-    remove_key(work, scope, key).map(|removed| removed.rows + removed.delayed)
+    let removed = remove_key(work, scope, key)?;
+    for lane in &removed.left {
+        end_attempts(work, scope, lane)?;
+    }
+    Ok(removed.rows + removed.delayed)
 }
 
 /// What [`key`] has done.
@@ -47,7 +51,7 @@ pub(crate) struct Removed {
     pub(crate) left: Vec<Conversation>,
 }
 
-/// [`key`], with the details that `replace` needs.
+/// [`key`] for `replace`, which deals with the running messages itself.
 pub(crate) fn remove_key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) -> VerbResult<Removed> {
     // All are requested before the first `?`, so that they share their read phases.
     let stored = by_key::delayed(work, scope.queue, key);
@@ -74,6 +78,7 @@ pub(crate) fn remove_key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) 
 pub(super) fn row(work: &mut Work<'_>, scope: &Scope<'_>, (id, (class, number)): RowAddress) -> VerbResult<u64> {
     let lane = work.conversation(id.conversation)?.filter(|conversation| is_enqueued(conversation));
     let Some(lane) = lane else { return Ok(0) };
+    note_running(work, scope, &lane, class, number..number + 1)?;
     let from = number.max(scope.first_removable(work, &lane, class)?);
     remove_in_state(work, scope, &lane, class, from..number + 1)
 }
@@ -114,6 +119,34 @@ fn lanes(work: &mut Work<'_>, scope: &Scope<'_>, lanes: &[Conversation]) -> Verb
         Ok(())
     })?;
     Ok(count)
+}
+
+/// [`lanes`], and no further attempt for the messages that it leaves in flight.
+fn cancel_lanes(work: &mut Work<'_>, scope: &Scope<'_>, found: &[Conversation]) -> VerbResult<u64> {
+    let count = lanes(work, scope, found)?;
+    for_all(found.iter().filter(|lane| is_enqueued(lane)), &mut |lane| end_attempts(work, scope, lane))?;
+    Ok(count)
+}
+
+fn end_attempts(work: &mut Work<'_>, scope: &Scope<'_>, lane: &Conversation) -> VerbResult<()> {
+    note_running(work, scope, lane, Class::System, 0..u64::MAX)?;
+    note_running(work, scope, lane, Class::Received, 0..u64::MAX)
+}
+
+/// Makes the present attempt the last one for those of the rows that the scope leaves in flight.
+fn note_running(
+    work: &mut Work<'_>,
+    scope: &Scope<'_>,
+    lane: &Conversation,
+    class: Class,
+    rows: Range<u64>,
+) -> VerbResult<()> {
+    let running = rows.start..rows.end.min(scope.first_removable(work, lane, class)?);
+    let state = if scope.has_failed(lane) { PendingState::Failed } else { PendingState::Ready };
+    if running.is_empty() || !scope.has(state) {
+        return Ok(());
+    }
+    replaced::note_cancelled(work, lane.number, class, running)
 }
 
 /// Removes those of the rows that are in the scope's state.
@@ -213,15 +246,15 @@ fn all_ready(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Ver
     let sides = keys.iter().filter_map(|key| ready_index::side_of(&Key::from_value(key)?));
     let mut found = by_key::read_all(work, &sides.map(|side| side.conversation).collect::<Vec<_>>())?;
     found.retain(|lane| lane.side(ROLE).is_some_and(|side| side.service == scope.service));
-    Ok((lanes(work, scope, &found)?, last))
+    Ok((cancel_lanes(work, scope, &found)?, last))
 }
 
 fn all_lanes(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     let (found, last) = scope.lanes(work, after)?;
-    Ok((lanes(work, scope, &found)?, last))
+    Ok((cancel_lanes(work, scope, &found)?, last))
 }
 
 fn all_failed(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     let (found, last) = scope.failed(work, after)?;
-    Ok((lanes(work, scope, &found)?, last))
+    Ok((cancel_lanes(work, scope, &found)?, last))
 }
