@@ -12,6 +12,7 @@ use super::scope::Scope;
 use super::time::instant;
 use crate::base::Error;
 use crate::model::Report;
+use crate::model::record::float;
 use crate::runtime::transaction;
 
 /// Changes that are committed together or not at all. Dropping it rolls it back. It keeps no IndexedDB transaction open,
@@ -82,6 +83,12 @@ impl Transaction {
         let error = error.into();
         self.failures.borrow_mut().push((id, error));
         Ok(())
+    }
+
+    /// In a long handler: reports how far it has come, in any unit. A message fails after twenty attempts in a row that
+    /// were cut off, as by a reload. An attempt that comes further than all before it resets that count.
+    pub fn progress(&self, amount: u64) {
+        self.engine.progress(float(amount));
     }
 
     /// Commits all changes.

@@ -22,7 +22,7 @@ pub(crate) struct InFlight {
 }
 
 /// The transactions that received an endpoint's rows without committing, for poison detection.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct AttemptCounts {
     /// The epoch of the service's counters that these counts belong to. In any other epoch they read as 0.
     pub(crate) epoch: u64,
@@ -33,6 +33,15 @@ pub(crate) struct AttemptCounts {
     /// An attempt began and made no report, so it may have sent the rows to a server.
     pub(crate) was_begun: bool,
     pub(crate) in_flight: InFlight,
+    pub(crate) best: Option<Progress>,
+}
+
+/// How far an attempt has come, in the handler's own unit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Progress {
+    /// The attempt's first message. The amount says nothing about any other.
+    pub(crate) row: (Class, u64),
+    pub(crate) amount: f64,
 }
 
 impl AttemptCounts {
@@ -49,7 +58,10 @@ impl AttemptCounts {
         attempt_counts.push(Value::from(self.was_begun));
         let InFlight { received, returned, reader, is_waiting } = self.in_flight;
         attempt_counts.extend(record::values(&[received, returned, reader]));
-        attempt_counts.extend(is_waiting.then(|| Value::from(true)));
+        attempt_counts.extend((is_waiting || self.best.is_some()).then(|| Value::from(is_waiting)));
+        if let Some(Progress { row: (class, number), amount }) = self.best {
+            attempt_counts.extend([Value::from(amount), Value::from(class == Class::System), record::value(number)]);
+        }
         Value::list(attempt_counts)
     }
 
@@ -64,7 +76,14 @@ impl AttemptCounts {
         let mut next = || fields.optional_number().map(Option::unwrap_or_default);
         let (received, returned, reader) = (next()?, next()?, next()?);
         let in_flight = InFlight { received, returned, reader, is_waiting: fields.any().boolean().unwrap_or(false) };
-        Ok(Self { epoch, rollbacks, unfinished, was_begun, in_flight })
+        let best = match fields.any().number() {
+            Some(amount) => {
+                let class = if fields.flag()? { Class::System } else { Class::Received };
+                Some(Progress { row: (class, fields.number()?), amount })
+            }
+            None => None,
+        };
+        Ok(Self { epoch, rollbacks, unfinished, was_begun, in_flight, best })
     }
 }
 

@@ -3,13 +3,15 @@
 //! A transaction's first receive from a queue begins an attempt. It is counted as unfinished on the endpoint of the
 //! first row, in the storage transaction that reads the rows, so a tab that crashes on a message leaves a trace. A
 //! failure of the application turns it into a rollback; any other failure withdraws it. A commit that receives from the
-//! endpoint resets its counts, and so does switching the queue on.
+//! endpoint resets its counts, and so does switching the queue on. An attempt that gets further than all before it
+//! resets the unfinished ones, because those have not met a poison message.
 //!
 //! The queue's record counts endpoints by consecutive rollbacks, so the highest count is known without a scan.
 
 use std::rc::Rc;
 
 use crate::base::EndpointId;
+use crate::model::attempts::Progress;
 use crate::model::{EndpointRecord, QueueDefinition};
 use crate::rules::definitions::define::Defining;
 use crate::work::{VerbResult, Work};
@@ -85,6 +87,38 @@ pub(crate) fn count(work: &mut Work<'_>, id: EndpointId, attempt: Attempt) -> Ve
         work.changes.notification.back_to(checkpoint);
     }
     Ok(is_poison && queue.poison_message_handling)
+}
+
+/// Stores how far the attempts of a transaction have come.
+#[derive(Debug)]
+pub(crate) struct Progressed {
+    pub(crate) sides: Vec<EndpointId>,
+    pub(crate) reader: u64,
+    pub(crate) amount: f64,
+}
+
+impl Progressed {
+    /// Returns whether it is a new best.
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+        let mut is_best = false;
+        for id in &self.sides {
+            let Some(mut conversation) = work.conversation(id.conversation)? else { continue };
+            let Some(side) = conversation.side_mut(id.role) else { continue };
+            let row = side.first_message();
+            let counts = &mut side.attempt_counts;
+            let best = counts.best.filter(|best| best.row == row).map_or(0.0, |best| best.amount);
+            // The attempt may have ended since the report.
+            if counts.in_flight.reader == self.reader && self.amount > best {
+                // The one that is left is this attempt.
+                counts.unfinished = counts.unfinished.min(1);
+                counts.best = Some(Progress { row, amount: self.amount });
+                // Not `save`: nothing visible has changed, so there is no notification.
+                work.changes.set_conversation(id.conversation, Some(conversation.into()));
+                is_best = true;
+            }
+        }
+        Ok(is_best)
+    }
 }
 
 /// Resets an endpoint's counts, when a commit receives from it or ENDs it.

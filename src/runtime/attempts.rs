@@ -3,19 +3,23 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use futures_util::FutureExt;
 use litemap::LiteMap;
 
 use crate::base::{EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Catalog, Notification};
 use crate::rules::consume::Consume;
-use crate::rules::poison::{Attempt, ROLLBACKS, UNFINISHED, count};
+use crate::rules::poison::{Attempt, Progressed, ROLLBACKS, UNFINISHED, count};
 use crate::rules::receive_order;
 use crate::rules::removal::{self, Marks};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
-use crate::verbs::Verb;
+use crate::verbs::{Answer, Verb};
 use crate::work::{Cached, ChangeSet, Purpose, ReadSet, VerbResult, Work};
+
+/// The milliseconds between two commits of a transaction's progress, after the first two.
+const PROGRESS_INTERVAL: f64 = 1_000.0;
 
 /// Follows the cached receive order until it gets the lock of a group. Learning from the store that a group is held
 /// would cost one storage transaction per group.
@@ -57,6 +61,16 @@ pub(crate) struct Attempts {
     /// How the start of an attempt is counted.
     pub(crate) start: Cell<Attempt>,
     pub(crate) assessment: RefCell<Assessment>,
+    progress: Rc<Reported>,
+}
+
+/// The progress that a transaction has reported.
+#[derive(Debug, Default)]
+struct Reported {
+    highest: Cell<f64>,
+    /// A task is storing it.
+    is_storing: Cell<bool>,
+    has_been_best: Cell<bool>,
 }
 
 /// A queue's first attempt in this transaction, once it is counted.
@@ -75,6 +89,7 @@ impl Attempts {
             has_lanes: Cell::new(false),
             start: Cell::new(Attempt::Begun),
             assessment: RefCell::default(),
+            progress: Rc::default(),
         }
     }
 
@@ -172,6 +187,33 @@ impl Attempts {
     pub(crate) fn note_marks(&self, consumes: &[Consume]) {
         self.marked.borrow_mut().extend(removal::to_mark(consumes));
         self.has_lanes.set(self.has_lanes.get() || consumes.iter().any(|consume| consume.is_lane));
+    }
+
+    /// Stores the highest progress in the background. Reports that come meanwhile share the next commit.
+    pub(crate) fn progress(&self, core: &Rc<Core>, amount: f64) {
+        let (core, reported, reader) = (Rc::clone(core), Rc::clone(&self.progress), self.reader);
+        if !self.has_begun() || !amount.is_finite() || amount <= reported.highest.get() {
+            return;
+        }
+        reported.highest.set(amount);
+        if reported.is_storing.replace(true) {
+            return;
+        }
+        let (sides, spawn) = (self.current().0, Rc::clone(&core.host.spawn));
+        let store = async move {
+            let mut amount = 0.0;
+            while amount < reported.highest.get() {
+                amount = reported.highest.get();
+                let verb = Rc::new(Verb::Progressed(Progressed { sides: sides.clone(), reader, amount }));
+                // If it can't be stored, the earlier attempts go on counting.
+                let stored = core.commit(verb, Purpose::Commit, 0, None, None).await;
+                if !matches!(stored, Ok(Answer::Was(false))) && reported.has_been_best.replace(true) {
+                    core.host.pulse.timer.sleep(PROGRESS_INTERVAL).await;
+                }
+            }
+            reported.is_storing.set(false);
+        };
+        spawn(store.boxed_local());
     }
 
     /// Forgets the attempts, because their end is stored or on its way.

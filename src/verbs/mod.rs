@@ -70,7 +70,7 @@ use crate::rules::definitions::define;
 use crate::rules::dependencies::link;
 use crate::rules::expiry::Expire;
 use crate::rules::pauses::BeginPause;
-use crate::rules::poison::{self, Attempt};
+use crate::rules::poison::{self, Attempt, Progressed};
 use crate::rules::recoverability::Recover;
 use crate::rules::removal::Marks;
 use crate::rules::repair::{RecordAddress, repair};
@@ -134,6 +134,7 @@ pub(crate) enum Verb {
     WhyUnrouted(Rc<str>),
     /// Counts a transaction's attempt on these endpoints, for poison detection, and clears its marks on lanes.
     Attempts(Vec<EndpointId>, Marks, Attempt),
+    Progressed(Progressed),
     /// Applies the retry policy after a handler has failed.
     Recover(Box<Recover>),
     /// Ends the retry delay of conversations.
@@ -272,6 +273,7 @@ impl Verb {
                 marks.clear(work)?;
                 replaced::end_unmarked(work, &marks.sides).map(|()| Answer::Done)
             }
+            Self::Progressed(progressed) => progressed.run(work).map(Answer::Was),
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
             Self::BeginChangeLog(queue) => change_log::begin(work, queue).map(|()| Answer::Done),
             Self::SetWaiting(waiting) => waiting.run(work).map(|()| Answer::Done),

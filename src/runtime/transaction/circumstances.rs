@@ -16,6 +16,12 @@ pub(super) struct Circumstances {
 }
 
 impl Transaction {
+    /// Reports how far the work on its messages has come, in any unit. If that is further than any earlier attempt came,
+    /// the attempts that never ended no longer count toward the limit for poison messages.
+    pub fn progress(&self, amount: f64) {
+        self.attempts.progress(&self.core, amount);
+    }
+
     /// `verb` has received messages.
     pub(super) fn begin_attempt(&self, verb: &Verb) {
         let Some(queue) = received_queue(verb).cloned() else { return };
