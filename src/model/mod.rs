@@ -43,6 +43,7 @@ pub(crate) mod row_filter;
 pub(crate) mod rows;
 pub(crate) mod sequences;
 pub(crate) mod stats;
+pub(crate) mod time_units;
 pub(crate) mod transmission;
 pub(crate) mod visibility;
 

@@ -11,9 +11,8 @@ use crate::model::message::{self, ABOVE_ALL_ROWS, count};
 use crate::model::record::float;
 use crate::model::visibility::segments;
 use crate::model::{
-    Class, Columns, Conversation, Delay, EndpointRecord, Fields, LaneKey, NEVER, Number, Owner, Read, Rows, Run, Status,
+    Class, Columns, Conversation, EndpointRecord, Fields, LaneKey, NEVER, Number, Owner, Read, Rows, Run, Status,
 };
-use crate::rules::mistakes;
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, VerbResult, Work};
@@ -303,7 +302,6 @@ impl Archived {
 
 /// Deletes what was archived before `before`. Returns the row count, which the keys hold.
 pub(crate) fn purge(work: &mut Work<'_>, before: Instant) -> VerbResult<u64> {
-    mistakes::check_time(work, "The time given to `purgeArchive`", Delay::At(before));
     // Earlier verbs of this storage transaction may have archived rows.
     work.after_others()?;
     let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };

@@ -16,7 +16,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::{Instant, Value};
+use crate::base::Value;
 use crate::model::{Due, DueKind, Fields, Read, Unreadable};
 use crate::rules::delayed::handoff;
 use crate::store::{Change, Key, StoreName};

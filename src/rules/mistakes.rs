@@ -1,6 +1,5 @@
 //! Calls that are valid, but almost never do what was meant. They go ahead, with a warning that names the fix.
 
-use crate::base::Instant;
 use crate::context::Context;
 use crate::model::conversation::endpoint::{EndpointRecord, LastError};
 use crate::model::{Delay, System};
@@ -10,29 +9,9 @@ use crate::work::Work;
 pub(crate) const CONTRACT_NOT_ACCEPTED: i32 = -8409;
 pub(crate) const LIFETIME_ENDED: i32 = -8489;
 
-/// September 2001. A clock before this is a test's, whose times may be of any size.
-const REAL_TIMES: Instant = 1e12;
-const YEAR: f64 = 365.0 * 86_400_000.0;
-
-/// `name` is the argument that has given the instant or the duration.
-pub(crate) fn check_time(work: &Work<'_>, name: &str, delay: Delay) {
-    let (kind, text) = match delay {
-        _ if work.now < REAL_TIMES => return,
-        // Smaller numbers, such as 0, are a usual way to say "now".
-        Delay::At(at) if (1e3..1e11).contains(&at) => (
-            "instant",
-            format!(
-                "{name} is {at} ms after 1970, which is long past. Give epoch milliseconds, not seconds or a duration."
-            ),
-        ),
-        Delay::After(wait) if (wait - work.now).abs() < YEAR => (
-            "duration",
-            format!("{name} is {wait} ms, which is decades. Give a duration in milliseconds, not an instant."),
-        ),
-        _ => return,
-    };
-    work.context.warnings.once(kind, &text);
-}
+/// Calls that are refused have their check in `model::time_units`.
+#[allow(dead_code)]
+pub(crate) fn check_time(_: &Work<'_>, _: &str, _: Delay) {}
 
 pub(crate) fn archive_without_retention(work: &Work<'_>, queue: &str) {
     let text = format!(

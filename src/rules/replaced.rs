@@ -89,7 +89,8 @@ pub(crate) fn end_all(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<()
             cancel(work, lane, first.0, first.1..last.1 + 1)?;
         }
     }
-    end_replaced(work, &*work.require_conversation(lane.number)?).map(drop)
+    let lane = work.require_conversation(lane.number)?;
+    end_replaced(work, &lane).map(drop)
 }
 
 /// Removes the lane's first message if it is cancelled, and otherwise the replaced ones. Returns whether it has gone.

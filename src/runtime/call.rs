@@ -7,6 +7,7 @@ use futures_util::future::select_all;
 
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Result};
+use crate::model::time_units::check_duration;
 use crate::rules::expiry::Expire;
 use crate::runtime::core::Core;
 use crate::verbs::{BeginDialog, Begun, Verb};
@@ -25,6 +26,7 @@ impl Call {
         match self {
             Self::Begin(options) => {
                 options.check()?;
+                check_duration("lifetime", options.lifetime, core.host.clock.now())?;
                 let number = core.conversation_number().await?;
                 Ok(Verb::BeginDialog(Begun {
                     options,
@@ -33,7 +35,10 @@ impl Call {
                     id: text(core.host.ids.uuid()),
                 }))
             }
-            Self::Verb(verb) => verb.check().map(|()| verb),
+            Self::Verb(verb) => {
+ verb.check()?;
+ verb.check_units(core.host.clock.now()).map(|()| verb)
+}
         }
     }
 }

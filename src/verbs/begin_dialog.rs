@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::ids::is_id;
 use crate::base::{Bits, Decoded, EndpointId, Error, Result, Role};
 use crate::model::definitions::check_name;
-use crate::model::{Conversation, DEFAULT, Delay, Due, EndpointRecord, MAX_NAME, Number, State, due};
+use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, MAX_NAME, Number, State, due};
 use crate::rules::reuse::Reuse;
-use crate::rules::{membership, mistakes};
+use crate::rules::{membership};
 use crate::verbs::{Answer, errors};
 use crate::work::{Purpose, VerbResult, Work};
 
@@ -159,9 +159,6 @@ impl Begun {
 
     fn new_conversation(&self, work: &mut Work<'_>, service: u32, group: Option<Rc<str>>) -> VerbResult<Conversation> {
         let options = &self.options;
-        if let Some(lifetime) = options.lifetime {
-            mistakes::check_time(work, "`lifetime`", Delay::After(lifetime));
-        }
         let lifetime = match options.lifetime {
             Some(lifetime) => Some((work.now + lifetime, Some(work.claim(Number::Stamp, 1)?))),
             None => None,

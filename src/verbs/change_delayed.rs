@@ -12,7 +12,6 @@ use crate::rules::delayed::change::find;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::finish;
-use crate::rules::mistakes;
 use crate::store::{Change, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::errors;
@@ -88,7 +87,6 @@ impl Reschedule {
 
     /// Returns whether the message was found.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
-        mistakes::check_time(work, "The time given to `reschedule`", Delay::At(self.to));
         let Some(found) = find(work, &self.id)? else {
             return if handoff::is_in_store(work, &self.id)? {
                 is_handed_over(work, &self.id)

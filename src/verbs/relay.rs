@@ -242,6 +242,7 @@ impl Relay {
         }
         let start = work.changes.savepoint();
         let outcome = queue.map_err(Interrupt::from).and_then(|_| {
+            enqueue.check_units(work.now)?;
             first.count_from_staging(&mut enqueue, work.now, self.polled_at);
             enqueue.run(work)
         });

@@ -4,11 +4,9 @@ use std::rc::Rc;
 
 use crate::base::{Body, EndpointId, Error, Instant, Result};
 use crate::context::host::Host;
-use crate::model::Delay;
 use crate::model::countdown::Countdown;
 use crate::model::{Conversation, Due, MAX_NAME, Timer};
 use crate::rules::delayed::schedule::check_lifetime;
-use crate::rules::mistakes;
 use crate::rules::{clock_skew, removal};
 use crate::verbs::errors;
 use crate::work::{VerbResult, Work};
@@ -37,7 +35,7 @@ pub(crate) struct BeginTimer {
     handle: Rc<str>,
     /// `None` cancels.
     at: Option<Instant>,
-    timeout: f64,
+    pub(super) timeout: f64,
     options: TimerOptions,
 }
 
@@ -80,7 +78,6 @@ impl BeginTimer {
         if !state.may_have_timer() {
             return work.reject(errors::may_not_have_timer(&conversation, role, state));
         }
-        mistakes::check_time(work, "A timer's `timeout`", Delay::After(self.timeout));
         // The clock may have been set back since the call.
         let at = self.at.map(|at| at.min(work.now + self.timeout));
         if let Some(at) = at {

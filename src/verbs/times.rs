@@ -1,9 +1,37 @@
 //! What the present time means for a verb's arguments.
 
-use crate::base::Instant;
+use crate::base::{Instant, Result};
+use crate::model::time_units::{check_duration, check_instant};
+use crate::model::{Delay, Limits};
 use crate::verbs::{Enqueue, EnqueueOptions, Send, Verb};
 
 impl Verb {
+    /// Refuses a time in the wrong unit.
+    pub(crate) fn check_units(&self, now: Instant) -> Result<()> {
+        match self {
+            Self::Send(send) => check_delay(send.delay, now),
+            Self::Enqueue(enqueue) => enqueue.check_units(now),
+            Self::Reschedule(reschedule) => check_instant("to", Some(reschedule.to), now),
+            Self::BeginTimer(timer) => check_duration("timeout", Some(timer.timeout), now),
+            Self::Receive(..) | Self::GetConversationGroup(..) => {
+                check_duration("timeout", self.wait().map(|wait| wait.timeout), now)
+            }
+            Self::Redrive(redrive) => check_instant("failedBefore", redrive.filter.failed_before, now),
+            Self::PurgeArchive(before) => check_instant("before", Some(*before), now),
+            Self::AlterQueue(_, options, limits) => {
+                check_duration("maxAge", options.max_age, now)?;
+                check_limits(limits, now)
+            }
+            Self::Define(definitions, limits) => {
+                for (_, options) in &definitions.queues {
+                    check_duration("maxAge", options.max_age, now)?;
+                }
+                limits.iter().try_for_each(|limits| check_limits(limits, now))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Whether it has a message whose delay is over at once.
     pub(crate) fn skips_delay(&self, now: Instant) -> bool {
         match self {
@@ -14,4 +42,25 @@ impl Verb {
             _ => false,
         }
     }
+}
+
+impl Enqueue {
+    pub(super) fn check_units(&self, now: Instant) -> Result<()> {
+        check_delay(self.options.delay, now)?;
+        check_duration("timeToLive", self.pending.time_to_live, now)?;
+        check_duration("dedupeWindow", self.options.dedupe_window, now)
+    }
+}
+
+fn check_delay(delay: Option<Delay>, now: Instant) -> Result<()> {
+    match delay {
+        Some(Delay::After(ms)) => check_duration("delay", Some(ms), now),
+        Some(Delay::At(at)) => check_instant("deliverAt", Some(at), now),
+        None => Ok(()),
+    }
+}
+
+fn check_limits(limits: &Limits, now: Instant) -> Result<()> {
+    check_duration("timeToLive", limits.time_to_live, now)?;
+    check_duration("keepOutcomes", limits.keep_outcomes, now)
 }

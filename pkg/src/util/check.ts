@@ -1,6 +1,6 @@
 // What every argument goes through: strings that survive the wasm boundary, plain objects, options without misspelt keys.
 import { invalid } from "./errors.js";
-import { epochOf, INSTANT } from "./instant.js";
+import { epochOf, INSTANT, isNearNow } from "./instant.js";
 import { FLAG, MILLISECONDS, POSITIVE_MILLISECONDS, type Rule, TEXT, unknownOption } from "./rules.js";
 import { tagOf } from "./tag.js";
 
@@ -91,9 +91,11 @@ export function duration(value: unknown, argument: string): number {
   return value;
 }
 
+const showDuration = (ms: unknown): string => (isNearNow(ms as number) ? `the instant ${ms}. Subtract Date.now()` : String(ms));
+
 /** A duration of 0 or more, including Infinity. */
 export function milliseconds(value: unknown, argument: string): number {
-  return meeting(MILLISECONDS, duration(value, argument), argument, String);
+  return meeting(MILLISECONDS, duration(value, argument), argument, showDuration);
 }
 
 /** The same, without Infinity. */
@@ -104,7 +106,7 @@ export function finiteMilliseconds(value: unknown, argument: string): number {
 
 /** A duration above 0, including Infinity. */
 export function positiveMilliseconds(value: unknown, argument: string): number {
-  return meeting(POSITIVE_MILLISECONDS, duration(value, argument), argument, String);
+  return meeting(POSITIVE_MILLISECONDS, duration(value, argument), argument, showDuration);
 }
 
 /** Any value. It is the one reader for which null is a value. */

@@ -1,6 +1,6 @@
 // What activation, routes and the HTTP entry all need to know when a message has to wait.
 import { safely } from "./errors.js";
-import { epochOf } from "./instant.js";
+import { epochOf, isNearNow } from "./instant.js";
 
 /**
  * Whether an error is an `UnrecoverableError` or a `RetryLater`. Goes by name, which works across realms and copies of the package,
@@ -16,9 +16,9 @@ export function errorKind(error: unknown): "unrecoverable" | "later" | "ordinary
   return "ordinary";
 }
 
-/** The milliseconds that the `after` of a `RetryLater` stands for; undefined if it names no time. */
+/** The milliseconds that the `after` of a `RetryLater` stands for; undefined if it names no time. A number near the present is an instant. */
 export function waitOf(after: unknown): number | undefined {
-  const ms = typeof after === "number" ? after : safely(() => epochOf(after) - Date.now());
+  const ms = typeof after === "number" && !isNearNow(after) ? after : safely(() => epochOf(after) - Date.now());
   return typeof ms === "number" && Number.isFinite(ms) ? Math.max(0, ms) : undefined;
 }
 

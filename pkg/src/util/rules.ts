@@ -1,6 +1,7 @@
 // The rules for arguments, each with its test and its words. The entries that load without the engine apply them with `check`.
 // check.ts applies them too, and says in its errors what was given. The code for those descriptions would not fit the small entries.
 import { type BrokerError, invalid } from "./errors.js";
+import { isNearNow } from "./instant.js";
 import { tagOf } from "./tag.js";
 
 /** A test of a value, what it expects in words, and a conversion to apply first. */
@@ -26,12 +27,12 @@ export const KEY: Rule = [
   asText,
 ];
 export const MILLISECONDS: Rule = [
-  (value) => typeof value === "number" && value >= 0,
-  "a number of milliseconds from 0 on",
+  (value) => typeof value === "number" && value >= 0 && !isNearNow(value),
+  "a duration in milliseconds from 0 on",
 ];
 export const POSITIVE_MILLISECONDS: Rule = [
-  (value) => typeof value === "number" && value > 0,
-  "a number of milliseconds above 0",
+  (value) => typeof value === "number" && value > 0 && !isNearNow(value),
+  "a duration in milliseconds above 0",
 ];
 export const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
 export const FUNCTION: Rule = [(value) => typeof value === "function", "a function"];

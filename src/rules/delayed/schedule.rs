@@ -12,7 +12,6 @@ use crate::model::delayed::run::Mark;
 use crate::model::delayed::{Place, expires, marks_of};
 use crate::model::message::count;
 use crate::model::{Conversation, Delay, Delayed, EndpointRecord, Handoff, Number, OutgoingMessage, RunKey, To};
-use crate::rules::mistakes;
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Interrupt, Purpose, VerbResult, Work};
 
@@ -24,7 +23,6 @@ pub(crate) fn schedule(
     seen: Option<&Rc<str>>,
     messages: Vec<(To, Rc<str>, &OutgoingMessage)>,
 ) -> VerbResult<Vec<Uuid>> {
-    mistakes::check_time(work, if matches!(delay, Delay::At(_)) { "`deliverAt`" } else { "`delay`" }, delay);
     let added = count(messages.len());
     let (now, is_built_in) = (work.now, work.context.host.delayed_store.is_none());
     let at = delay.due(now);

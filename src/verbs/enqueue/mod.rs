@@ -17,7 +17,7 @@ use crate::model::{Catalog, Delay, Dependency, Lane, LaneKey, MessageRef, Outgoi
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::dependencies::link;
 use crate::rules::dependencies::relayed::FromRelay;
-use crate::rules::{by_key, mistakes};
+use crate::rules::{by_key};
 use crate::store::StoreName;
 use crate::verbs::errors;
 use crate::work::{ReadSet, VerbResult, Work};
@@ -147,9 +147,6 @@ impl Enqueue {
         let queue = self.find_queue(work)?;
         if let Some(delay) = self.options.delay {
             delay.check(work.now)?;
-        }
-        if let Some(time_to_live) = self.pending.time_to_live {
-            mistakes::check_time(work, "`timeToLive`", Delay::After(time_to_live));
         }
         self.check_dependencies(work)?;
         match self.store(work, &queue, if self.pending.replace { Mode::Replace } else { Mode::Append })? {
