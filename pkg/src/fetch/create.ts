@@ -14,7 +14,7 @@ import type { OpenEngine, Row } from "./host.js";
 import { Intake } from "./intake.js";
 import { liveValue } from "./live-value.js";
 import { matchingRequest } from "./match.js";
-import { awaitsEngine, isFailed, isRelayed, isSelected, type Listed } from "./record.js";
+import { awaitsEngine, isFailed, isLeased, isRelayed, isSelected, type Listed } from "./record.js";
 import { retry } from "./retry.js";
 import { readFilter, readSettings, type Settings } from "./settings.js";
 
@@ -95,7 +95,12 @@ async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Pr
     (await store.list()).filter((record) => isSelected(record, filter) && isInPhase(record));
   const hasState = (record: Listed): boolean =>
     filter.state === undefined || filter.state === (isFailed(record) ? "failed" : "ready");
-  const removed = await store.cancel((await matching(awaitsEngine)).filter(hasState));
+  const meant = await matching(hasState);
+  const running = meant.filter(isLeased);
+  // It fails on a full disk, which must not keep the others from being removed.
+  const noted = running.length > 0 && store.cancelRunning(running).catch(() => {});
+  const removed = await store.cancel(meant.filter(awaitsEngine));
+  await noted;
   try {
     if (!loader.engine && (await matching(isRelayed)).length === 0) return removed;
     return removed + (await (await loader.load()).cancel(filter, removed > 0));

@@ -44,6 +44,8 @@ export interface RequestRecord {
   answer?: StoredAnswer | undefined;
   /** The table of `replay` calls `answer` done. */
   isDone?: boolean;
+  /** `cancel` has found it with a lease. It is removed when that ends, unless it is done. */
+  isCancelled?: boolean;
   mayBeApplied: boolean;
   lastError: string | null;
   /** The kind of `lastError`. Builds up to 0.3.0 stored none. */

@@ -8,6 +8,7 @@ import { commit, Database, entryOf, marksOf, queuedMark, recordWith, type Stores
 import { Journal } from "./journal.js";
 import { Leases } from "./leases.js";
 import {
+  awaitsEngine,
   type Entry,
   isCallerWaiting,
   isFailed,
@@ -64,7 +65,12 @@ export class RequestStore {
   /** All records, oldest first. */
   async list(): Promise<Listed[]> {
     await this.recover();
-    return this.cache.read();
+    const records = await this.cache.read();
+    const ended = records.filter((record) => record.isCancelled && !record.isDone && awaitsEngine(record));
+    if (ended.length === 0) return records;
+    // If this fails, the next read repeats it.
+    await this.cancel(ended).catch(() => {});
+    return records.filter((record) => !ended.includes(record));
   }
 
   /** Stores requests in the order of the calls. */
@@ -188,6 +194,15 @@ export class RequestStore {
       ),
     ).catch(() => {});
     return removed.length;
+  }
+
+  /** Makes the present attempt of these requests their last, whichever tab has it. */
+  async cancelRunning(records: RequestRecord[]): Promise<void> {
+    const ids = records.map(({ id }) => id);
+    await this.write("strict", ids, async (stores): Promise<void> => {
+      for (const record of await Promise.all(ids.map((id) => recordWith(stores, id))))
+        if (record) stores.requests.put({ ...record, isCancelled: true });
+    });
   }
 
   /**
