@@ -94,7 +94,8 @@ impl DedupeKey {
         if let Some(first) = self.find(work)? {
             return Ok(Some(first));
         }
-        let record = DedupeRecord { message, expires_at: work.now + window, age: 0.0, is_pending: false, done_in: None };
+        let record =
+            DedupeRecord { message, expires_at: work.now + window, age: 0.0, is_pending: false, done_in: None };
         self.set(work, Some(record)).map(|()| None)
     }
 
@@ -113,7 +114,8 @@ impl DedupeKey {
             work.write(Change::Delete(StoreName::Seen, self.key()));
             return Ok(());
         };
-        let mut record = vec![Value::from(1u32), Value::from_bytes(new.message.as_bytes()), Value::from(new.expires_at)];
+        let mut record =
+            vec![Value::from(1u32), Value::from_bytes(new.message.as_bytes()), Value::from(new.expires_at)];
         record.extend((new.age > 0.0 || new.is_pending).then(|| Value::from(new.age)));
         record.extend(new.is_pending.then(|| Value::from(true)));
         work.write(Change::Put(StoreName::Seen, self.key(), Value::list(record)));

@@ -13,8 +13,8 @@ use crate::model::dependency::Node;
 use crate::model::lane::ROLE;
 use crate::model::message::system;
 use crate::model::{
-    Class, Conversation, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, OutcomeState, Retry, Row,
-    Run, ServiceDefinition, Thrown, was_attempted,
+    Class, Conversation, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, MessageRef, NEVER, OutcomeState,
+    Retry, Row, Run, ServiceDefinition, Thrown, was_attempted,
 };
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::dedupe::holders;
@@ -109,24 +109,29 @@ pub(crate) fn dead_letter(work: &mut Work<'_>, unread: Unread, retry: &Retry, fa
 
 /// Adds a row to the error queue, in a new lane. It does not expire there, or after a redrive.
 pub(crate) fn put(work: &mut Work<'_>, failed: FailedAt, row: Row) -> VerbResult<()> {
-    put_with(work, failed, row, None)
+    store(work, failed, row, None).map(drop)
 }
 
-/// [`put`] for a message that may have a node.
-pub(crate) fn put_with(work: &mut Work<'_>, mut failed: FailedAt, row: Row, node: Option<Node>) -> VerbResult<()> {
+/// [`put`] for a message that may have a node or a dedupe key.
+pub(crate) fn put_with(work: &mut Work<'_>, failed: FailedAt, row: Row, node: Option<Node>) -> VerbResult<()> {
+    store(work, failed, row, node)?.map_or(Ok(()), |message| holders::note(work, &message, Fate::Failed))
+}
+
+/// Returns the message, if it was enqueued.
+fn store(work: &mut Work<'_>, mut failed: FailedAt, row: Row, node: Option<Node>) -> VerbResult<Option<MessageRef>> {
     failed.may_be_applied |= was_attempted(row.headers.as_ref());
     let error = Rc::clone(&failed.error.message);
     let (service, missing) = service(work)?;
     work.changes.notification.critical.extend(missing);
     let mut lane = lane::of_one(work, (service.number, &service.name), 5, Some(failed))?;
     nodes::follow(work, node, &mut lane, (Class::Received, 0))?;
-    if let Some(message) = lane.message(row.id) {
-        outcomes::set(work, &message, Some(OutcomeState::Failed { error }));
-        holders::note(work, &message, Fate::Failed)?;
+    let message = lane.message(row.id);
+    if let Some(message) = &message {
+        outcomes::set(work, message, Some(OutcomeState::Failed { error }));
     }
     arrival::arrive(work, &mut lane, ROLE, vec![Row { expires: NEVER, ..row }], false)?;
     work.save(lane);
-    Ok(())
+    Ok(message)
 }
 
 /// The own service of the configured error queue. If that queue is not defined, returns the service of "error", which

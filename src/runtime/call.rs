@@ -36,9 +36,9 @@ impl Call {
                 }))
             }
             Self::Verb(verb) => {
- verb.check()?;
- verb.check_units(core.host.clock.now()).map(|()| verb)
-}
+                verb.check()?;
+                verb.check_units(core.host.clock.now()).map(|()| verb)
+            }
         }
     }
 }

@@ -8,8 +8,8 @@ use crate::base::ids::is_id;
 use crate::base::{Bits, Decoded, EndpointId, Error, Result, Role};
 use crate::model::definitions::check_name;
 use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, MAX_NAME, Number, State, due};
+use crate::rules::membership;
 use crate::rules::reuse::Reuse;
-use crate::rules::{membership};
 use crate::verbs::{Answer, errors};
 use crate::work::{Purpose, VerbResult, Work};
 

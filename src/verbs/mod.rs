@@ -34,9 +34,9 @@ mod relay_failures;
 pub(crate) mod retained;
 pub(crate) mod send;
 pub(crate) mod timer;
+mod times;
 pub(crate) mod transmit;
 pub(crate) mod unrouted;
-mod times;
 mod wait;
 
 pub(crate) use answer::Answer;

@@ -326,7 +326,8 @@ impl StagedRecord {
         // The clock may have been set back.
         let staged_at = self.staged_at.min(now);
         let ready_at = self.options.delay.map_or(staged_at, |delay| delay.due(staged_at).max(staged_at));
-        let is_delayed = self.options.delay.is_some_and(|delay| !delay.is_over(staged_at)) && ready_at > polled_at.min(now);
+        let is_delayed =
+            self.options.delay.is_some_and(|delay| !delay.is_over(staged_at)) && ready_at > polled_at.min(now);
         enqueue.options.delay = is_delayed.then_some(match self.options.delay {
             // It stays relative, so that it does not grow if the clock is set back later.
             Some(Delay::After(_)) if ready_at >= now => Delay::After(ready_at - now),

@@ -23,7 +23,8 @@ impl Audit {
         for run in self.runs.values().flatten().filter(|_| !holders.is_empty()) {
             let Some(lane) = conversations.get(&run.side.conversation) else { continue };
             for index in 0..run.count {
-                if lane.side(run.side.role).is_some_and(|side| side.is_unread((run.class, run.first() + count(index)))) {
+                if lane.side(run.side.role).is_some_and(|side| side.is_unread((run.class, run.first() + count(index))))
+                {
                     let id = run.row_with(index, Body::none()).id;
                     pending.insert(id);
                     failed.extend(lane.has_failed().then_some(id));

@@ -72,9 +72,8 @@ impl Holder {
         match (fate, own) {
             (Fate::Returned, _) if !self.outlasts => Ok(()),
             (Fate::Returned, Some(own)) => key.set(work, Some(DedupeRecord { is_pending: true, ..own })),
-            (Fate::Returned, None) if known.is_none_or(|other| !other.is_pending && other.expires_at <= now) => {
-                key.set(work, Some(DedupeRecord { message, expires_at: now, age: 0.0, is_pending: true, done_in: None }))
-            }
+            (Fate::Returned, None) if known.is_none_or(|other| !other.is_pending && other.expires_at <= now) => key
+                .set(work, Some(DedupeRecord { message, expires_at: now, age: 0.0, is_pending: true, done_in: None })),
             (_, None) => Ok(()),
             (Fate::Removed, Some(_)) => key.set(work, None),
             (Fate::Done | Fate::Failed, Some(own)) => {
