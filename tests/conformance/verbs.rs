@@ -27,5 +27,6 @@ mod speculation;
 mod successor;
 mod sweep;
 mod timers;
+mod times;
 mod transactions;
 mod waiting;

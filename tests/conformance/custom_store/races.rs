@@ -201,6 +201,20 @@ async fn a_message_cancelled_in_the_store_frees_its_dedupe_id(shop: &Shop) {
 }
 
 #[apply(mount)]
+async fn a_message_in_the_store_holds_its_dedupe_id_until_another_device_may_have_taken_it(shop: &Shop) {
+    let elsewhere = shop.elsewhere();
+    let tab = shop.tab_with(settings(), &elsewhere).await;
+    let once = || EnqueueOptions { delay: Some(at(3_600_000.0)), dedupe_id: Some("d".into()), ..Default::default() };
+    let first = enqueue_as(shop, &tab, "m1", once()).await;
+    settle().await;
+    elsewhere.always("fetchNextDueTimeout", Trouble::Hangs);
+    shop.clock().advance(3_900_000.0);
+    assert_eq!(enqueue_as(shop, &tab, "m2", once()).await, first);
+    shop.clock().advance(1.0);
+    assert_ne!(enqueue_as(shop, &tab, "m3", once()).await, first);
+}
+
+#[apply(mount)]
 async fn the_store_is_not_called_after_close(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;

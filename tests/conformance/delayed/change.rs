@@ -64,7 +64,7 @@ async fn l14_a_cancel_in_a_transaction_applies_at_the_commit_or_conflicts(shop: 
 
     let id = enqueue_later(shop, "kitchen", "m5", at(1_000.0)).await;
     for cancels in [true, false] {
-        let id = if cancels { Rc::clone(&id) } else { enqueue_later(shop, "kitchen", "m6", at(1_500.0)).await };
+        let id = if cancels { Rc::clone(&id) } else { enqueue_later(shop, "kitchen", "m6", at(2_000.0)).await };
         let transaction = begin(shop);
         if cancels {
             assert!(transaction.cancel(&id).await.expect("it can be cancelled"));

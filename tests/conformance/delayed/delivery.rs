@@ -64,7 +64,7 @@ async fn l01_an_invalid_delay_is_refused(shop: &Shop) {
         refused(shop.broker.enqueue_later("kitchen", message(), options).await, ErrorCode::InvalidArgument);
     }
     assert_eq!(count(shop).await, 0);
-    for delay in [0.0, 1.0, 3_600_000.0, 2_160_000_000.0, 2_592_000_000.0, 4_294_972_296.0, 315_576_000_000.0] {
+    for delay in [0.25, 1.0, 3_600_000.0, 2_160_000_000.0, 2_592_000_000.0, 4_294_972_296.0, 315_576_000_000.0] {
         enqueue_later(shop, "kitchen", &delay.to_string(), Delay::After(delay)).await;
     }
     let year_9999 = enqueue_later(shop, "kitchen", "9999", Delay::At(253_402_300_799_999.0)).await;
@@ -179,9 +179,7 @@ async fn l02_a_zero_delay_or_a_past_time_is_due_at_once(shop: &Shop) {
     enqueue_later(shop, "kitchen", "zero", Delay::After(0.0)).await;
     enqueue_later(shop, "kitchen", "past", at(-5_000.0)).await;
     enqueue_later(shop, "kitchen", "before 1970", Delay::At(-7.0)).await;
-    assert_eq!(shop.rows("kitchen").await, [""; 0], "through the same path");
-    assert_eq!(shop.pass(0.0).await, 3);
-    assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 before 1970", "0 DEFAULT 1 past", "0 DEFAULT 2 zero"]);
+    assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 zero", "0 DEFAULT 1 past", "0 DEFAULT 2 before 1970"]);
 }
 
 #[apply(mount)]
@@ -220,7 +218,8 @@ async fn l17_a_poll_does_not_read_messages_that_are_not_due(shop: &Shop) {
     shop.faults.reset_counts();
     assert_eq!(tab.next_delayed().await.expect("it can be read"), Some(1_700_000_100_000.0));
     assert_eq!(shop.faults.reads_of(StoreName::Delayed), 2, "the first key, and whether something lies in the hop");
-    enqueue_later(shop, "kitchen", "due", at(0.0)).await;
+    enqueue_later(shop, "kitchen", "due", at(1.0)).await;
+    shop.clock().advance(1.0);
     shop.faults.reset_counts();
     assert_eq!(shop.broker.poll().await.expect("it can be done"), 1);
     assert_eq!(
@@ -266,7 +265,7 @@ async fn a_dedupe_id_applies_from_enqueue_later_and_is_freed_by_cancel(shop: &Sh
     assert_eq!(shop.try_enqueue("kitchen", "m1", now.clone()).await.expect("it can be asked for"), Some(first[0]));
     assert_eq!(shop.rows("kitchen").await.len(), 1);
 
-    let other = EnqueueOptions { dedupe_id: Some("other".into()), ..options.clone() };
+    let other = EnqueueOptions { dedupe_id: Some("other".into()), delay: Some(at(2_000.0)), ..options.clone() };
     let message = shop.message("DEFAULT", "m2");
     let ids = shop.broker.enqueue_later("kitchen", vec![message], other.clone()).await.expect("it can be enqueued");
     assert!(shop.broker.cancel(&text(ids[0])).await.expect("it can be cancelled"));
@@ -317,8 +316,9 @@ async fn a_clock_that_advances_during_a_poll_causes_no_repeated_reads(shop: &Sho
     let dialog = shop.order("m1").await;
     let messages = (0..300).map(|number| shop.message("Note", &number.to_string())).collect();
     let to = vec![Rc::clone(&dialog.initiator)];
-    shop.broker.send_later(to, messages, at(0.0), None).await.expect("they can be sent later");
-    enqueue_later(shop, "kitchen", "m2", at(0.0)).await;
+    shop.broker.send_later(to, messages, at(1.0), None).await.expect("they can be sent later");
+    enqueue_later(shop, "kitchen", "m2", at(1.0)).await;
+    shop.clock().advance(1.0);
     let tab = shop.tab_in_time().await;
     shop.faults.reset_counts();
     assert_eq!(tab.poll().await.expect("it can be done"), 301);

@@ -382,14 +382,16 @@ async fn l14_paging_that_stops_within_a_run_skips_and_repeats_nothing(shop: &Sho
 
 #[apply(mount)]
 async fn l17_runs_that_are_due_are_read_once(shop: &Shop) {
-    many_enqueued_later(shop, "kitchen", 0..1_000, at(0.0)).await;
+    many_enqueued_later(shop, "kitchen", 0..1_000, at(1.0)).await;
     many_enqueued_later(shop, "kitchen", 0..1_000, at(100_000.0)).await;
+    shop.clock().advance(1.0);
     shop.faults.reset_counts();
     assert_eq!(shop.broker.poll().await.expect("it can be done"), 1_000);
     assert_eq!(shop.faults.reads_of(StoreName::Delayed), 3, "keys and records of what is due, and the next key");
     for number in 0..40 {
-        enqueue_later(shop, "kitchen", &number.to_string(), at(0.0)).await;
+        enqueue_later(shop, "kitchen", &number.to_string(), at(2.0)).await;
     }
+    shop.clock().advance(1.0);
     shop.faults.reset_counts();
     assert_eq!(shop.broker.poll().await.expect("it can be done"), 40);
     assert_eq!(shop.faults.reads_of(StoreName::Delayed), 4, "one by one they are more records than were read at first");

@@ -46,7 +46,7 @@ async fn l14_changes_to_one_run_that_share_a_commit_apply_in_call_order(shop: &S
     // They share a commit.
     let ((first, one, committed, two, moved), none) = join(
         join5(
-            enqueue_later(shop, "counter", "x", at(0.0)),
+            enqueue_later(shop, "counter", "x", at(1.0)),
             shop.broker.cancel(&ids[0]),
             transaction.commit(),
             shop.broker.cancel(&ids[9]),

@@ -3,11 +3,10 @@
 use pocket_broker::definitions::{Definitions, QueueOptions, Status};
 use pocket_broker::error::ErrorCode;
 use pocket_broker::{
-    Broker, DelayedSettings, EnqueueOptions, Extent, FailedFilter, Failure, FailureKind, Message, Next, Notification,
-    Recoverability, RowFilter,
+    Broker, Delay, DelayedSettings, EnqueueOptions, Extent, FailedFilter, Failure, FailureKind, Message, Next,
+    Notification, Recoverability, RowFilter,
 };
 
-use super::super::delayed::delivery::at;
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, refused, top_of};
 use super::recoverability::failure;
@@ -29,7 +28,7 @@ async fn open(shop: &Shop) -> Broker {
 /// A delayed message fails, since its queue is gone when it is due.
 async fn fails_later(shop: &Shop, tab: &Broker, body: &str) {
     queue(shop, "jobs").await;
-    let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
+    let options = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
     tab.enqueue_later("jobs", vec![shop.message("DEFAULT", body)], options).await.expect("it can be enqueued later");
     shop.broker.drop_queue("jobs").await.expect("nothing is in it");
     shop.clock().advance(1_000.0);
@@ -91,7 +90,7 @@ async fn l10_a_failed_message_of_a_custom_store_moves_to_the_named_error_queue(s
     let tab = shop.tab_with(settings(), &shop.elsewhere()).await;
     settle().await;
     queue(shop, "jobs").await;
-    let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
+    let options = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
     tab.enqueue_later("jobs", vec![shop.message("DEFAULT", "m1")], options).await.expect("it can be enqueued later");
     settle().await;
     shop.broker.drop_queue("jobs").await.expect("nothing is in it");
@@ -132,7 +131,7 @@ async fn l10_listing_and_redrive_cover_all_pages_of_two_error_queues(shop: &Shop
     queue(shop, "jobs").await;
     for (broker, size) in [(&tab, 300), (&shop.broker, 300)] {
         let messages = (0..size).map(|number: u32| shop.message("DEFAULT", &number.to_string())).collect();
-        let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
+        let options = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
         broker.enqueue_later("jobs", messages, options).await.expect("they can be enqueued later");
         shop.broker.drop_queue("jobs").await.expect("nothing is in it");
         shop.clock().advance(1_000.0);

@@ -5,6 +5,7 @@ use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Fault, Operation};
 use pocket_broker::{Broker, EndOptions, ReceiveOptions};
 
+use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, receive, refused, show_all, top_of};
 
 /// A transaction receives and its work fails.
@@ -150,6 +151,22 @@ async fn d04_twenty_unfinished_attempts_switch_the_queue_off_without_counting_as
     let transaction = begin(shop);
     assert_eq!(receive(&transaction, "kitchen").await, ["0 Order 0 m1"], "it begins anew");
     transaction.commit().await.expect("it commits");
+}
+
+#[apply(mount)]
+async fn only_a_new_best_progress_resets_the_unfinished_attempts(shop: &Shop) {
+    shop.enqueue_key("kitchen", "a", "long").await;
+    for attempt in 1..=49_u32 {
+        let tab = shop.tab_without_locks().await;
+        let transaction = tab.begin().expect("the broker is open");
+        assert_eq!(receive(&transaction, "kitchen").await.len(), 1, "{attempt}");
+        transaction.progress(attempt.min(30).into());
+        // Commits keep their order.
+        tick().await;
+        tab.poll().await.expect("it can poll");
+        std::mem::forget((transaction, tab));
+    }
+    refused(dies(shop).await, ErrorCode::QueueDisabled);
 }
 
 #[apply(mount)]

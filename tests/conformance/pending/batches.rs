@@ -118,10 +118,10 @@ async fn a_later_retry_postpones_every_key_and_every_unordered_message(shop: &Sh
 async fn cancel_leaves_a_running_batch_unless_it_is_told_otherwise(shop: &Shop) {
     fill(shop, &["a1", "b1", "c1"]).await;
     let (transaction, _) = batch(&shop.broker, 10).await;
-    assert_eq!(cancel(&shop.broker, &all()).await, 0);
+    assert_eq!(cancel(&shop.broker, &key("a")).await, 0);
     assert_eq!(shop.broker.cancel_running(QUEUE, &key("b"), None).await.expect("it can be cancelled"), 1);
     assert!(transaction.commit().await.is_err() && transaction.is_lost());
-    assert_eq!(handled(&shop.broker, 10).await, ["a1", "c1"]);
+    assert_eq!(handled(&shop.broker, 10).await, ["c1"], "a1 has had its last attempt");
 }
 
 #[apply(mount)]

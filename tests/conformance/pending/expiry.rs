@@ -145,8 +145,8 @@ async fn the_time_to_live_of_a_rescheduled_message_starts_at_its_new_due_time(sh
     let store = shop.elsewhere();
     for is_custom in [false, true] {
         let tab = if is_custom { shop.tab_with(settings(), &store).await } else { shop.another_tab().await };
-        // Its first time is in the past. Setting the clock back keeps it from being dispatched.
-        let options = EnqueueOptions { delay: Some(Delay::At(shop.clock().now() - 5_000.0)), ..keyed("a") };
+        // After the clock is set back, its new time is before its first one.
+        let options = EnqueueOptions { delay: Some(Delay::At(shop.clock().now() + 1.0)), ..keyed("a") };
         let transaction = tab.begin().expect("it is open");
         let ids = enqueue_in(&transaction, shop.message("DEFAULT", "m"), expiring(100.0, options)).await;
         let id = ids.expect("it is accepted")[0].to_string();

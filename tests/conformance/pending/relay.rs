@@ -260,6 +260,26 @@ async fn a_dedupe_window_counts_from_staging(shop: &Shop) {
 }
 
 #[apply(mount)]
+async fn a_staged_dedupe_id_follows_its_message(shop: &Shop) {
+    let with_id = |id: &str, key| EnqueueOptions { dedupe_id: Some(id.into()), ..keyed(key) };
+    let first = staged(shop, "first", with_id("x", "b"));
+    shop.pass(360_000.0).await;
+    let colour = |name| staged(shop, name, replacing(with_id(name, "a")));
+    let records = [first, staged(shop, "repeat", with_id("x", "b")), colour("red"), colour("blue"), colour("red")];
+    commit(&shop.broker, 0, &numbered(records)).await;
+    assert_eq!(drain(&shop.broker).await, ["first", "red"]);
+}
+
+#[apply(mount)]
+async fn a_record_with_a_time_in_the_wrong_unit_fails_and_one_without_a_wait_keeps_its_place(shop: &Shop) {
+    let seconds = EnqueueOptions { delay: Some(Delay::At(1_700_000_600.0)), ..keyed("b") };
+    shop.clock().advance(0.5);
+    let records = [staged(shop, "1", delayed("a", 0.0)), staged(shop, "2", keyed("a")), staged(shop, "3", seconds)];
+    commit(&shop.broker, 0, &numbered(records)).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["3 failed", "1 ready", "2 ready"]);
+}
+
+#[apply(mount)]
 async fn a_record_whose_delay_is_over_is_received_in_staging_order(shop: &Shop) {
     commit(&shop.broker, 0, &numbered([staged(shop, "1", delayed("a", 10.0))])).await;
     let second = staged(shop, "2", delayed("a", 10.0));

@@ -1,4 +1,4 @@
-//! A message that is replaced while it runs gets no further attempt.
+//! A message that is replaced or cancelled while it runs gets no further attempt.
 
 use pocket_broker::FailedFilter;
 
@@ -135,4 +135,50 @@ async fn a_replaced_message_that_a_dead_reader_of_the_error_queue_had_is_not_red
     shop.broker.return_to_source(&FailedFilter::default()).await.expect("it works");
     assert_eq!(drain(&shop.broker).await, ["new", "child"]);
     tab.close().await;
+}
+
+#[apply(mount)]
+async fn a_cancelled_attempt_may_commit_but_is_the_last(shop: &Shop) {
+    for by in ["all", "key", "id"] {
+        for how in 0..5 {
+            let handler = start(shop, &shop.broker).await;
+            let filter = match by {
+                "all" => all(),
+                "key" => key("a"),
+                _ => id_of(&shop.broker, "old").await,
+            };
+            assert_eq!(cancel(&shop.broker, &filter).await, u64::from(by == "all"), "it counts only the child");
+            let fail = async |kind| drop(fail_with(&handler, kind, Then::Hold, Report::default()).await);
+            match how {
+                0 => handler.commit().await.expect("the handler wins"),
+                1 => refuse(&handler).await,
+                2 => fail(FailureKind::Ordinary).await,
+                3 => fail(FailureKind::Later(None)).await,
+                _ => handler.fail(None).await,
+            }
+            let (outcome, child) =
+                if how == 0 { ("a done", "child ready") } else { ("a cancelled true", "child failed") };
+            assert_eq!(outcomes(shop, &key("a")).await, [outcome], "{by} {how}");
+            assert_eq!(states(&shop.broker, &all()).await, if by == "all" { vec![] } else { vec![child] });
+            shop.assert_sound().await;
+            cancel(&shop.broker, &all()).await;
+        }
+    }
+}
+
+#[apply(mount_with_locks)]
+async fn only_the_cancelled_message_of_a_batch_gets_no_further_attempt(shop: &Shop) {
+    for (number, dies) in [(2, false), (3, true)] {
+        let tab = shop.another_tab().await;
+        enqueue_many(shop, 0..3, keyed("a")).await;
+        let (handler, _) = handle(&tab, 3).await;
+        assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "1").await).await, 0);
+        if dies {
+            shop.host_locks().of_tab(number).slip();
+        } else {
+            handler.fail(None).await;
+        }
+        assert_eq!(drain(&shop.broker).await, ["0", "2"]);
+        tab.close().await;
+    }
 }

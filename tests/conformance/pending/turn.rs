@@ -28,12 +28,14 @@ async fn an_unmarked_message_is_running_once_its_turn_finds_room(shop: &Shop) {
     let transaction = unmarked_handler(shop).await;
     transaction.set_waiting(false).await.expect("it may be sent");
     assert!(list(&shop.broker, &all()).await[0].is_running());
+    super::outcomes::keep(shop, 1e9).await;
     assert_eq!(cancel(&shop.broker, &all()).await, 0);
     let mut unsent = Assessment::default();
     unsent.applied = Some(0);
     transaction.assess(unsent);
     transaction.fail(None).await;
-    assert!(!list(&shop.broker, &all()).await[0].may_be_applied(), "the end of the attempt clears the mark");
+    let outcomes = super::outcomes::outcomes(shop, &all()).await;
+    assert!(outcomes[0].ends_with("cancelled false"), "the end of the attempt clears the mark");
 }
 
 #[apply(mount_with_locks)]

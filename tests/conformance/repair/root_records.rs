@@ -29,8 +29,11 @@ async fn replace(shop: &Shop, store: StoreName, key: impl Into<Key>, value: Opti
 
 #[apply(mount)]
 async fn d37_an_unreadable_dedupe_record_is_quarantined_and_its_id_is_accepted_again(shop: &Shop) {
-    let once =
-        |window| EnqueueOptions { dedupe_id: Some("once".into()), dedupe_window: Some(window), ..EnqueueOptions::default() };
+    let once = |window| EnqueueOptions {
+        dedupe_id: Some("once".into()),
+        dedupe_window: Some(window),
+        ..EnqueueOptions::default()
+    };
     assert_eq!(shop.try_enqueue("kitchen", "m1", once(30_000.0)).await.expect("it is taken"), None);
     break_record(shop, StoreName::Seen, 0).await;
     assert_eq!(shop.try_enqueue("kitchen", "m2", once(300_000.0)).await.expect("nobody knows it any more"), None);

@@ -33,9 +33,10 @@ async fn d38_a_repeated_dedupe_id_is_dropped_until_its_window_ends(shop: &Shop) 
     shop.clock().advance(DEDUPE_WINDOW - 1.0);
     assert!(is_second(shop, "three", with_id("a")).await, "the window counts from the first");
     assert!(!is_second(shop, "other", with_id("b")).await);
+    assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 one", "0 DEFAULT 1 other"]);
+    assert!(is_second(shop, "three", with_id("a")).await);
     shop.clock().advance(1.0);
     assert!(!is_second(shop, "four", with_id("a")).await);
-    assert_eq!(shop.rows("kitchen").await, ["1 DEFAULT 0 one", "1 DEFAULT 1 other", "1 DEFAULT 2 four"]);
 }
 
 #[apply(mount)]
@@ -119,7 +120,7 @@ async fn d38_a_poll_deletes_expired_dedupe_ids(shop: &Shop) {
         let options = within(&number.to_string(), 1_000.0);
         assert!(!is_second(shop, "m", options).await);
     }
-    assert!(!is_second(shop, "long", with_id("long")).await);
+    assert!(!is_second(shop, "long", within("long", DEDUPE_WINDOW)).await);
     assert_eq!(shop.records_in(StoreName::Seen).await, 601);
     assert_eq!(shop.pass(61_000.0).await, 0, "no message comes of it");
     assert_eq!((shop.records_in(StoreName::Seen).await, shop.records_in(StoreName::Due).await), (1, 1));

@@ -6,7 +6,7 @@ use pocket_broker::body::{Body, Value};
 use pocket_broker::definitions::{QueueOptions, Status};
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::StoreName;
-use pocket_broker::{Destination, EndOptions, EndResult, EndpointFilter, ReceiveOptions, RowFilter};
+use pocket_broker::{BeginDialog, Destination, EndOptions, EndResult, EndpointFilter, ReceiveOptions, RowFilter};
 
 use super::super::support::chance::rounds;
 use super::super::support::shop::{
@@ -320,16 +320,38 @@ async fn a_lane_can_be_moved_only_to_a_group_of_its_own_service(shop: &Shop) {
 }
 
 #[apply(mount)]
-async fn the_group_state_of_a_lane_is_deleted_with_the_lane(shop: &Shop) {
-    let body = || Body::small(Value::from("half"));
-    shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
-    let handle = handle_of(shop, "a").await;
-    let transaction = begin(shop);
-    receive(&transaction, "kitchen").await;
-    transaction.set_group_state(&handle, body()).await.expect("it can be set");
-    transaction.commit().await.expect("the lane is emptied by the same commit");
-    assert_nothing_left(shop).await;
+async fn a_key_keeps_its_group_state_while_it_has_no_messages(shop: &Shop) {
+    for how in ["clear", "end", "clear through a dialog"] {
+        for expected in [1.0, 2.0, 3.0] {
+            shop.enqueue_key("kitchen", "a", "m").await;
+            let (handle, transaction) = (handle_of(shop, "a").await, begin(shop));
+            receive(&transaction, "kitchen").await;
+            let state = transaction.get_group_state(&handle).await.expect("it can be read");
+            let count = state.and_then(|state| state.value.value().number()).unwrap_or(0.0) + 1.0;
+            assert_eq!(count, expected, "{how}");
+            transaction.set_group_state(&handle, Body::small(Value::from(count))).await.expect("it can be set");
+            transaction.commit().await.expect("it commits");
+            shop.assert_sound().await;
+        }
+        let handle = handle_of(shop, "a").await;
+        match how {
+            "end" => _ = shop.end(&handle).await,
+            "clear" => shop.broker.set_group_state(&handle, Body::none()).await.expect("it can be cleared"),
+            _ => {
+                let related =
+                    BeginDialog { related_conversation: Some(handle.to_string()), ..dialog_of("kitchen", "kitchen") };
+                let dialog = shop.broker.begin_dialog(related).await.expect("it can join the group");
+                shop.broker.set_group_state(&dialog.handle, Body::none()).await.expect("it can be cleared");
+                shop.clean_up(&dialog.handle).await;
+            }
+        }
+        assert_nothing_left(shop).await;
+    }
+}
 
+#[apply(mount)]
+async fn the_group_state_of_a_lane_is_deleted_when_the_lane_is_ended(shop: &Shop) {
+    let body = || Body::small(Value::from("half"));
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     let handle = handle_of(shop, "a").await;
     shop.broker.set_group_state(&handle, body()).await.expect("it can be set");

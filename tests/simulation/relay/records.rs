@@ -65,7 +65,13 @@ pub(super) fn any_record(
             headers: None,
             body: Body::small(number.to_string().as_str().into()),
         },
-        options: EnqueueOptions { key, delay, dedupe_id, dedupe_window: Some(DEDUPE_WINDOW), ..EnqueueOptions::default() },
+        options: EnqueueOptions {
+            key,
+            delay,
+            dedupe_id,
+            dedupe_window: Some(DEDUPE_WINDOW),
+            ..EnqueueOptions::default()
+        },
         pending: PendingOptions { replace, time_to_live: None },
         problem: chance.one_in(12).then(invalid),
     }
