@@ -18,6 +18,7 @@ pub(crate) mod lifecycle;
 pub(crate) mod locks;
 pub(crate) mod notification;
 mod page;
+mod persistence;
 pub(crate) mod registry;
 pub(crate) mod settings;
 pub(crate) mod timer;

@@ -23,6 +23,7 @@ use super::lifecycle::Lifecycle;
 use super::locks::WebLocks;
 use super::notification;
 use super::page::Page;
+use super::persistence;
 use super::settings::{Callbacks, Given, Identities, Settings, Storage};
 use super::timer::WebTimer;
 use super::wake::Wake;
@@ -107,7 +108,10 @@ pub(crate) async fn join(name: &str, settings: &Settings, given: Given, callback
                 let page = Rc::new(Page::default());
                 let lifecycle = page.listen();
                 let connection = Connection::open(name, settings, given, &page).await.map(Rc::new);
-                let connection = connection.inspect(|connection| connection.follow(&page, lifecycle));
+                if let Ok(connection) = &connection {
+                    connection.follow(&page, lifecycle);
+                    persistence::ask_silently();
+                }
                 let opened = connection.as_ref().ok().map(|connection| Entry::Open(Rc::clone(connection)));
                 let before = with(|connections| match opened {
                     Some(entry) => connections.insert(name.to_owned(), entry),

@@ -3,6 +3,7 @@ import type { SyncManager } from "../service-worker/register.js";
 import { unlessAborted } from "../util/abort.js";
 import { coalesced } from "../util/coalesce.js";
 import { safely, shown } from "../util/errors.js";
+import { persistSilently } from "../util/eviction.js";
 import { SYNC_TAG } from "../util/fetch-hooks.js";
 import { sleep } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
@@ -57,6 +58,7 @@ export class Coordinator implements Host {
     this.loader = new EngineLoader(this, open);
     this.early = new EarlyAttempts(this, this.loader);
     void this.store.setClosed(false);
+    persistSilently();
     this.#listen();
   }
 

@@ -3,6 +3,7 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import type { Outbox, OutboxOptions } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
 import { BrokerError } from "../util/errors.js";
+import { persistSilently } from "../util/eviction.js";
 import { openDatabase } from "../util/opening.js";
 import { recount } from "../util/recount.js";
 import { check, checkOptions, NAME } from "../util/rules.js";
@@ -58,6 +59,7 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
     if (isClosed) close();
   };
   await open().catch(refuse);
+  persistSilently();
 
   /** Issues one request and its commit at once: `add` if there is a record, else `count`. */
   const commit = (record?: StagedValue): Promise<unknown> => {

@@ -2,7 +2,8 @@
 
 /**
  * Asks the browser not to evict this origin's data, and resolves with whether the data is now exempt. It never rejects: where the browser cannot
- * be asked, the answer is false. Firefox shows a prompt, so call it in response to a user action. A worker cannot ask, and gets the current state.
+ * be asked, the answer is false. Firefox shows a prompt, so call it in response to a user action. Other browsers show none, and
+ * the package asks them on its own. A worker cannot ask, and gets the current state.
  */
 export async function persistStorage(): Promise<boolean> {
   try {
@@ -11,6 +12,11 @@ export async function persistStorage(): Promise<boolean> {
   } catch {
     return false;
   }
+}
+
+/** Asks where that shows no prompt. `src/web/persistence.rs` does the same for the engine. */
+export function persistSilently(): void {
+  if (/AppleWebKit/.test(globalThis.navigator?.userAgent)) void persistStorage();
 }
 
 /** Notes a database's instance id in localStorage, or removes the note, and returns the previous id. */

@@ -93,16 +93,28 @@ withPages("a private window keeps messages over a reload, and reports their loss
 }, { timeout: 200_000, only });
 
 // Reports: localForage/localForage#943
-inPage("persistStorage is false where persist is missing, denied or failing, and opening never asks", async (h, pb) => {
-  let asked = 0;
-  const answering = (answer) => ({ persist: () => { asked += 1; return answer(); } });
+inPage("persistStorage is false where persist is missing, denied or failing", async (h, pb) => {
+  const answering = (persist) => ({ persist });
   for (const storage of [undefined, {}, answering(async () => false), answering(() => Promise.reject(new TypeError("opaque origin")))]) {
     h.patch(navigator, "storage", () => storage);
     h.equal(await pb.persistStorage(), false);
+    await h.order(await h.openShop());
   }
-  await h.order(await h.openShop());
-  h.equal(asked, 2);
 });
+
+inPage("each entry that stores messages asks for persistence, except where that shows a prompt", async (h, pb, isFirefox) => {
+  let asked = 0;
+  h.patch(navigator, "storage", () => ({ persist: async () => { asked += 1; } }));
+  const { name } = await h.open({ storage: "memory" });
+  h.afterwards(() => pb.deleteBroker(name));
+  h.equal(asked, 0);
+  const [{ openOutbox }, { open }] = [await import("/pkg/dist/outbox.js"), await import("/fixtures/offline-fetch.mjs")];
+  for (const start of [h.open, () => openOutbox(name), open]) {
+    asked = 0;
+    await start();
+    h.equal(asked, isFirefox ? 0 : 1, String(start));
+  }
+}, { argument: browserName === "firefox" });
 
 withPages("persistStorage is true once the browser grants it, in workers too", 1, async ([page]) => {
   await page.runInWorker("Worker", async (h, pb) => h.equal(await pb.persistStorage(), false));
