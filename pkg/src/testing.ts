@@ -26,7 +26,13 @@ export interface TestClock extends Required<Clock> {
 /** The last instant that a Date has. */
 const LATEST = 8.64e15;
 
-interface Sleeper { readonly at: number; wake(): void }
+/** A round lasts about one storage transaction. After so many without a change, time goes on if each running handler may be asleep. */
+const ROUNDS_ASLEEP = 8;
+/** The same if one is not. It may still await a sleep that the test has begun. */
+const ROUNDS_AWAKE = 200;
+
+/** `mayBeHandler`: it began while a handler ran. */
+interface Sleeper { readonly at: number; mayBeHandler: boolean; wake(): void }
 
 /**
  * Makes a clock that stands still.
@@ -59,7 +65,7 @@ export function testClock(start?: Instant): TestClock {
       end();
       reject(signal?.reason as Error);
     };
-    const sleeper: Sleeper = { at: now + ms, wake: () => { end(); resolve(); } };
+    const sleeper: Sleeper = { at: now + ms, mayBeHandler: readers() > 0, wake: () => { end(); resolve(); } };
     sleepers.add(sleeper);
     signal?.addEventListener("abort", abort, { once: true });
     if (sleepers === others) stir();
@@ -75,14 +81,30 @@ export function testClock(start?: Instant): TestClock {
     return [...brokers];
   };
 
-  /** Until the handlers have nothing to do, or one of them sleeps by this clock. */
+  const readers = (): number => open().reduce((sum, broker) => sum + broker.readers, 0);
+
+  /** Until no reader has started or ended for some rounds. Nothing tells which handler awaits a sleep, or whether any does. */
+  const standstill = async (isOver: () => boolean): Promise<void> => {
+    for (let [quiet, before] = [0, ""]; !isOver(); quiet += 1) {
+      const started = await Promise.all(open().map((broker) => broker.catchUp().catch(() => 0)));
+      await nextTurn();
+      const running = readers();
+      // A sleep that has outlived all handlers belongs to none of them.
+      if (running === 0) for (const sleeper of others) sleeper.mayBeHandler = false;
+      const state = `${started} ${running}`;
+      if (state !== before) [quiet, before] = [0, state];
+      const mayAllSleep = running > 0 && running <= [...others].filter(({ mayBeHandler }) => mayBeHandler).length;
+      if (quiet >= (mayAllSleep ? ROUNDS_ASLEEP : ROUNDS_AWAKE)) return;
+    }
+  };
+
+  /** Until the handlers have nothing to do, or get no further without this clock. */
   const rest = async (): Promise<void> => {
     await nextTurn();
-    const idle = Promise.all(open().map((broker) => broker.idle()));
-    const stirred = new Promise<void>((resolve) => { stir = resolve; });
-    if (others.size === 0) await Promise.race([idle, stirred]);
-    else await Promise.race([idle, stirred, nextTurn()]);
-    idle.catch(() => {});
+    let isIdle = false;
+    const idle = Promise.all(open().map((broker) => broker.idle())).then(() => { isIdle = true; });
+    if (others.size === 0) await Promise.race([idle, new Promise<void>((resolve) => { stir = resolve; })]);
+    await Promise.race([idle, standstill(() => isIdle)]);
   };
 
   /** All that is due by now is done, and what comes of it. */

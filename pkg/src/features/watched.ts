@@ -14,6 +14,13 @@ export function watched({ core, activations }: Owner, routes: Routes): Watched {
     },
     poll: async (): Promise<number> => core.raw.poll(),
     idle: (): Promise<unknown> => Promise.all([...activations].map((activation) => activation.idle().catch(() => {}))),
+    catchUp: async (): Promise<number> => {
+      await core.raw.queues();
+      return core.activations;
+    },
+    get readers(): number {
+      return [...activations].reduce((sum, { readers }) => sum + readers, 0);
+    },
     get isClosed(): boolean {
       return core.closed !== undefined;
     },

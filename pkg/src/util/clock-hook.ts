@@ -8,6 +8,10 @@ export interface Watched {
   poll(): Promise<number>;
   /** Resolves when the activations have nothing to do. */
   idle(): Promise<unknown>;
+  /** Resolves after the storage transactions that have begun, with how many readers have ever started. */
+  catchUp(): Promise<number>;
+  /** How many readers run now. */
+  readonly readers: number;
   readonly isClosed: boolean;
 }
 

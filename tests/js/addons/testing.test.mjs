@@ -85,3 +85,24 @@ inPage("time goes on where the storage fails: what is due waits, the breaker tri
   await clock.advance(10_000);
   h.equal([(await broker.stats()).breakers.fetch, h.bodies(await broker.receive("kitchen"))], ["disarmed", [1]]);
 });
+
+for (const storage of ["indexeddb", "memory"]) {
+  inPage(`a pending sleep keeps no chain of delayed messages from running (${storage})`, async (h, _, storage) => {
+    const { testClock } = await import("pocket-broker/testing");
+    for (const sleeper of ["the test", "a handler", "the test, for a handler"]) {
+      const clock = testClock(0);
+      const broker = await h.openShop({}, { clock, storage });
+      const seen = [];
+      const shared = sleeper === "a handler" ? undefined : clock.sleep(60_000);
+      broker.activate("counter", () => shared ?? clock.sleep(60_000));
+      broker.activate("kitchen", async ([{ body }], tx) => {
+        seen.push(clock.now());
+        if (body < 5) await tx.enqueue("kitchen", body + 1, { delay: 1_000 });
+      });
+      if (sleeper !== "the test") await broker.enqueue("counter", "sleep");
+      await broker.enqueue("kitchen", 1, { delay: 1_000 });
+      await clock.advance(60_000);
+      h.equal([seen, await broker.count("counter")], [[1_000, 2_000, 3_000, 4_000, 5_000], 0], sleeper);
+    }
+  }, { argument: storage });
+}
