@@ -57,7 +57,7 @@ export function bytesOf(blob: Blob): Promise<ArrayBuffer> {
   });
 }
 
-function isFile(blob: Blob): blob is File {
+export function isFile(blob: Blob): blob is File {
   return typeof (blob as Partial<File>).name === "string";
 }
 

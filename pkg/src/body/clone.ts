@@ -3,7 +3,7 @@ import { isOwn } from "../util/errors.js";
 import { DEEPEST, snapshot } from "../util/snapshot.js";
 import { cloneAroundBlobs, hasEmulatedBlobs } from "./emulated-blobs.js";
 import { type Survey, Surveyor } from "./survey.js";
-import { cloneFailure, tooDeep } from "./uncloneable.js";
+import { cloneFailure, refuseHiddenState, tooDeep } from "./uncloneable.js";
 
 /** Throws where structuredClone gives null, as Chromium's does when it runs out of stack while it builds the copy. */
 export function cloneObject(value: unknown): unknown {
@@ -16,6 +16,7 @@ export function cloneObject(value: unknown): unknown {
 export function cloneBody(body: unknown, name: string): { value: unknown; survey: Survey } {
   const clone = cloneAnyDepth(body, name);
   if (clone.survey.depth > DEEPEST) throw tooDeep(name, clone.survey.depth);
+  if (clone.survey.hasEmptyObject) refuseHiddenState(body, name);
   return clone;
 }
 

@@ -17,6 +17,8 @@ export interface Survey {
   refused: boolean;
   /** Holds what may be the wrong clone of a reactive value: a Vue ref's internals, or the empty Map or Set that an Immer draft gives. */
   mayBeReactive?: true;
+  /** Holds an object without properties, which may be all that is left of an instance with private fields. */
+  hasEmptyObject?: true;
 }
 
 /** What structuredClone passes, in one browser or another, and IndexedDB refuses. */
@@ -87,7 +89,9 @@ export class Surveyor {
   }
 
   #keys(value: object): void {
-    for (const key of Object.keys(value)) {
+    const keys = Object.keys(value);
+    if (keys.length === 0) this.#found.hasEmptyObject = true;
+    for (const key of keys) {
       this.#found.size += 2 * key.length;
       if (key === VUE_REF) this.#found.mayBeReactive = true;
       this.#see((value as Record<string, unknown>)[key]);

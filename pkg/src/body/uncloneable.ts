@@ -1,6 +1,6 @@
 // Why a body can't be stored: which part of it, and what to send instead.
 import { describe, isPlain } from "../util/check.js";
-import { DEEPEST } from "../util/snapshot.js";
+import { DEEPEST, hidesState } from "../util/snapshot.js";
 import { tagOf } from "../util/tag.js";
 import { BrokerError, safely, withName } from "../util/errors.js";
 import { REFUSED } from "./survey.js";
@@ -36,6 +36,29 @@ function explained(body: unknown, name: string, thrown: unknown): BrokerError {
   }
   const fault = findFault(body, name) ?? { place: root(body, name), problem: "holds a value that structuredClone refuses", kind: "unknown" };
   return refusal(fault, thrown);
+}
+
+/** Throws NotCloneable if the body has an instance with only private fields. */
+export function refuseHiddenState(body: unknown, name: string): void {
+  // A getter that fails only now has given its value to the clone.
+  const fault = safely(() => {
+    for (const place of places(root(body, name))) {
+      const found = hiddenState(place);
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  });
+  if (fault !== undefined) throw refusal(fault, undefined);
+}
+
+function hiddenState(place: Place): Fault | undefined {
+  const { value } = place;
+  if (typeof value !== "object" || value === null) return undefined;
+  // The browser's own classes have getters too, but keep their kind in a clone.
+  const tag = tagOf(value);
+  if ((tag !== "Object" && STORED.test(tag)) || !hidesState(value)) return undefined;
+  if (tag !== "Object" && safely(() => tagOf(structuredClone(value))) !== "Object") return undefined;
+  return { place, problem: `is ${describe(value)} with only private fields`, kind: "private", advice: "send its data as a plain object" };
 }
 
 export function tooDeep(name: string, depth: number, cause?: unknown): BrokerError {
@@ -100,7 +123,7 @@ function faultOf(place: Place): Fault | undefined {
     return isDetached(value) ? { place, problem: "is a detached ArrayBuffer: it was transferred elsewhere", kind: "detached", advice: "send it before it is transferred, or a copy" } : undefined;
   }
   const tag = tagOf(value);
-  if (OPEN.has(tag)) return undefined;
+  if (OPEN.has(tag)) return value instanceof Date ? undefined : hiddenState(place);
   try {
     structuredClone(value);
     return undefined;

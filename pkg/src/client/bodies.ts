@@ -2,13 +2,15 @@
 import { AS_IS, ENCODED, packBlobs, WITH_BYTES } from "../body/blobs.js";
 import { cloneBody, cloneObject } from "../body/clone.js";
 import { hasEmulatedBlobs } from "../body/emulated-blobs.js";
+import { withOwnBytes } from "../body/files.js";
 import { NO_LIMITS, type Size, sizeError } from "../body/limits.js";
 import type { Core } from "./core.js";
+import { isChromium } from "../util/chromium.js";
 import { isOwn } from "../util/errors.js";
 import { DEEPEST } from "../util/snapshot.js";
 import { SystemMessage } from "../types/messages.js";
 import { Surveyor, type Survey } from "../body/survey.js";
-import { storeFailure, tooDeep } from "../body/uncloneable.js";
+import { refuseHiddenState, storeFailure, tooDeep } from "../body/uncloneable.js";
 import type { Headers } from "../wasm/raw.js";
 
 export interface Body extends Size {
@@ -39,7 +41,7 @@ export function takeClone(core: Core, body: unknown): Body {
 
 /** The same without the limits of size and depth, for the error queue. */
 export function takeUnlimited(core: Core, body: unknown): Body {
-  return surveyed({ ...core, limits: NO_LIMITS }, body, new Surveyor().look(body), () => "body");
+  return surveyed({ ...core, limits: NO_LIMITS, keepsFiles: true }, body, new Surveyor().look(body), () => "body");
 }
 
 /** The same as `takeBody` for a message from outside. The rules read an Error's code and description, so these two bypass the codec, and nothing else does. */
@@ -63,6 +65,7 @@ export function takeBodies(core: Core, bodies: readonly unknown[], name: (index:
   const surveys = values.map((value) => surveyor.look(value));
   // What two of them have in common would be one object to whoever receives both.
   if (surveyor.shares || surveys.some(({ mayBeReactive, depth }) => mayBeReactive || depth > DEEPEST)) return oneByOne();
+  for (const [index, { hasEmptyObject }] of surveys.entries()) if (hasEmptyObject) refuseHiddenState(bodies[index], name(index));
   return values.map((value, index) => surveyed(core, value, surveys[index] as Survey, () => name(index)));
 }
 
@@ -77,7 +80,7 @@ function surveyed(core: Core, value: unknown, { size, blobSize, blobs, refused }
   if (core.codec !== undefined) {
     // The size stays that of the plain body, so that limits are the same with any codec.
     taken.ready = core.codec.encode(value, name()).then((bytes) => { Object.assign(taken, { value: bytes, packing: ENCODED }); });
-  } else if (blobs !== undefined && core.storesBlobs !== true) {
+  } else if (blobs !== undefined && (core.storesBlobs !== true || copiesFiles(core))) {
     taken.ready = settleBlobs(core, taken, blobs, name());
   }
   // Nobody waits for it if the call is refused for another reason.
@@ -87,10 +90,11 @@ function surveyed(core: Core, value: unknown, { size, blobSize, blobs, refused }
 
 async function settleBlobs(core: Core, taken: Body, blobs: readonly Blob[], name: string): Promise<void> {
   core.storesBlobs ??= !hasEmulatedBlobs() && await core.raw.canStoreBlobs();
-  if (core.storesBlobs) return;
-  taken.value = await packBlobs(taken.value, blobs, name);
-  taken.packing = WITH_BYTES;
+  if (!core.storesBlobs) Object.assign(taken, { value: await packBlobs(taken.value, blobs, name), packing: WITH_BYTES });
+  else if (copiesFiles(core)) taken.value = await withOwnBytes(taken.value, blobs, name);
 }
+
+const copiesFiles = (core: Core): boolean => isChromium() && !core.keepsFiles;
 
 /** Bodies as columns: values, packings (undefined when all are 0) and sizes. */
 export function columnsOf(bodies: readonly Body[]): [unknown[], Uint32Array | undefined, Float64Array] {

@@ -30,6 +30,8 @@ export interface Core {
   readonly unstored: Map<string, AttemptResult>;
   /** Whether the store takes Blobs; undefined until a body has one. */
   storesBlobs: boolean | undefined;
+  /** Bodies keep their Blobs, although these may only refer to files. */
+  readonly keepsFiles?: true;
   /** Readers that its activations have started. */
   activations: number;
   /** Why it is closed; undefined while it is open. */

@@ -3,7 +3,7 @@ import type { StoredRequest } from "../types/http.js";
 import { isChromium } from "../util/chromium.js";
 import { tagOf } from "../util/tag.js";
 import { invalid } from "../util/errors.js";
-import { inOneBuffer } from "./one-buffer.js";
+import { inOneBuffer } from "../util/one-buffer.js";
 
 /** The settings of a request that are stored, with the defaults of `fetch`. */
 const DEFAULTS = {

@@ -1,5 +1,5 @@
 // Plain copies of reactive data, which structuredClone refuses. The entry `pocket-broker/outbox` has this file too, so it is kept small.
-import { invalid } from "./errors.js";
+import { BrokerError, invalid } from "./errors.js";
 import { tagOf } from "./tag.js";
 
 /** The property by which Vue marks a ref. */
@@ -9,9 +9,23 @@ export const VUE_REF = "__v_isRef";
 export const DEEPEST = 1_000;
 
 /**
+ * Whether it is an instance whose clone would be `{}` although it has state. Private fields show only in the source of a class. A compiler may
+ * have replaced them, so getters and `toJSON` count too.
+ */
+export function hidesState(value: object): boolean {
+  if (Object.keys(value).length > 0) return false;
+  // The last prototype is `Object.prototype`, of any realm.
+  for (let own = Object.getPrototypeOf(value); own && Object.getPrototypeOf(own); own = Object.getPrototypeOf(own)) {
+    const hasGetter = Object.values(Object.getOwnPropertyDescriptors(own)).some(({ get }) => get);
+    if (hasGetter || own.toJSON || /\.#/.test(own.constructor)) return true;
+  }
+  return false;
+}
+
+/**
  * Copies objects, arrays, Maps and Sets through their public interface, so that a proxy gives the data behind it. The result is for structuredClone,
  * and shares all other values with the original. Throws InvalidArgument for a Vue ref, whose clone would hold Vue's internals, and for a mock Blob.
- * Throws a RangeError beyond `DEEPEST`. It calls itself directly, because two frames per level overflow the stack of a worker.
+ * Throws NotCloneable if a part `hidesState`, and a RangeError beyond `DEEPEST`. It calls itself directly, because two frames per level overflow the stack of a worker.
  * @param name What that error calls the value.
  * @param copies What takes the place of each object.
  */
@@ -31,6 +45,8 @@ export function snapshot(value: any, name: string, copies = new Map<unknown, unk
   // A proxy of a Date has the tag Object, and its copy would be empty.
   if (!/^(Object|Array|Map|Set)$/.test(tag) || value instanceof Date) return value;
   if (value[VUE_REF] && "value" in value) throw invalid(name, "has a Vue ref: pass its `.value`");
+  if (tag === "Object" && hidesState(value))
+    throw new BrokerError("NotCloneable", `\`${name}\` has an instance with only private fields: pass plain data.`);
   // Without a prototype, `__proto__` is a key like any other.
   // biome-ignore lint/suspicious/noExplicitAny: the same
   const copy: any =

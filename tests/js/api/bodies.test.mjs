@@ -218,3 +218,24 @@ inPage("bodies that have an object in common share nothing once they are sent, a
   h.ok(got[6][0] === got[6][1], "within one body it stays one object");
   await h.rejects(counter.sendMany([{ messageType: "Order" }, , { messageType: "Order" }]), { code: "InvalidArgument", details: { argument: "messages[1]" } });
 });
+
+inPage("an instance with only private fields is refused, and one that has no state is not", async (h) => {
+  const broker = await h.open({ definitions: { queues: { q: {} } } });
+  const { stage } = await import("/pkg/dist/outbox.js");
+  class Money { #cents = 5; format() { return `${this.#cents} cents`; } }
+  class Euro extends Money {}
+  const cents = new WeakMap();
+  class Compiled { constructor() { cents.set(this, 5); } get cents() { return cents.get(this); } }
+  class Tagged extends Money { get [Symbol.toStringTag]() { return "Tagged"; } }
+  for (const price of [new Money(), new Euro(), new Compiled(), new Tagged()]) {
+    await h.rejects(broker.enqueue("q", price), { code: "NotCloneable", details: { path: "body" } });
+    await h.rejects(broker.enqueue("q", new Proxy({ price }, {})), { code: "NotCloneable", details: { path: "body.price" } });
+    await h.rejects(broker.enqueueMany("q", [{}, { prices: [price] }]), { code: "NotCloneable", details: { path: "bodies[1].prices[0]" } });
+    if (!(price instanceof Tagged)) h.equal(await stage({ add() {} }, "q", { price }).catch(({ code }) => code), "NotCloneable");
+  }
+  class Ping { describe() { return "ping"; } }
+  class Mixed extends Money { currency = "EUR"; }
+  const kept = [{}, new Date(0), new Map(), new Uint8Array(), /a/];
+  await broker.enqueue("q", [new Ping(), new Mixed(), ...kept]);
+  h.equal(h.bodies(await broker.select("q").toArray()), [[{}, { currency: "EUR" }, ...kept]]);
+});

@@ -309,3 +309,40 @@ inPage(
   }),
   needsBlobs,
 );
+
+withPages(
+  "a bare File in a body outlives its file, also in a private window",
+  0,
+  async () => {
+    for (const open of [newPage, newPrivatePage]) {
+      const [page, folder] = [await open(), mkdtempSync(join(tmpdir(), "pocket-broker-file-"))];
+      try {
+        writeFileSync(join(folder, "video.mp4"), "frame ".repeat(400_000));
+        const input = await page.page.evaluateHandle(() =>
+          document.body.appendChild(Object.assign(document.createElement("input"), { type: "file" })),
+        );
+        await input.uploadFile(join(folder, "video.mp4"));
+        await page.step(async (h) => {
+          const { files } = document.querySelector("input");
+          const [file] = files;
+          const broker = await h.open({ definitions: { queues: { q: {} } } });
+          await broker.enqueue("q", file);
+          await broker.enqueueMany("q", [{ 0: file.slice() }, files]);
+          await broker.transaction((tx) => tx.enqueue("q", [new Blob([file])]));
+          Object.assign(h.state, { broker, described: [file.name, file.type, file.lastModified] });
+        });
+        rmSync(join(folder, "video.mp4"));
+        await page.run(async (h) => {
+          const [file, ...holders] = h.bodies(await h.state.broker.select("q").toArray());
+          h.equal([file.name, file.type, file.lastModified], h.state.described);
+          for (const blob of [file, ...holders.map((holder) => holder[0])])
+            h.ok((await blob.text()) === "frame ".repeat(400_000));
+        });
+      } finally {
+        rmSync(folder, { recursive: true });
+        await page.close();
+      }
+    }
+  },
+  needsBlobs,
+);
