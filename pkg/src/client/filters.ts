@@ -80,19 +80,17 @@ export function cancelFilter(value: unknown): RawPendingFilter {
   return retryFilter(value);
 }
 
-/** The filter of `returnToSource`. Released programs, which have no `key`, may pass undefined for the other fields. */
+/** The filter of `returnToSource`. */
 export function redriveFilter(value: unknown): RawFailedFilter {
   const filter = failedFilter(value);
-  const hasKey = Object.hasOwn(value ?? {}, "key");
-  refuseUnset(value, (name, given) => filter.messageId !== undefined || (given === undefined && !hasKey) || (name === "limit" && Object.keys(filter).length > 0));
+  // An id selects one message, whatever is missing beside it.
+  refuseUnset(value, () => filter.messageId !== undefined);
   return filter;
 }
 
 export function discardFilter(value: unknown): RawFailedFilter {
   if (value === undefined || value === null) throw invalid("filter", "is missing: pass { messageId }, { failedQueue }, or {} to discard every failed message");
-  const filter = redriveFilter(value);
-  refuseUnset(value, (name) => name !== "messageId");
-  return filter;
+  return redriveFilter(value);
 }
 
 export function delayedFilter(value: unknown): RawDelayedFilter {

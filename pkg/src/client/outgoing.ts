@@ -130,6 +130,9 @@ export interface Receiving { raw: RawReceive; signal: AbortSignal | undefined }
 
 export function receiveOptions(value: unknown): Receiving {
   const { signal, ...raw } = options(value, "options", { ...receiving, conversation: conversationHandle, group: text });
+  // A missing handle must not consume the messages of another conversation.
+  const unset = ["conversation", "group"].find((name) => Object.hasOwn(value ?? {}, name));
+  if (unset !== undefined && (raw.conversation ?? raw.group) === undefined) throw invalid(unset, "has no value. Give it one, or leave it out to receive any message");
   if (raw.conversation !== undefined && raw.group !== undefined) throw invalid("group", "and `conversation` exclude each other: give one");
   return { raw: raw as RawReceive, signal };
 }

@@ -35,8 +35,13 @@ inPage("bad arguments are refused by name, and change nothing", async (h, _, t) 
     for (const key of [undefined, null]) await refused(call("notes", { key }), "filter.key", /pass \{\}/);
     await refused(call("notes", { messageId: undefined }), "filter.messageId");
   }
-  for (const call of ["returnToSource", "discardFailed"])
-    await refused(broker[call]({ key: undefined }), "filter.key", /pass \{\}/);
+  for (const value of [undefined, null]) {
+    for (const call of ["returnToSource", "discardFailed"])
+      for (const field of ["key", "messageId", "failedQueue", "failedBefore", "limit"])
+        await refused(broker[call]({ [field]: value }), `filter.${field}`);
+    await refused(broker.discardFailed({ failedQueue: "notes", failedBefore: value }), "filter.failedBefore");
+    for (const field of ["conversation", "group"]) await refused(broker.receive("notes", { [field]: value }), field);
+  }
   await refused(broker.cancel("notes", []), "filter", /not an array/);
   await refused(broker.cancel("notes", new Event("click")), "filter", /not an Event\.$/);
   await refused(broker.cancel("notes", Promise.resolve({ key: "b" })), "filter", /await it first/);
