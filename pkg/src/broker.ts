@@ -1,6 +1,6 @@
 import { unlessAborted } from "./util/abort.js";
 import { activate, type Drained, type Owner } from "./features/activation.js";
-import { resumeEverywhere } from "./client/backoff.js";
+import { endBackoff, endWaits } from "./features/end-waits.js";
 import { bindMembers } from "./util/bind.js";
 import { abortSignal, flag, instant, options, text } from "./util/check.js";
 import type { Watched } from "./util/clock-hook.js";
@@ -10,7 +10,7 @@ import { DelayedCalls } from "./client/delayed.js";
 import { deliver } from "./features/deliver.js";
 import { normalise, queueOptions, remember, serviceChange } from "./client/definitions.js";
 import { OwnContracts } from "./client/own-contracts.js";
-import { logWarning, warnOfLimits, warnOfUnset } from "./client/warnings.js";
+import { logWarning, warnOfLimits } from "./client/warnings.js";
 import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading, safely } from "./util/errors.js";
 import { onResume } from "./util/resume.js";
@@ -23,7 +23,9 @@ import { FETCH, type FetchHook } from "./util/fetch-hooks.js";
 import { thrown } from "./features/handlers.js";
 import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
-import { deleteStagedBodies } from "./client/placeholders.js";
+import { cancel } from "./features/cancel.js";
+import { Leaving } from "./features/leaving.js";
+import { noteRead } from "./util/direct-reads.js";
 import { brokerStats } from "./body/messages.js";
 import { OutcomeWaits } from "./features/outcome.js";
 import { relayOnce } from "./features/relay/pass.js";
@@ -74,6 +76,9 @@ export class PocketBroker extends Target implements Broker {
   readonly #routes: Routes;
   readonly #reporter: Reporter;
   readonly #stopResuming: () => void;
+  readonly #leaving: Leaving | undefined;
+  /** The staging stores that `cancel` searches: that of `openOutbox`, and those that were given to `relay`. */
+  readonly #sources = new Map<string, RelaySource>();
   /** In a microtask, because closing runs the application's listeners. */
   readonly #terminate = (error: unknown): void => queueMicrotask(() => {
     this.closed("closed");
@@ -83,7 +88,7 @@ export class PocketBroker extends Target implements Broker {
   #closing: Promise<void> | undefined;
   #announced = false;
 
-  constructor(name: string, raw: RawBroker, settings: Pick<Core, "limits" | "codec" | "hasOwnClock" | "sleep">, errorQueues: readonly string[]) {
+  constructor(name: string, raw: RawBroker, settings: Pick<Core, "limits" | "codec" | "hasOwnClock" | "sleep">, errorQueues: readonly string[], isStored: boolean) {
     super();
     this.name = name;
     this.#errorQueues = errorQueues;
@@ -97,6 +102,7 @@ export class PocketBroker extends Target implements Broker {
         changed: (queue) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue] }); },
         progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
         cancelled: () => queueMicrotask(() => { for (const unit of this.#open) unit.checkReceived(); }),
+        staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
       }),
       unstored: new Map(), contracts: new OwnContracts(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
@@ -104,7 +110,9 @@ export class PocketBroker extends Target implements Broker {
     this.#core = core;
     this.#owner = { core, open: this.#open, events: this as unknown as Owner["events"], activations: new Set() };
     this.#views = new ViewCalls(core, () => this.#verbs);
-    this.#verbs = new VerbCalls({ core, line: this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs });
+    this.#leaving = isStored ? new Leaving(core, this) : undefined;
+    this.#verbs = new VerbCalls({ core, line: this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs, enqueuer: this.#leaving });
+    this.#noteSource(undefined);
     this.#outcomes = new OutcomeWaits(core, this.#views);
     this.#routes = new Routes(core, (envelopes, context, via) => deliver(core, envelopes, context, via));
     this.#reporter = new Reporter(this.instanceId, async () => ({
@@ -113,7 +121,7 @@ export class PocketBroker extends Target implements Broker {
       routes: this.#routes.services,
     }));
     // If this fails, each wait ends at its own time.
-    this.#stopResuming = onResume(() => safely(() => this.#endWaits([]).catch(() => {})));
+    this.#stopResuming = onResume(() => safely(() => endWaits(this.#owner, this.#routes, []).catch(() => {})));
     onTrap.add(this.#terminate);
     core.hints.opened();
     bindMembers(this);
@@ -127,6 +135,9 @@ export class PocketBroker extends Target implements Broker {
       return given ?? noted;
     };
   }
+
+  /** Relays what pages have enqueued while they were being left, and lets this one do the same. Never rejects. */
+  async takeOver(): Promise<void> { await this.#leaving?.open(); }
 
   // A loss predates `openBroker`, so the check waits for the first listener. However late that is added, it cannot miss the event.
   override addEventListener(type: string, listener: any, options?: AddEventListenerOptions | boolean): void {
@@ -194,8 +205,14 @@ export class PocketBroker extends Target implements Broker {
   }
 
   relay(source?: RelaySource): Relay {
-    const names = reading(() => relaySource(source, this.name));
+    const names = reading(() => this.#noteSource(source));
     return outsideAngular(() => new RunningRelay(this.#core, this, names));
+  }
+
+  #noteSource(source: unknown): RelaySource {
+    const names = relaySource(source, this.name);
+    this.#sources.set(JSON.stringify(names), names);
+    return names;
   }
 
   outcome<R>(queue: string, messageId: MessageId, options?: { timeout?: number; signal?: AbortSignal }): Promise<Outcome<R>> {
@@ -204,40 +221,29 @@ export class PocketBroker extends Target implements Broker {
 
   async cancel(queue: string, filter: PendingFilter, given?: { running?: boolean }): Promise<number> {
     const [name, which, { running }] = reading(() => [text(queue, "queue"), cancelFilter(filter), options(given, "options", { running: flag })] as const);
-    const count = await this.#inTurn((raw) => (running ? raw.cancelRunning(name, which) : raw.changePending(name, which, false)));
-    if (running && count > 0) this.#core.hints.cancelled();
-    if (count > 0) await deleteStagedBodies(this.#core, name);
-    return count;
+    return cancel(this.#core, [...this.#sources.values()], name, which, running === true);
   }
 
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
     const [name, which] = reading(() => [text(queue, "queue"), retryFilter(filter)] as const);
     const count = await this.#inTurn((raw) => raw.changePending(name, which, true));
-    this.#endBackoff(name);
+    endBackoff(this.#owner, this.instanceId, name);
     return count;
   }
 
   async retryWith(queue: string, messageId: MessageId, body: unknown): Promise<boolean> {
     const isRetried = await retryWith(this.#core, queue, messageId, body);
-    if (isRetried) this.#endBackoff(queue);
+    if (isRetried) endBackoff(this.#owner, this.instanceId, queue);
     return isRetried;
-  }
-
-  /** Call it after the commit, or an activation could read the stored pauses again. */
-  #endBackoff(queue: string): void {
-    for (const activation of this.#owner.activations) if (activation.queue === queue) activation.backlog.backoffs.retryNow();
-    resumeEverywhere(this.instanceId, queue);
   }
 
   async returnToSource(filter?: FailedFilter): Promise<number> {
     const which = reading(() => redriveFilter(filter));
-    warnOfUnset(openRaw(this.#core), "returnToSource", filter, which);
     return this.#inTurn((raw) => raw.unbury(which, false));
   }
 
   async discardFailed(filter: FailedFilter): Promise<number> {
     const which = reading(() => discardFilter(filter));
-    warnOfUnset(openRaw(this.#core), "discardFailed", filter, which);
     return this.#inTurn((raw) => raw.unbury(which, true));
   }
 
@@ -308,10 +314,10 @@ export class PocketBroker extends Target implements Broker {
   get [SYNC](): SyncHook {
     const core = this.#core;
     return {
-      resume: (queues = []) => this.#endWaits(queues),
+      resume: (queues = []) => endWaits(this.#owner, this.#routes, queues),
       isAllOnHold: (queue) => this.#views.isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
-      relay: async (source) => relayOnce(core, relaySource(source, this.name)),
+      relay: async (source) => relayOnce(core, this.#noteSource(source)),
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
   }
@@ -320,16 +326,7 @@ export class PocketBroker extends Target implements Broker {
   get [FETCH](): FetchHook { return fetchHook(this.#core, this.#views); }
 
   /** For the inspector. */
-  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter, (queue) => this.#endBackoff(queue)); }
-
-  /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
-  #endWaits(failedIn: readonly string[]): Promise<void> {
-    const raw = openRaw(this.#core);
-    this.#routes.resume();
-    for (const { backlog } of this.#owner.activations) backlog.backoffs.resume();
-    resumeEverywhere(this.instanceId);
-    return raw.resumeQueues(failedIn).catch(rethrowOf(this.#core));
-  }
+  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter, (queue) => endBackoff(this.#owner, this.instanceId, queue)); }
 
   /** Makes a call after the sends before it, whose bodies may not be ready yet. */
   #inTurn<T>(task: (raw: RawBroker) => Promise<T>): Promise<T> {
@@ -341,6 +338,7 @@ export class PocketBroker extends Target implements Broker {
     this.#core.closed = reason;
     onTrap.delete(this.#terminate);
     this.#stopResuming();
+    this.#leaving?.close();
     this.#routes.close();
     this.#outcomes.close();
     for (const unit of this.#open) {
@@ -375,19 +373,24 @@ export class PocketBroker extends Target implements Broker {
   getGroupState<T = any>(group: GroupRef): Promise<T | undefined> { return this.#verbs.getGroupState<T>(group); }
   setGroupState(group: GroupRef, state: unknown): Promise<void> { return this.#verbs.setGroupState(group, state); }
 
-  select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>> { return this.#views.select<B>(queue, filter); }
-  count(queue: string, filter?: RowFilter): Promise<number> { return this.#views.count(queue, filter); }
-  pending(queue: string, filter?: PendingFilter): PendingRows<any> { return this.#views.pending(queue, filter); }
-  outcomes<R>(queue: string, filter?: OutcomeFilter): Rows<Outcome<R>> { return this.#views.outcomes<R>(queue, filter); }
-  queues(): Promise<QueueInfo[]> { return this.#views.queues(); }
-  conversation(conversation: ConversationRef): ReturnType<Views["conversation"]> { return this.#views.conversation(conversation); }
-  conversations(filter?: Parameters<Views["conversations"]>[0]): Rows<ConversationEndpoint> { return this.#views.conversations(filter); }
-  groups(filter?: Parameters<Views["groups"]>[0]): Rows<ConversationGroup> { return this.#views.groups(filter); }
-  stats(): Promise<BrokerStats> { return this.#views.stats(); }
-  transmissionQueue(filter?: Parameters<Views["transmissionQueue"]>[0]): ReturnType<Views["transmissionQueue"]> { return this.#views.transmissionQueue(filter); }
-  failed(filter?: Parameters<Views["failed"]>[0]): ReturnType<Views["failed"]> { return this.#views.failed(filter); }
-  get delayed(): DelayedMessages { return new DelayedCalls(this.#views, this.#verbs); }
-  archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#views.archive(filter); }
+  #read(): ViewCalls {
+    noteRead(this.name);
+    return this.#views;
+  }
+
+  select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>> { return this.#read().select<B>(queue, filter); }
+  count(queue: string, filter?: RowFilter): Promise<number> { return this.#read().count(queue, filter); }
+  pending(queue: string, filter?: PendingFilter): PendingRows<any> { return this.#read().pending(queue, filter); }
+  outcomes<R>(queue: string, filter?: OutcomeFilter): Rows<Outcome<R>> { return this.#read().outcomes<R>(queue, filter); }
+  queues(): Promise<QueueInfo[]> { return this.#read().queues(); }
+  conversation(conversation: ConversationRef): ReturnType<Views["conversation"]> { return this.#read().conversation(conversation); }
+  conversations(filter?: Parameters<Views["conversations"]>[0]): Rows<ConversationEndpoint> { return this.#read().conversations(filter); }
+  groups(filter?: Parameters<Views["groups"]>[0]): Rows<ConversationGroup> { return this.#read().groups(filter); }
+  stats(): Promise<BrokerStats> { return this.#read().stats(); }
+  transmissionQueue(filter?: Parameters<Views["transmissionQueue"]>[0]): ReturnType<Views["transmissionQueue"]> { return this.#read().transmissionQueue(filter); }
+  failed(filter?: Parameters<Views["failed"]>[0]): ReturnType<Views["failed"]> { return this.#read().failed(filter); }
+  get delayed(): DelayedMessages { return new DelayedCalls(this.#read(), this.#verbs); }
+  archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#read().archive(filter); }
 
   [asyncDispose](): Promise<void> { return this.close(); }
   get [Symbol.toStringTag](): string { return "Broker"; }

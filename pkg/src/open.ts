@@ -9,7 +9,7 @@ import { swapInstanceId } from "./util/eviction.js";
 import { itemsWith, removeItem } from "./util/local-storage.js";
 import { fetchDatabase, journalPrefix } from "./util/fetch-hooks.js";
 import { notesPrefix, receiptDatabase } from "./util/forms-hook.js";
-import { outboxDatabase } from "./util/staged.js";
+import { leavingDatabase, outboxDatabase } from "./util/staged.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
 import { ERROR_QUEUE } from "./wasm/generated.js";
@@ -28,6 +28,7 @@ const LOCK_TIMEOUT = 5_000;
  * Opens (or creates) the broker that lives in the IndexedDB database `name`, in a window, dedicated, shared or service worker.
  * Loads the wasm once, lazily. Each call gives a Broker of its own over one connection per context; its `close` closes only itself.
  * `durability`, `clock` and `delayedDelivery` must agree with a broker of this name that is open here already, and `codec` with the database.
+ * Where the browser shows no prompt for that, it asks for persistent storage.
  *
  * Errors: InvalidArgument, UnsupportedTransactionMode, DelayedStoreFailed, LoadFailed, StorageUnavailable (within 10 s), UpgradeBlocked (after 5 s), VersionTooNew, those of `define`;
  * QueueNotFound when `delayedDelivery.errorQueue` is neither among the definitions nor defined already.
@@ -72,13 +73,14 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
     }).then((raw) => verified(raw, codec, signal), rethrow);
   store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
-  broker = new PocketBroker(name, raw, { limits, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep }, [ERROR_QUEUE, delayed.errorQueue]);
+  broker = new PocketBroker(name, raw, { limits, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep }, [ERROR_QUEUE, delayed.errorQueue], storage !== "memory");
   if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
   clock?.hook?.watch(broker.watched());
   try {
     if (definitions !== undefined) await unlessAborted(broker.define(definitions), signal);
     if (delayed.errorQueue !== ERROR_QUEUE) await unlessAborted(checkErrorQueue(broker, delayed.errorQueue), signal);
+    await unlessAborted(broker.takeOver(), signal);
     return broker;
   } catch (error) {
     closeQuietly(broker);
@@ -94,7 +96,7 @@ export async function deleteBroker(name: string): Promise<void> {
   swapInstanceId(name);
   for (const key of [...itemsWith(journalPrefix(name)), ...itemsWith(notesPrefix(name))]) removeItem(key);
   // All requests go out at once: a later `openBroker` must not come between them, and a tab that dies must not leave old messages for the next broker.
-  const sources = [outboxDatabase(name), fetchDatabase(name), receiptDatabase(name)].map((database) => glue.deleteBroker(database));
+  const sources = [outboxDatabase(name), leavingDatabase(name), fetchDatabase(name), receiptDatabase(name)].map((database) => glue.deleteBroker(database));
   for (const deleted of await Promise.allSettled([glue.deleteBroker(name), ...sources])) if (deleted.status === "rejected") rethrow(deleted.reason);
 }
 

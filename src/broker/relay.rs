@@ -47,7 +47,14 @@ impl Broker {
             reason: None,
         };
         let records = records.into_iter().map(staged).collect();
-        let relay = Relay { source: Rc::from(source), revision, records, polled_at: 0.0, validated_by: None };
+        let relay = Relay {
+            source: Rc::from(source),
+            revision,
+            records,
+            polled_at: 0.0,
+            validated_by: None,
+            heeds_cancels: false,
+        };
         Ok(self.commit_relay(relay).await?.relayed)
     }
 

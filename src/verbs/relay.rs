@@ -8,6 +8,7 @@
 use std::rc::Rc;
 
 use serde::Deserialize;
+use uuid::Uuid;
 
 use crate::base::{ErrorCode, Instant, sort};
 use crate::model::dependency::Node;
@@ -115,11 +116,20 @@ pub(crate) struct Relay {
     pub(crate) polled_at: Instant,
     /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
+    /// Whether it drops the messages that a `cancel` has named since they were staged.
+    pub(crate) heeds_cancels: bool,
 }
 
 impl Relay {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<RelayAnswer> {
         work.after_others()?;
+        if self.heeds_cancels {
+            for same in self.records.chunk_by(|a, b| a.record.queue == b.record.queue) {
+                if let Some(Staged { record, .. }) = same.first() {
+                    cancellations::prefetch_filters(work, &record.queue);
+                }
+            }
+        }
         let mut source = self.source(work)?;
         let relayed = if source.checkpoint.revision == self.revision {
             let full = self.take_all(work, &mut source)?;
@@ -140,10 +150,15 @@ impl Relay {
         self.read_ahead(work)?;
         let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
         let mut is_changed = false;
-        let together = |a: &Staged, b: &Staged| a.is_plain() && b.is_plain() && a.record.goes_with(&b.record, &catalog);
+        let cancelled = self.cancelled(work)?;
+        let cancel_of = |staged: &Staged| cancelled.iter().find(|(id, _)| *id == staged.record.message.id);
+        let is_plain = |staged: &Staged| staged.is_plain() && cancel_of(staged).is_none();
+        let together = |a: &Staged, b: &Staged| is_plain(a) && is_plain(b) && a.record.goes_with(&b.record, &catalog);
         for_all(self.records.chunk_by(together), &mut |chunk| {
             let Some(first) = chunk.first().filter(|first| !full.contains(&first.record.queue)) else { return Ok(()) };
-            let Staged { record, after, step, .. } = first;
+            let Staged { record, after, .. } = first;
+            let cancelled_at = cancel_of(first).map(|(_, at)| *at);
+            let step = if cancelled_at.is_some() { Step::Drop } else { first.step };
             let messages = chunk.iter().map(|staged| staged.record.message.clone()).collect();
             let enqueue = Enqueue::new(
                 Rc::clone(&record.queue),
@@ -159,13 +174,17 @@ impl Relay {
                 Step::Cancel => cancel_key(work, first, &enqueue)?,
                 Step::Drop => {
                     finish::unsent(work, message.clone());
+                    // A dependent that was staged after the cancel does not wait for this message.
+                    if cancelled_at.is_some() {
+                        finish::settle_as_of(work, cancelled_at)?;
+                    }
                     true
                 }
             };
             is_changed |= is_taken;
             if !is_taken {
                 full.push(message.queue);
-            } else if *step == Step::Placeholder {
+            } else if step == Step::Placeholder {
                 source.placeholders.push(message);
             } else {
                 receipts.extend(
@@ -183,6 +202,24 @@ impl Relay {
             work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), source.record()));
         }
         Ok(full)
+    }
+
+    /// The messages that were cancelled while they were staged, each with the time of that.
+    fn cancelled(&self, work: &mut Work<'_>) -> VerbResult<Vec<(Uuid, Instant)>> {
+        let mut found = Vec::new();
+        let is_new = |staged: &&Staged| self.heeds_cancels && matches!(staged.step, Step::Enqueue | Step::Placeholder);
+        let since = self.records.iter().map(|staged| staged.at).fold(f64::INFINITY, f64::min);
+        for queue in Rc::clone(&work.catalog).queues.keys() {
+            let mut own = self.records.iter().filter(is_new).filter(|staged| staged.record.queue == *queue).peekable();
+            if own.peek().is_none() {
+                continue;
+            }
+            let filters = cancellations::Filters::since(work, queue, since)?;
+            for Staged { record: StagedRecord { message, options, .. }, at, .. } in own {
+                found.extend(filters.find(work, options.key.as_deref(), message.id, *at).map(|at| (message.id, at)));
+            }
+        }
+        Ok(found)
     }
 
     /// Reads the lookups of all keys first. Otherwise every record would be enqueued once more for each read phase.

@@ -15,7 +15,11 @@ use super::output;
 use crate::base::Result;
 use crate::base::ids::text;
 use crate::model::record::float;
-use crate::model::{OutgoingMessage, Reason, Thrown};
+use crate::model::{OutgoingMessage, PendingFilter, Reason, Thrown};
+use crate::runtime::call::Call;
+use crate::verbs::Verb;
+use crate::verbs::pending::{Action, ChangePending, Target};
+use crate::verbs::redrive::SizeLimit;
 use crate::verbs::relay::{Relay, RelayAnswer, Relayed, Staged, StagedRecord, Step};
 use crate::web::convert::{Opaque, read, write};
 
@@ -26,6 +30,22 @@ impl RawBroker {
     pub fn set_staging_clock(&self, clock: Function) {
         let now = move || clock.call0(&JsValue::UNDEFINED).ok().and_then(|now| now.as_f64()).unwrap_or_default();
         self.member.core.staging_clock.get_or_init(|| Box::new(now));
+    }
+
+    /// Makes relays drop the matching messages that were staged before `at`, a time of the staging clock.
+    #[wasm_bindgen(js_name = cancelStaged)]
+    pub fn cancel_staged(&self, queue: String, key: Option<String>, message_id: Option<String>, at: f64) -> Promise {
+        let filter = PendingFilter { key: key.map(Rc::from), message_id: message_id.map(Rc::from) };
+        let member = Rc::clone(&self.member);
+        let change = ChangePending {
+            queue: queue.into(),
+            state: None,
+            action: Action::Cancel,
+            target: Target::Staged(filter, at),
+            size_limit: SizeLimit::default(),
+            count: 0,
+        };
+        promise(async move { member.call(Call::Verb(Verb::Pending(change)), None).await.map(|_| JsValue::UNDEFINED) })
     }
 
     /// Relays a batch, given as columns. `ids` has the text of each id, without a separator. `numbers` has each record's
@@ -43,6 +63,7 @@ impl RawBroker {
         packings: Option<Vec<u32>>,
         sizes: Vec<f64>,
         headers: Option<Array>,
+        heeds_cancels: bool,
     ) -> Promise {
         let mut ids = ids.as_bytes().chunks_exact(36).map(|id| Uuid::try_parse_ascii(id).unwrap_or_default());
         let columns = Columns { types: "DEFAULT".into(), bodies, packings, sizes, headers };
@@ -55,6 +76,7 @@ impl RawBroker {
                 records: records(messages, numbers, targets)?,
                 polled_at: 0.0,
                 validated_by: Some(member.core.catalog()),
+                heeds_cancels,
             };
             Ok(promise(async move { write(&RawRelayed::from(member.commit_relay(relay).await?)) }))
         })

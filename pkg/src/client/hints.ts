@@ -13,6 +13,8 @@ export interface HintListener {
   readonly changed: (queue: string) => void;
   readonly progress: (report: Report) => void;
   readonly cancelled: () => void;
+  /** Another page has staged a message while it was being left. */
+  readonly staged: () => void;
 }
 
 export class Hints {
@@ -20,13 +22,14 @@ export class Hints {
   readonly stalls: Stalls;
   readonly #channel: HintChannel;
 
-  constructor(broker: BrokerIdentity, { changed, progress, cancelled }: HintListener) {
+  constructor(broker: BrokerIdentity, { changed, progress, cancelled, staged }: HintListener) {
     this.#channel = new HintChannel(broker);
     this.progress = new ProgressReports(this.#channel, progress);
     this.stalls = new Stalls(this.#channel, changed);
     onCancel(this.#channel, cancelled);
     this.#channel.listen((news) => {
       if (news.kind === undefined && news.storage === undefined) changed(news.queue);
+      if (news.kind === "staged") staged();
     });
   }
 
@@ -41,6 +44,10 @@ export class Hints {
 
   cancelled(): void {
     announceCancel(this.#channel);
+  }
+
+  staged(): void {
+    this.#channel.sendToOthers({ kind: "staged" });
   }
 
   opened(): void {

@@ -3,7 +3,7 @@ import { AS_IS } from "../body/blobs.js";
 import type { RelaySource } from "../types/outbox.js";
 import { completion, resultOf } from "../util/indexed-db.js";
 import { openExisting } from "../util/open-existing.js";
-import type { StagedValue } from "../util/staged.js";
+import type { Staged, StagedValue } from "../util/staged.js";
 import { waiting } from "../util/reasons.js";
 import type { Batch, RawPending } from "../wasm/raw.js";
 import { type Core, openRaw } from "./core.js";
@@ -39,11 +39,11 @@ export function withStagedBodies<R extends { body: unknown; packing: number }>(
       const placeholder = row.body as Placeholder;
       remember(core, placeholder);
       // A message whose body can't be read is listed without it, so that the user can cancel it.
-      const body = await stagedBody(placeholder, "read").catch((): undefined => undefined);
+      const staged = await stagedRecord(placeholder, "read").catch((): undefined => undefined);
       return {
         ...row,
-        body,
-        packing: AS_IS,
+        body: staged?.body,
+        packing: staged?.packed?.packing ?? AS_IS,
         ...((row as Partial<RawPending>).lastError == null && waiting(placeholder.reason)),
       };
     }),
@@ -74,7 +74,7 @@ export async function deleteStagedBodies(core: Core, queue: string): Promise<voi
       const { rows } = await openRaw(core).pending(queue, { messageId, ...(key !== undefined && { key }) }, null, true);
       if (rows.length > 0) continue;
       known.get(core)?.delete(messageId);
-      await stagedBody(placeholder, "delete");
+      await stagedRecord(placeholder, "delete");
     } catch {
       // The cancel has committed, and the next relay deletes the record.
     }
@@ -84,17 +84,18 @@ export async function deleteStagedBodies(core: Core, queue: string): Promise<voi
 /** Milliseconds to wait for the application's database, whose transaction or upgrade may be waiting for this very call. */
 const TIMEOUT = 2_000;
 
-function stagedBody(
+function stagedRecord(
   { database, store: name, storeKey, messageId }: Placeholder,
   action: "read" | "delete",
-): Promise<unknown> {
-  const work = async (db: IDBDatabase): Promise<unknown> => {
+): Promise<Staged | undefined> {
+  const work = async (db: IDBDatabase): Promise<Staged | undefined> => {
     const store = db.transaction(name, action === "read" ? "readonly" : "readwrite").objectStore(name);
     const staged = ((await resultOf(store.get(storeKey))) as Partial<StagedValue> | undefined)?.pocketBroker;
     if (staged?.messageId !== messageId) return undefined;
-    if (action === "read") return staged.body;
+    if (action === "read") return staged;
     store.delete(storeKey);
-    return completion(store.transaction);
+    await completion(store.transaction);
+    return staged;
   };
   return new Promise((resolve, reject): void => {
     const timer = setTimeout(resolve, TIMEOUT);

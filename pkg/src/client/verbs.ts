@@ -19,6 +19,22 @@ import type { ViewCalls } from "./views.js";
 /** Whom the verbs go to: the broker, or a transaction that is open; a promise while that is being settled. Throws when there is nobody any more. */
 export type Target = () => RawVerbs | Promise<RawVerbs>;
 
+/** A call of `enqueue` or `enqueueMany` whose arguments have been checked. */
+export interface Enqueue {
+  readonly queue: string;
+  readonly bodies: readonly Body[];
+  /** As the application could have given them, without `signal`. */
+  readonly options: { after?: unknown; replace?: boolean | undefined; headers?: unknown };
+  readonly signal: AbortSignal | undefined;
+  /** What `issue` has to wait for. */
+  readonly ready: Promise<unknown> | undefined;
+  /** Passes it to the engine. */
+  issue(): Promise<Uint8Array>;
+}
+
+/** Issues a call in its turn, or stores its messages in another way. Resolves with their ids. */
+export interface Enqueuer { enqueue(call: Enqueue): Promise<Uint8Array> }
+
 /** What a Broker's or a Transaction's verbs need. */
 export interface Route {
   readonly core: Core;
@@ -27,6 +43,7 @@ export interface Route {
   readonly views: ViewCalls;
   /** What a conversation that is begun here speaks through. */
   readonly speaker: () => VerbCalls;
+  readonly enqueuer?: Enqueuer | undefined;
 }
 
 const first = (ids: Uint8Array): string => idText(ids, 0);
@@ -123,8 +140,12 @@ export class VerbCalls implements Verbs {
       const hasOwnValidation = this.#route.core.validators.has(bodyKey(queue));
       return raw.enqueue(queue, ...columnsOf(bodies), headers, { ...options, hasOwnValidation }, signal);
     };
-    return this.#route.line.run(target, task, together([late?.ready, ...bodies.map(({ ready }) => ready)]))
-      .then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
+    const { line, enqueuer } = this.#route;
+    const ready = together([late?.ready, ...bodies.map(({ ready }) => ready)]);
+    // Only the engine can tell whether a queue that is unknown here exists.
+    const issued = enqueuer === undefined || late !== undefined || target instanceof Promise ? line.run(target, task, ready)
+      : enqueuer.enqueue({ queue, bodies, options: { ...options, headers }, signal, ready, issue: () => task(target) });
+    return issued.then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
   }
 
   receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]> {

@@ -1,7 +1,7 @@
 // Checks the arguments of `stage`, `stageCancel` and `outbox.enqueue`, and makes the record.
 // The checks of `client/outgoing.ts` would not fit this entry's size. The relay applies them too, so these only report mistakes early.
 import { BrokerError, invalid } from "../util/errors.js";
-import { epochOf, INSTANT } from "../util/instant.js";
+import { epochOf, INSTANT, isNearNow } from "../util/instant.js";
 import {
   asText,
   check,
@@ -15,7 +15,7 @@ import {
   type Rule,
 } from "../util/rules.js";
 import { snapshot } from "../util/snapshot.js";
-import { cancelTime, FORMAT, MOST_DEPENDENCIES, type StagedValue, stagedValue } from "../util/staged.js";
+import { CANCEL, cancelTime, MOST_DEPENDENCIES, type StagedValue, stagedValue } from "../util/staged.js";
 import { tagOf } from "../util/tag.js";
 
 const HEADER: Rule = [isText, "a string or a finite number", asText];
@@ -27,15 +27,15 @@ const QUEUE_AND_KEY: Rule = [
   "a key or { queue, key }",
 ];
 const DURATION: Rule = [
-  (value) => Number.isFinite(value) && (value as number) >= 0,
-  "a finite number of milliseconds from 0 on",
+  (value) => value !== Infinity && MILLISECONDS[0](value),
+  "a finite duration in milliseconds from 0 on",
 ];
 const ENQUEUE: Record<string, Rule> = {
   key: KEY,
   replace: FLAG,
   ordered: FLAG,
   delay: DURATION,
-  deliverAt: [Number.isFinite, INSTANT, epochOf],
+  deliverAt: [(value) => Number.isFinite(value) && !isNearNow((value as number) * 1_000), INSTANT, epochOf],
   timeToLive: MILLISECONDS,
   dedupeId: KEY,
   dedupeWindow: DURATION,
@@ -74,7 +74,7 @@ function dependencies(after: unknown, own: unknown): object[] {
 
 export function cancelRecordOf(queue: unknown, filter: unknown): StagedValue {
   const record = recordOf(queue, undefined, { key: check(checkOptions(filter, { key: KEY })["key"], "key", KEY) });
-  Object.assign(record.pocketBroker, { format: FORMAT, stagedAt: cancelTime(), action: "cancel" });
+  Object.assign(record.pocketBroker, { format: CANCEL, stagedAt: cancelTime(), action: "cancel" });
   return record;
 }
 

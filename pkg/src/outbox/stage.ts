@@ -30,7 +30,9 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  *
  * | Cause | The staged message |
  * |---|---|
- * | The database or store does not exist, or its name is misspelt | Is relayed once the store exists. `idle()` resolves without an error |
+ * | The relay's database does not exist | Is relayed once it does. `idle()` resolves |
+ * | That database has no store of the relay's name | Is relayed once it has. `critical-error` fires, and `idle()` rejects with InvalidArgument |
+ * | `broker.cancel` has named it since `stage` | Is dropped. Its outcome is `"cancelled"` |
  * | The queue is full | Stays staged, and `idle()` waits. The relay still moves other queues' messages, staged cancels, and replacements for failed messages |
  * | Its `after` names a queue whose earlier messages have to stay staged | Stays staged, with the later messages of its queue |
  * | Storage fails or is blocked for 30 s, the codec's key or the validator is missing, or a newer version staged it | Stays staged, and is retried within 5 s. `critical-error` fires, and `idle()` rejects |

@@ -54,7 +54,7 @@ export interface RelaySource {
 export interface Relay extends AsyncDisposable {
   /**
    * Resolves once everything staged before the call is in its queue and gone from the store. It waits for room in a full queue.
-   * Rejects if the relay's next attempt fails, or if the relay stops first. While storage has no room for a body, it rejects with
+   * Rejects if the relay's next attempt fails, or if the relay stops first. InvalidArgument: the database has no such store. While storage has no room for a body, it rejects with
    * QuotaExceeded, after the other records are in their queues.
    */
   idle(): Promise<void>;

@@ -1,8 +1,11 @@
 // What the entry `pocket-broker/outbox` and the relay agree on. All of it is covered by the storage promise.
 import { uuid } from "./uuid.js";
 
-/** The newest format. A relay leaves a record of a higher one in its store. Only a record with `after` has format 2, and only a cancel 3, so that older relays take all others. */
-export const FORMAT = 3;
+// A relay leaves a record of a format that it does not know in its store. Only a record with `after` has format 2, so that older relays take all others.
+/** The format of a cancel. */
+export const CANCEL = 3;
+/** The newest format: a message of `broker.enqueue`, whose body is validated already and may be packed. */
+export const CHECKED = 4;
 
 /** The most keys in one `after`. */
 export const MOST_DEPENDENCIES = 64;
@@ -16,6 +19,9 @@ export const OUTBOX_STORE = "staged";
 /** The database of `openOutbox`. */
 export const outboxDatabase = (broker: string): string => `pocket-broker:outbox:${broker}`;
 
+/** The database for `broker.enqueue` in a page that is being left. Its object store has the same name. */
+export const leavingDatabase = (broker: string): string => `pocket-broker:leaving:${broker}`;
+
 /** A staged message or cancel. */
 export interface Staged {
   format: number;
@@ -27,6 +33,8 @@ export interface Staged {
   options: unknown;
   /** In format 3. `options` has the key. */
   action?: "cancel";
+  /** In format 4, unless the body is stored as it is: how it was packed, as by a codec, and its size before that. */
+  packed?: { packing: number; size: number };
   /** A relay wrote it for the error queue. The body is the notice of a lost record or, from an older build, a value that was no staged record. */
   isForeign?: true;
 }

@@ -153,7 +153,7 @@ export type News =
   | { kind?: undefined; queue: string; storage?: { messageIds: string[]; error: string | null } }
   /** Without `reports`, the transaction is over. */
   | { kind: "progress"; reader: number; reports?: BrokerEvents["progress"][] }
-  | { kind: "cancelled" | "opened" };
+  | { kind: "cancelled" | "opened" | "staged" };
 export type CloseReason = BrokerEvents["close"]["reason"];
 
 /** What a context's own definitions say of a body. "unset": they have the queue, without `body`. */
@@ -206,6 +206,8 @@ export interface RawTransaction extends RawVerbs {
   cancelPending(queue: string, filter: RawPendingFilter, running: boolean): Promise<number>;
   /** Locks a group, which need not exist yet, in order to wait for its messages. */
   hold(group: string): Promise<void>;
+  /** Reports how far the work on its messages has come. */
+  progress(amount: number): void;
   /** Rolls back before a handler has got the messages. */
   putBack(): void;
   /** It stays open if the storage is too full for its result. `toleratesUnfinished`: attempts that never ended do not switch the queue off. */
@@ -278,8 +280,10 @@ export interface RawBroker extends RawVerbs {
   /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */
   relay(
     source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | RawFailedTarget | undefined)[],
-    bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: (Headers | undefined)[] | undefined,
+    bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: (Headers | undefined)[] | undefined, heedsCancels: boolean,
   ): Promise<RawRelayed>;
+  /** Relays then drop the matching messages that were staged before `at`. */
+  cancelStaged(queue: string, key: string | undefined, messageId: string | undefined, at: number): Promise<void>;
   setStagingClock(now: () => number): void;
   queues(): Promise<Rust.QueueInfo[]>;
   conversations(filter: Rust.EndpointFilter, token: Token, all: boolean): Promise<Rust.Page<Rust.Endpoint>>;

@@ -3,8 +3,7 @@
 //! A call for a whole queue is one commit, made of pages: each page answers with the verb for the next one. A message
 //! is found by its id with a view beforehand, so that the scan does not block writers.
 //!
-//! A missing value never widens the filter of `cancel` or `retryNow`. For compatibility, the error queue's
-//! `returnToSource` and `discardFailed` have an exception.
+//! A missing value never widens the filter of `cancel` or `retryNow`.
 
 pub(crate) mod cancel;
 mod retry;
@@ -15,10 +14,11 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::Value;
+use crate::base::{Instant, Value};
 use crate::model::lane::{named, names_of};
 use crate::model::pending::failed_lookups;
-use crate::model::{Class, Conversation, PendingState, Retry, RowAddress};
+use crate::model::{Class, Conversation, PendingFilter, PendingState, Retry, RowAddress};
+use crate::rules::dependencies::cancellations;
 use crate::rules::{by_key, removal};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::SizeLimit;
@@ -47,6 +47,9 @@ pub(crate) enum Target {
     Rows(Vec<RowAddress>),
     /// Messages that a custom store has listed.
     Listed(Vec<Uuid>),
+    /// Those that were staged before this time of the staging clock. A relay drops them, so they are not counted.
+    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
+    Staged(PendingFilter, Instant),
 }
 
 /// Cancels or retries pending messages, and answers with their number.
@@ -151,6 +154,7 @@ impl ChangePending {
                 count
             }
             Target::Listed(ids) => cancel::listed(work, ids)?,
+            Target::Staged(filter, at) => cancellations::note_filter(work, &self.queue, filter, *at).map(|()| 0)?,
         };
         if !is_cancel {
             retry::end_pauses(work, &scope)?;

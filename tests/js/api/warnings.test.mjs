@@ -100,38 +100,13 @@ withPages("a route in another tab counts, even while it sends nothing", 2, async
   assert.match(text, /longer `timeout`/);
 });
 
-inPage("a time in the wrong unit, an archive without retention and an undefined filter are logged", async (h) => {
-  const seconds = (clock) => clock.now() / 1_000 + 60;
+inPage("an archive without retention is logged", async (h) => {
   const cases = [
-    [
-      /`deliverAt` is \d+ .*not seconds/,
-      (broker, clock) => broker.enqueue("kitchen", 1, { deliverAt: seconds(clock) }),
-    ],
-    [
-      /`deliverAt` is 60000 .*duration/,
-      async (broker) => (await h.dialog(broker)).send("Order", 1, { deliverAt: 60_000 }),
-    ],
-    [
-      /`reschedule` is \d+/,
-      async (broker, clock) =>
-        broker.delayed.reschedule(await broker.enqueue("kitchen", 1, { delay: 9 }), seconds(clock)),
-    ],
-    [/`delay` is \d+ ms.*decades/, (broker, clock) => broker.enqueue("kitchen", 1, { delay: clock.now() + 5_000 })],
-    [/`timeout` is \d+ ms/, async (broker, clock) => (await h.dialog(broker)).beginTimer(clock.now() + 5_000)],
     [
       /"audit" has no retention.*`retention: true`/,
       (broker) => broker.define({ queues: { audit: { archive: true } } }),
     ],
-    [/`lifetime` is \d+ ms/, (broker, clock) => h.dialog(broker, { lifetime: clock.now() + 5_000 })],
-    [/`timeToLive` is \d+ ms/, (broker, clock) => broker.enqueue("kitchen", 1, { timeToLive: clock.now() + 5_000 })],
-    [/`failedBefore` is 86400000 ms/, (broker) => broker.discardFailed({ failedBefore: 86_400_000 })],
-    [/`purgeArchive` is \d+ ms/, (broker, clock) => broker.purgeArchive(seconds(clock))],
     [/"counter" has no retention/, async (broker) => (await h.dialog(broker)).end({ archive: true })],
-    [
-      /discardFailed has ignored `failedBefore: undefined`/,
-      (broker) => broker.discardFailed({ failedBefore: undefined }),
-    ],
-    [/returnToSource has ignored `messageId: undefined`/, (broker) => broker.returnToSource({ messageId: undefined })],
   ];
   for (const [expected, mistake] of cases) {
     const { broker, clock, warnings } = await (await import("/warned.js")).warned(h);
@@ -153,8 +128,7 @@ inPage("the right forms of those calls log nothing", async (h) => {
   await dialog.send("Order", "soup");
   await broker.alterQueue("counter", { retention: false });
   await dialog.end();
-  for (const filter of [{}, { limit: Infinity }, { failedBefore: clock.now(), limit: undefined }])
-    await broker.discardFailed(filter);
+  for (const filter of [{}, { limit: Infinity }, { failedBefore: clock.now() }]) await broker.discardFailed(filter);
   h.equal(
     await broker.discardFailed({ failedBefore: clock.now() - undefined }).catch((error) => error.code),
     "InvalidArgument",

@@ -309,7 +309,7 @@ inStagingPage(
     const errors = h.collect(broker, "critical-error");
     await app.write((store) => [
       t.stage(store, "mail", 1),
-      store.add({ pocketBroker: { format: 4 } }),
+      store.add({ pocketBroker: { format: 5 } }),
       t.stage(store, "mail", 3),
     ]);
     const relay = broker.relay(app.source);

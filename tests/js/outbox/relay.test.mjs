@@ -135,28 +135,33 @@ inStagingPage("a relay blocks no upgrade or deletion, idle or in a batch, and go
   h.equal([await t.bodiesIn(broker), errors], [[1, 2, 3], []]);
 });
 
-inStagingPage("a relay waits for a missing database or store, and creates neither", async (h, _, t) => {
-  const [broker, app] = [await t.openWith(), new t.App()];
-  const relay = broker.relay(app.source);
-  await Promise.all([relay.idle(), t.relayOnce(broker)]);
-  h.equal(
-    (await indexedDB.databases())
-      .map(({ name }) => name)
-      .filter((name) => name === app.source.database || name.endsWith(`:${broker.name}`)),
-    [],
-  );
-  // Where the browser can't list databases, the relay finds out by opening.
-  const restore = h.patch(IDBFactory.prototype, "databases", () => undefined);
-  await relay.idle();
-  restore();
-  h.ok(!(await h.versionOf(app.source.database)));
-  await app.alter(1);
-  await relay.idle();
-  await app.alter(2, (db) => db.createObjectStore("outbox", { autoIncrement: true }));
-  await app.stage(["at last"]);
-  await relay.idle();
-  h.equal(await t.bodiesIn(broker), ["at last"]);
-});
+inStagingPage(
+  "a relay waits for a missing database, refuses a missing store until it exists, and creates neither",
+  async (h, _, t) => {
+    const [broker, app] = [await t.openWith(), new t.App()];
+    const relay = broker.relay(app.source);
+    await Promise.all([relay.idle(), t.relayOnce(broker)]);
+    h.equal(
+      (await indexedDB.databases())
+        .map(({ name }) => name)
+        .filter((name) => name === app.source.database || name.endsWith(`:outbox:${broker.name}`)),
+      [],
+    );
+    // Where the browser can't list databases, the relay finds out by opening.
+    const restore = h.patch(IDBFactory.prototype, "databases", () => undefined);
+    await relay.idle();
+    restore();
+    h.ok(!(await h.versionOf(app.source.database)));
+    await app.alter(1, (db) => db.createObjectStore("outbx", { autoIncrement: true }));
+    const errors = h.collect(broker, "critical-error");
+    await h.rejects(relay.idle(), { code: "InvalidArgument", details: { argument: "source.store" } });
+    await h.until(() => errors.length > 0, "the report");
+    await app.alter(2, (db) => db.createObjectStore("outbox", { autoIncrement: true }));
+    await app.stage(["at last"]);
+    await relay.idle();
+    h.equal(await t.bodiesIn(broker), ["at last"]);
+  },
+);
 
 withPages("a relay in another tab picks up every commit without its poll", 2, async ([relaying, staging]) => {
   const names = await relaying.step(

@@ -15,9 +15,13 @@ inStagingPage(
     h.stopClock();
     const { testClock } = await import("pocket-broker/testing");
     const fail = (broker) =>
-      broker.drain("parents", () => {
-        throw new pb.UnrecoverableError("refused");
-      });
+      broker.drain(
+        "parents",
+        () => {
+          throw new pb.UnrecoverableError("refused");
+        },
+        { recoverability: { finally: "error-queue" } },
+      );
     const cases = [
       ["failed", (broker) => broker.cancel("parents", { key: 1 })],
       ["failed", (broker) => broker.cancel("parents", {}), { delay: 1_000 }],
@@ -101,10 +105,14 @@ inStagingPage(
     await app.stage(["wrong"], "mail", { key: "parent" });
     await app.stage(Array(20).fill("child"), "mail", { key: "child", after: "parent" });
     const handled = [];
-    const activation = broker.activate("mail", ([{ body }]) => {
-      if (body === "wrong") throw new pb.UnrecoverableError(body);
-      handled.push(body);
-    });
+    const activation = broker.activate(
+      "mail",
+      ([{ body }]) => {
+        if (body === "wrong") throw new pb.UnrecoverableError(body);
+        handled.push(body);
+      },
+      { recoverability: { finally: "error-queue" } },
+    );
     const relay = broker.relay(app.source);
     await h.until(async () => (await app.keys()).length === 18);
     await app.stage(["right"], "mail", { key: "parent", replace: true });
@@ -193,3 +201,47 @@ withPages(
   },
   { skip: sources.status !== 0 && "needs the git history" },
 );
+
+inStagingPage("cancel counts and deletes the staged messages of the stores that the broker knows", async (h, pb, t) => {
+  const [broker, app] = [await t.openWith({ mail: { keepOutcomes: 60_000 }, other: {} }), new t.App()];
+  const outbox = await t.openOutbox(broker.name);
+  h.afterwards(() => pb.deleteBroker(broker.name));
+  await broker.relay(app.source).stop();
+  await broker.enqueue("mail", "queued", { key: 1 });
+  const id = await outbox.enqueue("mail", "in the outbox", { key: 1 });
+  await app.stage(Array(100).fill("staged"), "mail", { key: 1 });
+  const [single] = await app.stage(["single", "kept"], "mail", { key: 2 });
+  await app.stage(["of another queue"], "other", { key: 1 });
+  h.equal(await broker.cancel("mail", { key: 1, state: "failed" }), 0);
+  const cancelled = broker.cancel("mail", { key: 1 });
+  await outbox.enqueue("mail", "later", { key: 1 });
+  h.equal([await cancelled, await broker.cancel("mail", { messageId: single })], [102, 1]);
+  h.equal(
+    [await outbox.count(), (await app.keys()).length, (await broker.outcome("mail", id)).state],
+    [1, 2, "cancelled"],
+  );
+  for (const source of [app.source, undefined]) await t.relayOnce(broker, source);
+  h.equal([await t.bodiesIn(broker), await t.bodiesIn(broker, "other")], [["kept", "later"], ["of another queue"]]);
+});
+
+inStagingPage("a relay that starts later drops what was staged before a cancel, and nothing else", async (h, _, t) => {
+  h.stopClock();
+  for (const [filterOf, left] of [
+    [() => ({ key: 1 }), ["other", "after"]],
+    [(messageId) => ({ messageId }), ["second", "other", "after"]],
+    [(messageId) => ({ messageId, key: 2 }), ["first", "second", "other", "after"]],
+    [() => ({}), ["after"]],
+  ]) {
+    const [broker, app] = [await t.openWith({ mail: {}, children: {} }), new t.App()];
+    h.collect(broker, "message-failed");
+    const [first] = await app.stage(["first", "second"], "mail", { key: 1 });
+    await app.stage(["other"], "mail", { key: 2 });
+    await app.stage(["child"], "children", { after: { queue: "mail", key: 2 } });
+    await broker.cancel("mail", filterOf(first));
+    await app.stage(["after"], "mail", { key: 1 });
+    const next = await h.reopen(broker);
+    await t.relayOnce(next, app.source);
+    h.equal([await t.bodiesIn(next), await app.keys()], [left, []], String(filterOf));
+    h.equal((await next.pending("children").first()).state, left.includes("other") ? "ready" : "failed");
+  }
+});

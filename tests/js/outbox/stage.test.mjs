@@ -279,6 +279,8 @@ inStagingPage("bad arguments are refused with their name, and nothing is staged"
     { priority: 11 },
     { dedupeId: true },
     { dedupeWindow: -1 },
+    { delay: Date.now() + 600_000 },
+    { deliverAt: Date.now() / 1_000 + 600 },
     { headers: new Headers() },
     { headers: { parent: undefined } },
     { after: { key: 1 } },

@@ -219,13 +219,15 @@ asleep("listeners of the page's life are there while a broker is open, and for n
   const first = await h.open();
   const second = await h.open({}, first.name);
   const all = ["document freeze", "document resume", "window pagehide", "window pageshow"];
-  h.equal(there.toSorted(), all);
+  // Those are the connection's. Each broker adds its own, for `enqueue` while the page is left.
+  const own = ["window freeze", "window pagehide", "window resume"];
+  h.equal(there.toSorted(), [...all, ...own, ...own].sort());
   await first.close();
-  h.equal(there.toSorted(), all);
+  h.equal(there.toSorted(), [...all, ...own].sort());
   await second.close();
   h.equal(there, []);
   const third = await h.open();
-  h.equal(there.toSorted(), all);
+  h.equal(there.toSorted(), [...all, ...own].sort());
   await pb.deleteBroker(third.name);
   h.equal(there, []);
   await memory.close();

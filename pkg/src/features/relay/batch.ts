@@ -1,4 +1,5 @@
 // Turns staged records into the arguments of the Rust verb: checks their options, then validates, measures and encodes their bodies.
+import { ENCODED } from "../../body/blobs.js";
 import { isCodecError } from "../../body/codec.js";
 import { type Body, checkSize, columnsOf, takeClone, takeUnlimited } from "../../client/bodies.js";
 import { type Core, openRaw, reasonOf } from "../../client/core.js";
@@ -8,7 +9,7 @@ import { queueCheck } from "../../client/validation.js";
 import { keyText, text } from "../../util/check.js";
 import { BrokerError, fromRaw, isBrokerError, safely } from "../../util/errors.js";
 import type { Offer } from "../../util/fetch-hooks.js";
-import type { Staged } from "../../util/staged.js";
+import { CHECKED, type Staged } from "../../util/staged.js";
 import type { Headers, RawDependency, RawFailedTarget, RawRelayed, RawTarget } from "../../wasm/raw.js";
 import { LOST } from "./lost.js";
 import type { Entry, Receipts, Source } from "./source.js";
@@ -65,7 +66,10 @@ export function isAboutBody(error: unknown): error is BrokerError {
   );
 }
 
-/** Commits the entries whose queues are not blocked, and adds to `blocked`. undefined: the definitions have changed, so read again. */
+/**
+ * Commits the entries whose queues are not blocked, and adds to `blocked`. undefined: the definitions have changed, so read again.
+ * Without `store` they are requests of `offline.fetch`, which cancels its own.
+ */
 export async function relayBatch(
   core: Core,
   source: string,
@@ -98,7 +102,7 @@ export async function relayBatch(
   const write = async (): Promise<RawRelayed | undefined> =>
     [...validations].some(([queue, validation]) => openRaw(core).bodyOf(queue) !== validation)
       ? undefined
-      : commit(core, source, known.revision, items);
+      : commit(core, source, known.revision, items, store !== undefined);
 
   try {
     const written = await (store !== undefined && size >= LARGE ? store.withoutWriters(write) : write());
@@ -114,10 +118,10 @@ export async function relayBatch(
 }
 
 /** The checkpoint of a source. An empty batch changes nothing. */
-export const readCheckpoint = (core: Core, source: string): Promise<Checkpoint> => commit(core, source, 0, []);
+export const readCheckpoint = (core: Core, source: string): Promise<Checkpoint> => commit(core, source, 0, [], false);
 
 function itemOf(core: Core, task: Task, check: ((body: unknown) => void) | undefined): Item {
-  const { staged, step = staged.action, placeholder, problem } = task;
+  const { staged, step = staged.action, placeholder, problem = lacksCodec(core, staged) } = task;
   const key = step === undefined ? undefined : keyOf(staged);
   if (step === "cancel" || step === "drop" || problem !== undefined) {
     return {
@@ -137,7 +141,7 @@ function itemOf(core: Core, task: Task, check: ((body: unknown) => void) | undef
     if (task.failure !== undefined) item.failure = task.failure;
     return item;
   }
-  const item = messageOf({ ...core, codec: undefined, storesBlobs: true }, task, check);
+  const item = messageOf({ ...core, codec: undefined, storesBlobs: true, keepsFiles: true }, task, check);
   // An invalid message fails when its body is stored. Until then it only waits, and replaces nothing.
   const { problem: _, ...target } =
     item.target.problem === undefined ? item.target : failedTarget(staged, item.target.problem);
@@ -156,9 +160,9 @@ function messageOf(core: Core, { key, staged }: Entry, check: ((body: unknown) =
         ? new BrokerError("StorageCorrupt", LOST)
         : new BrokerError("InvalidArgument", FOREIGN);
     const given = staged.options === undefined ? undefined : enqueueOptions(staged.queue, staged.options, false);
-    check?.(staged.body);
+    if (staged.format !== CHECKED) check?.(staged.body);
     target = { queue: text(staged.queue, "queue"), ...given?.raw };
-    const body = takeClone(core, staged.body);
+    const body = packedBody(staged) ?? takeClone(core, staged.body);
     checkSize(core, body, given?.headers, () => "body");
     return { key, staged, target, headers: given?.headers, body };
   } catch (error) {
@@ -169,10 +173,18 @@ function messageOf(core: Core, { key, staged }: Entry, check: ((body: unknown) =
       staged,
       target: { ...target, ...failedTarget(staged, error) },
       headers,
-      body: takeUnlimited(core, staged.body),
+      body: packedBody(staged) ?? takeUnlimited(core, staged.body),
     };
   }
 }
+
+/** Only the broker's database was deleted since, and the new one has no codec. */
+const lacksCodec = ({ codec }: Core, { packed }: Staged): BrokerError | undefined =>
+  packed?.packing === ENCODED && codec === undefined
+    ? new BrokerError("StorageCorrupt", "A staged body was encoded for an earlier database, which had a codec.")
+    : undefined;
+
+const packedBody = ({ body, packed }: Staged): Body | undefined => packed && { value: body, ...packed, blobSize: 0 };
 
 /** It keeps the key, so that `pending` and `cancel` find the failed message, and the dependencies, which a replacement inherits. */
 function failedTarget(staged: Staged, error: unknown): RawTarget {
@@ -203,6 +215,7 @@ function commit(
   source: string,
   revision: number,
   items: readonly Item[],
+  heedsCancels: boolean,
 ): ReturnType<Core["raw"]["relay"]> {
   const raw = openRaw(core);
   const skew = core.hasOwnClock ? raw.now() - Date.now() : 0;
@@ -219,7 +232,16 @@ function commit(
   );
   const headers = items.some((item) => item.headers !== undefined) ? items.map((item) => item.headers) : undefined;
   const ids = items.map(({ staged }) => staged.messageId).join("");
-  return raw.relay(source, revision, ids, numbers, targets, ...columnsOf(items.map(({ body }) => body)), headers);
+  return raw.relay(
+    source,
+    revision,
+    ids,
+    numbers,
+    targets,
+    ...columnsOf(items.map(({ body }) => body)),
+    headers,
+    heedsCancels,
+  );
 }
 
 /** A problem of the record itself comes first, because it rules out a retry. */

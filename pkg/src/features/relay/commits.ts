@@ -1,6 +1,7 @@
 // A relay's commits from one staging store, and the checkpoint that each of them builds on.
-import { type Core, openRaw, rethrowOf } from "../../client/core.js";
+import { type Core, rethrowOf } from "../../client/core.js";
 import type { RelaySource } from "../../types/outbox.js";
+import type { BrokerError } from "../../util/errors.js";
 import { type Blocked, type Checkpoint, NO_CHECKPOINT, readCheckpoint, relayBatch, type Task } from "./batch.js";
 import { Source } from "./source.js";
 
@@ -13,6 +14,20 @@ export interface Committed {
   size: number;
 }
 
+/** By broker: settles when its calls of `cancel` have ended. */
+const cancels: WeakMap<Core, Promise<unknown>> = /* @__PURE__ */ new WeakMap();
+
+/** Keeps the broker's relays from committing during a `cancel`. They would drop its messages before it has counted them. */
+export function holdRelays<T>(core: Core, cancel: Promise<T>): Promise<T> {
+  const all = Promise.allSettled([cancels.get(core), cancel]).then((): void => {
+    if (cancels.get(core) === all) cancels.delete(core);
+  });
+  cancels.set(core, all);
+  return cancel;
+}
+
+export const runningCancels = (core: Core): Promise<unknown> | undefined => cancels.get(core);
+
 export class Commits {
   readonly source: Source;
   readonly #core: Core;
@@ -20,12 +35,10 @@ export class Commits {
   #checkpoint: Checkpoint = NO_CHECKPOINT;
   #hasAsked = false;
 
-  constructor(core: Core, names: RelaySource) {
+  constructor(core: Core, names: RelaySource, onForeign: (error: BrokerError) => void) {
     this.#core = core;
     this.#name = JSON.stringify([names.database, names.store]);
-    this.source = new Source(names, ({ name, message, code }): void =>
-      openRaw(core).warn("relay", name, message, code),
-    );
+    this.source = new Source(names, onForeign);
   }
 
   get placeholders(): Checkpoint["placeholders"] {

@@ -1,11 +1,11 @@
 // One pass over a staging store: delete the last batch, read the next, commit it. `src/verbs/relay.rs` explains why that is exactly once.
-import { type Core, reasonOf } from "../../client/core.js";
+import { type Core, openRaw, reasonOf } from "../../client/core.js";
 import type { RelaySource } from "../../types/outbox.js";
 import type { EnqueueOptions } from "../../types/verbs.js";
 import { unlessAborted } from "../../util/abort.js";
 import { BrokerError } from "../../util/errors.js";
 import { afterOf, type Blocked, isAboutBody } from "./batch.js";
-import { Commits, type Committed, OUTDATED } from "./commits.js";
+import { Commits, type Committed, OUTDATED, runningCancels } from "./commits.js";
 import { readFailure } from "./lost.js";
 import { cancelsIn, repairsIn } from "./overtaking.js";
 import { type Entry, isTooNew, type Position, type Source } from "./source.js";
@@ -36,15 +36,20 @@ export async function relayOnce(core: Core, names: RelaySource): Promise<boolean
 
 export class Passes {
   readonly #core: Core;
+  readonly #lastKey: number;
   readonly #source: Source;
   readonly #commits: Commits;
   readonly #bodies: WaitingBodies;
   /** The end of the last pass that left records, and their queues. While those stay blocked, a pass need not read them all again. */
   #left: { position: Position; queues: string[]; waiting: Entry[] } | undefined;
 
-  constructor(core: Core, names: RelaySource) {
+  /** `lastKey`: the records after this one count as not there yet. */
+  constructor(core: Core, names: RelaySource, lastKey = Infinity) {
     this.#core = core;
-    this.#commits = new Commits(core, names);
+    this.#lastKey = lastKey;
+    this.#commits = new Commits(core, names, ({ name, message, code }): void =>
+      openRaw(core).warn("relay", name, message, code),
+    );
     this.#source = this.#commits.source;
     this.#bodies = new WaitingBodies(core, names, this.#commits);
   }
@@ -96,7 +101,8 @@ export class Passes {
         signal,
       );
       if (page === undefined) throw OUTDATED;
-      const { entries, keys } = batchOf(page.entries);
+      const own = page.entries.filter(({ key }) => key <= this.#lastKey);
+      const { entries, keys } = batchOf(own);
       const batch = entries.filter((entry) => !this.#bodies.has(entry));
       const relayed = await this.#commit(batch, blocked);
       if (relayed === undefined) {
@@ -119,7 +125,7 @@ export class Passes {
       const anchor = lastLeft === undefined ? position?.anchor : { key: lastLeft.key, id: lastLeft.staged.messageId };
       last = entries.at(-1)?.key ?? position?.after ?? last;
       position = anchor && { after: last, anchor };
-      if (page.isLast && entries.length === page.entries.length) break;
+      if ((page.isLast || own.length < page.entries.length) && entries.length === own.length) break;
       // Skip the records that the last pass left, if all their queues are still blocked.
       const before = this.#left;
       if (
@@ -137,6 +143,8 @@ export class Passes {
     // A queue that is moving needs no help.
     if (waiting[0]?.key === this.#left?.waiting[0]?.key) await this.#relayRepairs(waiting);
     this.#left = position && { position, queues: [...blocked.keys()], waiting };
+    // The record of a placeholder may be among those that were left out, and must not count as gone.
+    if (this.#lastKey < Infinity && this.#commits.placeholders.length > 0) return { last, firstLeft: 0, blocked };
     const firstBody = await this.#bodies.settle({ retriesBodies, hasSkipped, signal }, blocked);
     return { last, firstLeft: Math.min(firstBody, waiting[0]?.key ?? Infinity), blocked };
   }
@@ -151,7 +159,8 @@ export class Passes {
   }
 
   /** undefined: a body of the batch can't be stored, so its records have to go one at a time. */
-  #commit(batch: readonly Entry[], blocked: Blocked): Promise<Committed | undefined> {
+  async #commit(batch: readonly Entry[], blocked: Blocked): Promise<Committed | undefined> {
+    await runningCancels(this.#core);
     return this.#commits.commit(batch, blocked).catch((error: unknown) => {
       if (!isAboutBody(error)) throw error;
       return batch.length > 1 ? undefined : this.#bodies.add(batch[0] as Entry, error, blocked);

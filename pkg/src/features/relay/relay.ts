@@ -8,6 +8,7 @@ import { asyncDispose } from "../../util/dispose.js";
 import { BrokerError, invalid, isBrokerError, safely } from "../../util/errors.js";
 import { CHANNEL, OUTBOX_STORE, outboxDatabase } from "../../util/staged.js";
 import { doneOf } from "../../util/unheard.js";
+import { sleep } from "../../util/waiting.js";
 import { thrown } from "../handlers.js";
 import { type Passed, Passes } from "./pass.js";
 
@@ -77,6 +78,18 @@ export class RunningRelay implements Relay {
     this.#stopped.abort();
     this.#wake();
     await this.#finished.catch((): void => {});
+  }
+
+  /** Stops once what is staged now has been relayed, however many attempts that takes. Never rejects. */
+  async stopWhenIdle(): Promise<void> {
+    this.done.catch((): void => {});
+    for (let isIdle = false; !isIdle && !this.#stopped.signal.aborted; ) {
+      isIdle = await this.idle().then(
+        () => true,
+        () => sleep(POLL, this.#stopped.signal).then(() => false),
+      );
+    }
+    await this.stop();
   }
 
   [asyncDispose](): Promise<void> {
@@ -162,7 +175,8 @@ export class RunningRelay implements Relay {
       const [name, message, code] = thrown(error);
       if (message !== this.#reported) this.#core.raw.warn("relay", name, message, code);
       this.#reported = message;
-      if (isBrokerError(error, "InvalidArgument")) throw error;
+      // The application's upgrade may still create a missing store.
+      if (isBrokerError(error, "InvalidArgument") && error.details["missing"] !== true) throw error;
       for (const waiter of waiters) if (this.#waiters.delete(waiter)) waiter.reject(error);
     }
   }

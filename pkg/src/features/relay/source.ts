@@ -5,7 +5,7 @@ import { unlessAborted } from "../../util/abort.js";
 import { BrokerError, invalid, isBrokerError, safely, shown } from "../../util/errors.js";
 import { completion, resultOf } from "../../util/indexed-db.js";
 import { openExisting } from "../../util/open-existing.js";
-import { FORMAT, type Staged, type StagedValue, stagedValue } from "../../util/staged.js";
+import { CANCEL, CHECKED, type Staged, type StagedValue, stagedValue } from "../../util/staged.js";
 import { Doubt, LOST, readFailure } from "./lost.js";
 
 /** Records by key and message id, 16 bytes of `ids` each. A key alone is not enough, because a recreated store uses its keys again. */
@@ -46,7 +46,7 @@ const stagedIn = (value: unknown): Staged | undefined =>
 
 /** Whether only a newer build knows what to do with it. */
 export const isTooNew = ({ format, action }: Staged): boolean =>
-  format > FORMAT || (format === FORMAT && action !== "cancel");
+  format > CHECKED || (format === CANCEL && action !== "cancel");
 
 /** Whether it is a staged record, of a known format or a newer one. */
 function isStaged(key: IDBValidKey | undefined, value: unknown): boolean {
@@ -54,7 +54,7 @@ function isStaged(key: IDBValidKey | undefined, value: unknown): boolean {
   if (typeof key !== "number" || typeof format !== "number") return false;
   return (
     isTooNew(stagedIn(value) as Staged) ||
-    ([1, 2, FORMAT].includes(format) &&
+    ([1, 2, CANCEL, CHECKED].includes(format) &&
       typeof messageId === "string" &&
       UUID.test(messageId) &&
       Number.isFinite(stagedAt) &&
@@ -272,7 +272,7 @@ export class Source {
     return { entries, isLast: keys.length < count };
   }
 
-  /** Resolves after the commit. undefined: the database or the store does not exist. */
+  /** Resolves after the commit. undefined: the database does not exist. */
   async #transact<T>(mode: IDBTransactionMode, work: (store: IDBObjectStore) => Promise<T>): Promise<T | undefined> {
     const late = new AbortController();
     const timer = setTimeout(
@@ -290,7 +290,8 @@ export class Source {
     globalThis.addEventListener?.("pagehide", interrupt);
     try {
       this.#database ??= await unlessAborted(this.#open(), late.signal, (database) => database?.close());
-      if (!this.#database?.objectStoreNames.contains(this.#names.store)) return undefined;
+      if (this.#database === undefined) return undefined;
+      if (!this.#database.objectStoreNames.contains(this.#names.store)) throw missingStore(this.#names, this.#database);
       // The next batch replaces the receipts, so a delete that a power failure undid would repeat messages.
       transaction = this.#database.transaction(this.#names.store, mode, { durability: "strict" });
       const store = transaction.objectStore(this.#names.store);
@@ -315,6 +316,12 @@ export class Source {
     const database = await openExisting(this.#names.database);
     return database && Object.assign(database, { onversionchange: this.disconnect, onclose: this.disconnect });
   }
+}
+
+function missingStore({ database, store }: RelaySource, { objectStoreNames }: IDBDatabase): BrokerError {
+  const [own, name, others] = [database, store, [...objectStoreNames]].map((value) => JSON.stringify(value));
+  const problem = `names ${name}, but the database ${own} has only the stores ${others}. Name the store that \`stage\` writes to`;
+  return invalid("source.store", problem, { missing: true });
 }
 
 function foreignError({ database, store }: RelaySource): BrokerError {

@@ -1,0 +1,205 @@
+// `enqueue` while the page is being left. The engine reads before it writes, and such a page does not wait for that. So the call writes a staged
+// record instead, as `openOutbox` does, and whichever broker of this name runs next relays it. The records have a database of their own, because
+// the application decides when those of `openOutbox` are relayed.
+import { AS_IS } from "../body/blobs.js";
+import { type Core, openRaw } from "../client/core.js";
+import { Line, together } from "../client/line.js";
+import type { Enqueue, Enqueuer } from "../client/verbs.js";
+import type { RelaySource } from "../types/outbox.js";
+import { resultOf } from "../util/indexed-db.js";
+import { openExisting } from "../util/open-existing.js";
+import { openDatabase } from "../util/opening.js";
+import { CHECKED, leavingDatabase, OUTBOX_STORE, type StagedValue, stagedValue } from "../util/staged.js";
+import { within } from "../util/waiting.js";
+import { outsideAngular } from "../util/zones.js";
+import { Passes } from "./relay/pass.js";
+import { RunningRelay } from "./relay/relay.js";
+
+/** Milliseconds to wait for the database. The broker works without it. */
+const TIMEOUT = 5_000;
+
+/** The events after which a page may run no further task. */
+const LAST_EVENTS = ["beforeunload", "pagehide", "unload", "freeze"];
+
+const isLast = (event: Event | undefined): boolean =>
+  Boolean(event?.eventPhase) &&
+  (event?.type === "visibilitychange" ? document.hidden : LAST_EVENTS.includes(event?.type ?? ""));
+
+/** The messages of one call, once they are staged. */
+interface Written {
+  ids: Uint8Array;
+  lastKey: number;
+}
+
+/** `written` resolves with undefined if nothing was staged. */
+interface Call extends Enqueue {
+  written?: Promise<Written | undefined>;
+}
+
+export class Leaving implements Enqueuer {
+  readonly #core: Core;
+  readonly #events: EventTarget;
+  readonly #source: RelaySource;
+  /** Keeps the writes in order while a codec encodes. */
+  readonly #writes = new Line();
+  /** The calls that the engine has not got yet, oldest first. */
+  readonly #waiting = new Set<Call>();
+  #database: IDBDatabase | undefined;
+  /** The page's latest event. `globalThis.event` is another one if a listener dispatches its own. */
+  #event: Event | undefined;
+  /** Runs while records are left, as for a full queue. */
+  #relay: RunningRelay | undefined;
+
+  constructor(core: Core, events: EventTarget) {
+    this.#core = core;
+    this.#events = events;
+    this.#source = { database: leavingDatabase(core.name), store: OUTBOX_STORE };
+  }
+
+  /** Resolves when what earlier pages have staged is relayed. Never rejects. */
+  open(): Promise<void> {
+    return outsideAngular((): Promise<void> => {
+      this.#listen("addEventListener");
+      return this.#catchUp();
+    });
+  }
+
+  close(): void {
+    this.#listen("removeEventListener");
+    const disconnect = (): void => this.#disconnect();
+    this.#writes.idle().then(disconnect, disconnect);
+  }
+
+  enqueue(call: Call): Promise<Uint8Array> {
+    const { line } = this.#core;
+    this.#waiting.add(call);
+    if (this.#database !== undefined && (isLast(this.#event) || isLast(globalThis.event))) this.#stageWaiting();
+    // What is still staged goes first.
+    else if (this.#relay !== undefined) void this.relayInTurn();
+    const issue = (): Promise<Uint8Array> => {
+      this.#waiting.delete(call);
+      return call.written?.then((written) => written?.ids ?? call.issue()) ?? call.issue();
+    };
+    if (line.isEmpty && call.ready === undefined) return issue();
+    return line.run(undefined, issue, call.ready).catch(async (error: unknown): Promise<Uint8Array> => {
+      this.#waiting.delete(call);
+      return (await call.written)?.ids ?? Promise.reject(error);
+    });
+  }
+
+  /** Relays after the broker's earlier calls, and before its later ones. `lastKey`: only up to this record. Never rejects. */
+  relayInTurn(lastKey: Promise<number> | number = Infinity): Promise<void> {
+    const { line } = this.#core;
+    const relayed = line.run(lastKey, (last) => this.#pass(last));
+    void line.run(undefined, async (): Promise<void> => {}, relayed);
+    return relayed;
+  }
+
+  /** Earlier calls that still wait, as for the copy of a file, are staged too. They would be lost or overtaken. */
+  #stageWaiting(): void {
+    const calls = [...this.#waiting].filter(({ signal }) => !signal?.aborted);
+    this.#waiting.clear();
+    for (const call of calls) {
+      const encoded = this.#core.codec && together(call.bodies.map(({ ready }) => ready));
+      // After a failure the engine gets the call, and reports the cause if it fails too.
+      call.written = this.#writes.run(undefined, () => this.#write(call), encoded).catch((): undefined => undefined);
+    }
+    const all = Promise.all(calls.map(({ written }) => written));
+    void this.relayInTurn(all.then((written) => Math.max(0, ...written.map((one) => one?.lastKey ?? 0))));
+  }
+
+  /** Issues the requests and their commit at once. */
+  #write(call: Call): Promise<Written | undefined> {
+    return new Promise((resolve): void => {
+      const records = recordsOf(call);
+      const transaction = (this.#database as IDBDatabase).transaction(OUTBOX_STORE, "readwrite", {
+        durability: "strict",
+      });
+      try {
+        const requests = records.map((record) => transaction.objectStore(OUTBOX_STORE).add(record));
+        // After commit(), WebKit completes a transaction whose request has failed.
+        transaction.oncomplete = (): void =>
+          resolve(
+            requests.some(({ error }) => error)
+              ? undefined
+              : { ids: idsOf(records), lastKey: Number(requests.at(-1)?.result ?? 0) },
+          );
+        transaction.onabort = (): void => resolve(undefined);
+        transaction.commit();
+      } catch (error) {
+        transaction.abort();
+        throw error;
+      }
+      this.#core.hints.staged();
+    });
+  }
+
+  async #pass(lastKey: number): Promise<void> {
+    const isDone = await new Passes(this.#core, this.#source, lastKey).run(false).then(
+      ({ firstLeft }) => firstLeft === Infinity,
+      () => false,
+    );
+    if (isDone || this.#relay !== undefined || this.#core.closed !== undefined) return;
+    // A relay waits for room, tries again and reports failures.
+    this.#relay = outsideAngular(() => new RunningRelay(this.#core, this.#events, this.#source));
+    void this.#relay.stopWhenIdle().then((): void => {
+      this.#relay = undefined;
+    });
+  }
+
+  /** Connects, because a page that is being left has no time for that, and relays what is there. */
+  async #catchUp(): Promise<void> {
+    // If the database can't be read now, its records wait for the next page.
+    if ((await within(TIMEOUT, this.#count()).catch(() => 0)) > 0) await this.relayInTurn();
+  }
+
+  async #count(): Promise<number> {
+    const { database: name, store } = this.#source;
+    const create = ({ result }: IDBOpenDBRequest): unknown => result.createObjectStore(store, { autoIncrement: true });
+    const database = this.#database ?? (await (globalThis.document ? openDatabase(name, create) : openExisting(name)));
+    if (database === undefined) return 0;
+    try {
+      openRaw(this.#core);
+      if (globalThis.document)
+        this.#database ??= Object.assign(database, { onversionchange: this.#disconnect, onclose: this.#disconnect });
+      return await resultOf(database.transaction(store).objectStore(store).count());
+    } finally {
+      if (database !== this.#database) database.close();
+    }
+  }
+
+  readonly #disconnect = (): void => {
+    this.#database?.close();
+    this.#database = undefined;
+  };
+
+  #listen(method: "addEventListener" | "removeEventListener"): void {
+    if (!globalThis.document) return;
+    // In the capture phase, to come before the application's listeners. One for `unload` would keep the page out of the back/forward cache.
+    for (const type of ["beforeunload", "pagehide", "visibilitychange", "freeze", "resume"])
+      globalThis[method]?.(type, this.#onEvent, true);
+  }
+
+  readonly #onEvent = (event: Event): void => {
+    this.#event = event;
+    const { type } = event;
+    // A frozen page could not give way to `deleteBroker`. This listener comes after those of the application.
+    if (type === "freeze") document.addEventListener(type, this.#disconnect, { once: true });
+    else if (type === "resume" || (type === "visibilitychange" && !document.hidden)) void this.#catchUp();
+  };
+}
+
+function recordsOf({ queue, bodies, options }: Enqueue): StagedValue[] {
+  return bodies.map(({ value, packing, size }, index): StagedValue => {
+    // The messages of one call do not replace each other.
+    const record = stagedValue(queue, value, index === 0 ? options : { ...options, replace: false });
+    Object.assign(record.pocketBroker, { format: CHECKED }, packing !== AS_IS && { packed: { packing, size } });
+    return record;
+  });
+}
+
+/** 16 bytes for each message, as the engine returns them. */
+function idsOf(records: readonly StagedValue[]): Uint8Array {
+  const digits = records.flatMap(({ pocketBroker }) => pocketBroker.messageId.match(/\w\w/g) ?? []);
+  return Uint8Array.from(digits, (pair) => Number.parseInt(pair, 16));
+}
