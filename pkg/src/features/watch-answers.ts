@@ -4,6 +4,7 @@ import { listReaders } from "../client/rows.js";
 import type { Views } from "../types/broker.js";
 import type { PendingRows, Rows } from "../types/messages.js";
 import { copied } from "../util/copy.js";
+import { trackedRead } from "../util/direct-reads.js";
 import { safely } from "../util/errors.js";
 
 /** By view, arguments and the way in which the rows were read. */
@@ -53,7 +54,8 @@ export function remembering(views: Views, answers: Answers, earlier: Answers, is
       answers.values.set(key, all);
     },
   });
-  const ask = <T>(name: keyof Views, given: unknown[]): T => Reflect.apply(views[name] as () => T, views, given);
+  const ask = <T>(name: keyof Views, given: unknown[]): T =>
+    trackedRead(() => Reflect.apply(views[name] as () => T, views, given));
   return {
     ...Object.fromEntries(
       LISTS.map((name) => [name, (...given: unknown[]) => list(keyOf([name, ...given]), ask(name, given))]),
@@ -69,9 +71,9 @@ export function remembering(views: Views, answers: Answers, earlier: Answers, is
       const rows = ask<PendingRows>("pending", given);
       return { ...list(key, rows), count: () => answer(`count ${key}`, () => rows.count()) };
     },
-    conversation: (conversation) => views.conversation(conversation),
+    conversation: (conversation) => trackedRead(() => views.conversation(conversation)),
     get delayed() {
-      return views.delayed;
+      return trackedRead(() => views.delayed);
     },
   } as Views;
 }

@@ -21,9 +21,3 @@ export function warnOfUnread(calls: Iterable<string>): void {
   for (const call of calls)
     warnOnce(`did not read the rows of views.${call}, which is not an array. Return or await views.${call}.toArray().`);
 }
-
-export function warnOfIgnoredViews(): void {
-  warnOnce(
-    'does not use its argument, so its value never updates. Read through that argument, not the broker: (views) => views.pending("changes").toArray().',
-  );
-}

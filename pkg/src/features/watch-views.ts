@@ -4,6 +4,7 @@ import type { DelayedFilter } from "../types/delayed.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Rows } from "../types/messages.js";
 import type { PendingMessage, Progress } from "../types/pending.js";
+import { trackedRead } from "../util/direct-reads.js";
 
 export type Changed = BrokerEvents["changed"];
 type Topic = Exclude<keyof Changed, "queues"> | "everything";
@@ -34,7 +35,7 @@ export class Footprint {
 
   /** Whether a running message has ceased to run. A failure counts, so that the next read reports it. */
   async hasStopped(views: Views): Promise<boolean> {
-    const rows = await Promise.all(this.running.map(({ queue, key, messageId }) => views.pending(queue, { key, messageId }).first().catch(() => undefined)));
+    const rows = await Promise.all(this.running.map(({ queue, key, messageId }) => trackedRead(() => views.pending(queue, { key, messageId })).first().catch(() => undefined)));
     return rows.some((row) => !row?.running);
   }
 }

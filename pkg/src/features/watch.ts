@@ -1,5 +1,6 @@
 import { bindMembers } from "../util/bind.js";
 import { describe } from "../util/check.js";
+import { directReads } from "../util/direct-reads.js";
 import { invalid, isBrokerError, reading, safely } from "../util/errors.js";
 import { waitsForChange } from "../util/listener.js";
 import { report } from "../util/unheard.js";
@@ -8,7 +9,7 @@ import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
 import type { Live } from "../types/live.js";
 import { Answers, remembering } from "./watch-answers.js";
-import { warnOfIgnoredViews, warnOfUnread } from "./watch-hint.js";
+import { warnOfUnread } from "./watch-hint.js";
 import { Footprint, tracked, type Changed, type Reported } from "./watch-views.js";
 
 /** How often a running message or a failing custom store is checked, in milliseconds. No notification says that a tab has died or a store is back. */
@@ -17,6 +18,8 @@ const RECHECK = 3_000;
 /**
  * A live value: runs `read`, and runs it again after each commit of any tab that touches what it read through `views`. Commits that come
  * during a read cause one more read, however many they are. It also runs again when a pending message that it read reports progress. It is a Svelte store, and fits React's `useSyncExternalStore`.
+ *
+ * A `read` that uses the broker itself, or nothing of `views`, runs again after every commit. It does not follow progress.
  *
  * `read` must read the rows of a view itself, as with `toArray()`. Rows that it leaves unread cause a warning on the console.
  *
@@ -53,8 +56,6 @@ function listenTo(broker: Broker): Heard {
 class Watch<T> implements Live<T> {
   readonly #broker: Broker;
   readonly #read: (views: Views) => Promise<T>;
-  /** It declares no parameter. */
-  readonly #ignoresViews: boolean;
   readonly #heard: Heard;
   readonly #subscribers = new Set<{ listener: () => void; schedule: (task: () => void) => void }>();
   #footprint = new Footprint();
@@ -74,7 +75,6 @@ class Watch<T> implements Live<T> {
   constructor(broker: Broker, read: (views: Views) => Promise<T>) {
     this.#broker = broker;
     this.#read = keepZone(read);
-    this.#ignoresViews = read.length === 0;
     this.#heard = heardOf.get(broker) ?? outsideAngular(() => listenTo(broker));
     bindMembers(this);
   }
@@ -188,10 +188,11 @@ class Watch<T> implements Live<T> {
     this.#footprint = new Footprint();
     this.#answers = new Answers();
     const hadFailed = this.#failure !== undefined;
+    const [commits, readsBefore] = [this.#heard.commits, directReads(this.#broker.name)];
     try {
       const value = await this.#read(tracked(views, this.#footprint, this.#heard.reported));
       warnOfUnread(this.#footprint.unread.values());
-      if (this.#ignoresViews && this.#footprint.isEmpty()) warnOfIgnoredViews();
+      if (directReads(this.#broker.name) !== readsBefore || this.#footprint.isEmpty()) this.#followEverything(commits);
       // Only the progress of a running message repeats a read without a commit.
       if (this.#footprint.running.length === 0) answers.values.clear();
       this.#answers = answers;
@@ -206,6 +207,12 @@ class Watch<T> implements Live<T> {
       this.#failure = { error };
     }
     return true;
+  }
+
+  /** The query may have read past its argument, so any commit may concern it, even one since `commits`, when the read began. */
+  #followEverything(commits: number): void {
+    this.#footprint.topics.add("everything");
+    if (this.#heard.commits !== commits) this.#asOf = undefined;
   }
 
   #tell(): void {

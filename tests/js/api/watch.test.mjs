@@ -298,12 +298,21 @@ inPage("rows that a query reads cause no warning, and rows that it returns can b
   h.equal([h.bodies(await rows.toArray()), warnings.length], [["a"], 1]);
 });
 
-inPage("a query that reads the broker instead of its argument gets a warning", async (h, { watch }) => {
+inPage("a query that reads the broker instead of its argument is live too", async (h, { watch }) => {
   const broker = await h.openShop();
-  const warnings = [];
-  h.patch(console, "warn", () => (text) => warnings.push(text));
-  for (const read of [async (_views) => "no view this time", (...given) => given[0].select("kitchen").toArray()]) await h.until(watch(broker, read).getSnapshot);
-  h.equal(warnings, []);
-  await h.until(watch(broker, () => broker.pending("kitchen").toArray()).getSnapshot);
-  h.match(warnings.join(), /does not use its argument, so its value never updates/);
+  const { delayed } = broker;
+  const reads = [
+    [() => broker.count("kitchen"), {}],
+    [async (views) => await views.count("counter") + await broker.count("kitchen"), {}],
+    [() => delayed.count(), { delay: 60_000 }],
+  ];
+  for (const [read, options] of reads) {
+    const live = watch(broker, read);
+    const stop = live.subscribe(() => {});
+    await h.until(() => live.getSnapshot() === 0, "the first value");
+    await broker.enqueue("kitchen", 1, options);
+    await h.until(() => live.getSnapshot() === 1, String(read));
+    stop();
+    h.equal(await broker.cancel("kitchen", {}), 1);
+  }
 });
