@@ -46,7 +46,7 @@ async function fill(broker, size) {
     () => {
       throw new UnrecoverableError("Refused");
     },
-    { maxReaders: 16 },
+    { maxReaders: 16, recoverability: { finally: "error-queue" } },
   );
   await enqueue(delayed, { delay: YEAR });
   await enqueue(ready);

@@ -181,7 +181,7 @@ test("a request that hangs holds up no other table, times out and is retried", a
   assert.deepEqual((await cooked()).sort(), ["soup", "tea"]);
 });
 
-test("after a 422, an order waits for Retry or Discard, and later ones go on", async (t) => {
+test("after a 422, an order waits for Retry or Discard, and the later ones of its table wait for it", async (t) => {
   const { page, link, cooked } = await openApp(t, FAILED_POSTS);
   link.fault = answer(422, '{"error":"The kitchen is closed."}');
   await order(page, "soup");
@@ -194,7 +194,10 @@ test("after a 422, an order waits for Retry or Discard, and later ones go on", a
   await order(page, "lobster");
   await order(page, "cake");
   await page.reload();
-  await shows(page, { "Table 1: lobster": "Refused: The lobster is sold out." });
+  await shows(page, {
+    "Table 1: lobster": "Refused: The lobster is sold out.",
+    "Table 1: cake": "Waiting for an earlier order of this table.",
+  });
   await press(page, "Discard");
   await shows(page, {});
   assert.deepEqual(await cooked(), ["soup", "cake"]);

@@ -103,9 +103,9 @@ onNotes(
   },
 );
 
-onNotes("the error queue shows keys, and a queue leads to its pending messages", async (ui) => {
+onNotes("the failed messages show keys, and a queue leads to its pending messages", async (ui) => {
   await ui.view("Errors");
-  await ui.hasRows(["Source", "Key"], ["jobs|note-1"]);
+  await ui.hasRows(["Source", "Key"], ["jobs|note-1", "jobs|note-2"]);
   await ui.view("Queues");
   await ui.select("emails");
   await ui.click("button", "Show pending");

@@ -39,27 +39,27 @@ onPage("three faults of a running saga show their causes, and an edit repairs th
   await ui.set("[aria-label=State]", "stuck");
   await ui.hasRows(
     ["Conversation", "State"],
-    ["Trips → Hotels|Failed", "Trips → Cars|Error", "Trips → Hotles|No route"],
+    ["Trips → Hotels|On hold", "Trips → Cars|Error", "Trips → Hotles|No route"],
   );
   await ui.says("[role=rowgroup]", /must be a number.*"Cars" does not accept the contract.*mean “Hotels”/);
   await ui.set("[type=search]", "lisbon");
   await ui.hasRows(["Conversation"], ["Trips → Hotels"]);
-  await ui.select("Failed");
+  await ui.select("On hold");
   await page.keyboard.press("Enter");
   await ui.says(".subject h2", /^Trips → Hotels$/);
   await ui.view("Groups");
   await ui.set("[type=search]", "city");
-  await shows(async () => (await ui.text("[role=row] .bad")).split("|").sort(), ["Error", "Failed", "No route"]);
+  await shows(async () => (await ui.text("[role=row] .bad")).split("|").sort(), ["Error", "No route", "On hold"]);
 
   await ui.view("Errors");
   await ui.select("Lisbon");
   await ui.click("button", "Show timeline");
-  await ui.says("[role=row][aria-selected=true]", /Book Trips → Hotels: Failed/);
+  await ui.says("[role=row][aria-selected=true]", /Book Trips → Hotels: On hold/);
   await ui.click("button", "Group of Trips");
   const before = ["Book Trips → Flights: Sent, retained", "Booked Flights → Trips: Received, retained"];
   const timer = "Give up Trips → Trips: Timer running";
-  await draws(page, [before[0], "Book Trips → Hotels: Failed", before[1], timer]);
-  await ui.select("Failed");
+  await draws(page, [before[0], "Book Trips → Hotels: On hold", before[1], timer]);
+  await ui.select("On hold");
   await ui.act("Edit and retry", /new body/, () => ui.set("textarea", '{ "city": "Lisbon", "nights": 2 }'));
   await ui.says(".states", /booked: \[\s+"Flights",\s+"Hotels"/);
   const hotel = ["Book Trips → Hotels: Sent, retained", "Booked Hotels → Trips: Received, retained"];
@@ -181,7 +181,7 @@ onTimeline(
   async () => {
     const { broker, saga } = globalThis;
     const [dialog] = await saga.book(broker, { nights: "two" }, ["Hotels"]);
-    await broker.drain("suppliers", saga.suppliers);
+    await broker.drain("suppliers", saga.suppliers, { recoverability: { finally: "error-queue" } });
     await dialog.end({ archive: true });
     await broker.drain("suppliers", saga.suppliers);
     return dialog.conversationId;

@@ -258,7 +258,7 @@ inPage("request: a question and its answer; an Error and silence are told", asyn
 });
 
 // Reports: rocicorp/replicache#336, hercycle-ai#496
-inPage("after the last attempt a message moves to the error queue, with what failed, and its conversation goes on; it can come back", async (h, pb) => {
+inPage("under error-queue, a message moves there after the last attempt, with what failed, and its conversation goes on; it can come back", async (h, pb) => {
   const broker = await h.openShop();
   await h.order(broker, 2);
   const failures = h.collect(broker, "message-failed");
@@ -266,7 +266,7 @@ inPage("after the last attempt a message moves to the error queue, with what fai
   const work = ([message]) => {
     if (isBad && message.body.n === 0) throw new RangeError("no bread");
   };
-  const options = { recoverability: { immediateRetries: 1, delayedRetries: 0 } };
+  const options = { recoverability: { immediateRetries: 1, delayedRetries: 0, finally: "error-queue" } };
   h.equal(await broker.drain("kitchen", work, options), { handled: 1, failed: 1, remaining: 0 });
   await h.until(() => failures.length === 2);
   h.equal(failures.map(({ attempts, next }) => [attempts, next]), [[1, "immediate"], [2, "error-queue"]]);

@@ -77,10 +77,7 @@ inPage("tx.fail in a handler object skips the rest of a dialog, and retries its 
     { DEFAULT },
     { top: 9, recoverability: { immediateRetries: 1, delayedRetries: 0 } },
   );
-  h.equal(
-    [calls, events, drained],
-    [[1, 2, 2, 3], ["immediate", "error-queue"], { handled: 2, failed: 1, remaining: 0 }],
-  );
+  h.equal([calls, events, drained], [[1, 2, 2], ["immediate", "hold"], { handled: 1, failed: 1, remaining: 2 }]);
   h.equal((await broker.failed().first()).exceptionMessage, '{"reason":"no"}');
 });
 

@@ -102,7 +102,7 @@ inPage("returnToSource, discardFailed and archive take only the messages of the 
   const broker = await t.open();
   await broker.alterQueue("notes", { retention: true });
   for (const key of ["a", "b", "c"]) await broker.enqueue("notes", key, { key });
-  await broker.drain("notes", t.refuse);
+  await broker.drain("notes", t.refuse, t.ERROR_QUEUE);
   h.equal([await broker.returnToSource({ key: "a" }), await broker.discardFailed({ key: "b" })], [1, 1]);
   h.equal((await t.states(broker)).sort(), ["a ready", "c failed"]);
   for (const key of ["b", "c"])
@@ -187,6 +187,8 @@ inPage("a watch of `pending` follows a message through every state", async (_h, 
     [() => broker.retryNow("notes", { key: "a" }), ["2 ready"]],
     [() => broker.drain("notes", t.fail, t.RETRY), ["2 retrying"]],
     [() => clock.advance(3 * t.HOUR), ["2 ready"]],
+    [() => broker.drain("notes", t.refuse, t.ERROR_QUEUE), ["2 failed"]],
+    [() => broker.returnToSource(), ["2 ready"]],
     [() => broker.drain("notes", t.refuse), ["2 failed"]],
     [() => broker.returnToSource(), ["2 ready"]],
     [() => broker.drain("notes", t.refuse), ["2 failed"]],

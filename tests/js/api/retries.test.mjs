@@ -12,7 +12,7 @@ inPage("d35: RetryLater and UnrecoverableError are recognised by their names; Re
   h.equal([row.attempts, row.retryAt], [0, at]);
   globalThis.dispatchEvent(new Event("online"));
   await h.until(async () => (await broker.select("kitchen").first()).retryAt === null, "its turn");
-  h.equal(await broker.drain("kitchen", () => { throw own("UnrecoverableError"); }), { handled: 0, failed: 1, remaining: 0 });
+  h.equal(await broker.drain("kitchen", () => { throw own("UnrecoverableError"); }), { handled: 0, failed: 1, remaining: 1 });
   const failed = await broker.failed().first();
   h.equal([failed.exceptionType, failed.attempts], ["UnrecoverableError", 1]);
 });

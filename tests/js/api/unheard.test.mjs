@@ -309,6 +309,7 @@ inPage(
     const conversation = await h.order(broker);
     await broker.drain("kitchen", {});
     await conversation.end();
+    await broker.discardFailed({});
     h.equal((await broker.drain("kitchen", {})).handled, 1);
     h.equal(logged.length, 1);
     h.match(logged[0].error.message, /no handler for the message type "Order"/);

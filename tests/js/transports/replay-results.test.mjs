@@ -49,7 +49,7 @@ forReplay(
         wrap(
           t.replay({ fetch: server.fetch, request: (request, { body }) => (body.body === "skip" ? "done" : request) }),
         ),
-        { top: 3 },
+        { top: 3, recoverability: { finally: "error-queue" } },
       );
       const outcomes = await broker.outcomes("requests").toArray();
       h.equal(

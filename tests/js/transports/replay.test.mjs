@@ -121,7 +121,7 @@ inPage("answers mean what they mean for messages: done, later, or the error queu
   const broker = await t.open();
   const one = async (parameters, path = "/answer") => {
     await broker.enqueue("requests", await t.post(t.at(path, parameters).url, "x"), { key: crypto.randomUUID() });
-    return broker.drain("requests", t.replay());
+    return broker.drain("requests", t.replay(), { recoverability: { finally: "error-queue" } });
   };
   for (const status of [200, 201, 204]) h.equal(await one({ status }), { handled: 1, failed: 0, remaining: 0 }, `${status}`);
   const refusals = [400, 404, 405, 409, 410, 412, 422];

@@ -77,7 +77,7 @@ export function Messages() {
   return (
     <Table noun="message" source={source} columns={columnsOf(queue)} empty={`“${queue}” has no ${wanted === "" ? "" : "such "}messages.`}
       actions={(row) => (FAILED_HEADER in row.headers
-        ? <GoButton view="Errors" search={row.messageId} selected={row.conversationHandle}>Show in Errors</GoButton>
+        ? <GoButton view="Errors" search={row.messageId} selected={row.conversationHandle + row.messageId}>Show in Errors</GoButton>
         : <GoButton view="Conversations" timeline={{ conversation: row.conversationHandle }} selected={row.messageId}>Show timeline</GoButton>)}>
       {queueSelect}
       <Select label="Status" value={wanted} onChange={setWanted}

@@ -190,7 +190,8 @@ interface StepProps {
 function StepButtons({ step, whole, isInGroup, outline }: StepProps): VNode {
   const { broker } = useInspection();
   const { status, queue, messageId } = step;
-  const failure = outline?.failures.all.find((each) => status === "Failed" && each.messageId === messageId);
+  const isFailed = status === "Failed" || status === "On hold";
+  const failure = outline?.failures.all.find((each) => isFailed && each.messageId === messageId);
   const sides = outline?.conversations.flatMap(({ sides }) => sides) ?? [];
   const canReturn = sides.some(({ endpoint }) => endpoint.conversationHandle === failure?.failedAt);
   const waits = (status === "On hold" || status === "Retrying") && queue !== undefined && messageId !== undefined;
@@ -211,7 +212,7 @@ function StepButtons({ step, whole, isInGroup, outline }: StepProps): VNode {
       )}
       {waits && status === "On hold" && <EditButton queue={queue} messageId={messageId} whole={whole} />}
       {failure && (
-        <GoButton view="Errors" search={failure.messageId} selected={failure.conversationHandle}>
+        <GoButton view="Errors" search={failure.messageId} selected={failure.conversationHandle + failure.messageId}>
           Show in Errors
         </GoButton>
       )}

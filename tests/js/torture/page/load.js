@@ -90,7 +90,7 @@ async function begin(name) {
     if (!["StorageLost", "StorageUnavailable"].includes(error.code)) problems.push(`critical-error: ${describe(error)}`);
   });
   await broker.route({ service: "Server", transport: httpTransport({ url: "/messages" }) });
-  const activations = HANDLED.map((queue) => broker.activate(queue, HANDLERS[queue], { maxReaders: 2, top: 4 }));
+  const activations = HANDLED.map((queue) => broker.activate(queue, HANDLERS[queue], { maxReaders: 2, top: 4, recoverability: { finally: "error-queue" } }));
   for (const { done } of activations) done.catch((error) => problems.push(`an activation ended: ${describe(error)}`));
   application = new ApplicationDatabase(`${name}-application`);
   relay = broker.relay(application.source);
