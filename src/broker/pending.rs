@@ -106,8 +106,8 @@ impl Broker {
         extract!(result, QueryResult::PendingChanges(changes) => changes)
     }
 
-    /// Removes enqueued messages in any state, and returns how many. A message that a transaction has received is left
-    /// and not counted; the call does not wait for it. Messages of dialogs are left too.
+    /// Removes enqueued messages in any state, and returns how many. A message that a transaction has received is not
+    /// counted, and the call does not wait for it: its attempt may commit, but there is no other. Messages of dialogs are left.
     ///
     /// # Errors
     /// As [`Broker::pending`].

@@ -270,7 +270,12 @@ impl Owner {
             contract: Rc::clone(&conversation.contract),
             lane: conversation.lane.clone(),
             is_blocked: conversation.side(role).is_some_and(|side| side.is_blocked()),
-            retries: conversation.side(role).iter().flat_map(|side| side.retries()).cloned().collect(),
+            retries: conversation
+                .side(role)
+                .iter()
+                .flat_map(|side| side.passing.iter().chain(side.retries()))
+                .cloned()
+                .collect(),
         }
     }
 }

@@ -200,10 +200,11 @@ fn move_retry(work: &mut Work<'_>, due: &Due, at: Instant) -> VerbResult<()> {
     let id = EndpointId::from_number(due.number);
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
-    let Some(retry) = side.retry.as_mut().filter(|retry| retry.until == Some((due.at, due.stamp))) else {
+    let service = side.service;
+    let Some(retry) = side.active_retries_mut().find(|retry| retry.until == Some((due.at, due.stamp))) else {
         return Ok(());
     };
-    let (queue, until) = (work.queue_of(side.service)?, (at, begin(work)?));
+    let (queue, until) = (work.queue_of(service)?, (at, begin(work)?));
     retry.until = Some(until);
     work.put_due(&Due::retry(id, until), retry_record(id, work.now));
     work.changes.notification.touch(&queue.name);

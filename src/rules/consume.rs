@@ -10,12 +10,12 @@ use uuid::Uuid;
 
 use crate::base::{EndpointId, Error, ErrorCode};
 use crate::model::{Class, Conversation, EndpointRecord, Interval, System, message};
-use crate::rules::{poison, recoverability, sweep};
+use crate::rules::{poison, retry_state, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
 use crate::work::{VerbResult, Work};
 
-/// The rows received from one endpoint, up to its next gap.
+/// The rows received from one endpoint, up to its next gap or, for a handler, up to its next DialogTimer or Error.
 #[derive(Clone, Debug)]
 pub(crate) struct Consume {
     pub(crate) side: EndpointId,
@@ -146,9 +146,7 @@ impl Consume {
         let service = side.service;
         let consumed = self.count();
         work.changes.counts.receives += consumed;
-        if side.retry.as_ref().is_some_and(|retry| self.has(retry.row)) {
-            recoverability::forget(work, self.side, side);
-        }
+        retry_state::remove(work, self.side, side, &|row| self.has(row));
         side.advance(self.to.max(side.cursor));
         side.system.retain(|row| !self.system.contains(&(row.kind, row.number)));
         if !side.is_replaced(side.first_message()) && !side.is_replaced((Class::Received, side.cursor)) {

@@ -29,7 +29,8 @@ pub(crate) struct Hold {
 /// Adds the failure to the due row of a hold that has just begun.
 pub(crate) fn describe(work: &mut Work<'_>, handle: &str, row: (Class, u64), failure: &Failure) -> VerbResult<()> {
     let (conversation, role) = work.endpoint(handle)?;
-    let until = conversation.require_side(role)?.retry_of(row).and_then(|retry| retry.until);
+    let retry = conversation.require_side(role)?.active_retries().find(|retry| retry.row == row);
+    let until = retry.and_then(|retry| retry.until);
     let until = until.ok_or_else(|| Error::internal("a hold is stored before it is described"))?;
     let Failure { error, stack, endpoint, .. } = failure;
     let details = [Some(&*error.name), error.code.as_deref(), Some(&**stack), Some(&**endpoint)];
@@ -84,7 +85,7 @@ fn due_rows_of_key(work: &mut Work<'_>, key: &Rc<str>, from: u64) -> VerbResult<
     })?;
     let mut rows = Vec::new();
     for lane in by_key::read_all(work, &numbers)? {
-        let waits = lane.require_side(ROLE)?.retries().filter_map(|retry| retry.until);
+        let waits = lane.require_side(ROLE)?.active_retries().filter_map(|retry| retry.until);
         let holds = waits.filter(|(at, stamp)| *at == NEVER && *stamp >= from);
         rows.extend(holds.map(|until| Due::retry(lane.id_of(ROLE), until)));
     }
@@ -99,7 +100,9 @@ pub(crate) fn read(work: &mut Work<'_>, due: &Due) -> VerbResult<Option<Hold>> {
     let (record, conversation) = (work.get(StoreName::Due, due.key()), work.conversation(id.conversation));
     let (Some(record), Some(conversation)) = (record?, conversation?) else { return Ok(None) };
     let Some(side) = conversation.side(id.role) else { return Ok(None) };
-    let Some(retry) = side.retries().find(|retry| retry.until == Some((NEVER, due.stamp))) else { return Ok(None) };
+    let Some(retry) = side.active_retries().find(|retry| retry.until == Some((NEVER, due.stamp))) else {
+        return Ok(None);
+    };
     // Builds up to 0.5 store only the time.
     let (at, [name, code, stack, endpoint]) = due::read_hold(&record);
     let failed = FailedAt {

@@ -39,6 +39,7 @@ impl Entries {
 
 /// `arrived` is the order of the endpoint's first new row to receive, if this unit of work has added one.
 pub(crate) fn reconcile(work: &mut Work<'_>, id: EndpointId, arrived: Option<u64>) {
+    forget_passing(work, id);
     update_endpoint(work, id, arrived);
     let Some(cached) = work.changes.conversations.get(&id.conversation) else { return };
     let stored = cached.stored.as_deref();
@@ -52,6 +53,18 @@ pub(crate) fn reconcile(work: &mut Work<'_>, id: EndpointId, arrived: Option<u64
     replace_held(work, old.held.as_ref(), new.held.as_ref());
     replace_due(work, old.transmit_due.as_ref(), new.transmit_due.as_ref());
     replace_due(work, old.expiry_due.as_ref(), new.expiry_due.as_ref());
+}
+
+/// Drops the retry states of passing rows that are gone, as after a lane's END or a repair.
+fn forget_passing(work: &mut Work<'_>, id: EndpointId) {
+    let cached = work.changes.conversations.get_mut(&id.conversation).and_then(|cached| cached.current.as_mut());
+    let Some(side) = cached.and_then(|conversation| Rc::make_mut(conversation).side_mut(id.role).as_mut()) else {
+        return;
+    };
+    let gone = side.passing.extract_if(.., |retry| side.system.iter().all(|row| row.number != retry.row.1));
+    for until in gone.filter_map(|retry| retry.until).collect::<Vec<_>>() {
+        work.drop_due(&Due::retry(id, until));
+    }
 }
 
 /// Sets the fields that say where the endpoint's entries are, and wakes readers if it is no longer blocked.

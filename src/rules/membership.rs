@@ -9,7 +9,7 @@ use num_traits::ToPrimitive;
 
 use crate::base::{Body, Decoded, EndpointId, Error, ErrorCode, Result, Role, Value};
 use crate::model::record::{float, value};
-use crate::model::{Conversation, EndpointRecord, Fields, Read};
+use crate::model::{Conversation, Fields, Read};
 use crate::store::{Change, Key, Range, StoreName};
 use crate::work::{VerbResult, Work, pass_over};
 
@@ -114,20 +114,12 @@ fn read_members(work: &mut Work<'_>, group: &str, limit: Option<u32>) -> VerbRes
     Ok(sides)
 }
 
-/// The only endpoint of a group.
-pub(crate) enum Alone {
-    Ready(EndpointId),
-    AwaitingRetry,
-}
-
 /// The endpoint that is stored as alone in this group. Ignores members that the transaction has added.
-pub(crate) fn stored_alone(work: &mut Work<'_>, group: &str) -> VerbResult<Option<Alone>> {
+pub(crate) fn stored_alone(work: &mut Work<'_>, group: &str) -> VerbResult<Option<EndpointId>> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group) else { return Ok(None) };
     // If it is unreadable, the caller has already skipped it for another member.
     let conversation = pass_over(work.stored(own.side.conversation), &mut None)?.flatten();
-    let Some(alone) = conversation.filter(|conversation| is_alone(conversation, own)) else { return Ok(None) };
-    let waits = alone.side(own.side.role).is_some_and(EndpointRecord::waits);
-    Ok(Some(if waits { Alone::AwaitingRetry } else { Alone::Ready(own.side) }))
+    Ok(conversation.filter(|conversation| is_alone(conversation, own)).map(|_| own.side))
 }
 
 fn is_alone(conversation: &Conversation, own: Decoded) -> bool {

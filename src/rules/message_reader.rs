@@ -9,6 +9,7 @@ use crate::model::delayed::run::read_ids;
 use crate::model::message::{ABOVE_ALL_ROWS, count};
 use crate::model::{Class, Conversation, Owner, Rows, Run, Status, System};
 use crate::rules::consume::{Consume, ConsumedRun};
+use crate::rules::reading_order::{self, Reader};
 use crate::rules::run_reader::{cache_runs, missing, no_body, read_system};
 use crate::store::{StoreName, Tx};
 use crate::work::bodies::read_body;
@@ -70,25 +71,35 @@ pub(crate) struct Readable {
 }
 
 /// The rows an endpoint can receive, if any. Excludes rows the transaction has received, endpoints it has ENDed,
-/// endpoints on hold, and the rows from a blocked one on.
-pub(crate) fn readable(work: &Work<'_>, conversation: &Conversation, id: EndpointId) -> Option<Readable> {
+/// the rows that a failed one holds up, and those from a blocked one on.
+pub(crate) fn readable(
+    work: &Work<'_>,
+    conversation: &Conversation,
+    id: EndpointId,
+    reader: Reader,
+) -> Option<Readable> {
     if work.changes.ended.contains(&id) {
         return None;
     }
-    let side =
-        conversation.side(id.role).filter(|side| !side.retry.as_ref().is_some_and(|retry| retry.is_on_hold()))?;
+    let side = conversation.side(id.role)?;
+    let is_stopped = reader.is_stopped(side);
     let taken = work.changes.taken.get(&id);
     let system = side.system.iter().filter(|row| !row.held && taken.is_none_or(|taken| !taken.has(row)));
+    let system = system.filter(|row| !is_stopped || (reader.is_handler && side.passes(row)));
     let mut system: Vec<_> = system.map(|row| (row.kind, row.number)).collect();
     sort::ascending(&mut system);
     let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
-    let to = side.visible_end().min(side.first_blocked().unwrap_or(ABOVE_ALL_ROWS)).max(from);
+    let to = if is_stopped {
+        from
+    } else {
+        side.visible_end().min(side.first_blocked().unwrap_or(ABOVE_ALL_ROWS)).max(from)
+    };
     (from < to || !system.is_empty()).then_some(Readable { from, to, system })
 }
 
-/// How many rows [`readable`] stands for.
+/// How many rows a handler can get.
 pub(crate) fn ready_count(work: &Work<'_>, conversation: &Conversation, id: EndpointId) -> u64 {
-    let found = readable(work, conversation, id).zip(conversation.side(id.role));
+    let found = readable(work, conversation, id, Reader::HANDLER).zip(conversation.side(id.role));
     found.map_or(0, |(rows, side)| side.count_between(rows.from, rows.to) + count(rows.system.len()))
 }
 
@@ -98,7 +109,7 @@ pub(crate) fn first_order(work: &mut Work<'_>, conversation: &Conversation, id: 
 }
 
 fn find_first_order(work: &mut Work<'_>, conversation: &Conversation, id: EndpointId) -> VerbResult<u64> {
-    let Some(readable) = readable(work, conversation, id) else { return Ok(ABOVE_ALL_ROWS) };
+    let Some(readable) = readable(work, conversation, id, Reader::HANDLER) else { return Ok(ABOVE_ALL_ROWS) };
     let mut first = ABOVE_ALL_ROWS;
     // Blocked rows count too, so that the order stays a lower bound after their release.
     if conversation.side(id.role).is_some_and(|side| readable.from < side.visible_end()) {
@@ -120,24 +131,30 @@ fn find_first_order(work: &mut Work<'_>, conversation: &Conversation, id: Endpoi
 pub(crate) fn read_rows(
     work: &mut Work<'_>,
     conversation: &Conversation,
-    id: EndpointId,
+    (id, reader): (EndpointId, Reader),
     owner: &Owner,
     allowance: &mut Allowance,
     rows: &mut Vec<Rows>,
 ) -> VerbResult<Vec<Consume>> {
     let mut consumes = Vec::new();
-    let (Some(Readable { mut from, to: end, mut system }), Some(side)) =
-        (readable(work, conversation, id), conversation.side(id.role))
+    let (Some(Readable { mut from, to: end, system }), Some(side)) =
+        (readable(work, conversation, id, reader), conversation.side(id.role))
     else {
         return Ok(consumes);
     };
     let mut heads = system.iter().map(|(_, number)| (Class::System, *number)).chain([(Class::Received, from)]);
-    if let Some(row) = heads.find(|row| side.is_replaced(*row)) {
+    // A row that was cancelled while it ran may be behind the head.
+    let cancelled = side.cancelled_rows().find(|row| *row > (Class::Received, from));
+    if let Some(row) = heads.find(|row| side.is_replaced(*row)).or(cancelled) {
         return Err(expired(work, owner, id, row));
     }
+    let system = reading_order::place(work, (id, side), reader, &system, end);
+    let mut system = system.map_err(|interrupt| interrupt.about(&owner.handle))?;
     loop {
+        let first = system.extract_if(.., |placed| placed.before <= from).map(|placed| placed.row).collect();
         let to = side.gaps.iter().find(|gap| gap.from >= from).map_or(end, |gap| gap.from.min(end));
-        let stretch = Readable { from, to, system: std::mem::take(&mut system) };
+        let to = system.first().map_or(to, |next| next.before.min(to));
+        let stretch = Readable { from, to, system: first };
         let mut consume = Consume {
             side: id,
             group: Rc::clone(&owner.group_id),
@@ -158,7 +175,8 @@ pub(crate) fn read_rows(
         }
         from = side.skip_gap(consume.to);
         consume.left = (from < end).then(|| consume.next_order());
-        let is_last = consume.to < to || from >= end;
+        let is_last =
+            consume.to < to || consume.system.len() < stretch.system.len() || (from >= end && system.is_empty());
         consumes.extend(Some(consume).filter(|consume| consume.count() > 0));
         if is_last {
             return Ok(consumes);

@@ -1,17 +1,13 @@
 //! Calls that are valid, but almost never do what was meant. They go ahead, with a warning that names the fix.
 
 use crate::context::Context;
+use crate::model::System;
 use crate::model::conversation::endpoint::{EndpointRecord, LastError};
-use crate::model::{Delay, System};
 use crate::work::Work;
 
 /// The code of the Error for a contract that the target service does not accept.
 pub(crate) const CONTRACT_NOT_ACCEPTED: i32 = -8409;
 pub(crate) const LIFETIME_ENDED: i32 = -8489;
-
-/// Calls that are refused have their check in `model::time_units`.
-#[allow(dead_code)]
-pub(crate) fn check_time(_: &Work<'_>, _: &str, _: Delay) {}
 
 pub(crate) fn archive_without_retention(work: &Work<'_>, queue: &str) {
     let text = format!(

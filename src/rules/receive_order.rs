@@ -13,6 +13,7 @@ use crate::model::ReadyEntry;
 use crate::model::message::count;
 use crate::model::ready_index::Place;
 use crate::rules::message_reader::{first_order, readable, ready_count};
+use crate::rules::reading_order::Reader;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{VerbResult, Work, pass_over};
 
@@ -85,6 +86,7 @@ pub(crate) struct ReceiveOrder {
     end: Option<Place>,
     /// Skip groups that the transaction already holds.
     only_new: bool,
+    reader: Reader,
     /// The first groups that others hold.
     held: Vec<Rc<str>>,
     /// The error of the first unreadable record that was skipped.
@@ -100,9 +102,14 @@ impl ReceiveOrder {
             is_complete: false,
             end: None,
             only_new: false,
+            reader: Reader::default(),
             held: Vec::new(),
             problem: None,
         }
+    }
+
+    pub(crate) fn for_reader(queue: u32, reader: Reader) -> Self {
+        Self { reader, ..Self::of(queue) }
     }
 
     pub(crate) fn of_others(mut self) -> Self {
@@ -130,7 +137,7 @@ impl ReceiveOrder {
             let Some(side) = conversation.side(entry.side.role) else { continue };
             let entry =
                 ReadyEntry { group: conversation.group(entry.side.role), is_shared: side.group.is_some(), ..entry };
-            if readable(work, &conversation, entry.side).is_none() {
+            if readable(work, &conversation, entry.side, self.reader).is_none() {
                 continue;
             }
             self.read_on(work)?;

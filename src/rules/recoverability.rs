@@ -5,7 +5,8 @@
 //! rollback policy leaves it to the poison rule instead. A message of an unordered lane waits in a new lane of its own.
 //!
 //! The attempts and the wait are stored on the endpoint, so they hold across reloads and tabs, and apply to its first
-//! row only. A waiting endpoint has a due row and no ready-index entry, so readers do not see it.
+//! row only. A waiting endpoint has a due row and no ready-index entry, so readers do not see it. Only a
+//! DialogTimer or an Error passes the waiting row: see `reading_order`.
 //!
 //! After three failures, or three postponements in a row, a message's retries go behind the ready messages of other keys
 //! with the same priority. Otherwise a few messages that always time out could occupy all readers.
@@ -25,7 +26,7 @@ use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
 use crate::rules::resume::{MissedResume, end_outage};
 use crate::rules::run_reader::read_id;
-use crate::rules::{clock_skew, error_queue, holds, outcomes, pauses, replaced};
+use crate::rules::{clock_skew, error_queue, holds, outcomes, pauses, replaced, retry_state};
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The cap, in milliseconds, for waits that keep growing.
@@ -167,7 +168,7 @@ impl Recover {
         let Some(side) = conversation.side_mut(id.role).as_mut().filter(|side| side.has_unread(row)) else {
             return Ok(nothing);
         };
-        let mut retry = take_retry(work, id, side, row);
+        let mut retry = retry_state::take(work, id, side, row);
         self.note_attempt(side, &mut retry);
         let headers = self.headers_for(side, row);
         // From here on `retry` says whether the row may have been sent.
@@ -344,18 +345,6 @@ impl Recover {
     }
 }
 
-/// Takes the retry state of `own` from its endpoint. Of another row's state, the headers and server failures are kept.
-fn take_retry(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord, own: (Class, u64)) -> Retry {
-    let retry = side.retry_of(own).cloned().unwrap_or_else(|| Retry::new(own));
-    if let Some(Retry { row, headers, server_failures, .. }) = forget(work, id, side)
-        && row != own
-        && (!headers.is_undefined() || server_failures > 0)
-    {
-        side.attempted.overtaken = Some(Box::new(Retry { headers, server_failures, ..Retry::new(row) }));
-    }
-    retry
-}
-
 /// Stores the retry state of an endpoint's first row. With `retry_at`, readers skip the endpoint until then.
 pub(crate) fn keep(work: &mut Work<'_>, id: EndpointId, mut retry: Retry, retry_at: Option<Instant>) -> VerbResult<()> {
     let mut conversation = work.require_conversation(id.conversation)?;
@@ -369,7 +358,11 @@ pub(crate) fn keep(work: &mut Work<'_>, id: EndpointId, mut retry: Retry, retry_
         None => None,
     };
     let (row, error) = (retry.row, retry.error.clone().filter(|_| retry.is_on_hold()));
-    side.retry = Some(Box::new(retry));
+    if side.retry.is_some() {
+        side.passing.push(retry);
+    } else {
+        side.retry = Some(Box::new(retry));
+    }
     // Loads the queue's record: the entry changes, so the flush must invalidate cached receive orders.
     work.count(side.service, |_| {})?;
     if let Some(error) = error {
@@ -379,11 +372,7 @@ pub(crate) fn keep(work: &mut Work<'_>, id: EndpointId, mut retry: Retry, retry_
     Ok(())
 }
 
-/// Removes and returns an endpoint's retry state, and cancels its wait.
-pub(crate) fn forget(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord) -> Option<Retry> {
-    let retry = side.retry.take()?;
-    if let Some(until) = retry.until {
-        work.drop_due(&Due::retry(id, until));
-    }
-    Some(*retry)
+/// Removes all retry states of an endpoint, and cancels their waits.
+pub(crate) fn forget(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord) {
+    retry_state::remove(work, id, side, &|_| true);
 }

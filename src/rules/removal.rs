@@ -13,7 +13,7 @@ use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
 use crate::model::{AttemptCounts, Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, System, SystemRow};
 use crate::rules::consume::Consume;
-use crate::rules::{poison, recoverability, sweep};
+use crate::rules::{poison, retry_state, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
 use crate::work::{VerbResult, Work, pass_over};
@@ -107,8 +107,8 @@ pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, class: Class, from: u6
     }
     let is_removed = |(other, number): (Class, u64)| other == class && (from..to).contains(&number);
     let is_timer = |number: u64| class == Class::System && side.system.iter().any(|row| row.number == number);
-    if side.retry.as_ref().is_some_and(|retry| is_removed(retry.row) && !is_timer(retry.row.1)) {
-        end_retry(work, id, side)?;
+    if let Some(row) = side.retry.as_ref().map(|retry| retry.row).filter(|row| is_removed(*row) && !is_timer(row.1)) {
+        end_retry(work, id, side, row)?;
     }
     if is_removed(first) {
         let (counts, is_marked) = (side.attempt_counts, side.rows_in_flight().next().is_some());
@@ -154,9 +154,7 @@ pub(crate) fn remove_timer_or_error(
     // A poll in this storage transaction may have fired it.
     work.changes.drop_rows(&|new| new.side == id && new.class == Class::System && new.first == fired.number);
     side.runs = side.runs.saturating_sub(1);
-    if side.retry.as_ref().is_some_and(|retry| retry.row == (Class::System, fired.number)) {
-        end_retry(work, id, side)?;
-    }
+    end_retry(work, id, side, (Class::System, fired.number))?;
     // Attempts at the timer must not count against the next message.
     poison::settle(work, side)?;
     count_removed(work, side.service, u64::from(!fired.held), u64::from(fired.held))?;
@@ -165,12 +163,12 @@ pub(crate) fn remove_timer_or_error(
 }
 
 /// Drops the retry state of a removed row, and wakes the readers for the rows that waited behind it.
-fn end_retry(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord) -> VerbResult<()> {
-    if side.waits() && side.unread > 0 {
+fn end_retry(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord, row: (Class, u64)) -> VerbResult<()> {
+    let removed = retry_state::remove(work, id, side, &|other| other == row);
+    if removed.is_some_and(|retry| retry.until.is_some()) && side.unread > 0 {
         let queue = work.queue_of(side.service)?;
         work.changes.notification.enqueue(&queue.name);
     }
-    recoverability::forget(work, id, side);
     Ok(())
 }
 

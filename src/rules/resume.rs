@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Error, Instant};
 use crate::model::message::count;
-use crate::model::{Due, NEVER, Retry};
+use crate::model::{Class, Due, NEVER, Retry, RowAddress};
 use crate::rules::outcomes;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{VerbResult, Work, for_all};
@@ -70,7 +70,7 @@ impl MissedResume {
     }
 }
 
-fn resume(work: &mut Work<'_>, sides: &[EndpointId], failed_in: &[Rc<str>]) -> VerbResult<Vec<EndpointId>> {
+fn resume(work: &mut Work<'_>, sides: &[EndpointId], failed_in: &[Rc<str>]) -> VerbResult<Vec<RowAddress>> {
     let is_meant = |retry: &Retry, queue: &Rc<str>| {
         !retry.is_firm && !retry.is_on_hold() && (retry.postponed > 0 || failed_in.contains(queue))
     };
@@ -83,14 +83,14 @@ type IsMeant<'a> = &'a dyn Fn(&Retry, &Rc<str>) -> bool;
 /// Ends the waits of some of these endpoints for `retryNow`, which also resets their server failures. Returns how many.
 pub(crate) fn retry_now(work: &mut Work<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> VerbResult<u64> {
     let ended = end_waits(work, sides, is_meant)?;
-    for_all(ended.iter(), &mut |id| {
+    for_all(ended.iter(), &mut |(id, row)| {
         let mut conversation = work.require_conversation(id.conversation)?;
-        let retry = conversation.require_side_mut(id.role)?.retry.as_mut();
+        let retry = conversation.require_side_mut(id.role)?.active_retries_mut().find(|retry| retry.row == *row);
         let retry = retry.ok_or_else(|| Error::internal("the retry state outlasts its wait"))?;
         retry.server_failures = 0;
         // Only the end of a hold clears the error.
-        if let (row, None) = (retry.row, &retry.error) {
-            outcomes::set_for_row(work, &conversation, row, None)?;
+        if retry.error.is_none() {
+            outcomes::set_for_row(work, &conversation, *row, None)?;
         }
         work.save(conversation);
         Ok(())
@@ -98,14 +98,14 @@ pub(crate) fn retry_now(work: &mut Work<'_>, sides: &[EndpointId], is_meant: IsM
     Ok(count(ended.len()))
 }
 
-/// Returns the endpoints whose waits it has ended.
-fn end_waits(work: &mut Work<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> VerbResult<Vec<EndpointId>> {
+/// Returns the rows whose waits it has ended.
+fn end_waits(work: &mut Work<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> VerbResult<Vec<RowAddress>> {
     work.need(sides.iter().map(|side| side.conversation), [])?;
     let mut ended = Vec::new();
     for side in sides {
-        if let Some(until) = end_wait(work, *side, is_meant)? {
+        while let Some((row, until)) = end_wait(work, *side, is_meant)? {
             work.drop_due(&Due::retry(*side, until));
-            ended.push(*side);
+            ended.push((*side, row));
         }
     }
     Ok(ended)
@@ -117,26 +117,30 @@ pub(crate) fn when_due(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
     end_wait(work, EndpointId::from_number(due.number), &is_meant).map(drop)
 }
 
-/// Makes a waiting side receivable again. It keeps its attempts, unless it was on hold. Returns the time and stamp of the wait that ended.
-fn end_wait(work: &mut Work<'_>, id: EndpointId, is_meant: IsMeant<'_>) -> VerbResult<Option<(Instant, u64)>> {
+/// A row, and the time and stamp of its wait.
+type Wait = ((Class, u64), (Instant, u64));
+
+/// Ends the wait of one of a side's rows. It keeps its attempts, unless it was on hold.
+fn end_wait(work: &mut Work<'_>, id: EndpointId, is_meant: IsMeant<'_>) -> VerbResult<Option<Wait>> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
     let Some(side) = conversation.side_mut(id.role).as_mut().filter(|side| side.waits()) else { return Ok(None) };
     let queue = work.queue_of(side.service)?;
-    let Some(retry) = side.retry.as_mut().filter(|retry| is_meant(retry, &queue.name)) else { return Ok(None) };
-    let until = retry.until;
+    let found = side.active_retries_mut().find(|retry| retry.until.is_some() && is_meant(retry, &queue.name));
+    let Some(retry) = found else { return Ok(None) };
+    let (row, until, goes_last) = (retry.row, retry.until, retry.goes_last());
+    if retry.is_on_hold() {
+        // Like a redriven message, it starts over and keeps the headers of its failure.
+        *retry = Retry { headers: retry.headers.clone(), ..Retry::new(row) };
+    }
+    retry.until = None;
     // After a wait that ends early, such as on `online`, the message keeps its place.
     let is_due = until.is_some_and(|(at, _)| at <= work.now);
-    if is_due && retry.goes_last() {
+    if is_due && goes_last && side.goes_last() {
         work.reserve_orders(queue.number, 1)?;
         side.entry = Some(work.orders(side.service, 1)?);
     }
-    if retry.is_on_hold() {
-        // Like a redriven message, it starts over and keeps the headers of its failure.
-        **retry = Retry { headers: retry.headers.clone(), ..Retry::new(retry.row) };
-    }
-    retry.until = None;
     work.changes.notification.enqueue(&queue.name);
     work.changes.notification.touch(&queue.name);
     work.save(conversation);
-    Ok(until)
+    Ok(until.map(|until| (row, until)))
 }

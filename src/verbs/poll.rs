@@ -75,11 +75,12 @@ impl Poll {
 
         let mut polled = Polled { next, ..Polled::default() };
         expiry::when_due(work, &rows)?;
+        let mut left: Vec<_> = rows.iter().zip(bodies).filter(|(due, _)| due.kind != DueKind::Expiry).collect();
         if let Some(delayed) = delayed {
             polled.again_by(delayed.next);
-            polled.moved += self.dispatch(work, delayed)?;
+            self.dispatch(work, delayed, &mut left, &mut polled)?;
         }
-        for (due, body) in rows.iter().zip(bodies).filter(|(due, _)| due.kind != DueKind::Expiry) {
+        for (due, body) in left {
             run_row(work, due, body, &mut polled)?;
         }
         if outcomes::expiry::when_due(work, &rows)? {
@@ -131,11 +132,35 @@ impl Poll {
         Ok((rows, next))
     }
 
-    fn dispatch(&self, work: &mut Work<'_>, delayed: DueMessages) -> VerbResult<u64> {
-        match &self.which {
-            Which::Delayed(Some(error)) => delayed.refuse(work, error),
-            _ => delayed.dispatch(work),
+    /// Also fires the timers that were due before a message, and takes them out of `rows`. So a handler sees which of
+    /// them came first, even if both became due while no tab was open.
+    fn dispatch(
+        &self,
+        work: &mut Work<'_>,
+        delayed: DueMessages,
+        rows: &mut Vec<(&Due, Option<Body>)>,
+        polled: &mut Polled,
+    ) -> VerbResult<()> {
+        if let Which::Delayed(Some(error)) = &self.which {
+            polled.moved += delayed.refuse(work, error)?;
+            return Ok(());
         }
+        let is_timer = |(due, _): &(&Due, Option<Body>)| due.kind == DueKind::Timer;
+        let mut timers = rows.iter().filter(|row| is_timer(row));
+        let times: Vec<Instant> = timers.clone().map(|(due, _)| due.at).collect();
+        let mut fired = 0;
+        let moved = delayed.dispatch(work, &times, &mut |work| {
+            let (due, body) = timers.next().ok_or_else(|| Error::internal("each time has its timer"))?;
+            fired += 1;
+            run_row(work, due, body.clone(), polled)
+        })?;
+        polled.moved += moved;
+        rows.retain(|row| {
+            let has_fired = fired > 0 && is_timer(row);
+            fired -= u64::from(has_fired);
+            !has_fired
+        });
+        Ok(())
     }
 
     fn limit(&self) -> u32 {

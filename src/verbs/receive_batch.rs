@@ -9,6 +9,7 @@ use crate::base::{EndpointId, Error};
 use crate::model::{Conversation, EndpointRecord, Owner, QueueDefinition};
 use crate::rules::consume::Consume;
 use crate::rules::message_reader::{Allowance, ROWS, read_rows, ready_count};
+use crate::rules::reading_order::Reader;
 use crate::rules::receive_order::{ReceiveOrder, ready_members};
 use crate::verbs::receive::Received;
 use crate::verbs::receive_selection::{first_ready, note_passed_over};
@@ -27,7 +28,7 @@ pub(crate) struct Reservation {
 /// Locks and reads the first ready rows of a queue.
 pub(super) fn next(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>) -> VerbResult<Received> {
     let mut plan = Plan::new(top);
-    let mut order = ReceiveOrder::of(queue.number);
+    let mut order = ReceiveOrder::for_reader(queue.number, Reader::HANDLER);
     // Twice as many entries as it needs: the others say which locks to request for the next batch.
     order.read_free(work, 2 * plan.room)?;
     let chosen = choose(work, queue, &mut order, &mut plan);
@@ -39,7 +40,7 @@ pub(super) fn next(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64
     let (mut expected, problem) = order.after_all();
     if received.consumes.is_empty() && problem.is_some() {
         // An ordinary RECEIVE looks behind the unreadable records, or reports them.
-        return first_ready(work, queue, Some(1));
+        return first_ready(work, queue, Reader::HANDLER, Some(1));
     }
     note_passed_over(work, problem);
     expected.groups = plan.shares.len();
@@ -79,8 +80,9 @@ pub(super) fn part(work: &mut Work<'_>, reservation: &Reservation, top: Option<u
     for consumes in reservation.consumes.chunk_by(|one, other| one.side == other.side) {
         let Some(id) = consumes.first().map(|consume| consume.side).filter(|_| plan.room > 0) else { break };
         let Some(conversation) = pass_over(work.stored(id.conversation), &mut problem)?.flatten() else { continue };
-        let Some(side) = conversation.side(id.role).filter(|side| !side.waits()) else { continue };
-        let rows = consumes.iter().map(|consume| consume.unread(side)).sum();
+        let Some(side) = conversation.side(id.role) else { continue };
+        let unread: u64 = consumes.iter().map(|consume| consume.unread(side)).sum();
+        let rows = unread.min(ready_count(work, &conversation, id));
         if rows > 0 && work.borrow(&conversation.group(id.role), reservation.holder) {
             plan.add(conversation, id, rows);
         }
@@ -136,7 +138,8 @@ impl Plan {
             allowance.rows = *rows;
             if !allowance.is_used_up() {
                 let owner = Owner::of(conversation, id.role);
-                let consumes = read_rows(work, conversation, *id, &owner, &mut allowance, &mut received.rows);
+                let consumes =
+                    read_rows(work, conversation, (*id, Reader::HANDLER), &owner, &mut allowance, &mut received.rows);
                 received.consumes.extend(pass_over(consumes, problem)?.unwrap_or_default());
             }
             Ok(())
@@ -149,5 +152,5 @@ impl Plan {
 }
 
 fn has_failed(side: &EndpointRecord) -> bool {
-    side.retry.as_ref().is_some_and(|retry| retry.attempts > 0)
+    side.active_retries().any(|retry| retry.attempts > 0)
 }

@@ -2,8 +2,9 @@
 
 use crate::base::{Error, Role};
 use crate::model::{Conversation, Owner, QueueDefinition};
-use crate::rules::membership::{self, Alone};
+use crate::rules::membership;
 use crate::rules::message_reader::{Allowance, read_rows};
+use crate::rules::reading_order::Reader;
 use crate::rules::receive_order::{ReceiveOrder, Sides, ready_members};
 use crate::verbs::errors;
 use crate::verbs::receive::{ReceiveOptions, Received};
@@ -16,12 +17,13 @@ pub(super) fn select(
     options: &ReceiveOptions,
     top: Option<u64>,
 ) -> VerbResult<Received> {
+    let reader = Reader { is_handler: options.activated, is_named: options.conversation.is_some() };
     let sides = match (&options.conversation, &options.group) {
         (Some(handle), _) => one_conversation(work, queue, handle)?,
         (None, Some(group)) => one_group(work, queue, group)?,
-        (None, None) => return first_ready(work, queue, top),
+        (None, None) => return first_ready(work, queue, reader, top),
     };
-    read_sides(work, sides, top)
+    read_sides(work, sides, reader, top)
 }
 
 fn one_conversation(work: &mut Work<'_>, queue: &QueueDefinition, handle: &str) -> VerbResult<Sides> {
@@ -45,20 +47,23 @@ fn one_group(work: &mut Work<'_>, queue: &QueueDefinition, id: &str) -> VerbResu
         return Ok(Sides::default());
     }
     match membership::stored_alone(work, &group)? {
-        // A conversation in delayed retry is skipped here too: only naming its handle receives from it.
-        Some(Alone::AwaitingRetry) => Ok(Sides::default()),
-        Some(Alone::Ready(side)) => Ok(side.into()),
+        Some(side) => Ok(side.into()),
         None => ready_members(work, queue.number, &group),
     }
 }
 
 /// Reads the first group in receive order that is free and readable. A transaction holds the group from here on. Also
 /// records which entry comes next and which groups were held, so that the next RECEIVE can prefetch its records and lock.
-pub(super) fn first_ready(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>) -> VerbResult<Received> {
-    let mut order = ReceiveOrder::of(queue.number);
+pub(super) fn first_ready(
+    work: &mut Work<'_>,
+    queue: &QueueDefinition,
+    reader: Reader,
+    top: Option<u64>,
+) -> VerbResult<Received> {
+    let mut order = ReceiveOrder::for_reader(queue.number, reader);
     while let Some(entry) = order.next(work)? {
         let sides = if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
-        let received = pass_over(read_sides(work, sides, top), &mut order.problem)?.unwrap_or_default();
+        let received = pass_over(read_sides(work, sides, reader, top), &mut order.problem)?.unwrap_or_default();
         if received.consumes.is_empty() {
             continue;
         }
@@ -86,7 +91,12 @@ pub(super) fn first_ready(work: &mut Work<'_>, queue: &QueueDefinition, top: Opt
 }
 
 /// Reads one endpoint after another, up to the allowance. An unreadable one is skipped, unless nothing else was received.
-fn read_sides(work: &mut Work<'_>, Sides { sides, mut problem }: Sides, top: Option<u64>) -> VerbResult<Received> {
+fn read_sides(
+    work: &mut Work<'_>,
+    Sides { sides, mut problem }: Sides,
+    reader: Reader,
+    top: Option<u64>,
+) -> VerbResult<Received> {
     let mut allowance = Allowance::new(top);
     let mut received = Received::default();
     for side in sides {
@@ -96,7 +106,7 @@ fn read_sides(work: &mut Work<'_>, Sides { sides, mut problem }: Sides, top: Opt
         let conversation = pass_over(work.stored(side.conversation), &mut problem)?.flatten();
         let Some(conversation) = conversation else { continue };
         let owner = Owner::of(&conversation, side.role);
-        let consume = read_rows(work, &conversation, side, &owner, &mut allowance, &mut received.rows);
+        let consume = read_rows(work, &conversation, (side, reader), &owner, &mut allowance, &mut received.rows);
         received.consumes.extend(pass_over(consume, &mut problem)?.unwrap_or_default());
     }
     match problem {

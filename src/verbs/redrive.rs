@@ -13,14 +13,16 @@ use crate::base::ids::text;
 use crate::base::{Decoded, Role, sort};
 use crate::model::dependency::Node;
 use crate::model::lane::{ROLE, named, names_of};
-use crate::model::{Class, Conversation, Delay, FailedAt, Lane, LaneKey, Row, State, message};
+use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, message};
+use crate::rules::dedupe::holders;
 use crate::rules::dependencies::{self, nodes};
 use crate::rules::error_queue::Unread;
 use crate::rules::run_reader::read_id;
 use crate::rules::send::send;
-use crate::rules::{arrival, by_key, error_queue, finish, holds, lane, mistakes, outcomes, replaced, retention};
+use crate::rules::{arrival, by_key, error_queue, finish, holds, lane, outcomes, replaced, retention};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
+use crate::work::dedupe::Fate;
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The most messages examined in one storage transaction.
@@ -104,9 +106,6 @@ pub(crate) struct Redriven {
 impl Redrive {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Redriven> {
         work.after_others()?;
-        if let Some(before) = self.filter.failed_before {
-            mistakes::check_time(work, "`failedBefore`", Delay::At(before));
-        }
         if let Some(From::Holds(stamp)) = self.from {
             return self.holds(work, stamp, 0);
         }
@@ -248,6 +247,7 @@ impl Candidate {
         };
         if let Some(message) = &conversation.message(row.id) {
             outcomes::set(work, message, None);
+            holders::note(work, message, Fate::Returned)?;
         }
         end_lane(work, conversation, 0, true)?;
         match (failed.was_delayed, Lane::of(&target)) {

@@ -5,6 +5,7 @@ mod error_queue_named;
 mod history;
 mod holds;
 mod navigation;
+mod order;
 mod poison;
 pub(crate) mod recoverability;
 mod resume_running;

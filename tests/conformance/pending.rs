@@ -10,6 +10,7 @@ mod costs;
 mod count;
 mod custom_store;
 mod damage;
+mod dedupe;
 mod expiry;
 mod flat;
 mod hold;

@@ -81,6 +81,8 @@ pub(crate) enum Wanted {
     Anything,
     /// The same, where nobody else has anything: it is the turn of the highest priority.
     Next,
+    /// Anything, in the order of a handler.
+    AsHandler,
     Conversation(End),
     Group(Rc<str>),
 }
@@ -367,6 +369,7 @@ impl Wanted {
         let mut options = ReceiveOptions { top: top.map(f64::from), timeout, ..ReceiveOptions::default() };
         match self {
             Self::Anything | Self::Next => {}
+            Self::AsHandler => options.activated = true,
             Self::Conversation(end) => options.conversation = Some(origin.handle(end)),
             Self::Group(group) => options.group = Some(Rc::clone(group)),
         }

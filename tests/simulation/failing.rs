@@ -119,7 +119,10 @@ impl Model {
         }
         let gone = |_| Differs(format!("{end:?} is gone"));
         let side = self.world.side(&end).map_err(gone)?;
-        let known = side.retry.take().filter(|retry| retry.row == row);
+        let known = side.forget(|other| *other == row);
+        if !row.is_system() || row.returned.is_some() {
+            side.retry = None;
+        }
         let fresh = Retry {
             row: row.clone(),
             attempts: 0,
@@ -160,7 +163,12 @@ impl Model {
             }
             self.step_aside(&end, &row, retry)
         } else {
-            self.world.side(&end).map_err(gone)?.retry = Some(retry);
+            let side = self.world.side(&end).map_err(gone)?;
+            if side.retry.is_some() {
+                side.passing.push(retry)
+            } else {
+                side.retry = Some(retry)
+            }
             end
         };
         if failed.is_verdict && failed.is_counted() {
@@ -256,7 +264,7 @@ impl Model {
 
     /// Sides that were put off are in line again.
     pub(crate) fn resume(&mut self) {
-        let retries = self.world.sides.values_mut().filter_map(|side| side.retry.as_mut());
+        let retries = self.world.sides.values_mut().flat_map(|side| side.retries_mut());
         retries.filter(|retry| retry.postponed > 0).for_each(|retry| retry.until = None);
     }
 
@@ -274,20 +282,24 @@ impl Model {
         self.world.sides.keys().filter(is_meant).cloned().collect()
     }
 
-    /// The sides whose message on hold is meant.
-    pub(crate) fn on_hold(&self, which: &Unbury) -> Vec<End> {
-        let is_meant = |end: &&End| {
-            let retry = self.world.sides[*end].retry.as_ref().filter(|retry| retry.held_since.is_some());
-            retry.is_some_and(|retry| which.one.as_ref().is_none_or(|(_, body)| *body == retry.row.body))
+    /// The messages on hold that are meant.
+    pub(crate) fn on_hold(&self, which: &Unbury) -> Vec<(End, Row)> {
+        let is_meant = |retry: &&Retry| {
+            retry.held_since.is_some() && which.one.as_ref().is_none_or(|(_, body)| *body == retry.row.body)
         };
-        self.world.sides.keys().filter(is_meant).cloned().collect()
+        let mut holds = Vec::new();
+        for (end, side) in &self.world.sides {
+            holds.extend(side.retries().filter(is_meant).map(|retry| (end.clone(), retry.row.clone())));
+        }
+        holds
     }
 
-    /// Retries or deletes the message that a side has on hold.
-    pub(crate) fn end_hold(&mut self, end: &End, discard: bool) {
-        let Some(retry) = self.world.sides.get_mut(end).and_then(|side| side.retry.take()) else { return };
+    /// Retries or deletes a message on hold.
+    pub(crate) fn end_hold(&mut self, end: &End, row: &Row, discard: bool) {
+        let Some(side) = self.world.sides.get_mut(end) else { return };
+        side.retries_mut().filter(|retry| retry.row == *row).for_each(Retry::end_wait);
         if discard {
-            self.remove_with_copies(end, &[retry.row]);
+            self.remove_with_copies(end, std::slice::from_ref(row));
         }
     }
 

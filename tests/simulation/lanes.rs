@@ -170,7 +170,7 @@ impl Model {
         side.held.retain(|row| row.kind != "DialogTimer");
         side.timers.clear();
         side.group = None;
-        side.retry = side.retry.take().filter(|retry| retry.row.kind != "DialogTimer");
+        side.forget(|row| row.kind == "DialogTimer");
         if let Some(lane) = &mut side.lane {
             lane.base = base;
             self.spent.extend(lane.handle.take());

@@ -234,7 +234,18 @@ impl Model {
             self.keep(Delayed { at, time: at, stamp, relative, ..delayed.clone() });
             false
         });
-        going.chunk_by(|one, other| one.to == other.to).for_each(|run| self.deliver_run(run, now));
+        let mut timers = Vec::new();
+        for (end, side) in &self.world.sides {
+            timers.extend(side.timers.iter().map(|timer| (timer.at, timer.stamp, end.clone())));
+        }
+        timers.sort_by(|one, other| one.0.total_cmp(&other.0).then(one.1.cmp(&other.1)));
+        let earlier = |delayed: &Delayed| timers.partition_point(|(at, ..)| *at < delayed.at);
+        for run in going.chunk_by(|one, other| one.to == other.to && earlier(one) == earlier(other)) {
+            for (_, stamp, end) in &timers[..earlier(&run[0])] {
+                self.world.fire(end, *stamp, now);
+            }
+            self.deliver_run(run, now);
+        }
         true
     }
 

@@ -272,7 +272,10 @@ impl Model {
             return true;
         }
         let mut world = self.world.clone();
-        let waits = |side: &Side| side.timers.len() + usize::from(side.waits());
+        let waits = |side: &Side| {
+            side.timers.len()
+                + side.retries().filter(|retry| retry.until.is_some() || retry.held_since.is_some()).count()
+        };
         let stamps = |world: &World| -> usize { world.sides.values().map(waits).sum() };
         let before = (stamps(&world), world.sides.len());
         // An endpoint that has ended and is not heard goes with its lifetime, and nothing comes of it.
@@ -283,6 +286,31 @@ impl Model {
 /// Whether a reader that does not name the conversation is given what a side has.
 pub(crate) fn may_give(side: &Side) -> bool {
     !side.waits()
+}
+
+/// What a handler gets from a side, in its order.
+pub(crate) fn for_handler(side: &Side) -> Vec<Row> {
+    let retry_of = |row: &Row| side.retries().find(|retry| retry.row == *row);
+    let is_event = |row: &Row| row.is_system() && row.returned.is_none();
+    let is_failing = side.waits() || side.retries().any(|retry| retry.attempts.max(retry.postponed) >= 3);
+    let mut rows = side.unread();
+    if side.waits() {
+        rows.retain(|row| {
+            is_event(row) && retry_of(row).is_none_or(|it| it.until.is_none() && it.held_since.is_none())
+        });
+    }
+    let first = rows.iter().find(|row| !row.is_system()).map_or(0, |row| row.number);
+    let end = rows.iter().rfind(|row| !row.is_system()).map_or(0, |row| row.number + 1);
+    let arrival = |row: &Row| side.rows.iter().position(|other| other == row);
+    rows.sort_by_key(|row| match row.returned {
+        Some(_) => (0, 2, None),
+        None if !is_event(row) => (row.number, 4, None),
+        None if row.body == "-8489" => (0, 0, arrival(row)),
+        None if is_failing && retry_of(row).is_none() => (0, 1, arrival(row)),
+        None if row.kind == "Error" => (end, 3, arrival(row)),
+        None => (row.number.clamp(first, end), 3, arrival(row)),
+    });
+    rows
 }
 
 pub(crate) fn service_number(name: &str) -> usize {

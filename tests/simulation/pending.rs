@@ -133,7 +133,7 @@ impl Model {
         if side.unread().iter().find(|first| first.kind != "DialogTimer") == Some(row) {
             self.failures.remove(end);
         }
-        side.retry.take_if(|retry| retry.row == *row);
+        side.forget(|other| other == row);
         side.rows.retain(|other| other != row);
         side.held.retain(|other| other != row);
         self.removed.entry(end.clone()).or_default().insert(row.body.clone());
@@ -160,11 +160,10 @@ impl Model {
         let mut count = 0;
         for side in self.world.sides.values_mut().filter(|side| side.queue == which.queue && side.waits()) {
             let key = key_of(side);
-            let Some(retry) = side.retry.as_mut().filter(|retry| which.has(key, &retry.row.body)) else { continue };
-            count += 1;
-            retry.until = None;
-            if retry.held_since.is_some() {
-                side.retry = None;
+            let waiting = side.retries_mut().filter(|retry| retry.until.is_some() || retry.held_since.is_some());
+            for retry in waiting.filter(|retry| which.has(key, &retry.row.body)) {
+                count += 1;
+                retry.end_wait();
             }
         }
         let mut failed = self.failed_of(which);

@@ -39,7 +39,7 @@ impl Actor {
         let (origin, queue) = (&*self.origin, queue?);
         let mut open = self.begin()?;
         let (top, at) = (1 + origin.below(2), origin.clock.now());
-        let call = Call::Receive(queue, Wanted::Anything, Some(top as _), None);
+        let call = Call::Receive(queue, Wanted::AsHandler, Some(top as _), None);
         let task = (self.tab, origin.tasks.current());
         let reading = origin.readers.readings.begin(task, open.number, queue, origin.journal.len(), true);
         let answer = open.transaction.receive_after(previous, PLACES[queue], Some(top as f64)).await.map(received);

@@ -9,6 +9,9 @@ import type { Inferred, Received, SystemMessages } from "./receiving.js";
  * Handles messages within a transaction, which commits when it has resolved. One function for everything, or one for each message type: then EndDialog
  * and Error without one are answered with END, an Error also with a warning, and other types without one fail at once. With `keepOutcomes`, what a
  * function resolves with is the `result` of each message that it was called with.
+ *
+ * Timers and Errors come in the order in which they happened among the conversation's messages. But the Error of a lifetime comes first, and neither
+ * waits for a message that is on hold, waits for a retry or has failed three times.
  */
 export type Handler<B = any> = ((messages: Message<B>[], tx: Transaction) => unknown) | {
   readonly [messageType: string]: (message: Message<B>, tx: Transaction) => unknown;

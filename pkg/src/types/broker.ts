@@ -166,7 +166,8 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
   /** Aborted when it can no longer commit: its own signal, a failure of `work`, `close`, a lost lock, a cancelled message, a page that is put away or frozen. Hand it to fetch. */
   readonly signal: AbortSignal;
   /**
-   * Tells every tab how far this attempt at its messages is, through the event "progress" and `pending`. It is not stored, and may be called at any rate.
+   * Tells every tab how far this attempt at its messages is, through the event "progress" and `pending`. It may be called at any rate.
+   * A `loaded` above that of all earlier attempts resets the count of attempts that were cut off, so reloads never fail a job that advances.
    * Errors: throws InvalidArgument.
    */
   progress(progress: Progress): void;
@@ -288,8 +289,8 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
     signal?: AbortSignal;
   }): Promise<Outcome<R>>;
   /**
-   * Removes matching enqueued messages in any state, in one commit; {} means all. Without `running`, a message whose handler is running is left and not
-   * counted. The call never waits for a handler. Resolves with the number removed. Errors: as `pending`.
+   * Removes matching enqueued messages in any state, in one commit; {} means all. Without `running`, a message whose handler is running is not
+   * counted: its attempt may commit, but there is no other. The call never waits for a handler. Resolves with the number removed. Errors: as `pending`.
    */
   cancel(queue: NamesOf<D>["queue"], filter: PendingFilter, options?: {
     /** Also removes a message whose handler is running, in any tab: its `tx.signal` aborts, and its commit is refused. A server may still apply its request. */

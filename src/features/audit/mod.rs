@@ -205,8 +205,8 @@ impl Audit {
             let stated = self.queues.values().find_map(|queue| queue.services.get(&side.service));
             counters.tried(0, side.attempt_counts.of(stated.map_or(0, |stated| stated.epoch)).rollbacks);
             self.check_state(conversation, id, side);
-            let until = side.retry.as_ref().and_then(|retry| retry.until);
-            expected.due.extend(until.map(|until| Due::retry(id, until).key()));
+            let waits = side.active_retries().filter_map(|retry| retry.until);
+            expected.due.extend(waits.map(|until| Due::retry(id, until).key()));
             expected.due.extend(Due::expiry(id, side).map(|due| due.key()));
             // It is gone once its time has come, whether or not a route has acted on that.
             let retry = OutgoingEntry::of(conversation, id.role).as_ref().and_then(Due::transmit).map(|due| due.key());

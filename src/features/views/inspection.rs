@@ -125,7 +125,7 @@ fn side(work: &Work<'_>, conversation: &Conversation, role: Role) -> Option<Insp
     let outgoing = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some());
     let sent = outgoing.map_or(side.next_send, |outgoing| outgoing.acknowledged);
     let base = conversation.lane.as_ref().map_or(0, |lane| lane.base);
-    let retry = side.retry.as_deref();
+    let retry = side.active_retries().next();
     Some(InspectedSide {
         queue: work.catalog.queue_of(side.service).map(|queue| Rc::clone(&queue.name)),
         ready: side.unread,

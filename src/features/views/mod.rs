@@ -44,6 +44,7 @@ use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
 use crate::features::views::transmission::{Unsent, transmission_queue};
 use crate::features::views::transmittable::is_transmittable;
+use crate::model::time_units::check_instant;
 use crate::model::{
     DelayedFilter, DelayedMessage, MessageOutcome, PendingFilter, PendingMessage, RowQuery, Rows, Services,
 };
@@ -179,6 +180,10 @@ async fn query_once(
     }
     if let View::Delayed(filter, _) = view {
         filter.check()?;
+        check_instant("before", filter.before, core.host.clock.now())?;
+    }
+    if let View::Conversations(filter) = view {
+        check_instant("createdBefore", filter.created_before, core.host.clock.now())?;
     }
     let scope: &[StoreName] = match view {
         View::Archive(_) => &[StoreName::Meta, StoreName::Archive, StoreName::Bodies],

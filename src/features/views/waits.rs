@@ -76,7 +76,7 @@ fn failures_on_hold(work: &mut Work<'_>, messages: &[PendingMessage]) -> VerbRes
     for_all(messages.iter().filter(|message| message.state == PendingState::Failed), &mut |message| {
         let due = message.address.and_then(|(id, row)| {
             let side = work.changes.conversations.get(&id.conversation)?.current.as_ref()?.side(id.role)?;
-            Some(Due::retry(id, side.retry_of(row)?.until?))
+            Some(Due::retry(id, side.active_retries().find(|retry| retry.row == row)?.until?))
         });
         let hold = due.map(|due| holds::read(work, &due)).transpose()?.flatten();
         failures.push(hold.map(|hold| hold.failed));
@@ -211,7 +211,7 @@ pub(super) fn obstacles(work: &mut Work<'_>, queue: &str) -> VerbResult<Option<R
 
 /// The row that an endpoint's other rows wait for.
 fn head(side: &EndpointRecord) -> (Class, u64) {
-    let waiting = side.retry.as_ref().filter(|_| side.waits()).map(|retry| retry.row);
+    let waiting = side.active_retries().find(|retry| retry.until.is_some()).map(|retry| retry.row);
     let system =
         || side.system.iter().map(|row| (row.kind, row.number)).min().map(|(_, number)| (Class::System, number));
     waiting.or_else(|| side.rows_in_flight().next()).or_else(system).unwrap_or((Class::Received, side.cursor))

@@ -61,6 +61,8 @@ pub(crate) struct EndpointRecord {
     pub(crate) timers: Vec<Timer>,
     pub(crate) attempt_counts: AttemptCounts,
     pub(crate) retry: Option<Box<Retry>>,
+    /// The retry states of DialogTimers and Errors that have failed while `retry` was another row's.
+    pub(crate) passing: Vec<Retry>,
     pub(crate) attempted: Attempted,
     /// The number of its delayed messages that have not been dispatched.
     pub(crate) delayed: u64,
@@ -132,6 +134,7 @@ impl EndpointRecord {
             timers: Vec::new(),
             attempt_counts: AttemptCounts::default(),
             retry: None,
+            passing: Vec::new(),
             attempted: Attempted::default(),
             delayed: 0,
             ahead: Ahead::default(),
@@ -190,9 +193,24 @@ impl EndpointRecord {
         gone
     }
 
+    /// The retry states that may have a wait.
+    pub(crate) fn active_retries(&self) -> impl Iterator<Item = &Retry> {
+        self.retry.as_deref().into_iter().chain(&self.passing)
+    }
+
+    pub(crate) fn active_retries_mut(&mut self) -> impl Iterator<Item = &mut Retry> {
+        self.retry.as_deref_mut().into_iter().chain(&mut self.passing)
+    }
+
+    /// Whether a handler gets this row while the endpoint [waits](Self::waits).
+    pub(crate) fn passes(&self, row: &SystemRow) -> bool {
+        let is_its_wait = |retry: &Retry| retry.row == (Class::System, row.number) && retry.until.is_some();
+        row.kind != System::Returned && !row.held && !self.active_retries().any(is_its_wait)
+    }
+
     /// Whether it is in a back-off after a failure, or on hold. RECEIVE skips it until that ends.
     pub(crate) fn waits(&self) -> bool {
-        self.retry.as_ref().is_some_and(|retry| retry.until.is_some())
+        self.active_retries().any(|retry| retry.until.is_some())
     }
 
     /// See [`Retry::goes_last`].
@@ -202,7 +220,7 @@ impl EndpointRecord {
 
     /// Whether it needs an entry in the ready index.
     pub(crate) fn is_ready(&self) -> bool {
-        self.unread > 0 && !self.waits() && !self.is_blocked()
+        self.unread > 0 && !self.is_blocked() && (!self.waits() || self.system.iter().any(|row| self.passes(row)))
     }
 
     /// Whether a row is an unread DialogTimer or Error.

@@ -192,7 +192,7 @@ impl EndpointRecord {
         // Trailing fields are left out while they have their defaults.
         let has_attempts =
             self.retry.is_some() || self.attempt_counts.was_begun || self.attempted != Attempted::default();
-        let needs_attempts = has_attempts || self.links.is_some() || self.error.is_some();
+        let needs_attempts = has_attempts || self.links.is_some() || self.error.is_some() || !self.passing.is_empty();
         let needs_removals = !self.gaps.is_empty() || self.expiry.is_some() || needs_attempts;
         let is_ahead = self.ahead != Ahead::default();
         if self.delayed > 0 || is_ahead || needs_removals {
@@ -207,12 +207,10 @@ impl EndpointRecord {
         if needs_attempts {
             side.push(self.attempted.record());
         }
-        match &self.error {
-            Some(error) => {
-                side.extend([self.links.as_ref().map_or_else(Value::undefined, Links::record), error.body()])
-            }
-            None => side.extend(self.links.as_ref().map(Links::record)),
-        }
+        let passing = (!self.passing.is_empty()).then(|| Value::list(self.passing.iter().map(Retry::record).collect()));
+        let last = [self.links.as_ref().map(Links::record), self.error.as_ref().map(|error| error.body()), passing];
+        let needed = last.iter().rposition(Option::is_some).map_or(0, |index| index + 1);
+        side.extend(last.into_iter().take(needed).map(|field| field.unwrap_or_else(Value::undefined)));
         Value::list(side)
     }
 }
@@ -281,6 +279,9 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
     side.links = Links::read(&fields.any())?;
     let error = fields.any();
     side.error = (!error.is_undefined()).then(|| Rc::new(LastError::of(&error)));
+    for retry in fields.list()? {
+        side.passing.extend(Retry::read(&retry)?);
+    }
     Ok(Some(side))
 }
 

@@ -19,6 +19,9 @@ const BYTES: f64 = 16_777_216.0;
 /// Runs in the first read; that many full runs fill a batch. Each further read asks for four times as many.
 const RUNS: u32 = 16;
 
+/// Fires the next timer.
+type Fire<'a> = &'a mut dyn FnMut(&mut Work<'_>) -> VerbResult<()>;
+
 /// A batch of due messages, and the time at which the next one is due.
 #[derive(Default)]
 pub(crate) struct DueMessages {
@@ -195,14 +198,29 @@ impl DueMessages {
     }
 
     /// Dispatches the batch in order and deletes it. Returns how many messages were delivered.
-    pub(crate) fn dispatch(self, work: &mut Work<'_>) -> VerbResult<u64> {
+    ///
+    /// `timers` are the times of the timers that are due too, in order. Those that were due before a message fire
+    /// ahead of it.
+    pub(crate) fn dispatch(self, work: &mut Work<'_>, timers: &[Instant], fire: Fire<'_>) -> VerbResult<u64> {
         self.read_destinations(work)?;
-        self.drain(work, &|work, together| dispatch(work, together))
+        let earlier = |delayed: &Delayed| timers.partition_point(|at| *at < delayed.place.at);
+        let mut fired = 0;
+        self.drain(work, &mut |work, together| {
+            let mut moved = 0;
+            for part in together.chunk_by(|one, other| earlier(one) == earlier(other)) {
+                while fired < part.first().map_or(0, earlier) {
+                    fire(work)?;
+                    fired += 1;
+                }
+                moved += dispatch(work, part)?;
+            }
+            Ok(moved)
+        })
     }
 
     /// Dead-letters the whole batch. An unreadable conversation does not prevent that.
     pub(crate) fn refuse(self, work: &mut Work<'_>, error: &Error) -> VerbResult<u64> {
-        self.drain(work, &|work, together| {
+        self.drain(work, &mut |work, together| {
             let side = together.first().and_then(|delayed| delayed.side());
             pass_over(leave(work, side, count(together.len())), &mut None)?;
             fail(work, together, error)
@@ -236,7 +254,7 @@ impl DueMessages {
     fn drain(
         self,
         work: &mut Work<'_>,
-        send: &dyn Fn(&mut Work<'_>, &[Delayed]) -> VerbResult<u64>,
+        send: &mut dyn FnMut(&mut Work<'_>, &[Delayed]) -> VerbResult<u64>,
     ) -> VerbResult<u64> {
         let Some((first, last)) = self.span.clone() else { return Ok(0) };
         self.need_conversations(work, Vec::new())?;

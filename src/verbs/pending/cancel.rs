@@ -159,7 +159,7 @@ fn remove_in_state(
 ) -> VerbResult<u64> {
     let mut waiting = Vec::new();
     if let Some(side) = lane.side(ROLE).filter(|_| scope.state.is_some() && !scope.has_failed(lane)) {
-        let retry = side.retry.as_deref().filter(|retry| side.waits() && retry.row.0 == class);
+        let retry = side.retry.as_deref().filter(|retry| retry.until.is_some() && retry.row.0 == class);
         waiting.extend(retry.map(|retry| (PendingState::of_waiting(retry), retry.row.1..retry.row.1 + 1)));
         let on_hold = side.spans_on_hold().filter(|_| class == Class::Received);
         waiting.extend(on_hold.map(|span| (PendingState::Failed, span.from..span.to)));

@@ -58,6 +58,22 @@ pub(crate) struct Retry {
     pub(crate) error: String,
 }
 
+impl Retry {
+    /// After a hold, the row starts over. Its state keeps its place on the side.
+    pub(crate) fn end_wait(&mut self) {
+        self.until = None;
+        if self.held_since.take().is_some() {
+            (self.attempts, self.postponed, self.backoffs) = (0, 0, 0);
+            self.error.clear();
+        }
+    }
+
+    /// Whether readers see anything of it.
+    pub(crate) fn is_shown(&self) -> bool {
+        !self.error.is_empty()
+    }
+}
+
 /// When a conversation ends by itself.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Lifetime {
@@ -106,13 +122,13 @@ impl World {
         let Some(side) = self.sides.get_mut(end) else { return false };
         let Some(fired) = side.fired.remove(name) else { return false };
         let is_meant = |row: &mut Row| *row == fired;
-        side.retry.take_if(|retry| is_meant(&mut retry.row));
+        side.forget(|row| *row == fired);
         side.rows.extract_if(.., is_meant).chain(side.held.extract_if(.., is_meant)).count() > 0
     }
 
     /// What is due by now happens. Gives how many messages come of it.
     pub(crate) fn poll(&mut self, now: f64) -> u64 {
-        for retry in self.sides.values_mut().filter_map(|side| side.retry.as_mut()) {
+        for retry in self.sides.values_mut().flat_map(Side::retries_mut) {
             retry.until = retry.until.filter(|until| *until > now);
         }
         let timers = self
@@ -171,7 +187,7 @@ impl World {
         moved
     }
 
-    fn fire(&mut self, end: &End, stamp: u64, now: f64) -> u64 {
+    pub(crate) fn fire(&mut self, end: &End, stamp: u64, now: f64) -> u64 {
         let Some(side) = self.sides.get_mut(end) else { return 0 };
         let Some(index) = side.timers.iter().position(|timer| timer.stamp == stamp) else { return 0 };
         let timer = side.timers.remove(index);

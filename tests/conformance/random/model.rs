@@ -282,9 +282,7 @@ impl World {
         }
         let retention = self.queues[side.queue].retention;
         let side = self.side(end)?;
-        if side.retry.as_ref().is_some_and(|retry| taken.contains(&retry.row)) {
-            side.retry = None;
-        }
+        side.forget(|row| taken.contains(row));
         let is_taken = |row: &Row| row.status == 1 && taken.contains(row);
         if retention {
             side.rows.iter_mut().filter(|row| is_taken(row)).for_each(|row| row.status = 0);

@@ -38,6 +38,8 @@ pub(crate) struct Side {
     pub(crate) fired: BTreeMap<&'static str, Row>,
     /// What handlers have made of its first row.
     pub(crate) retry: Option<Retry>,
+    /// The same for the timers and Errors that have failed while `retry` was another row's.
+    pub(crate) passing: Vec<Retry>,
     /// It is a lane: the only end of its conversation.
     pub(crate) lane: Option<Lane>,
 }
@@ -80,6 +82,7 @@ impl Side {
             timers: Vec::new(),
             fired: BTreeMap::new(),
             retry: None,
+            passing: Vec::new(),
             lane: None,
         }
     }
@@ -87,19 +90,39 @@ impl Side {
     /// Nothing is left of it but what the far side is to hear.
     pub(super) fn close(&mut self) {
         (self.state, self.retry) = ("DO", None);
+        self.passing.clear();
         self.rows.clear();
         self.held.clear();
         self.timers.clear();
     }
 
+    pub(crate) fn retries(&self) -> impl Iterator<Item = &Retry> {
+        self.retry.iter().chain(&self.passing)
+    }
+
+    /// The retry state that a row shows.
+    pub(crate) fn retry_of(&self, row: &Row) -> Option<&Retry> {
+        self.retries().find(|retry| retry.row == *row && retry.is_shown())
+    }
+
+    pub(crate) fn retries_mut(&mut self) -> impl Iterator<Item = &mut Retry> {
+        self.retry.iter_mut().chain(&mut self.passing)
+    }
+
+    /// Removes the retry states of the rows that are meant, and gives one of them.
+    pub(crate) fn forget(&mut self, is_meant: impl Fn(&Row) -> bool) -> Option<Retry> {
+        let passing = self.passing.extract_if(.., |retry| is_meant(&retry.row)).last();
+        self.retry.take_if(|retry| is_meant(&retry.row)).or(passing)
+    }
+
     /// RECEIVE passes it over if nobody names it.
     pub(crate) fn waits(&self) -> bool {
-        self.retry.as_ref().is_some_and(|retry| retry.until.is_some()) || self.held_since().is_some()
+        self.retries().any(|retry| retry.until.is_some()) || self.held_since().is_some()
     }
 
     /// Since when it is on hold: RECEIVE skips it even when asked for its conversation.
     pub(crate) fn held_since(&self) -> Option<f64> {
-        self.retry.as_ref()?.held_since
+        self.retries().filter_map(|retry| retry.held_since).reduce(f64::min)
     }
 
     /// What RECEIVE gives, in its order.

@@ -6,7 +6,7 @@ use super::{Answer, Call, Later, Wanted};
 use pocket_broker::Message;
 
 use crate::conformance::random::model::{End, Row, Side};
-use crate::model::{Model, Names, may_give};
+use crate::model::{Model, Names, for_handler, may_give};
 use crate::verdicts::commit_all;
 
 /// The model does not come to what the call answered.
@@ -233,15 +233,23 @@ fn receive(
     if matches!(wanted, Wanted::Next) && model.has_bin && sides().next().map(|(side, _)| priority(side)) != highest {
         return Err(Differs(format!("there is something of priority {highest:?}")));
     }
-    if !is_named && sides().any(|(side, _)| side.queue != queue || !may_give(side)) {
+    let is_handler = matches!(wanted, Wanted::AsHandler);
+    let is_their_turn = |(side, rows): (&Side, &Vec<Row>)| {
+        side.queue == queue && if is_handler { for_handler(side).starts_with(rows) } else { may_give(side) }
+    };
+    if !is_named && !sides().all(is_their_turn) {
         return Err(Differs(format!("it is not their turn: {taken:?}")));
     }
-    if is_withheld(model, &taken, now, f64::INFINITY) {
+    if is_withheld(model, &taken, now, if is_handler { f64::NEG_INFINITY } else { f64::INFINITY }) {
         return Err(Differs(format!("they are expired or on hold: {taken:?}")));
     }
     let could = match &wanted {
         Wanted::Conversation(end) => model.world.sides.get(end).map_or(0, |side| side.unread().len()),
         Wanted::Anything | Wanted::Next | Wanted::Group(_) => model.unread_in(names, group),
+        Wanted::AsHandler => {
+            let members = model.world.sides.iter().filter(|(end, _)| names.group_of(&model.world, end) == *group);
+            members.map(|(_, side)| for_handler(side).len()).sum()
+        }
     };
     if messages.len() != could.min(top.map_or(usize::MAX, |top| top as usize))
         || !shows_attempts(model, &taken, messages)
@@ -264,7 +272,7 @@ fn is_withheld(model: &Model, taken: &[(End, Vec<Row>)], now: f64, before: f64) 
 fn shows_attempts(model: &Model, taken: &[(End, Vec<Row>)], messages: &[Message]) -> bool {
     let rows = taken.iter().flat_map(|(end, rows)| rows.iter().map(move |row| (end, row)));
     rows.zip(messages).all(|((end, row), message)| {
-        let retry = model.world.sides.get(end).and_then(|side| side.retry.as_ref()).filter(|retry| retry.row == *row);
+        let retry = model.world.sides.get(end).and_then(|side| side.retry_of(row));
         (message.attempts, message.last_error.as_deref())
             == (retry.map_or(0, |retry| retry.attempts), retry.map(|retry| &*retry.error))
     })

@@ -32,19 +32,21 @@ impl Search<'_> {
             }
             (Call::Unbury(unbury), answer) => {
                 let count = if let Some(Answer::Count(count)) = answer { Some(*count as usize) } else { None };
-                let (lanes, holds) = (model.buried(unbury), model.on_hold(unbury));
+                let (lanes, mut holds) = (model.buried(unbury), model.on_hold(unbury));
                 // A message on hold in the error queue counts once.
-                let holds =
-                    holds.into_iter().filter(|end| !unbury.alone || !lanes.contains(end)).map(|end| (end, true));
-                let buried: Vec<(End, bool)> = lanes.iter().map(|end| (end.clone(), false)).chain(holds).collect();
+                holds.retain(|(end, _)| !unbury.alone || !lanes.contains(end));
+                let holds = holds.into_iter().map(|(end, row)| (end, Some(row)));
+                let buried: Vec<_> = lanes.into_iter().map(|end| (end, None)).chain(holds).collect();
                 let most = unbury.limit.map_or(buried.len(), |limit| (limit as usize).min(buried.len()));
                 let is_it = |count: usize| if unbury.alone { count == most } else { (1..=most).contains(&count) };
                 let counts = (0..=most).filter(|taken| is_it(*taken) && count.is_none_or(|count| count == *taken));
-                let taken = |ends: Vec<(End, bool)>| {
+                let taken = |chosen: Vec<(End, Option<Row>)>| {
                     let mut after = model.clone();
-                    let (holds, lanes): (Vec<_>, Vec<_>) = ends.into_iter().partition(|(_, is_hold)| *is_hold);
-                    after.unbury(&lanes.into_iter().map(|(end, _)| end).collect::<Vec<_>>(), unbury.discard);
-                    holds.iter().for_each(|(end, _)| after.end_hold(end, unbury.discard));
+                    let lanes = chosen.iter().filter(|(_, held)| held.is_none()).map(|(end, _)| end.clone());
+                    after.unbury(&lanes.collect::<Vec<_>>(), unbury.discard);
+                    for (end, row) in chosen.iter().filter_map(|(end, held)| Some((end, held.as_ref()?))) {
+                        after.end_hold(end, row, unbury.discard);
+                    }
                     (after, None)
                 };
                 counts.flat_map(|count| subsets(&buried, count)).map(taken).collect()
@@ -67,7 +69,7 @@ impl Search<'_> {
         for (end, side) in model.world.sides.iter().filter(|(_, side)| side.queue == queue) {
             let group = self.names.group_of(&model.world, end);
             let is_wanted = match wanted {
-                Wanted::Anything | Wanted::Next => may_give(side),
+                Wanted::Anything | Wanted::Next | Wanted::AsHandler => may_give(side),
                 Wanted::Conversation(wanted) => wanted == end && side.held_since().is_none(),
                 Wanted::Group(wanted) => *wanted == group && may_give(side),
             };

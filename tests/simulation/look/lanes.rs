@@ -124,7 +124,7 @@ fn show_lane(side: &Side, names: &Names) -> (String, Vec<String>) {
         .iter()
         .map(|row| {
             let text = shown(side, row).show();
-            match side.retry.as_ref().filter(|retry| retry.row == *row) {
+            match side.retry_of(row) {
                 Some(retry) => show_retry(&text, retry),
                 None => text,
             }
@@ -146,9 +146,9 @@ pub(crate) fn tried(messages: &[Message]) -> Vec<String> {
 pub(crate) fn tried_expected(world: &World, names: &Names) -> Vec<String> {
     let dialogs = world.sides.iter().filter(|(_, side)| side.lane.is_none());
     let mut rows: Vec<String> = dialogs
-        .filter_map(|(end, side)| {
-            let retry = side.retry.as_ref().filter(|retry| side.rows.contains(&retry.row))?;
-            Some(format!("{} {}", names.handles[end], show_retry(&retry.row.show(), retry)))
+        .flat_map(|(end, side)| {
+            let retries = side.rows.iter().filter_map(|row| side.retry_of(row));
+            retries.map(move |retry| format!("{} {}", names.handles[end], show_retry(&retry.row.show(), retry)))
         })
         .collect();
     rows.sort();

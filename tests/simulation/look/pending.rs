@@ -103,7 +103,7 @@ pub(crate) fn expected(model: &Model, queue: usize, put_off: &BTreeSet<String>) 
 }
 
 fn unread<'a>(side: &'a Side, row: &'a Row) -> Entry<'a> {
-    let retry = side.retry.as_ref().filter(|retry| retry.row == *row);
+    let retry = side.retry_of(row);
     let due_at = retry.and_then(|retry| retry.until);
     let state = match retry {
         Some(retry) if retry.held_since.is_some() => PendingState::Failed,
