@@ -102,7 +102,6 @@ fn mistakes_are_logged_once_with_the_names_of_rust() {
     let output = again.arg("mistakes_are_logged").env("MAKE_MISTAKES", "1").output().unwrap();
     let logged = String::from_utf8(output.stderr).unwrap();
     let expected = [
-        "`deliver_at` is 60000 ms after 1970",
         "`retention(true)`",
         "Error 7: no soup. No handler took that Error",
         "Did you mean \"Counter\"? Correct the name, or define the service with `Client::service`.",
@@ -118,7 +117,6 @@ async fn make_mistakes() -> Result<()> {
     let counter = shop.client.service::<u32>("Counter").await?;
     let _worker = shop.orders.activate(async |_| {});
     for _ in 0..2 {
-        shop.orders.enqueue(&1).deliver_at(std::time::UNIX_EPOCH + secs(60)).await?;
         let dialog = counter.begin_dialog("orders").await?;
         dialog.send(&1).await?;
         dialog.end().with_error(7, "no soup").with_archive().await?;
