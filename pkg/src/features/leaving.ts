@@ -162,7 +162,11 @@ export class Leaving implements Enqueuer {
       openRaw(this.#core);
       if (globalThis.document)
         this.#database ??= Object.assign(database, { onversionchange: this.#disconnect, onclose: this.#disconnect });
-      return await resultOf(database.transaction(store).objectStore(store).count());
+      const transaction = database.transaction(store);
+      const count = resultOf(transaction.objectStore(store).count());
+      // In WebKit, an open transaction of a page in the back/forward cache would block the store.
+      transaction.commit();
+      return await count;
     } finally {
       if (database !== this.#database) database.close();
     }

@@ -118,14 +118,14 @@ withPages("a File that was deleted from disk fails alone, with its cause", 1, as
   } finally {
     rmSync(folder, { recursive: true });
   }
-  await page.run(async (h) => {
+  await page.run(async (h, _, isCopied) => {
     const [broker, [photo]] = [await h.openShop(), document.querySelector("input").files];
     await broker.enqueue("counter", new Blob(["the first Blob waits for a probe"]));
     const settled = await Promise.allSettled(["a", { photo }, "b", "c"].map((body) => broker.enqueue("kitchen", body)));
     h.equal(settled.map(({ reason }) => reason?.code), [undefined, "NotCloneable", undefined, undefined]);
     h.equal([settled[1].reason.details.path, settled[1].reason.cause instanceof DOMException], ["body.photo", true]);
-    const error = await h.rejects(broker.transaction((tx) => tx.enqueue("kitchen", photo)), { code: "StorageUnavailable" });
-    h.match(error.message, /holds a File/);
+    const error = await h.rejects(broker.transaction((tx) => tx.enqueue("kitchen", photo)), { code: isCopied ? "NotCloneable" : "StorageUnavailable" });
+    if (!isCopied) h.match(error.message, /holds a File/);
     h.equal(h.bodies(await broker.receive("kitchen")), ["a", "b", "c"]);
-  });
+  }, browserName === "chromium");
 }, { skip: browserName === "webkit" && "its driver can't choose a file" });

@@ -31,6 +31,8 @@ inPage("the first Blobs of a broker reach its handler whole", async (h) => {
 inPage(
   "the Blob after an empty File that a failed commit has written and read is whole",
   async (h) => {
+    // In Chromium each Blob is copied first, and its call would not share a commit with the next.
+    h.patch(navigator, "userAgent", (agent) => agent.replace("Chrome/", "Chrome "));
     const broker = await h.openShop({ kitchen: { retention: { maxRows: 1 } } });
     await broker.enqueue("counter", new Blob(["first"]));
     // A form has such a File for each file input that is left empty.
@@ -54,6 +56,8 @@ inPage(
 );
 
 inPage("Blobs that one commit enqueues and receives are whole, and so are their retained copies", async (h) => {
+  // In Chromium each Blob is copied first, and its call would not share a commit with the next.
+  h.patch(navigator, "userAgent", (agent) => agent.replace("Chrome/", "Chrome "));
   const broker = await h.openShop({ counter: { retention: { maxRows: 10 } }, kitchen: { retention: true } });
   const dialog = await h.dialog(broker);
   await broker.enqueue("counter", new Blob(["first"]));

@@ -165,7 +165,7 @@ for (const reader of ["openBroker", "a relay"]) {
           (original) =>
             function (...args) {
               const transaction = original.apply(this, args);
-              if ((this.name === name) !== (reader === "openBroker")) return transaction;
+              if (this.name !== (reader === "openBroker" ? name : `pocket-broker:outbox:${name}`)) return transaction;
               restore();
               transaction.objectStore(transaction.objectStoreNames[0]).count().onsuccess = () => fire("pagehide");
               for (const type of ["abort", "complete"]) transaction.addEventListener(type, () => resolve(type));
