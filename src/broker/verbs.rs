@@ -10,17 +10,19 @@ use uuid::Uuid;
 
 use super::Broker;
 use crate::base::{Body, Instant, Result};
-use crate::features::custom_store::api::{cancel_in_store, recall, withdraw};
-use crate::model::{Delay, Dependency, OutgoingMessage, RowFilter, Rows};
+use crate::features::custom_store::api::{cancel_in_store, recall};
+use crate::features::previews;
+use crate::features::views::{Extent, Page};
+use crate::model::{Delay, Dependency, OutgoingMessage, PendingFilter, PendingState, RowFilter, Rows};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, unexpected};
 use crate::runtime::transaction::Transaction;
 use crate::verbs::custom_store::StepResult;
-use crate::verbs::custom_store::change::Withdrawn;
+use crate::verbs::pending::Action;
 use crate::verbs::receive::Span;
 use crate::verbs::{
     Answer, BeginDialog, BeginTimer, Cancel, ConversationInfo, Destination, End, EndOptions, EndResult, Enqueue,
-    EnqueueOptions, Move, PendingOptions, ReceiveOptions, Reschedule, Retained, Send, TimerOptions, Verb,
+    EnqueueOptions, Move, PendingOptions, ReceiveOptions, Reschedule, Send, TimerOptions, Verb,
 };
 
 /// Implements the shared verbs for `$owner`. With `$cancelled`, `send` and `receive` take a last parameter of that name.
@@ -38,7 +40,7 @@ macro_rules! shared_verbs {
             }
 
             /// `SEND`: any number of messages on one conversation, or one message each on several; all or none.
-            /// Messages sent in a transaction are invisible until its commit, even to that transaction.
+            /// Messages sent in a transaction can be received only after its commit.
             ///
             /// # Errors
             /// `ConversationNotFound`, `InvalidState`, `MessageTypeNotFound`, `NotInContract`, `WrongDirection`,
@@ -186,7 +188,7 @@ macro_rules! shared_verbs {
                     return Ok(true);
                 }
                 let Some(recall) = recall(&self.core, id, to).await? else { return Ok(false) };
-                found_in_custom_store(self.call(recall, None).await?)
+                extract!(self.call(recall, None).await?, Answer::Custom(StepResult::Was(found)) => found)
             }
         }
     };
@@ -254,7 +256,7 @@ impl Transaction {
         extract!(self.call_after(previous, queue, top).await?, Answer::Received(rows, _) => rows)
     }
 
-    /// Puts messages into a queue without a dialog. They are invisible until the commit, which checks the `dedupe_id`
+    /// Puts messages into a queue without a dialog. They can be received after the commit, which checks the `dedupe_id`
     /// and silently drops a duplicate.
     ///
     /// # Errors
@@ -282,21 +284,53 @@ impl Transaction {
     /// # Errors
     /// As [`Broker::cancel`].
     pub async fn cancel(&self, id: &str) -> Result<bool> {
-        if found(self.call(cancel(id), None).await?)? {
-            return Ok(true);
-        }
-        let Some(withdraw) = withdraw(&self.core, id).await? else { return Ok(false) };
-        found_in_custom_store(self.call(withdraw, None).await?)
+        previews::cancel_delayed(self, id).await
     }
 
-    /// The rows of status 0 and 3 of `filter.conversation` or `filter.group`, as a commit at this moment would leave them,
-    /// before the queue's retention limits apply. It takes no lock, and ignores `filter.limit`.
+    /// [`Broker::cancel_pending_with`] at the commit. It also finds what the transaction has enqueued so far, but not what
+    /// it has received. The commit removes what matches then, and fails with `Conflict` if that is less than this call has
+    /// counted. Later receives pass over the lanes that it changes.
+    ///
+    /// # Errors
+    /// As [`Broker::cancel_pending`]; the error that a commit would meet.
+    pub async fn cancel_pending(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+    ) -> Result<u64> {
+        previews::cancel(self, queue, filter, state, Action::Cancel).await
+    }
+
+    /// [`Broker::select`], as a commit at the time of the first page would leave the queue, before its retention limits
+    /// apply. It takes no lock. The transaction's own rows get their final time, numbers and lane in the commit.
+    ///
+    /// # Errors
+    /// As `Broker::select`; the error that a commit would meet.
+    pub async fn select(
+        &self,
+        queue: &str,
+        filter: &RowFilter,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Result<Page<Rows>> {
+        previews::select(self, queue, &filter.into(), position, extent).await
+    }
+
+    /// How many rows [`Self::select`] would return.
+    ///
+    /// # Errors
+    /// As `select`.
+    pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
+        previews::count(self, queue, &filter.into()).await
+    }
+
+    /// [`Self::select`] for the rows of status 0 and 3 of `filter.conversation` or `filter.group`, in whichever queue.
     ///
     /// # Errors
     /// `InvalidArgument`, also if the queue has no retention; the error that a commit would meet.
     pub async fn retained(&self, filter: &RowFilter) -> Result<Vec<Rows>> {
-        let answer = self.call(Call::Verb(Verb::Retained(Retained::of(filter.clone()))), None).await?;
-        extract!(answer, Answer::Received(rows, _) => rows)
+        previews::retained(self, filter).await
     }
 
     /// `GET CONVERSATION GROUP`: locks the next free group of a queue that has something to receive, until the
@@ -333,12 +367,4 @@ fn ids(answer: Answer) -> Result<Vec<Uuid>> {
 /// Whether the delayed message was in the broker's own database.
 fn found(answer: Answer) -> Result<bool> {
     extract!(answer, Answer::Was(found) => found)
-}
-
-fn found_in_custom_store(answer: Answer) -> Result<bool> {
-    match answer {
-        Answer::Custom(StepResult::Was(found)) => Ok(found),
-        Answer::Custom(StepResult::Withdrawn(withdrawn)) => Ok(withdrawn != Withdrawn::No),
-        _ => Err(unexpected()),
-    }
 }

@@ -2,12 +2,27 @@
 
 use std::rc::Rc;
 
+use super::connection::in_task;
 use super::pending::{Filter, is_error_queue};
+use super::queue::Queue;
+use super::transaction::Transaction;
 use crate::base::Result;
 use crate::broker::Broker;
 use crate::features::views::Extent;
 use crate::model::{PendingFilter, PendingState};
 use crate::verbs::redrive::FailedFilter;
+
+impl Transaction {
+    /// [`Queue::cancel`] in this transaction, for enqueued messages. It also finds those that the transaction has enqueued
+    /// so far. The commit removes what matches then, and fails with `Conflict` if that is less than this call has counted.
+    ///
+    /// # Errors
+    /// As `Queue::cancel`; the error that the commit would meet.
+    pub async fn cancel<T>(&self, queue: &Queue<T>, filter: impl Into<Filter>) -> super::Result<u64> {
+        let (engine, name, filter) = (self.engine_for(queue)?, Rc::clone(&queue.name), filter.into());
+        in_task(async move { engine.cancel_pending(&name, &filter.messages, filter.state).await }).await
+    }
+}
 
 /// Returns how many messages it has removed.
 pub(super) async fn cancel(broker: &Broker, queue: &str, filter: &Filter) -> Result<u64> {

@@ -10,7 +10,7 @@ use super::body::{decode, headers};
 use super::dead_letter::DeadLetter;
 use super::error::{ClientError, Result, with_rust_names};
 use super::handle::Client;
-use super::id::MessageId;
+use super::id::{ConversationHandle, MessageId};
 use super::time::system_time;
 use crate::base::ErrorCode;
 use crate::broker::Broker;
@@ -80,6 +80,10 @@ impl From<PendingState> for Filter {
 pub struct PendingMessage<T> {
     /// The id that `enqueue` gave it.
     pub id: MessageId,
+    /// The conversation that it came on, also if it is in the error queue. `None` if it was enqueued.
+    pub conversation: Option<ConversationHandle>,
+    /// Its message type, which is "DEFAULT" if it was enqueued.
+    pub message_type: String,
     /// The key that it was enqueued with.
     pub key: Option<String>,
     /// Its body, or why that is no `T`. JavaScript or an older version of the application may have stored it.
@@ -143,6 +147,8 @@ impl<T: DeserializeOwned> PendingMessage<T> {
         let failed = row.failed.as_deref();
         Self {
             id: MessageId::of(&row.message_id),
+            conversation: row.conversation_handle().map(ConversationHandle::of),
+            message_type: row.message_type_name().into(),
             key: row.key.as_deref().map(String::from),
             body,
             headers: headers(&row.headers),

@@ -1,16 +1,42 @@
-//! A conversation's record, as a transaction would leave it.
+//! A service's messages and a conversation's record, as a transaction would leave them.
 
 use std::rc::Rc;
 
 use super::connection::in_task;
-use super::error::Result;
+use super::error::{ClientError, Result};
 use super::id::ConversationHandle;
 use super::message::Row;
+use super::queue::Queue;
+use super::service::Service;
 use super::transaction::Transaction;
+use crate::base::ErrorCode;
+use crate::features::views::Extent;
 use crate::model::RowFilter;
 use crate::runtime::transaction;
 
 impl Transaction {
+    /// [`Service::select`], as if this transaction had committed: with what it has sent, and without what it has received,
+    /// unless the service retains that.
+    ///
+    /// # Errors
+    /// The error that the commit would meet.
+    pub async fn select<T>(&self, service: &Service<T>) -> Result<Vec<Row>> {
+        let (engine, queue) = (self.engine_for(service.queue())?, Rc::clone(&service.queue().name));
+        let all = in_task(async move { engine.select(&queue, &RowFilter::default(), None, Extent::All).await });
+        Ok(Row::all(&all.await?.rows))
+    }
+
+    /// Its engine, for a call on `queue` that must see the failures so far.
+    pub(super) fn engine_for<T>(&self, queue: &Queue<T>) -> Result<Rc<transaction::Transaction>> {
+        if self.engine.core.instance_id != queue.connection.core.instance_id {
+            let text =
+                "The queue or service belongs to another broker than the transaction. Get both from one `Client`.";
+            return Err(ClientError::new(ErrorCode::InvalidArgument, text));
+        }
+        self.pass_failures()?;
+        Ok(Rc::clone(&self.engine))
+    }
+
     /// What this end of a conversation has received and sent, oldest first, as if this transaction had committed. So a
     /// handler finds its own message and its replies. Use it to undo the steps of a conversation, or to copy its record
     /// before you [`end`](Self::end) it.

@@ -1,8 +1,11 @@
-//! Async features that the runtime never calls: views, the transmitter, the custom store's tasks and the audit. The
-//! broker starts them. They must not use `broker`, `web` or `wasm`.
+//! Async features that the runtime never calls: views, previews, the transmitter, the custom store's tasks and the
+//! audit. The broker starts them. They must not use `broker`, `web` or `wasm`.
 
 #[cfg(feature = "audit")]
 pub(crate) mod audit;
+#[cfg(target_arch = "wasm32")]
+pub(crate) mod busy;
 pub(crate) mod custom_store;
+pub(crate) mod previews;
 pub(crate) mod transmitter;
 pub(crate) mod views;

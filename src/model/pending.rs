@@ -14,6 +14,7 @@ use serde::Deserialize;
 
 use crate::base::ids::is_id;
 use crate::base::{Error, Instant, Part, Result, Value};
+use crate::model::DEFAULT;
 use crate::model::attempts::Retry;
 use crate::model::change_log::Changed;
 use crate::model::delayed::store::DelayedMessage;
@@ -168,6 +169,8 @@ pub struct PendingMessage {
     pub(crate) is_system: bool,
     /// Of a conversation's message. An enqueued one has none.
     pub(crate) message_type: Option<Rc<str>>,
+    pub(crate) message_type_name: Rc<str>,
+    pub(crate) conversation_handle: Option<Rc<str>>,
 }
 
 /// The most ids in an [`Awaited`]. Without a limit, m dependents of n messages would make a list of m × n ids.
@@ -210,6 +213,16 @@ pub struct Obstacles {
 }
 
 impl PendingMessage {
+    /// The end of the dialog that it came to, also if it is in the error queue. `None` if it was enqueued.
+    pub fn conversation_handle(&self) -> Option<&str> {
+        self.conversation_handle.as_deref()
+    }
+
+    /// Its message type, which is "DEFAULT" if it was enqueued.
+    pub fn message_type_name(&self) -> &str {
+        &self.message_type_name
+    }
+
     /// Whether a transaction of any context has received it and still holds its group.
     pub fn is_running(&self) -> bool {
         self.is_running
@@ -316,7 +329,12 @@ impl PendingMessage {
                 lifetime: Lifetime::Until(rows.expires.get(index).copied().unwrap_or(NEVER)),
                 failed: rows.failure().cloned(),
                 is_system: system::is_system(&message.message_type_name),
-                message_type: (!is_enqueued).then_some(message.message_type_name),
+                message_type: (!is_enqueued).then(|| Rc::clone(&message.message_type_name)),
+                message_type_name: message.message_type_name,
+                conversation_handle: match rows.failure() {
+                    Some(at) => (at.lane.is_none() && !at.was_delayed).then(|| Rc::clone(&at.handle)),
+                    None => (!rows.is_in_lane).then_some(message.conversation_handle),
+                },
             }
         })
     }
@@ -362,6 +380,8 @@ impl PendingMessage {
             failed: None,
             is_system: false,
             message_type: None,
+            message_type_name: DEFAULT.into(),
+            conversation_handle: None,
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::model::{Catalog, Counts, Tally};
 use crate::rules::retention;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
+use crate::runtime::transaction::stages;
 use crate::store::{StoreName, Tx};
 use crate::verbs::receive_next::Forecast;
 use crate::verbs::{Answer, Verb};
@@ -137,6 +138,14 @@ async fn run_verb(driver: &mut Driver<'_>, command: &Command) -> VerbResult<Verb
         return Ok(Err(aborted().into()));
     }
     driver.call = command.call;
+    if let Verb::All(verbs, closings) = &*command.verb
+        && verbs.iter().any(stages::is_cancel)
+    {
+        driver.hand_over().await?;
+        // Boxed, so that the future of every other commit stays small.
+        Box::pin(stages::run(driver, command.purpose, verbs, *closings)).await?;
+        return Ok(Ok(Answer::Done));
+    }
     let (mut verb, mut is_flushed, mut has_pages) = (Rc::clone(&command.verb), false, false);
     loop {
         let effects = driver.changes.effects;

@@ -5,6 +5,7 @@
 //! and out. What passes here does not fail in a browser for one of these reasons.
 
 mod engine;
+pub(super) mod overlay;
 mod tables;
 
 use std::cell::{Cell, RefCell};

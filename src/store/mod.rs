@@ -17,6 +17,7 @@ pub use fault::{Fault, FaultStore, Faults, Operation};
 #[cfg(target_arch = "wasm32")]
 pub use indexed_db::{CloseReason, IndexedDbOptions, IndexedDbStore, delete_database};
 pub use memory::MemoryStore;
+pub(crate) use memory::overlay::Overlay;
 pub use schema::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
 pub use transact::{Tx, transact};
 

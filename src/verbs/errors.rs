@@ -96,7 +96,7 @@ pub(super) fn activation_is_off(queue: &str) -> Error {
     about_queue(ErrorCode::QueueDisabled, text, queue).with("activation", false)
 }
 
-pub(super) fn no_retention(queue: &str) -> Error {
+pub(crate) fn no_retention(queue: &str) -> Error {
     let text = format!(
         "The queue \"{queue}\" keeps no sent or received messages, so `retained` has nothing to list. Define it with `retention: true`."
     );
@@ -161,7 +161,7 @@ pub(super) fn group_not_found(id: &str) -> Error {
     about_group(ErrorCode::GroupNotFound, text, &shown)
 }
 
-pub(super) fn group_of_ended(handle: &str) -> Error {
+pub(crate) fn group_of_ended(handle: &str) -> Error {
     let text = format!("The conversation {handle} has ended, so it names no group. Give the group's id.");
     about_group(ErrorCode::GroupNotFound, text, handle)
 }

@@ -31,7 +31,6 @@ mod receive_selection;
 pub(crate) mod redrive;
 pub(crate) mod relay;
 mod relay_failures;
-pub(crate) mod retained;
 pub(crate) mod send;
 pub(crate) mod timer;
 mod times;
@@ -51,7 +50,6 @@ pub(crate) use move_conversation::{Destination, Move};
 pub(crate) use poll::{Poll, Polled, Which};
 pub(crate) use receive::ReceiveOptions;
 pub(crate) use redrive::{FailedFilter, Redrive};
-pub(crate) use retained::Retained;
 pub(crate) use send::Send;
 pub(crate) use timer::{BeginTimer, TimerOptions};
 pub(crate) use wait::{MaybeNothing, Wait};
@@ -101,7 +99,6 @@ pub(crate) enum Verb {
     ReceiveNext(ReceiveNext),
     /// The next group of a queue, and how long to wait for one.
     GetConversationGroup(Rc<str>, Option<f64>),
-    Retained(Retained),
     /// Removes the rows that a transaction received.
     Consume(Vec<Consume>, Results),
     /// `Consume` for a batch of which some messages have failed.
@@ -179,7 +176,6 @@ impl Verb {
             Self::BeginTimer(timer) => timer.check(),
             Self::End(end) => end.options.check(),
             Self::Move(moved) => moved.check(),
-            Self::Retained(retained) => retained.check(),
             _ => Ok(()),
         }
     }
@@ -236,7 +232,6 @@ impl Verb {
             }
             Self::ReceiveNext(next) => next.run(work).map(|found| Answer::Received(found.rows, found.consumes)),
             Self::GetConversationGroup(queue, _) => get_conversation_group(work, queue).map(Answer::Group),
-            Self::Retained(retained) => retained.run(work).map(|rows| Answer::Received(rows, Vec::new())),
             Self::Consume(consumes, results) => {
                 for consume in consumes {
                     finish::received(work, consume, &results.borrow())?;

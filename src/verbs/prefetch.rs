@@ -8,9 +8,9 @@ use crate::context::Context;
 use crate::model::relay::RelayCheckpoint;
 use crate::rules::membership;
 use crate::store::StoreName;
+use crate::verbs::Verb;
 use crate::verbs::move_conversation::{Destination, Move};
 use crate::verbs::receive::Span;
-use crate::verbs::{Retained, Verb};
 use crate::work::ReadSet;
 
 impl Verb {
@@ -103,7 +103,7 @@ impl Verb {
                 }
             }
             Self::Deliver(deliver) => deliver.prefetch(&context.catalog(), reads),
-            Self::All(verbs, _) | Self::Retained(Retained { earlier: verbs, .. }) => {
+            Self::All(verbs, _) => {
                 for verb in verbs {
                     verb.prefetch(context, reads);
                 }

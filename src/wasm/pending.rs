@@ -11,6 +11,7 @@ use super::error::promise;
 use super::input;
 use super::rows::{RawObstacles, RawPending};
 use crate::base::Result;
+use crate::features::busy;
 use crate::features::views::Extent;
 use crate::model::PendingMessage;
 use crate::model::change_log::Changed;
@@ -62,6 +63,13 @@ impl RawBroker {
             let (filter, state) = input::pending_filter(&filter)?;
             Ok(float(member.count_pending(&queue, &filter, state).await?).into())
         })
+    }
+
+    /// Whether a reader in any context has messages of the queue, or with `or_ready` could get some.
+    #[wasm_bindgen(js_name = isBusy)]
+    pub fn is_busy(&self, queue: String, or_ready: bool) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move { Ok(busy::is_busy(&member.core, &queue, or_ready).await?.into()) })
     }
 
     /// Resolves to the key and the message type of a failed message, or to null.

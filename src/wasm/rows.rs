@@ -132,6 +132,9 @@ impl<'a> From<&'a FailedAt> for RawFailedAt<'a> {
 #[serde(rename_all = "camelCase")]
 pub(super) struct RawPending<'a> {
     message_id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    conversation_handle: Option<&'a str>,
+    message_type_name: &'a str,
     key: Option<&'a str>,
     body: Opaque,
     packing: u32,
@@ -202,6 +205,8 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
     fn from(message: &'a PendingMessage) -> Self {
         Self {
             message_id: &message.message_id,
+            conversation_handle: message.conversation_handle(),
+            message_type_name: message.message_type_name(),
             key: message.key.as_deref(),
             body: (&message.body).into(),
             packing: message.packing,

@@ -1,4 +1,4 @@
-//! `RawTransaction`: how a transaction ends, and the one verb that a broker lacks. The shared verbs are in `verbs`.
+//! `RawTransaction`: how a transaction ends, and the calls that only it has. The shared verbs are in `verbs`.
 
 use std::rc::Rc;
 
@@ -6,16 +6,19 @@ use js_sys::{Array, Function, Promise};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use super::broker::set_next_task;
-use super::error::{checked, promise, to_js};
+use super::broker::{position, set_next_task};
+use super::error::{promise, to_js};
 use super::output::{self, RawRecovered};
 use super::{history, input, signal};
 use crate::base::{ErrorCode, Result};
+use crate::features::previews;
+use crate::features::views::{Extent, QueryResult};
 use crate::model::record::float;
 use crate::model::{Failure, Recoverability, Report, Rows};
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
-use crate::verbs::{Answer, Retained, Verb};
+use crate::verbs::pending::Action;
+use crate::verbs::{Answer, Verb};
 use crate::web::convert::{read, read_or_default, write};
 
 /// A transaction.
@@ -71,6 +74,11 @@ impl RawTransaction {
         promise(async move { transaction.set_waiting(is_waiting).await.map(|()| JsValue::UNDEFINED) })
     }
 
+    /// Reports how far the work on its messages has come.
+    pub fn progress(&self, amount: f64) {
+        self.transaction.progress(amount);
+    }
+
     /// Makes it a transaction of an activation's reader.
     #[wasm_bindgen(js_name = forReader)]
     pub fn for_reader(&self, tolerates_unfinished: bool) {
@@ -102,7 +110,42 @@ impl RawTransaction {
 
     /// The retained rows that it would leave.
     pub fn retained(&self, filter: JsValue) -> Promise {
-        checked(|| Ok(self.verb(Verb::Retained(Retained::of(read_or_default(&filter, "filter")?)))))
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move { received(previews::retained(&transaction, &read_or_default(&filter, "filter")?).await?) })
+    }
+
+    /// The rows of a queue that it would leave.
+    pub fn select(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move {
+            let (filter, position) = (input::row_query(&filter)?, position(&token)?);
+            let extent = if all { Extent::All } else { Extent::Page };
+            let page = previews::select(&transaction, &queue, &filter, position.as_deref(), extent).await?;
+            output::result(None, &QueryResult::Rows(page))
+        })
+    }
+
+    /// How many rows `select` would return.
+    pub fn count(&self, queue: String, filter: JsValue) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move { write(&previews::count(&transaction, &queue, &input::row_query(&filter)?).await?) })
+    }
+
+    /// Cancels pending messages at the commit, with `running` also those that a reader has. Resolves to how many.
+    #[wasm_bindgen(js_name = cancelPending)]
+    pub fn cancel_pending(&self, queue: String, filter: JsValue, running: bool) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move {
+            let (filter, state) = input::pending_filter(&filter)?;
+            let action = if running { Action::CancelRunning } else { Action::Cancel };
+            write(&previews::cancel(&transaction, &queue, &filter, state, action).await?)
+        })
+    }
+
+    /// Locks a group, which need not exist yet, in order to wait for its messages.
+    pub fn hold(&self, group: String) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move { transaction.hold(group.into()).await.map(|()| JsValue::UNDEFINED) })
     }
 
     /// The first RECEIVE of an activation's transaction, called right after the `commit` of the reader's previous one.

@@ -189,3 +189,21 @@ async fn errors_say_what_to_do_in_rust(shop: Shop) -> Result<()> {
     assert_has(&errors.take()[0], "In a handler, make the call on `tx`. Otherwise try again, or raise `lock_timeout`");
     Ok(())
 }
+
+#[apply(mount)]
+async fn a_transaction_selects_its_own_send_and_cancels_with_it(shop: Shop) -> Result<()> {
+    let (counter, kitchen) = services(&shop).await?;
+    let id = shop.orders.enqueue(&1).await?;
+    let tx = shop.client.begin()?;
+    let dialog = tx.begin_dialog(&counter, "Kitchen").await?;
+    tx.send(&dialog, &7).await?;
+    assert_eq!(tx.cancel(&shop.orders, id).await?, 1);
+    assert_eq!((tx.select(&kitchen).await?.len(), kitchen.select().await?.len()), (1, 0));
+    tx.commit().await?;
+
+    assert_eq!(shop.orders.pending_count().await?, 0);
+    let row = kitchen.queue().pending().await?.remove(0);
+    let message = kitchen.receive().await?.unwrap();
+    assert_eq!((row.conversation, &*row.message_type), (Some(message.conversation), "DEFAULT"));
+    Ok(())
+}

@@ -122,6 +122,7 @@ export function pendingMessage(raw: RawPending): PendingMessage {
   const after = raw.after?.map((awaited) => ({ ...awaited, messageIds: [...awaited.messageIds] })) ?? [];
   return {
     messageId, key, body: unpack(body, packing), headers: { ...headers }, state, attempts, lastError, dueAt: dateOrNull(dueAt), running, blockedBy, mayBeApplied, progress: null,
+    conversationHandle: raw.conversationHandle ?? null, messageTypeName: raw.messageTypeName,
     after, priority, ordered, onHold, returned, expiresAt: dateOrNull(raw.expiresAt), timeToLive: raw.timeToLive ?? null,
     ...reasonField(raw, state === "failed" ? { ...headers } : undefined),
   };

@@ -1,6 +1,5 @@
 import { bindMembers } from "../util/bind.js";
 import { instant, text } from "../util/check.js";
-import { refuse } from "../util/errors.js";
 import type { Rows } from "../types/messages.js";
 import type { DelayedFilter, DelayedMessage, DelayedMessages } from "../types/delayed.js";
 import type { Instant, MessageId } from "../types/verbs.js";
@@ -23,21 +22,16 @@ export class DelayedCalls implements DelayedMessages {
   next(): Promise<Date | null> { return this.#views.nextDelayed(); }
 
   cancel(id: MessageId): Promise<boolean> {
-    try {
+    return this.#verbs.change(() => {
       const message = text(id, "id");
-      return this.#verbs.change((raw) => raw.cancel(message));
-    } catch (error) {
-      return refuse(error);
-    }
+      return (raw) => raw.cancel(message);
+    });
   }
 
   reschedule(id: MessageId, to: Instant): Promise<boolean> {
-    try {
-      const message = text(id, "id");
-      const time = instant(to, "to");
-      return this.#verbs.change((raw) => raw.reschedule(message, time));
-    } catch (error) {
-      return refuse(error);
-    }
+    return this.#verbs.change(() => {
+      const [message, time] = [text(id, "id"), instant(to, "to")];
+      return (raw) => raw.reschedule(message, time);
+    });
   }
 }

@@ -17,6 +17,7 @@ interface Unit {
   readonly received: Received[];
   progress(progress: unknown): void;
   failMessage(message: unknown, error: unknown): void;
+  afterCommit(task: () => unknown): void;
 }
 
 /** What `work` gets: the verbs, within the transaction, and the views. */
@@ -54,6 +55,9 @@ export class TransactionFacade implements Transaction {
       this.#unit.received.push({ queue, rows: [...rows] });
       return rows;
     });
+  }
+  cancel(queue: string, filter: PendingFilter, options?: { running?: boolean }): Promise<number> {
+    return this.#verbs.cancel(queue, filter, options, (task) => this.#unit.afterCommit(task));
   }
   getConversationGroup(queue: string, options?: Parameters<Transaction["getConversationGroup"]>[1]): Promise<GroupId | null> { return this.#verbs.getConversationGroup(queue, options); }
   retained<B = any>(filter: RetainedFilter): Rows<Message<B>> { return this.#verbs.retained<B>(filter); }

@@ -4,6 +4,7 @@ import { abortSignal, describe, options } from "../util/check.js";
 import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, fromRaw, invalid, isBrokerError, reading, safely } from "../util/errors.js";
+import { Refusals } from "./refusals.js";
 import { Line } from "./line.js";
 import { ProgressThrottle, readProgress, type Received } from "./progress.js";
 import type { RawAssessment, RawFailure, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "../wasm/raw.js";
@@ -26,11 +27,15 @@ export class UnitOfWork {
   readonly #core: Core;
   readonly #raw: RawTransaction;
   readonly #line = new Line();
+  readonly #refusals = new Refusals();
+  /** What is left to do after a successful commit. */
+  readonly #afterCommit: (() => unknown)[] = [];
   readonly #controller = new AbortController();
   #state: "open" | "committing" | "committed" | "rolled back" = "open";
   /** What verbs say after the end, when it is more than that it has ended. */
   #closed: BrokerError | undefined;
   #outcome: Promise<void> | undefined;
+  #isWorkDone = false;
   #progress: ProgressThrottle | undefined;
   #stop!: (reason: unknown) => void;
 
@@ -62,12 +67,19 @@ export class UnitOfWork {
     };
     const views: ViewCalls = new ViewCalls(core, () => conversations);
     const lineNow = (): Line => (line.isEmpty && (this.#state === "committed" || this.#state === "rolled back") ? core.line : line);
-    const conversations: VerbCalls = new VerbCalls({ core, get line() { return lineNow(); }, target: afterwards, views, speaker: () => conversations });
-    const verbs = new VerbCalls({ core, line, target: () => this.#openRaw(), views, speaker: () => conversations });
+    const route = { core, views, speaker: () => conversations };
+    const watch = <T>(call: Promise<T>): Promise<T> => (this.#state === "open" ? this.#refusals.watch(call) : call);
+    // A conversation outlives the work, so the commit does not wait for its later calls.
+    const watchDuringWork = <T>(call: Promise<T>): Promise<T> => (this.#isWorkDone ? call : watch(call));
+    const conversations: VerbCalls = new VerbCalls({ ...route, get line() { return lineNow(); }, target: afterwards, watch: watchDuringWork });
+    const verbs = new VerbCalls({ ...route, line, target: () => this.#openRaw(), watch });
     // What the transaction shows ends with it; its conversations' own `info` does not.
     const ownViews = new ViewCalls(core, () => conversations, () => {
       this.#openRaw();
       return openRaw(core);
+    }, {
+      select: (...given) => line.run(this.#raw, (raw) => raw.select(...given)),
+      count: (...given) => line.run(this.#raw, (raw) => raw.count(...given)),
     });
     this.facade = new TransactionFacade(this.#controller.signal, verbs, ownViews, views, this);
   }
@@ -97,6 +109,7 @@ export class UnitOfWork {
   release(): void {
     this.#progress?.end();
     this.#progress = undefined;
+    this.#refusals.end();
     release(this.#raw, () => this.#openRaw());
   }
 
@@ -104,6 +117,7 @@ export class UnitOfWork {
   progress(given: unknown): void {
     const progress = reading(() => readProgress(given));
     if (this.#state !== "open") return;
+    this.#raw.progress(progress.loaded);
     const { hints } = this.#core;
     // An activation announces its running messages itself.
     if (this.#progress === undefined && this.attempt === undefined) for (const { queue } of this.received) hints.running(queue);
@@ -120,6 +134,8 @@ export class UnitOfWork {
     if (this.attempt === undefined) throw invalid("message", "is not from a handler's batch: `tx.fail` works only in a handler of `activate` or `drain`");
     this.attempt.verdicts.fail(raw, message, error);
   }
+
+  afterCommit(task: () => unknown): void { this.#afterCommit.push(task); }
 
   countedFailures(): RawRecovered[] { return this.#raw.countedFailures(); }
 
@@ -187,8 +203,11 @@ export class UnitOfWork {
     this.rollback(undefined);
   }
 
-  /** Calls `requested` as soon as the commit is queued, so that its calls can share the storage transaction. */
+  /** Rejects with a refusal that the work has not caught. Calls `requested` as soon as the commit is queued, so that its calls can share the storage transaction. */
   async commit(requested?: (raw: RawTransaction) => void): Promise<void> {
+    this.#isWorkDone = true;
+    const checked = this.#refusals.check();
+    if (checked !== undefined) await Promise.race([this.stopped, checked]);
     await Promise.race([this.stopped, this.#line.idle()]);
     const decoded = allDecoded(this.#raw);
     if (decoded !== undefined) await Promise.race([this.stopped, decoded]);
@@ -206,11 +225,12 @@ export class UnitOfWork {
       if (this.#state !== "open") this.#controller.abort(failure);
       throw failure;
     }
+    for (const task of this.#afterCommit) await task();
   }
 }
 
-/** Runs `work` in a transaction of the broker. `open` holds the ones that are open. */
-export async function transact<T>(core: Core, open: Set<UnitOfWork>, work: (tx: Transaction) => Promise<T> | T, settings: unknown): Promise<T> {
+/** Runs `work` in a transaction of the broker. `open` holds the ones that are open. `begun` gets the unit of work first. */
+export async function transact<T>(core: Core, open: Set<UnitOfWork>, work: (tx: Transaction) => Promise<T> | T, settings: unknown, begun?: (unit: UnitOfWork) => void): Promise<T> {
   const { signal } = reading(() => {
     if (typeof work !== "function") throw invalid("work", `must be a function of the transaction, not ${describe(work)}`);
     return options(settings, "options", { signal: abortSignal });
@@ -221,6 +241,7 @@ export async function transact<T>(core: Core, open: Set<UnitOfWork>, work: (tx: 
   open.add(unit);
   try {
     signal?.addEventListener("abort", abort, { once: true });
+    begun?.(unit);
     const value = await Promise.race([unit.stopped, work(unit.facade)]);
     await unit.commit();
     return value;

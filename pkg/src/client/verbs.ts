@@ -1,11 +1,12 @@
-import { describe, items, text } from "../util/check.js";
+import { describe, flag, items, options as readOptions, text } from "../util/check.js";
 import { checkSize, columnsOf, namePart, takeBodies, takeBody, type Body } from "./bodies.js";
 import { checkFiles, unpack } from "../body/blobs.js";
 import { receiveAlone, receiveIn } from "./codec-receive.js";
 import { BegunConversation } from "./conversation.js";
 import { reasonOf, rethrowOf, type Core } from "./core.js";
 import { invalid, isOwn, refuse } from "../util/errors.js";
-import { retainedFilter } from "./filters.js";
+import { cancelFilter, retainedFilter } from "./filters.js";
+import { deleteStagedBodies } from "./placeholders.js";
 import { together, type Line } from "./line.js";
 import { expand, idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
@@ -44,6 +45,8 @@ export interface Route {
   /** What a conversation that is begun here speaks through. */
   readonly speaker: () => VerbCalls;
   readonly enqueuer?: Enqueuer | undefined;
+  /** In a transaction: gives the promise that the application gets for a call. */
+  readonly watch?: <T>(call: Promise<T>) => Promise<T>;
 }
 
 const first = (ids: Uint8Array): string => idText(ids, 0);
@@ -72,7 +75,7 @@ export class VerbCalls implements Verbs {
   send(to: ConversationRef, messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId>;
   send(to: readonly ConversationRef[], messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId[]>;
   send(to: ConversationRef | readonly ConversationRef[], messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId | MessageId[]> {
-    try {
+    return this.#call(() => {
       const several = Array.isArray(to);
       const handles = several ? items(to, "to").map((ref, index) => conversationHandle(ref, `to[${index}]`)) : [conversationHandle(to, "to")];
       text(messageType, "messageType");
@@ -88,9 +91,7 @@ export class VerbCalls implements Verbs {
       };
       return this.#route.line.run(target, task, together([late?.ready, taken.ready]))
         .then<MessageId | MessageId[], never>(several ? idTexts : first, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), [taken], () => "body"));
-    } catch (error) {
-      return refuse(error);
-    }
+    });
   }
 
   sendMany(to: ConversationRef, messages: readonly OutgoingMessage[], options?: Omit<SendOptions, "headers">): Promise<MessageId[]> {
@@ -206,9 +207,20 @@ export class VerbCalls implements Verbs {
     });
   }
 
-  /** Of a delayed message; gives whether it waited. */
-  change(task: (raw: RawVerbs) => Promise<boolean>): Promise<boolean> {
-    return this.#call(() => this.#issue(task).then((was) => was, rethrowOf(this.#route.core)));
+  /** Of a delayed message; gives whether it waited. `read` reads the arguments, and gives the call. */
+  change(read: () => (raw: RawVerbs) => Promise<boolean>): Promise<boolean> {
+    return this.#call(() => this.#issue(read()).then((was) => was, rethrowOf(this.#route.core)));
+  }
+
+  /** In a transaction only. `afterCommit` takes what `broker.cancel` does after its own commit. */
+  cancel(queue: unknown, filter: unknown, given: unknown, afterCommit: (task: () => unknown) => void): Promise<number> {
+    return this.#call(() => {
+      const { core } = this.#route;
+      const [name, which, { running = false }] = [text(queue, "queue"), cancelFilter(filter), readOptions(given, "options", { running: flag })] as const;
+      if (running) afterCommit(() => core.hints.cancelled());
+      afterCommit(() => deleteStagedBodies(core, name));
+      return this.#issue((raw) => (raw as RawTransaction).cancelPending(name, which, running)).catch(rethrowOf(core));
+    });
   }
 
   getGroupState<T = any>(group: GroupRef): Promise<T | undefined> {
@@ -248,10 +260,11 @@ export class VerbCalls implements Verbs {
 
   /** What is wrong at the call itself rejects as well. */
   #call<T>(call: () => Promise<T>): Promise<T> {
+    const { watch = (result) => result } = this.#route;
     try {
-      return call();
+      return watch(call());
     } catch (error) {
-      return refuse(error);
+      return watch(refuse(error));
     }
   }
 }

@@ -23,6 +23,8 @@ import type { PendingMessage } from "../types/pending.js";
 import type { ConversationRef } from "../types/verbs.js";
 import type { VerbCalls } from "./verbs.js";
 
+type RowSource = Pick<RawBroker, "select" | "count">;
+
 /** `outcomes` are by stamp, oldest first. */
 interface OutcomeList { outcomes: ReadonlyMap<number, Outcome>; version: number[] }
 
@@ -36,15 +38,17 @@ function isMeant(row: FailedMessage, { messageId, failedQueue, failedBefore }: R
     && (failedBefore === undefined || Number(row.timeOfFailure) < failedBefore);
 }
 
-/** The views of a Broker and of its transactions alike: they read what is committed. */
+/** The views of a Broker and of its transactions. They read what is committed, except a transaction's `select` and `count`. */
 export class ViewCalls implements Omit<Views, "delayed"> {
   /** What conversations that are looked up here speak through. */
   readonly #speaker: () => VerbCalls;
   readonly #open: () => RawBroker;
+  readonly #own: RowSource | undefined;
   readonly #core: Core;
 
-  /** `open` gives what is asked, or throws when nothing may be asked any more. */
-  constructor(core: Core, speaker: () => VerbCalls, open = () => openRaw(core)) {
+  /** `open` gives what is asked, or throws when nothing may be asked any more. `own` answers `select` and `count` in a transaction. */
+  constructor(core: Core, speaker: () => VerbCalls, open = () => openRaw(core), own?: RowSource) {
+    this.#own = own;
     this.#core = core;
     this.#speaker = speaker;
     this.#open = open;
@@ -52,7 +56,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
 
   select<B = any>(queue: string, filter?: unknown): Rows<Message<B>> {
     return this.#rows(() => [text(queue, "queue"), rowFilter(filter)] as const,
-      (raw, [name, given], token, all, one) => raw.select(name, one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
+      (raw, [name, given], token, all, one) => (this.#own ?? raw).select(name, one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
       async (batches) => expand(await this.#decodedBatches(batches)));
   }
 
@@ -142,7 +146,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   count(queue: string, filter?: unknown): Promise<number> {
-    return this.#ask((raw) => raw.count(text(queue, "queue"), rowFilter(filter)));
+    return this.#ask((raw) => (this.#own ?? raw).count(text(queue, "queue"), rowFilter(filter)));
   }
 
   queues(): Promise<QueueInfo[]> {

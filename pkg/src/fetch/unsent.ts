@@ -102,6 +102,8 @@ function rowOf(record: Listed, blockedBy: string | null, problem?: string): Row 
   const running = phase === "sending" && blockedBy === null;
   const row = {
     messageId,
+    conversationHandle: null,
+    messageTypeName: "DEFAULT",
     key,
     body,
     headers,

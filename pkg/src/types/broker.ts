@@ -67,11 +67,15 @@ export interface Clock {
   sleep?(ms: number, signal: AbortSignal): Promise<void>;
 }
 
-/** Reading without locks, from what is committed. */
+/** Reading without locks, from what is committed. In a transaction, `select` and `count` also see its own changes. */
 export interface Views<D extends Definitions = any> {
   /** For TypeScript only; absent at run time. */
   readonly "~definitions"?: Carried<D>;
-  /** SELECT: every status, in queuing order, as committed; in a transaction see `retained`. Iterating reads pages of 256 rows or 4 MiB, each a snapshot; no row comes twice. Errors: QueueNotFound. */
+  /**
+   * SELECT: every status, in queuing order. Iterating reads pages of 256 rows or 4 MiB, each a snapshot; no row comes twice.
+   * In a transaction, the rows are as if it had committed when the iteration began. Its own new rows get their final time, numbers and lane in the commit.
+   * Errors: QueueNotFound; in a transaction, the error that its commit would meet.
+   */
   select<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
     queue: Q, filter?: RowFilter,
   ): Rows<Selected<D, Q, B>>;
@@ -141,7 +145,7 @@ export interface Views<D extends Definitions = any> {
   }>;
 }
 
-/** What `work` of `broker.transaction` gets. */
+/** What `work` of `broker.transaction` gets. The commit waits for its calls. If one is refused and nothing catches that, the transaction fails with the refusal. */
 export interface Transaction<D extends Definitions = any> extends Verbs<D>, Views<D> {
   /** For TypeScript only; absent at run time. */
   readonly "~definitions"?: Carried<D>;
@@ -163,6 +167,15 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
    * Errors: InvalidArgument if the queue has no `retention`; GroupNotFound if `group` is a conversation that has ended; TransactionClosed.
    */
   retained<B = Inferred<D>>(filter: RetainedFilter): Rows<Retained<D, B>>;
+  /**
+   * `broker.cancel` in this transaction. It also finds what the transaction has enqueued so far, but not what it has received or enqueues later.
+   * The commit removes what matches then, and fails with Conflict if that is less than this call has counted. Later receives of this transaction
+   * pass over the keys that it has changed. Staged messages are cancelled, but not counted. Errors: as `broker.cancel`; TransactionClosed.
+   */
+  cancel(queue: NamesOf<D>["queue"], filter: PendingFilter, options?: {
+    /** Also removes a message whose handler is running, in any tab. */
+    running?: boolean;
+  }): Promise<number>;
   /** Aborted when it can no longer commit: its own signal, a failure of `work`, `close`, a lost lock, a cancelled message, a page that is put away or frozen. Hand it to fetch. */
   readonly signal: AbortSignal;
   /**
@@ -258,6 +271,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   /**
    * Begins a dialog, sends one message, waits for the first answer and ENDs. Errors: Timeout after `timeout` milliseconds (default 30 000); RemoteError when
    * the answer is an Error, or the far side ends without one; those of `beginDialog` and `send`. An abort of `signal` rejects with its reason.
+   * It holds the dialog's group while it waits, so no handler gets the answer, unless this tab closes or is frozen.
    */
   request<
     From extends NamesOf<D>["initiator"],

@@ -1,4 +1,4 @@
-import type { MessageId } from "./verbs.js";
+import type { Handle, MessageId } from "./verbs.js";
 
 /**
  * Messages with the same key, such as a record's id, are handled in order. A delayed message takes its place in its key when it falls due, not when it is enqueued.
@@ -98,6 +98,10 @@ export interface Reason {
 export interface PendingMessage<B = unknown> {
   /** The id that `enqueue` returned. */
   messageId: MessageId;
+  /** The dialog that it came on, also if it is in the error queue. Null if it was enqueued. */
+  conversationHandle: Handle | null;
+  /** Its message type: "DEFAULT" if it was enqueued. */
+  messageTypeName: string;
   /** The key that it was enqueued with, as text; null if it has none. */
   key: string | null;
   /** As it was enqueued. */

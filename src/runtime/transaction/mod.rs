@@ -1,4 +1,5 @@
-//! The application's transactions: how their calls are checked and recorded. `ending` commits and rolls back.
+//! The application's transactions: how their calls are checked and recorded. `ending` commits and rolls back, and
+//! `preview` shows what the commit would leave.
 //!
 //! A transaction holds group locks and a list of verbs, never an open storage transaction, so the application may await
 //! anything between two calls. Each call is a dry run in a read-only storage transaction, against the committed state
@@ -13,6 +14,10 @@ mod batches;
 mod cancellation;
 mod circumstances;
 mod ending;
+#[cfg(target_arch = "wasm32")]
+mod holding;
+mod preview;
+pub(crate) mod stages;
 mod successor;
 mod verdicts;
 
@@ -24,6 +29,7 @@ use futures_channel::oneshot;
 use uuid::Uuid;
 
 use self::circumstances::Circumstances;
+pub(crate) use self::preview::{Preview, Replay};
 use self::verdicts::FirstReceive;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
@@ -87,6 +93,8 @@ pub struct Transaction {
     /// It has received messages that no handler has had before. Only a successor knows.
     is_first_attempt: Cell<bool>,
     stays_open_when_full: Cell<bool>,
+    /// It holds only the group whose messages it waits for, so that wait can't deadlock.
+    awaits_own_group: Cell<bool>,
     on_lost: RefCell<Option<OnLost>>,
     on_commit: RefCell<Vec<Box<dyn FnOnce()>>>,
 }
@@ -132,6 +140,7 @@ impl Transaction {
             next_locks: Cell::default(),
             is_first_attempt: Cell::new(false),
             stays_open_when_full: Cell::new(false),
+            awaits_own_group: Cell::new(false),
             on_lost: RefCell::default(),
             on_commit: RefCell::default(),
         }
@@ -225,12 +234,8 @@ impl Transaction {
     /// Dry-runs a verb and, if it changes anything, keeps it for the commit.
     pub(crate) async fn call(&self, call: Call, cancelled: Option<Cancelled>) -> Result<Answer> {
         self.check_open()?;
-        let mut verb = call.verb(&self.core).await?;
+        let verb = Rc::new(call.verb(&self.core).await?);
         let mut state = self.borrow_state().await?;
-        if let Verb::Retained(retained) = &mut verb {
-            retained.earlier = self.with_failures(&state.done);
-        }
-        let verb = Rc::new(verb);
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
@@ -255,7 +260,7 @@ impl Transaction {
         let outcome = match verb.wait() {
             Some(mut wait) => {
                 // A transaction that holds a group waits for another only up to the lock timeout, or two could deadlock.
-                if verb.names_a_group() && self.core.locks.holds_any(self.number) {
+                if verb.names_a_group() && !self.awaits_own_group.get() && self.core.locks.holds_any(self.number) {
                     wait.timeout = wait.timeout.min(self.lock_timeout);
                 }
                 wait_for(&self.core, call, &wait, cancelled.as_ref(), attempt).await
@@ -280,13 +285,18 @@ impl Transaction {
             Ok(Answer::Custom(StepResult::Was(false) | StepResult::Withdrawn(Withdrawn::No))) => {}
             Ok(_) => state.done.push(verb),
         }
+        self.end_call(state).and(outcome)
+    }
+
+    /// Lets the next call run. Fails if the transaction has ended meanwhile.
+    fn end_call(&self, state: State) -> Result<()> {
         let is_open = self.check_open();
         self.return_state(state);
         if !matches!(self.phase.get(), Phase::Open | Phase::Committing) {
             // The transaction ended during this call, which may have locked a group since.
             self.core.locks.release(self.number);
         }
-        is_open.and(outcome)
+        is_open
     }
 
     async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet) -> VerbResult<Answer> {
@@ -324,17 +334,12 @@ impl Transaction {
         let mode = if marks { Mode::Relaxed } else { Mode::ReadOnly };
         let mut begun = None;
         let is_of_delayed = matches!(**verb, Verb::Cancel(_) | Verb::Reschedule(_) | Verb::Custom(_));
-        // This verb repeats the earlier ones as their commit would, so it must not see their dry runs.
-        let is_replay = matches!(**verb, Verb::Retained(_));
-        let purpose = if is_replay { Purpose::CommitOf(self.number) } else { Purpose::DryRun(self.number) };
-        let changes = if is_replay { &mut ChangeSet::default() } else { changes };
-        let scope: &[StoreName] = if is_of_delayed || is_replay { &StoreName::ALL } else { &VIEWED };
+        let purpose = Purpose::DryRun(self.number);
+        let scope: &[StoreName] = if is_of_delayed { &StoreName::ALL } else { &VIEWED };
         let attempt = transact(&*self.core.host.store, scope, mode, async |tx| {
             self.core.check_database(tx).await?;
             let mut reads = ReadSet::default();
-            if is_replay {
-                verb.prefetch(&self.core, &mut reads);
-            } else if let Some(queue) = verb.unfiltered_queue(&self.core) {
+            if let Some(queue) = verb.unfiltered_queue(&self.core) {
                 reads.want_queue(queue);
                 if let Some(entry) = self.core.heads.predict(queue) {
                     reads.want_stored(entry.side.conversation);

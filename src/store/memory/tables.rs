@@ -130,7 +130,7 @@ fn bounds(range: &Range) -> Option<(ops::Bound<&Key>, ops::Bound<&Key>)> {
 }
 
 /// What the index `order` files a record under: nothing, unless all its fields are there.
-fn index_key(store: StoreName, value: &Value) -> Option<Key> {
+pub(super) fn index_key(store: StoreName, value: &Value) -> Option<Key> {
     if store != StoreName::Messages {
         return None;
     }

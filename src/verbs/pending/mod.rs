@@ -48,7 +48,6 @@ pub(crate) enum Target {
     /// Messages that a custom store has listed.
     Listed(Vec<Uuid>),
     /// Those that were staged before this time of the staging clock. A relay drops them, so they are not counted.
-    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
     Staged(PendingFilter, Instant),
 }
 

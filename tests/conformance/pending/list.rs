@@ -133,3 +133,19 @@ async fn bad_arguments_change_nothing(shop: &Shop) {
     }
     assert_eq!(states(&shop.broker, &all()).await, ["a1 ready"]);
 }
+
+#[apply(mount)]
+async fn a_row_has_its_dialog_and_its_message_type_also_in_the_error_queue(shop: &Shop) {
+    let dialog = shop.order("soup").await;
+    let policy = Recoverability { finally: pocket_broker::Finally::ErrorQueue, ..Recoverability::default() };
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    transaction.recover(failure(FailureKind::Unrecoverable), policy).await.expect("it can be stored");
+    shop.send(&dialog.initiator, "Note", "hot").await;
+    shop.enqueue_key(QUEUE, "a", "now").await;
+    enqueue(shop, "later", delayed("a", 1_000.0)).await;
+
+    let rows = list(&shop.broker, &all()).await;
+    let found = Vec::from_iter(rows.iter().map(|row| (row.conversation_handle(), row.message_type_name())));
+    let target = Some(&*dialog.target);
+    assert_eq!(found, [(target, "Order"), (target, "Note"), (None, "DEFAULT"), (None, "DEFAULT")]);
+}

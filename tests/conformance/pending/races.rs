@@ -1,10 +1,10 @@
-//! Cancelling and replacing while a handler runs, in this tab or another.
+//! Cancelling and replacing while a handler runs, in this tab or another, and cancelling in a transaction.
 
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::Operation;
 use pocket_broker::{FailedFilter, FailureKind, Report};
 
-use super::super::support::shop::{Shop, keyed, refused, show_all, top_of};
+use super::super::support::shop::{Shop, begin, keyed, refused, show_all, top_of};
 use super::*;
 
 fn replace() -> Options {
@@ -171,4 +171,108 @@ async fn cancel_asks_for_locks_only_once(shop: &Shop) {
     first.commit().await.expect("the handler wins");
     second.commit().await.expect("the handler wins");
     tab.close().await;
+}
+
+// ── in a transaction ──
+
+async fn cancel_in(transaction: &Transaction, filter: &PendingFilter) -> u64 {
+    transaction.cancel_pending(QUEUE, filter, None).await.expect("it can be cancelled")
+}
+
+#[apply(mount)]
+async fn a_transaction_cancels_at_its_commit_and_not_after_a_rollback(shop: &Shop) {
+    one_in_each_state(shop, "a").await;
+    one_in_each_state(shop, "b").await;
+    for commits in [false, true] {
+        let transaction = begin(shop);
+        assert_eq!((cancel_in(&transaction, &key("a")).await, cancel_in(&transaction, &key("a")).await), (4, 0));
+        for body in ["b1", "b2", "b4"] {
+            let id = id_of(&shop.broker, body).await;
+            assert_eq!((cancel_in(&transaction, &id).await, cancel_in(&transaction, &id).await), (1, 0), "{body}");
+        }
+        assert_eq!(count(&shop.broker, &all()).await, 8);
+        if commits {
+            transaction.commit().await.expect("nothing has interfered");
+        }
+    }
+    assert_eq!(states(&shop.broker, &all()).await, ["b3 ready"]);
+}
+
+#[apply(mount)]
+async fn a_transaction_cancels_what_it_has_enqueued_before_but_not_after(shop: &Shop) {
+    futures_util::future::join_all((0..300).map(async |n| shop.enqueue_key(QUEUE, &n.to_string(), "old").await)).await;
+    let transaction = begin(shop);
+    let add = async |body, options: EnqueueOptions| {
+        let ids = enqueue_in(&transaction, shop.message("DEFAULT", body), options).await.expect("there is room");
+        PendingFilter { message_id: Some(ids[0].to_string().into()), ..all() }
+    };
+    add("ready", keyed("a")).await;
+    add("delayed", delayed("a", 1_000.0)).await;
+    assert_eq!(cancel_in(&transaction, &all()).await, 302);
+    let (first, later) = (add("first", keyed("a")).await, add("later", delayed("a", 1_000.0)).await);
+    add("second", keyed("a")).await;
+    assert_eq!(cancel_in(&transaction, &key("b")).await, 0);
+    assert_eq!((cancel_in(&transaction, &first).await, cancel_in(&transaction, &later).await), (1, 1));
+    assert_eq!(transaction.count(QUEUE, &Default::default()).await.expect("it is open"), 1);
+    transaction.commit().await.expect("nothing has interfered");
+    assert_eq!(states(&shop.broker, &all()).await, ["second ready"]);
+}
+
+#[apply(mount)]
+async fn a_transactions_cancel_by_id_follows_its_own_message_when_another_takes_its_row(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "old").await;
+    let transaction = begin(shop);
+    let ids = enqueue_in(&transaction, shop.message("DEFAULT", "own"), keyed("a")).await.expect("there is room");
+    assert_eq!(
+        cancel_in(&transaction, &PendingFilter { message_id: Some(ids[0].to_string().into()), ..all() }).await,
+        1
+    );
+    shop.enqueue_key(QUEUE, "a", "other").await;
+    transaction.commit().await.expect("its message is there");
+    assert_eq!(drain(&shop.broker).await, ["old", "other"]);
+}
+
+#[apply(mount)]
+async fn a_handler_cancels_the_rest_of_its_key_and_can_still_use_its_lane(shop: &Shop) {
+    for has_timer in [false, true] {
+        enqueue_many(shop, 0..3, keyed("a")).await;
+        let lane = shop.messages(QUEUE, Default::default()).await.remove(0).conversation_handle;
+        let (transaction, _) = handle(&shop.broker, 1).await;
+        assert_eq!(cancel_in(&transaction, &key("a")).await, 2);
+        if has_timer {
+            transaction.begin_conversation_timer(&lane, Some(5.0), Default::default()).await.expect("it exists");
+        }
+        transaction.commit().await.expect("nothing has interfered");
+        assert_eq!((count(&shop.broker, &all()).await, shop.info(&lane).await.is_some()), (0, has_timer));
+    }
+}
+
+#[apply(mount)]
+async fn a_transaction_does_not_receive_what_it_has_cancelled(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a1").await;
+    shop.enqueue_key(QUEUE, "b", "b1").await;
+    let transaction = begin(shop);
+    assert_eq!(cancel_in(&transaction, &key("a")).await, 1);
+    assert_eq!(show_all(&transaction.receive(QUEUE, top_of(1)).await.expect("it is on")), ["0 DEFAULT 0 b1"]);
+    transaction.commit().await.expect("nothing has interfered");
+    assert_eq!(count(&shop.broker, &all()).await, 0);
+}
+
+#[apply(mount)]
+async fn a_transaction_fails_if_another_tab_takes_a_message_that_it_has_counted_as_cancelled(shop: &Shop) {
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    let transaction = begin(shop);
+    enqueue_in(&transaction, shop.message("DEFAULT", "refund"), keyed("b")).await.expect("there is room");
+    assert_eq!(cancel_in(&transaction, &key("a")).await, 2);
+    let other_tab = shop.another_tab().await;
+    let (running, _) = handle(&other_tab, 1).await;
+    refused(transaction.commit().await, ErrorCode::Conflict);
+    assert_eq!(states(&shop.broker, &all()).await, ["0 ready", "1 ready"]);
+
+    let again = begin(shop);
+    assert_eq!(cancel_in(&again, &key("a")).await, 1);
+    again.commit().await.expect("it leaves the running message");
+    running.commit().await.expect("its message has stayed");
+    assert_eq!(count(&shop.broker, &all()).await, 0);
+    other_tab.close().await;
 }

@@ -1,4 +1,4 @@
-//! `retained`: the record of a conversation or group inside a transaction.
+//! `select`, `count` and `retained` inside a transaction: they show what its commit would leave.
 
 use std::rc::Rc;
 
@@ -12,7 +12,8 @@ use pocket_broker::{
 
 use super::super::support::chance::{Chance, rounds};
 use super::super::support::shop::{
-    Shop, archived, begin, cleanup, dialog_of, keyed, named, receive, refused, send, show_all, top_of, with_error,
+    Shop, archived, begin, cleanup, dialog_of, keyed, named, receive, refused, send, show_all, show_body, show_message,
+    top_of, with_error,
 };
 
 fn of(handle: &Rc<str>) -> RowFilter {
@@ -37,7 +38,7 @@ fn printed(rows: &[Message]) -> String {
 }
 
 #[apply(mount)]
-async fn it_has_the_message_in_hand_and_the_reply_which_select_lacks(shop: &Shop) {
+async fn it_has_the_message_in_hand_and_the_reply_which_other_readers_lack(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("soup").await;
     shop.send(&dialog.initiator, "Order", "tea").await;
@@ -50,6 +51,90 @@ async fn it_has_the_message_in_hand_and_the_reply_which_select_lacks(shop: &Shop
     transaction.rollback();
     assert_eq!(shown(&begin(shop), of(&dialog.target)).await, [""; 0]);
     refused(transaction.retained(&of(&dialog.target)).await, ErrorCode::TransactionClosed);
+}
+
+async fn selected(transaction: &Transaction, queue: &str, filter: &RowFilter) -> Vec<Rows> {
+    let rows = transaction.select(queue, filter, None, Extent::All).await.expect("it can be read").rows;
+    let count = transaction.count(queue, filter).await.expect("it can be counted");
+    assert_eq!(usize::try_from(count), Ok(messages(&rows).len()), "{filter:?}");
+    rows
+}
+
+#[apply(mount)]
+async fn select_and_count_see_the_transactions_own_sends_and_receives(shop: &Shop) {
+    let dialog = shop.order("soup").await;
+    shop.send(&dialog.initiator, "Order", "tea").await;
+    let (transaction, all) = (begin(shop), RowFilter::default());
+    assert_eq!(show_all(&selected(&transaction, "kitchen", &all).await), ["1 Order 0 soup", "1 Order 1 tea"]);
+    transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
+    send(shop, &transaction, &dialog.target, "Confirm", "ok").await.expect("it may be sent");
+    shop.send(&dialog.initiator, "Order", "cake").await;
+
+    assert_eq!(show_all(&selected(&transaction, "kitchen", &all).await), ["1 Order 1 tea", "1 Order 2 cake"]);
+    assert_eq!(show_all(&selected(&transaction, "counter", &all).await), ["1 Confirm 0 ok"]);
+    refused(transaction.count("kichen", &all).await, ErrorCode::QueueNotFound);
+    assert_eq!((shop.rows("kitchen").await.len(), shop.rows("counter").await.len()), (3, 0));
+    transaction.rollback();
+    refused(transaction.count("kitchen", &all).await, ErrorCode::TransactionClosed);
+}
+
+#[apply(mount)]
+async fn the_pages_of_select_repeat_no_row_and_lack_later_calls(shop: &Shop) {
+    let numbered = |numbers: std::ops::Range<u32>| numbers.map(|n| shop.message("DEFAULT", &n.to_string())).collect();
+    for reverse in [false, true] {
+        shop.enqueue_many("kitchen", 0..300, keyed("stored")).await;
+        let transaction = begin(shop);
+        transaction.enqueue("kitchen", numbered(300..900), keyed("own")).await.expect("there is room");
+        let (filter, mut position, mut seen) = (RowFilter { reverse, ..RowFilter::default() }, None, Vec::new());
+        for pages in 0.. {
+            let page =
+                transaction.select("kitchen", &filter, position.as_deref(), Extent::Page).await.expect("it is open");
+            seen.extend(messages(&page.rows).iter().map(|row| show_body(&row.body)).filter(|body| body != "other"));
+            position = page.next;
+            if position.is_none() {
+                break;
+            }
+            transaction.enqueue("kitchen", numbered(900..901), keyed("own")).await.expect("there is room");
+            if pages < 4 {
+                shop.enqueue_key("kitchen", "stored", "other").await;
+            }
+        }
+        if reverse {
+            seen.reverse();
+        }
+        assert_eq!(seen, Vec::from_iter((0..900).map(|n| n.to_string())));
+        transaction.rollback();
+        shop.broker.cancel_pending("kitchen", &Default::default()).await.expect("nothing is running");
+    }
+}
+
+#[apply(mount)]
+async fn select_equals_the_queue_after_the_commit(shop: &Shop) {
+    let mut chance = Chance::new(2);
+    let (mut handles, mut compared) = (Vec::new(), 0);
+    for round in 0..rounds(400) {
+        shop.retain("house", chance.one_in(2)).await;
+        let transaction = begin(shop);
+        for _ in 0..chance.below(10) {
+            handles.extend(random_call(shop, &transaction, &mut chance, &handles).await.ok().flatten());
+        }
+        handles.drain(..handles.len().saturating_sub(4));
+        let filter = RowFilter {
+            reverse: chance.one_in(2),
+            limit: chance.one_in(2).then_some(5.0),
+            status: chance.one_in(2).then(|| vec![1.0]),
+            conversation: chance.pick(&handles).filter(|_| chance.one_in(4)),
+            ..RowFilter::default()
+        };
+        let expected = messages(&selected(&transaction, "house", &filter).await);
+        transaction.commit().await.expect("nothing has interfered");
+
+        // A new lane gets its ids in the commit.
+        let shown = |rows: &[Message]| Vec::from_iter(rows.iter().map(|row| (row.queuing_order, show_message(row))));
+        assert_eq!(shown(&expected), shown(&shop.messages("house", filter).await), "round {round}");
+        compared += expected.len();
+    }
+    assert!(compared > 100, "only {compared} rows were compared");
 }
 
 /// One call on a queue that has both ends of each dialog. Many are refused, which must leave no trace.

@@ -286,7 +286,7 @@ inPage("a clock that can't sleep is not waited by: the wait is over in real time
   h.match(error.message, /clock\.sleep/);
 });
 
-inPage("views inside a transaction read what is committed, its own received rows aside or not, and never lock", async (h) => {
+inPage("views inside a transaction read what is committed, and never lock", async (h) => {
   const broker = await h.openShop({ kitchen: { retention: true } });
   const counter = await h.order(broker, 3);
   await broker.transaction(async (tx) => {
@@ -313,4 +313,20 @@ inPage("a refused call on a conversation during its commit leaves no unhandled r
   // The browser reports a rejection in a later task.
   await h.open({}, broker.name);
   h.equal(globalThis.pageErrors, []);
+});
+
+inPage("select, count and cancel see the transaction's earlier calls, and hand out copies", async (h) => {
+  const broker = await h.openShop();
+  await broker.enqueueMany("kitchen", ["soup", "tea"], { key: "table" });
+  await broker.transaction(async (tx) => {
+    await tx.receive("kitchen", { top: 1 });
+    void tx.enqueue("kitchen", { dish: "cake", photo: new Blob(["jpeg"]) });
+    const rows = await tx.select("kitchen").toArray();
+    h.equal([rows.length, rows[0].body, await rows[1].body.photo.text()], [2, "tea", "jpeg"]);
+    rows[1].body.dish = "changed";
+    h.equal(await tx.cancel("kitchen", { key: "table" }), 1);
+    h.equal([await tx.count("kitchen"), await broker.count("kitchen")], [1, 2]);
+    await h.rejects(tx.cancel("kitchen", { key: undefined }), { code: "InvalidArgument" });
+  });
+  h.equal((await broker.select("kitchen").toArray()).map(({ body }) => body.dish), ["cake"]);
 });

@@ -38,7 +38,7 @@ interface Verbs extends Pick<C.Verbs, "send" | "sendMany" | "enqueue" | "enqueue
 interface Views extends Pick<C.Views, "select" | "count" | "pending" | "outcomes" | "queues" | "conversations" | "groups" | "stats" | "transmissionQueue" | "archive" | "failed" | "delayed"> {
   conversation(conversation: C.ConversationRef): Pick<Conversation, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
 }
-interface Transaction extends Verbs, Views, Pick<C.Transaction, "signal" | "progress" | "fail" | "getConversationGroup" | "retained"> {}
+interface Transaction extends Verbs, Views, Pick<C.Transaction, "signal" | "progress" | "fail" | "getConversationGroup" | "retained" | "cancel"> {}
 type Events = Pick<C.BrokerEvents, "changed" | "message-enqueued" | "progress" | "queue-disabled" | "message-dropped" | "message-failed" | "critical-error" | "conversation-changed" | "close">;
 interface Broker extends Verbs, Views, EventTarget, AsyncDisposable, Pick<C.Broker, "name" | "instanceId" | "alterQueue" | "dropQueue" | "alterService" | "dropService" | "activate" | "drain" | "request" | "relay" | "outcome" | "cancel" | "retryNow" | "retryWith" | "returnToSource" | "discardFailed" | "purgeArchive" | "poll" | "close" | "route" | "transmit" | "deliver"> {
   define(definitions: C.Definitions): Promise<Broker>;

@@ -164,6 +164,7 @@ export interface Views {
 
 export interface Transaction extends Verbs, Views {
   getConversationGroup(queue: string, options?: { timeout?: number; signal?: AbortSignal }): Promise<GroupId | null>;
+  cancel(queue: string, filter: PendingFilter, options?: { running?: boolean }): Promise<number>;
   retained<B = any>(filter: ({ conversation: ConversationRef; group?: never } | { group: GroupRef; conversation?: never }) & { messageType?: string; reverse?: boolean }): Rows<Message<B>>;
 
   readonly signal: AbortSignal;
@@ -227,7 +228,7 @@ export type Outcome<R = unknown> = { messageId: MessageId; key: string | null; a
   { state: "done"; result: R } | { state: "failed"; error: string } | { state: "cancelled"; mayBeApplied: boolean } | { state: "replaced"; by: MessageId });
 export interface PendingFilter { key?: Key | null; messageId?: MessageId; state?: PendingMessage<unknown>["state"] }
 export interface PendingMessage<B> {
-  messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;
+  messageId: MessageId; conversationHandle: Handle | null; messageTypeName: string; key: string | null; body: B; headers: Record<string, string>;
   state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; reason?: Reason; dueAt: Date | null;
   running: boolean; progress: Progress | null; blockedBy: MessageId | null; mayBeApplied: boolean;
   after: { queue: string; key: string; messageIds: MessageId[] }[]; priority: number; ordered: boolean; onHold: boolean; returned: boolean;

@@ -1,0 +1,260 @@
+//! The calls of a transaction that look at a queue as its commit would leave it: `select`, `count`, `retained` and `cancel`.
+//!
+//! A message that has moved to the error queue counts as received. If a dialog's message is retried from there, its row
+//! leaves the retained ones until it is received again. If a lane's message is retried, its row stays, and it gets another.
+
+use std::rc::Rc;
+
+use num_traits::ToPrimitive;
+use uuid::Uuid;
+
+use crate::base::ids::is_id;
+use crate::base::{Decoded, Error, Result, Role, sort};
+use crate::features::custom_store::api::withdraw;
+use crate::features::custom_store::views::list_for;
+use crate::features::views::pending::{PendingQuery, pending};
+use crate::features::views::queues::count_rows;
+use crate::features::views::select::{self, Selection};
+use crate::features::views::{Extent, Page};
+use crate::model::change_log::Changed;
+use crate::model::record::float;
+use crate::model::{Conversation, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery, Rows, message};
+use crate::rules::membership;
+use crate::runtime::call::{Call, unexpected};
+use crate::runtime::transaction::stages::Removed;
+use crate::runtime::transaction::{Preview, Replay, Transaction};
+use crate::verbs::custom_store::StepResult;
+use crate::verbs::custom_store::change::Withdrawn;
+use crate::verbs::pending::{Action, ChangePending, Target};
+use crate::verbs::{Answer, Cancel, Verb, errors};
+use crate::work::{VerbResult, Work};
+
+/// All questions share one type, and so one call path, which keeps the wasm small.
+enum Question<'a> {
+    Select(&'a str, &'a RowQuery, Option<&'a [f64]>, Extent),
+    Count(&'a str, &'a RowQuery),
+    Retained(&'a RowFilter),
+    Pending(&'a PendingQuery),
+    /// What the last verb, a `cancel`, removes.
+    Removed,
+}
+
+enum Reply {
+    Rows(Page<Rows>),
+    Count(u64),
+    Pending(Option<Box<PendingMessage>>),
+    Removed(Removed),
+}
+
+async fn ask(preview: &Preview<'_>, question: Question<'_>) -> Result<Reply> {
+    Box::pin(preview.read(async |mut replay| {
+        Ok(match question {
+            Question::Select(queue, filter, position, extent) => {
+                Reply::Rows(page(&mut replay, queue, filter, position, extent).await?)
+            }
+            Question::Count(queue, filter) => {
+                replay.run().await?;
+                Reply::Count(count_rows(&mut replay.driver, queue, filter).await?)
+            }
+            Question::Retained(filter) => {
+                Reply::Rows(Page { rows: retained_rows(&mut replay, filter).await?, next: None })
+            }
+            Question::Pending(query) => {
+                replay.run().await?;
+                Reply::Pending(pending(&mut replay.driver, query, None, Extent::All).await?.rows.pop().map(Box::new))
+            }
+            Question::Removed => Reply::Removed(replay.run().await?),
+        })
+    }))
+    .await
+}
+
+/// A position begins with the number of verbs that the first page has seen. The later pages see the same ones, so a loop
+/// that sends a message for each row ends.
+pub(crate) async fn select(
+    transaction: &Transaction,
+    queue: &str,
+    filter: &RowQuery,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Result<Page<Rows>> {
+    filter.check()?;
+    let mut preview = transaction.preview().await?;
+    let (seen, position) = position.and_then(<[f64]>::split_first).unzip();
+    preview.verbs.truncate(seen.and_then(ToPrimitive::to_usize).unwrap_or(usize::MAX));
+    let Reply::Rows(mut page) = ask(&preview, Question::Select(queue, filter, position, extent)).await? else {
+        return Err(unexpected());
+    };
+    if let Some(next) = &mut page.next {
+        next.insert(0, float(message::count(preview.verbs.len())));
+    }
+    Ok(page)
+}
+
+/// A page never ends among the transaction's own rows. Another commit would change their orders, and they would come twice.
+async fn page(
+    replay: &mut Replay<'_>,
+    queue: &str,
+    filter: &RowQuery,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> VerbResult<Page<Rows>> {
+    let next_order = |work: &mut Work<'_>| {
+        let number = work.look_up(|catalog| catalog.queue(queue))?.number;
+        Ok(work.queue(number)?.next_order)
+    };
+    let first = replay.driver.look(next_order).await?;
+    replay.run().await?;
+    let own = first..replay.driver.look(next_order).await?;
+    let mut page = Page { rows: Vec::new(), next: position.map(<[f64]>::to_vec) };
+    loop {
+        let selection = Selection::of(Some(queue));
+        let mut more = select::select(&mut replay.driver, selection, filter, page.next.as_deref(), extent).await?;
+        page.rows.append(&mut more.rows);
+        page.next = more.next;
+        if page.next.is_none() || !page.rows.last().is_some_and(|last| own.contains(&last.order)) {
+            return Ok(page);
+        }
+    }
+}
+
+pub(crate) async fn count(transaction: &Transaction, queue: &str, filter: &RowQuery) -> Result<u64> {
+    filter.check()?;
+    match ask(&transaction.preview().await?, Question::Count(queue, filter)).await? {
+        Reply::Count(count) => Ok(count),
+        _ => Err(unexpected()),
+    }
+}
+
+/// The filter has a conversation or a group. A group may be given by the handle of an endpoint in it.
+pub(crate) async fn retained(transaction: &Transaction, filter: &RowFilter) -> Result<Vec<Rows>> {
+    check_retained(filter)?;
+    match ask(&transaction.preview().await?, Question::Retained(filter)).await? {
+        Reply::Rows(page) => Ok(page.rows),
+        _ => Err(unexpected()),
+    }
+}
+
+fn is_handle(name: &str) -> bool {
+    Decoded::parse(name).is_some_and(|decoded| !decoded.is_group)
+}
+
+fn check_retained(filter: &RowFilter) -> Result<()> {
+    let (argument, problem) = match (&filter.conversation, &filter.group) {
+        (Some(handle), None) if is_handle(handle) => return Ok(()),
+        (None, Some(group)) if is_id(group) => return Ok(()),
+        (Some(_), None) => ("conversation", "is not the handle of a conversation"),
+        (None, Some(_)) => ("group", "is neither a group id nor a handle: both are UUIDs"),
+        _ => ("filter", "must have either `conversation` or `group`"),
+    };
+    Err(Error::invalid_argument(argument, problem))
+}
+
+async fn retained_rows(replay: &mut Replay<'_>, filter: &RowFilter) -> VerbResult<Vec<Rows>> {
+    let member = |work: &mut Work<'_>| match (&filter.conversation, &filter.group) {
+        (Some(handle), _) => work.find(handle),
+        (None, group) => membership::named_member(work, group.as_deref().unwrap_or_default()),
+    };
+    let before = replay.driver.look(member).await?;
+    replay.run().await?;
+    // If the transaction ends the endpoint, its queue and group are those that it had before.
+    let Some((conversation, role)) = replay.driver.look(member).await?.or(before) else {
+        // An ended endpoint has no rows. But its handle no longer names its group, which may have some.
+        return match filter.group.as_deref().filter(|name| is_handle(name)) {
+            Some(handle) => Err(errors::group_of_ended(handle).into()),
+            None => Ok(Vec::new()),
+        };
+    };
+    let group = filter.group.as_ref().map(|_| conversation.group(role));
+    let (queue, members) = replay.driver.look(|work| retainers(work, &conversation, role, group.as_deref())).await?;
+    let status = Some(vec![0.0, 3.0].into_iter().filter(|status| filter.has_status(*status)).collect());
+    let filter = RowQuery { filter: RowFilter { status, group, ..filter.clone() }, key: None };
+    let selection = Selection { only: Some(&members), ..Selection::of(Some(&queue)) };
+    Ok(select::select(&mut replay.driver, selection, &filter, None, Extent::All).await?.rows)
+}
+
+/// The queue of an endpoint, and the conversations of `group`.
+fn retainers(
+    work: &mut Work<'_>,
+    conversation: &Conversation,
+    role: Role,
+    group: Option<&str>,
+) -> VerbResult<(Rc<str>, Vec<Changed>)> {
+    let queue = work.queue_of(conversation.require_side(role)?.service)?;
+    if !queue.retention {
+        return Err(errors::no_retention(&queue.name).into());
+    }
+    let members = group.map(|group| membership::members(work, group)).transpose()?.unwrap_or_default();
+    // An endpoint that is alone in its own group has no member record.
+    let numbers = members.iter().map(|member| member.conversation).chain([conversation.number]);
+    Ok((queue.name, sort::distinct(numbers.collect()).into_iter().map(Changed::conversation).collect()))
+}
+
+/// Counts the messages that a commit at this moment would remove, and keeps the call for the commit.
+pub(crate) async fn cancel(
+    transaction: &Transaction,
+    queue: &str,
+    filter: &PendingFilter,
+    state: Option<PendingState>,
+    action: Action,
+) -> Result<u64> {
+    filter.check()?;
+    let mut preview = transaction.preview().await?;
+    let core = &transaction.core;
+    let size_limit = Default::default();
+    let target = filter.key.clone().map_or(Target::All(0, None), Target::Key);
+    let change = ChangePending { queue: queue.into(), state, action, target, size_limit, count: 0 };
+    let listed = if PendingState::Delayed.matches(state) { list_for(core, queue).await? } else { Vec::new() };
+    // Relays drop what was staged before this call. A staged message has no state yet, and is not counted.
+    let staged = core.staging_clock.get().filter(|_| state.is_none());
+    let staged = staged.map(|now| ChangePending { target: Target::Staged(filter.clone(), now()), ..change.clone() });
+    let Some(id) = filter.message_id.as_deref().and_then(|id| Uuid::try_parse(id).ok()) else {
+        if let Some(staged) = staged {
+            keep(&mut preview, staged, None).await?;
+        }
+        let count = keep(&mut preview, change.clone(), None).await?;
+        // Another database may have put these into the custom store.
+        let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
+        let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
+        if ids.is_empty() {
+            return Ok(count);
+        }
+        return Ok(count + keep(&mut preview, ChangePending { target: Target::Listed(ids), ..change }, None).await?);
+    };
+    let query = PendingQuery { listed, ..PendingQuery::new(queue, filter, state) };
+    let Reply::Pending(Some(found)) = ask(&preview, Question::Pending(&query)).await? else {
+        return if let Some(staged) = staged { keep(&mut preview, staged, None).await } else { Ok(0) };
+    };
+    let Some(row) = found.address else {
+        drop(preview);
+        return Ok(cancel_delayed(transaction, &found.message_id).await?.into());
+    };
+    // The commit may give another row to a message that it enqueues, or moves to the error queue.
+    let is_own = preview.verbs.iter().any(|verb| match &**verb {
+        Verb::Enqueue(enqueue) => enqueue.messages.iter().any(|message| message.id == id),
+        Verb::Verdicts(verdicts, _) => verdicts.items.iter().any(|item| item.id == id && item.row.side != row.0),
+        _ => false,
+    });
+    keep(&mut preview, ChangePending { target: Target::Rows(vec![row]), ..change }, is_own.then_some(id)).await
+}
+
+/// Returns whether the message is still waiting, here or in the custom store.
+pub(crate) async fn cancel_delayed(transaction: &Transaction, id: &str) -> Result<bool> {
+    if matches!(transaction.call(Call::Verb(Verb::Cancel(Cancel { id: id.into() })), None).await?, Answer::Was(true)) {
+        return Ok(true);
+    }
+    let Some(withdraw) = withdraw(&transaction.core, id).await? else { return Ok(false) };
+    match transaction.call(withdraw, None).await? {
+        Answer::Custom(StepResult::Withdrawn(withdrawn)) => Ok(withdrawn != Withdrawn::No),
+        _ => Err(unexpected()),
+    }
+}
+
+async fn keep(preview: &mut Preview<'_>, change: ChangePending, own: Option<Uuid>) -> Result<u64> {
+    preview.verbs.push(Rc::new(Verb::CancelAtCommit { change: change.clone(), own, reported: 0 }));
+    let Reply::Removed(removed) = ask(preview, Question::Removed).await? else { return Err(unexpected()) };
+    preview.verbs.pop();
+    let reported = removed.count;
+    preview.keep(Verb::CancelAtCommit { change, own, reported }, removed);
+    Ok(reported)
+}
