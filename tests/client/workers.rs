@@ -111,3 +111,19 @@ async fn a_client_is_freed_with_its_last_handle(shop: Shop) -> Result<()> {
     assert_eq!(weak.strong_count(), 0);
     Ok(())
 }
+
+#[apply(mount)]
+async fn a_handler_that_awaits_its_own_stop_commits_and_is_the_last(shop: Shop) -> Result<()> {
+    let (own, log) = (Rc::new(std::cell::Cell::new(None::<Worker>)), shop.handled.writer());
+    let slot = Rc::clone(&own);
+    own.set(Some(shop.orders.activate(async move |order| {
+        slot.take().unwrap().stop().await;
+        log(order);
+    })));
+    for order in [1, 2] {
+        shop.orders.enqueue(&order).await?;
+    }
+    assert_eq!(shop.handled_after(0).await, [1]);
+    assert_eq!(shop.states().await, [(2, Ready)]);
+    Ok(())
+}

@@ -12,6 +12,7 @@ import type { Source } from "../client/failure-events.js";
 import { doneOf } from "../util/unheard.js";
 import { doubled, sleep } from "../util/waiting.js";
 import { keepZone, outsideAngular } from "../util/zones.js";
+import { HandlerWaits } from "./handler-waits.js";
 import { thrown, workOf, type Work } from "./handlers.js";
 import { INITIAL, transition, type PoolEvent } from "./pool-state.js";
 import { Readers } from "./readers.js";
@@ -43,6 +44,12 @@ export interface Drained {
   remaining: number;
 }
 
+/** A call of `idle` or `idleHere`. */
+interface Idler {
+  readonly resolve: (result?: Promise<void>) => void;
+  readonly isHereOnly: boolean;
+}
+
 /** The readers of one `activate` or `drain`. */
 export class ReaderPool implements Activation {
   readonly queue: string;
@@ -55,7 +62,8 @@ export class ReaderPool implements Activation {
   readonly #maxReaders: number;
   readonly #isDrain: boolean;
   /** The calls of `idle` that have not resolved, oldest first. */
-  readonly #idlers: ((result?: Promise<void>) => void)[] = [];
+  readonly #idlers: Idler[] = [];
+  readonly #waits: HandlerWaits;
   readonly #stopping = new AbortController();
   #state = INITIAL;
   /** Aborts when the state that the present step has read is outdated. It stays aborted, so a wait that begins later can't miss it. */
@@ -66,13 +74,14 @@ export class ReaderPool implements Activation {
     this.#owner = owner;
     this.#maxReaders = settings.maxReaders;
     this.#isDrain = isDrain;
+    this.#waits = new HandlerWaits(owner.core, queue);
     this.backlog = new Backlog(owner.core, queue, owner.events, (event) => this.#dispatch(event));
     this.#readers = new Readers({
       core: owner.core,
       open: owner.open,
       queue,
       backlog: this.backlog,
-      work,
+      work: this.#waits.watching(work),
       settings,
       isDrain,
       stopping: this.#stopping.signal,
@@ -87,7 +96,7 @@ export class ReaderPool implements Activation {
     this.#finished = this.#run().finally(() => {
       unlisten(settings.signal, stop);
       owner.activations.delete(this);
-      for (const resolve of this.#idlers.splice(0)) resolve(this.#finished);
+      for (const { resolve } of this.#idlers.splice(0)) resolve(this.#finished);
     });
     this.done = doneOf(this.#finished, `The activation of the queue "${queue}"`);
     bindMembers(this);
@@ -98,9 +107,18 @@ export class ReaderPool implements Activation {
   }
 
   idle(): Promise<void> {
+    return this.#waits.warnIfStuck("idle", this.#idle(false));
+  }
+
+  /** `idle`, whatever other readers of the queue do. */
+  idleHere(): Promise<void> {
+    return this.#idle(true);
+  }
+
+  #idle(isHereOnly: boolean): Promise<void> {
     return new Promise((resolve) => {
       if (this.#state.phase === "stopping") return resolve(this.#finished);
-      this.#idlers.push(resolve);
+      this.#idlers.push({ resolve, isHereOnly });
       // A look that is under way still answers the earlier calls, and another one follows it.
       if (this.#state.phase !== "looking") this.#dispatch({ type: "recheck" });
     });
@@ -108,7 +126,10 @@ export class ReaderPool implements Activation {
 
   async stop(): Promise<void> {
     this.#dispatch({ type: "stop" });
-    await this.#finished.catch(() => {});
+    await this.#waits.warnIfStuck(
+      "stop",
+      this.#finished.catch(() => {}),
+    );
   }
 
   [asyncDispose](): Promise<void> {
@@ -133,12 +154,21 @@ export class ReaderPool implements Activation {
   #dispatch(event: PoolEvent): void {
     const before = this.#state;
     this.#state = transition(before, event, this.#isDrain);
+    // `idle` waits for another reader, whose commit this may be. A waiting receive would not return for that.
+    const isCommit = event.type === "change" || event.type === "work";
+    if (isCommit && this.#idlers.length > 0 && this.#isResting())
+      this.#state = transition(this.#state, { type: "recheck" }, this.#isDrain);
     const { phase, readers } = this.#state;
     if (phase === "stopping") {
       this.backlog.close();
       this.#stopping.abort(event);
     }
     if (phase !== before.phase || (readers < before.readers && phase !== "paused")) this.#wake.abort(event);
+  }
+
+  /** Whether its last look found nothing, and none of its handlers runs. */
+  #isResting(): boolean {
+    return this.readers === 0 && ["listening", "waiting", "off"].includes(this.#state.phase);
   }
 
   async #run(): Promise<void> {
@@ -153,8 +183,9 @@ export class ReaderPool implements Activation {
   async #step(wake: AbortSignal): Promise<void> {
     const { phase, readers } = this.#state;
     if (phase === "ready" && readers < this.#maxReaders) return this.#look();
-    if (phase === "listening")
-      await this.#startReader((unit) => this.#readers.receive(unit, { timeout: Infinity }, wake));
+    // For `idle`, it looks again in case the notification of another reader's last commit is lost.
+    const timeout = this.#idlers.length > 0 ? RECHECK : Infinity;
+    if (phase === "listening") await this.#startReader((unit) => this.#readers.receive(unit, { timeout }, wake));
     else await sleep(this.#duration(), wake);
     if (!wake.aborted) this.#dispatch({ type: "elapsed" });
   }
@@ -195,9 +226,23 @@ export class ReaderPool implements Activation {
       if (!isBrokerError(reasonOf(this.#owner.core, error), "QueueDisabled")) throw error;
       this.#dispatch({ type: "empty", next: "off" });
     }
-    if (this.readers > 0 || !["listening", "waiting", "off"].includes(this.#state.phase)) return;
-    for (const resolve of this.#idlers.splice(0, asked)) resolve();
-    if (this.#idlers.length > 0) this.#dispatch({ type: "recheck" });
+    if (this.#isResting()) await this.#answerIdlers(asked);
+  }
+
+  /** The look that the first `asked` calls have waited for has found nothing. But it passes over the groups of other readers. */
+  async #answerIdlers(asked: number): Promise<void> {
+    const { phase } = this.#state;
+    const hasLaterCalls = this.#idlers.length > asked;
+    const isBusy =
+      this.#idlers.slice(0, asked).some(({ isHereOnly }) => !isHereOnly) &&
+      (await openRaw(this.#owner.core).isBusy(this.queue, phase === "listening"));
+    const left = [];
+    for (const idler of this.#idlers.splice(0, asked)) {
+      if (isBusy && !idler.isHereOnly) left.push(idler);
+      else idler.resolve();
+    }
+    this.#idlers.unshift(...left);
+    if (hasLaterCalls) this.#dispatch({ type: "recheck" });
   }
 
   /** Returns whether `receive` has found messages for it. */

@@ -2,7 +2,7 @@
 import { abortSignal, milliseconds, plain } from "../util/check.js";
 import { isCodecError } from "../body/codec.js";
 import { openRaw, type Core } from "../client/core.js";
-import { BrokerError, isLoss, reading } from "../util/errors.js";
+import { BrokerError, isLoss, reading, safely } from "../util/errors.js";
 import { transact, type UnitOfWork } from "../client/transaction.js";
 import type { Transaction } from "../types/broker.js";
 import { SystemMessage, type Message } from "../types/messages.js";
@@ -22,37 +22,44 @@ export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown
   });
   const stoppable = signal === undefined ? {} : { signal };
   // A page that was put away goes on when it is back; who was robbed asks again.
-  const once = async <T>(work: (tx: Transaction) => Promise<T>): Promise<T> => {
+  const once = async <T>(work: (tx: Transaction) => Promise<T>, begun?: (unit: UnitOfWork) => void): Promise<T> => {
     for (;;) {
       try {
-        return await transact(core, open, work, stoppable);
+        return await transact(core, open, work, stoppable, begun);
       } catch (error) {
         if (!isLoss(error)) throw error;
       }
     }
   };
-  const conversation: Conversation = await once(async (tx) => {
+  let waiting: UnitOfWork;
+  const ask = async (tx: Transaction): Promise<Conversation> => {
     const begun = await tx.beginDialog(begin);
     await begun.send(messageType, body, options);
+    // The group is locked before the question is committed, so that no handler can take the answer. If another reader keeps a
+    // related group beyond `lockTimeout`, the question goes anyway, and the receive waits for the group.
+    await safely(() => waiting.raw.hold(begun.groupId).catch(() => {}));
     return begun;
-  });
+  };
+  let asked: Promise<Conversation> | undefined;
   let answer: Message | undefined;
+  let cause: string | null | undefined;
   try {
     answer = await once(async (tx) => {
-      const own = tx.conversation(conversation);
+      asked ??= once(ask);
+      const own = tx.conversation(await asked);
       const [first] = await own.receive({ top: 1, timeout, ...stoppable });
-      if (first !== undefined) await own.end();
+      // If the storage fails, the END reports that.
+      if (first === undefined) cause = await openRaw(core).whyUnrouted(own.handle).catch(() => undefined);
+      await own.end();
       return first;
-    });
+    }, (unit) => { waiting = unit; });
   } catch (error) {
     // END would discard an answer that could not be decoded.
-    if (!isCodecError(error)) await conversation.end().catch(() => {});
+    if (!isCodecError(error)) await asked?.then((begun) => begun.end()).catch(() => {});
     throw error;
   }
+  const conversation = await asked as Conversation;
   if (answer === undefined) {
-    // If the storage fails, the END reports that.
-    const cause = await openRaw(core).whyUnrouted(conversation.handle).catch(() => undefined);
-    await conversation.end();
     const advice = cause == null ? "The dialog was ended; ask again, or give a longer `timeout`." : `${cause} The request waits in the transmission queue, and is still sent once its service can be reached.`;
     throw new BrokerError("Timeout", `The service ${JSON.stringify(conversation.farService)} has not answered within ${timeout} ms. ${advice}`,
       { retryable: true, details: { service: conversation.farService, timeout } });

@@ -13,7 +13,8 @@ export function watched({ core, activations }: Owner, routes: Routes): Watched {
       return next === Infinity ? null : next;
     },
     poll: async (): Promise<number> => core.raw.poll(),
-    idle: (): Promise<unknown> => Promise.all([...activations].map((activation) => activation.idle().catch(() => {}))),
+    idle: (): Promise<unknown> =>
+      Promise.all([...activations].map((activation) => activation.idleHere().catch(() => {}))),
     catchUp: async (): Promise<number> => {
       await core.raw.queues();
       return core.activations;

@@ -80,9 +80,12 @@ export interface Activation extends AsyncDisposable {
   readonly queue: string;
   /** Handlers that run now. */
   readonly readers: number;
-  /** Resolves once nothing is ready for it and no reader runs; what waits for a retry or for its `after` is not ready. */
+  /**
+   * Resolves once no message of the queue is ready and no handler has one, in any tab; what waits for a retry or for its `after` is not ready.
+   * A handler that awaits it waits for itself, and a warning says so.
+   */
   idle(): Promise<void>;
-  /** Takes nothing more. Resolves when the running handlers have settled. */
+  /** Takes nothing more. Resolves when the running handlers have settled. A handler that awaits it waits for itself, and a warning says so. */
   stop(): Promise<void>;
   /**
    * Resolves when stopped; rejects when it can't go on (QueueNotFound, Closed). A rejection that nothing awaits or catches is logged on the console,

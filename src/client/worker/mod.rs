@@ -222,10 +222,14 @@ async fn end_unhandled(tx: &Transaction, row: &rows::Message) -> Result<()> {
 pub struct Worker(Rc<AbortOnDrop>);
 
 impl Worker {
-    /// Takes no more messages, and waits until the running handlers have finished and committed.
+    /// Takes no more messages, and waits until the running handlers have finished and committed. In one of its own
+    /// handlers it returns at once, and the worker stops after them.
     pub async fn stop(self) {
         let AbortOnDrop(control) = &*self.0;
         control.stopping.set();
+        if control.is_in_handler.get() {
+            return self.detach();
+        }
         platform::drive(control.stopped.wait()).await;
     }
 

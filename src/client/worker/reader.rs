@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 
-use futures_util::future::{LocalBoxFuture, join, poll_immediate, select};
+use futures_util::future::{LocalBoxFuture, join, poll_fn, poll_immediate, select};
 use futures_util::{FutureExt, StreamExt, stream};
 
 use crate::base::{Body, Error, ErrorCode, doubled};
@@ -49,6 +49,8 @@ pub(super) struct Control {
     /// Running handlers are dropped.
     aborted: Latch,
     pub(super) stopped: Latch,
+    /// A handler's future is being polled.
+    pub(super) is_in_handler: Cell<bool>,
 }
 
 impl Control {
@@ -263,7 +265,13 @@ impl Readers {
                 _ => HandlerError::give_up(UNFINISHED),
             });
         }
-        let mut handling = catch_panic((self.handler)(&taken.messages, &taken.tx));
+        let mut handling = pin!(catch_panic((self.handler)(&taken.messages, &taken.tx)));
+        let mut handling = poll_fn(|context| {
+            self.control.is_in_handler.set(true);
+            let poll = handling.as_mut().poll(context);
+            self.control.is_in_handler.set(false);
+            poll
+        });
         if let Some(handled) = poll_immediate(&mut handling).await {
             return handled;
         }

@@ -85,3 +85,20 @@ inPage("b105: activation off is stored, and on may come from another broker", as
   h.equal(handled, [0, 1]);
   await activation.stop();
 });
+
+for (const [method, isAtOnce] of [["stop", true], ["idle", false]]) {
+  inPage(`a handler that awaits its own ${method}() causes a warning`, async (h, _, [method, isAtOnce]) => {
+    const warned = [];
+    h.patch(console, "warn", () => (text) => warned.push(text));
+    const timers = h.stopTimers();
+    const broker = await h.openShop();
+    await h.order(broker);
+    const activation = broker.activate("kitchen", async (_, tx) => {
+      if (!isAtOnce) await tx.count("counter");
+      await activation[method]().catch(() => {});
+    });
+    const waited = await timers.advanceUntil(() => warned.length > 0, "the warning");
+    h.ok(waited <= (isAtOnce ? 1_000 : 5_000), `after ${waited} ms`);
+    h.ok(warned[0].includes(method) && warned[0].includes("kitchen"), warned[0]);
+  }, { argument: [method, isAtOnce] });
+}

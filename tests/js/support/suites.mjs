@@ -93,6 +93,7 @@ const WITHOUT_LOCKS = [
   "receive",
   "retries",
   "services",
+  "shared-queue",
   "stats",
   "stopping",
   "timers",
@@ -246,6 +247,9 @@ const QUICK_WITHOUT_LOCKS = ["transaction"];
 /** What `make test-all` runs in the other browsers. These files test what differs between engines. */
 const BROWSERS_DIFFER = [
   ...ENGINE_SPECIFIC,
+  // What a page may do as it leaves, and when an unhandled rejection is reported.
+  "leaving",
+  "unawaited",
   // How IndexedDB copies, commits and fails.
   "bug-reports",
   "commit",
