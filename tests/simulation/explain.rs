@@ -216,7 +216,7 @@ impl<'a> Search<'a> {
     /// What shares a commit may find a lane that the steps before it have left empty, or a new one.
     fn before_step(&self, model: &Model) -> Vec<Model> {
         let mut before = vec![model.clone()];
-        if !model.empty_lanes().is_empty() {
+        if !model.empty_lanes(self.names).is_empty() {
             before.push(model.clone());
             before[1].sweep(self.names);
         }
@@ -303,6 +303,13 @@ impl<'a> Search<'a> {
             path.placed[record] = match &known.outcome {
                 Some(Outcome::Refused(code)) => {
                     comes_to(None, Err(*code)) || known.call.may_be_refused(&path.model, self.names, *code)
+                }
+                // A cancel that counts nothing may still have made an attempt the last one.
+                Some(Outcome::Answer(Answer::Count(0)))
+                    if matches!(&known.call, Call::Pending(Pending::Cancel(which))
+                        if which.one.is_none() || !path.model.lanes_of(which).is_empty()) =>
+                {
+                    false
                 }
                 // With an id, a view may have answered it.
                 Some(Outcome::Answer(answer @ Answer::Count(0))) if matches!(known.call, Call::Pending(_)) => {

@@ -50,6 +50,11 @@ fn due(delay: Delay, now: f64) -> f64 {
     }
 }
 
+/// Whether the message is not delayed at all.
+fn is_over(delay: Delay, now: f64) -> bool {
+    delay == Delay::After(0.0) || matches!(delay, Delay::At(at) if at <= now)
+}
+
 impl Model {
     /// SEND with a delay. `is_late`: in the commit of a transaction.
     pub(crate) fn send_later(
@@ -71,6 +76,10 @@ impl Model {
             self.check_lifetime(end, at)?;
         }
         for (end, share) in ends.into_iter().zip(shares) {
+            if is_over(delay, now) {
+                self.world.send(&end, kind, share, is_late)?;
+                continue;
+            }
             share.iter().for_each(|body| self.delay(To::End(end.clone()), kind, body, delay, now));
         }
         Ok(())
@@ -78,6 +87,9 @@ impl Model {
 
     /// `enqueue` with a delay.
     pub(crate) fn enqueue_later(&mut self, enqueue: &Enqueue, delay: Delay, now: f64) -> Result<(), ErrorCode> {
+        if is_over(delay, now) {
+            return self.enqueue(enqueue, now).map(drop);
+        }
         if !self.admit(enqueue, now, Some(due(delay, now)))? {
             return Ok(());
         }
@@ -147,7 +159,7 @@ impl Model {
     pub(crate) fn cancel(&mut self, body: &str) -> bool {
         let is_there = self.remove(body);
         if is_there {
-            self.seen.retain(|_, (_, first)| first != body);
+            self.free_id(body);
             self.cancelled.extend(self.is_elsewhere.then(|| body.to_owned()));
         }
         is_there

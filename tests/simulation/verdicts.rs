@@ -4,6 +4,7 @@ use pocket_broker::error::ErrorCode;
 use pocket_broker::{FailureKind, Message, Next, Recovered, Report, Transaction};
 
 use crate::actor::Actor;
+use crate::calls::Later;
 use crate::calls::{Answer, Call, Differs, Done};
 use crate::failing::Recovering;
 use crate::model::{Model, Names};
@@ -70,6 +71,9 @@ pub(crate) fn commit_all(
     let mut after = model.clone();
     let mut counted = if let Some(Answer::Counted(counted)) = answer { Some(counted.iter()) } else { None };
     for Done { call, answer, at } in done {
+        if let Call::Enqueue(enqueue) | Call::Later(Later::Enqueue(enqueue, _)) = call {
+            after.free_id_in_hand(enqueue, model);
+        }
         let outcome = match call {
             Call::Verdicts(verdicts) => verdicts.commit(&mut after, names, &mut counted, now)?,
             _ => call.commit(&mut after, names, answer, (*at, now)),

@@ -68,6 +68,7 @@ impl Model {
             Call::Relay(records) => answer = Answer::Ids(self.relay(records)),
             Call::Cancel(filter) => {
                 let ids = self.removable(filter);
+                self.cancel_running(&self.ids(|it| it.matches(filter) && !ids.contains(&it.id)));
                 answer = self.cancel_counted(&ids);
             }
             Call::CancelRunning(filter) => {
@@ -130,7 +131,16 @@ impl Model {
                 answer = Answer::Refused(ErrorCode::InvalidArgument)
             }
             Call::Commit(calls) => {
+                let running = self.ids(|it| it.place == Place::Running);
                 for call in calls {
+                    // It may use the dedupe id of a message that it has finished.
+                    if let Call::Enqueue(Enqueue { dedupe: Some(id), lane, .. }) = call
+                        && let Some(first) = self.dedupe.get(&(lane.queue, *id))
+                        && running.contains(first)
+                        && self.find(*first).is_none()
+                    {
+                        self.dedupe.remove(&(lane.queue, *id));
+                    }
                     if let refused @ Answer::Refused(_) = self.apply(call, step)? {
                         return Some(refused);
                     }
@@ -191,7 +201,7 @@ impl Model {
 
     fn receive(&mut self, ids: &[Id], starts_handler: bool) -> Option<Answer> {
         for (index, id) in ids.iter().enumerate() {
-            let message = self.find(*id).filter(|message| message.is_free() && message.replaced.is_none())?;
+            let message = self.find(*id).filter(|message| message.is_free() && message.replaced.is_none() && !message.is_cancelled)?;
             self.ahead_of(message).iter().all(|ahead| ids[..index].contains(ahead)).then_some(())?;
         }
         for id in ids {

@@ -73,6 +73,8 @@ pub(super) struct Message {
     pub(super) is_abandoned: bool,
     /// It was replaced while it ran: by which message, and the replacements that are not done.
     pub(super) replaced: Option<(Id, Vec<Id>)>,
+    /// It was cancelled while it ran, so this attempt is its last.
+    pub(super) is_cancelled: bool,
     /// Until it starts.
     pub(super) time_to_live: Option<Seconds>,
     pub(super) expires: Option<Seconds>,
@@ -204,7 +206,7 @@ impl Model {
     /// Ends a message, and returns those that waited for it.
     pub(super) fn end(&mut self, id: Id, fate: Fate) -> Vec<Id> {
         let message = self.take(id);
-        if matches!(message.place, Place::Delayed(_)) {
+        if !matches!(fate, Fate::Done(_)) {
             self.dedupe.retain(|_, holder| *holder != id);
         }
         self.record(id, message.lane, fate);
@@ -320,6 +322,7 @@ impl Model {
             was_started: false,
             is_abandoned: false,
             replaced: None,
+            is_cancelled: false,
             time_to_live: call.time_to_live.filter(|_| place != Place::Rejected),
             expires: None,
             released_at: None,
@@ -338,6 +341,7 @@ impl Model {
         old.iter().for_each(|id| _ = next.end(*id, Fate::Replaced(call.ids[0])));
         for running in next.messages.iter_mut().filter(|it| it.matches(&filter)) {
             running.replaced = Some((call.ids[0], call.ids.clone()));
+            next.dedupe.retain(|_, holder| *holder != running.id);
         }
         next.add(call, place);
         for id in &call.ids {

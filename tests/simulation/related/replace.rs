@@ -14,12 +14,23 @@ impl Model {
         call.ids.len() <= if is_awaited { old.len() } else { self.ids(frees_room).len() }
     }
 
-    /// Ends the replaced messages whose attempt is over. The broker may notice a vanished transaction only later.
+    /// After `cancel`: the matching messages that it has left get no further attempt.
+    pub(super) fn cancel_running(&mut self, left: &[Id]) {
+        for message in self.messages.iter_mut().filter(|it| left.contains(&it.id) && it.replaced.is_none()) {
+            message.is_cancelled = true;
+            self.dedupe.retain(|_, holder| *holder != message.id);
+        }
+    }
+
+    /// Ends the replaced and cancelled messages whose attempt is over. The broker may notice a vanished transaction only later.
     pub(super) fn end_replaced(&mut self) {
-        let over = self.messages.iter().filter(|it| it.replaced.is_some() && it.place != Place::Running);
+        let is_over = |it: &&Message| (it.replaced.is_some() || it.is_cancelled) && it.place != Place::Running;
+        let over = self.messages.iter().filter(is_over);
         let lanes: std::collections::BTreeSet<_> = over.map(|it| (it.lane, it.is_abandoned)).collect();
         for (lane, is_abandoned) in lanes {
             if !is_abandoned || self.choose() {
+                let is_it = |it: &Message| it.lane == lane && it.is_abandoned == is_abandoned && it.place != Place::Running;
+                self.cancel(&self.ids(|it| it.is_cancelled && is_it(it)));
                 self.end_replaced_in(lane);
             }
         }

@@ -94,13 +94,14 @@ fn is_refused(record: &StagedRecord) -> bool {
 /// The records that remain when the committed ones are enqueued in staging order. A wiped record counts if it was found.
 fn expected(history: &[(StagedRecord, Fate)], found: &BTreeSet<usize>) -> BTreeSet<usize> {
     let mut kept: BTreeMap<usize, &StagedRecord> = BTreeMap::new();
-    let mut dedupe_ids = BTreeSet::new();
     for (number, (record, fate)) in history.iter().enumerate() {
         if *fate != Fate::Committed && !found.contains(&number) {
             continue;
         }
         if !is_refused(record) {
-            if record.options.dedupe_id.as_ref().is_some_and(|id| !dedupe_ids.insert(id)) {
+            // A message that was replaced has freed its id.
+            let id = &record.options.dedupe_id;
+            if id.is_some() && kept.values().any(|old| !is_refused(old) && old.options.dedupe_id == *id) {
                 continue;
             }
             if record.pending.replace {
