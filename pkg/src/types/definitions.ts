@@ -62,7 +62,7 @@ export interface QueueOptions {
   };
   /**
    * Default true: five consecutive rollbacks switch the queue off, and a message gets at most twenty attempts in a row
-   * that are cut off with their tab.
+   * that are cut off with their tab. An attempt whose `tx.progress` is a new best resets that count.
    */
   poisonMessageHandling?: boolean;
   /** Default false. true: every END archives, as if called with `archive: true`. */

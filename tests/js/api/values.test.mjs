@@ -88,31 +88,48 @@ inStagingPage(
   },
 );
 
-inPage("every other duration that is not a number is refused with the word milliseconds", async (h, pb) => {
+inPage(
+  "every other duration that is no number, or is an instant, is refused with the word milliseconds",
+  async (h, pb) => {
+    const broker = await h.openShop();
+    const conversation = await h.dialog(broker);
+    const { httpTransport, replay } = await import("/pkg/dist/http.js");
+    const { testClock } = await import("/pkg/dist/testing.js");
+    const callsWith = (ms) => [
+      () => conversation.send("Order", 1, { delay: ms }),
+      () => conversation.beginTimer(ms),
+      () => h.dialog(broker, { lifetime: ms }),
+      () => broker.receive("kitchen", { timeout: ms }),
+      () => broker.transaction((tx) => tx.getConversationGroup("kitchen", { timeout: ms })),
+      () => broker.request({ from: "A", to: "B", timeout: ms }, "Order"),
+      () => broker.drain("kitchen", () => {}, { handlerTimeout: ms }),
+      () => broker.drain("kitchen", () => {}, { recoverability: { timeIncrease: ms } }),
+      () => broker.alterQueue("kitchen", { timeToLive: ms }),
+      () => broker.alterQueue("kitchen", { retention: { maxAge: ms } }),
+      () => pb.openBroker("never", { lockTimeout: ms }),
+      () => pb.openBroker("never", { delayedDelivery: { timeToTriggerStoreCircuitBreaker: ms } }),
+      async () => replay({ timeout: ms }),
+      async () => httpTransport({ url: "/", timeout: ms }),
+    ];
+    const ofClock = [() => testClock().advance("5"), () => testClock().sleep("5")];
+    for (const call of [...callsWith("5"), ...callsWith(Date.now() + 600_000), ...ofClock])
+      h.match(
+        (await h.rejects(call(), { code: "InvalidArgument" }, String(call))).message,
+        /milliseconds/,
+        String(call),
+      );
+  },
+);
+
+inPage("seconds are refused as the instant of a filter, and RetryLater takes epoch milliseconds", async (h, pb) => {
   const broker = await h.openShop();
-  const conversation = await h.dialog(broker);
-  const { httpTransport, replay } = await import("/pkg/dist/http.js");
-  const { testClock } = await import("/pkg/dist/testing.js");
-  const ms = "5";
-  for (const call of [
-    () => conversation.send("Order", 1, { delay: ms }),
-    () => conversation.beginTimer(ms),
-    () => h.dialog(broker, { lifetime: ms }),
-    () => broker.receive("kitchen", { timeout: ms }),
-    () => broker.transaction((tx) => tx.getConversationGroup("kitchen", { timeout: ms })),
-    () => broker.request({ from: "A", to: "B", timeout: ms }, "Order"),
-    () => broker.drain("kitchen", () => {}, { handlerTimeout: ms }),
-    () => broker.drain("kitchen", () => {}, { recoverability: { timeIncrease: ms } }),
-    () => broker.alterQueue("kitchen", { timeToLive: ms }),
-    () => broker.alterQueue("kitchen", { retention: { maxAge: ms } }),
-    () => pb.openBroker("never", { lockTimeout: ms }),
-    () => pb.openBroker("never", { delayedDelivery: { timeToTriggerStoreCircuitBreaker: ms } }),
-    async () => replay({ timeout: ms }),
-    async () => httpTransport({ url: "/", timeout: ms }),
-    () => testClock().advance(ms),
-    () => testClock().sleep(ms),
-  ])
-    h.match((await h.rejects(call(), { code: "InvalidArgument" }, String(call))).message, /milliseconds/, String(call));
+  const seconds = Date.now() / 1_000;
+  await h.rejects(broker.conversations({ createdBefore: seconds }).toArray(), { code: "InvalidArgument" });
+  await h.rejects(broker.delayed.select({ before: seconds }).toArray(), { code: "InvalidArgument" });
+  await broker.enqueue("kitchen", 1);
+  const at = Date.now() + 600_000;
+  await broker.drain("kitchen", () => Promise.reject(new pb.RetryLater(at)));
+  h.ok(Math.abs((await broker.pending("kitchen").first()).dueAt - at) < 60_000);
 });
 
 inStagingPage("the outbox reads options that are getters of a class", async (h, pb, t) => {

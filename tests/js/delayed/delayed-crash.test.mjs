@@ -42,7 +42,7 @@ test("l03, l07: twenty thousand messages that are due at once are sent once and 
   await home.step(async (h, _, { name, total }) => {
     const now = Date.now();
     h.state.broker = await h.open({ definitions: h.shop(), clock: { now: () => now, sleep: () => new Promise(() => {}) } }, name);
-    h.state.ids = await h.state.broker.enqueueMany("kitchen", Array.from({ length: total }, (_, n) => n), { delay: 0 });
+    h.state.ids = await h.state.broker.enqueueMany("kitchen", Array.from({ length: total }, (_, n) => n), { delay: 1 });
   }, { name, total: MESSAGES });
   const sent = () => home.step((h) => h.state.broker.count("kitchen", { status: 1 }));
   const tabs = [await openTab(), await openTab(), await newPage(), await newPage()];

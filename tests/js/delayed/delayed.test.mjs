@@ -139,7 +139,7 @@ inPage("l11: what somebody has put into the store under another kind of key stan
   for (const key of [new Date(5), new Uint8Array([1]), "zzz", 5, ["x", 1], [[], 1]]) store.put("garbage", key);
   await h.completed(store.transaction);
   database.close();
-  await broker.enqueueMany("kitchen", [1, 2], { delay: 0 });
+  await broker.enqueueMany("kitchen", [1, 2], { delay: 1 });
   await h.until(async () => (await broker.count("kitchen")) === 2);
   h.equal([await broker.delayed.count(), await broker.delayed.next(), await broker.delayed.select().toArray(), await broker.poll()], [0, null, [], 0]);
 });
@@ -158,7 +158,8 @@ inPage("l11: what lies among the messages under a key that is none of theirs sta
   h.equal(h.bodies(await broker.receive("kitchen", { top: 1_000 })), Array.from({ length: 600 }, (_, n) => n));
   h.equal([await h.within(10_000, broker.poll(), "nothing"), await broker.delayed.select().toArray()], [0, []]);
   h.state.now += 2_000_000;
-  await broker.enqueue("kitchen", "last", { delay: 0 });
+  await broker.enqueue("kitchen", "last", { delay: 1 });
+  h.state.now += 1;
   h.equal([await h.within(10_000, broker.poll(), "the last one"), h.bodies(await broker.receive("kitchen"))], [1, ["last"]]);
   database.close();
 });

@@ -91,7 +91,7 @@ check("an answer after `wait` goes to replay, and the request is not sent again"
   const { offline, post, next, requests, shows } = f.open({ wait: 0 });
   const ids = [f.idOf(await post("a")), f.idOf(await post("b"))];
   await offline.broker();
-  h.equal([await offline.cancel({ messageId: ids[0] }), await offline.flush({ timeout: 0 })], [0, 2]);
+  h.equal(await offline.flush({ timeout: 0 }), 2);
   h.equal(
     offline.unsent.getSnapshot().map(({ running, blockedBy }) => [running, blockedBy]),
     [
@@ -105,6 +105,25 @@ check("an answer after `wait` goes to replay, and the request is not sent again"
     [row.state, row.headers.HttpBody, row.mayBeApplied, requests.map(({ body }) => body)],
     ["failed", "422 to a", false, ["a", "b"]],
   );
+});
+
+check("a request that is cancelled while it is sent may succeed, but is not sent again", async (h, f) => {
+  for (const sender of ["the caller's page", "the engine"]) {
+    for (const [status, state] of [
+      [201, "done"],
+      [503, "cancelled"],
+    ]) {
+      const { offline, post, direct, next, requests } = f.open({ wait: sender === "the engine" ? 60_000 : 0 });
+      const broker = await offline.broker();
+      const id = f.idOf(await (sender === "the engine" ? direct("a") : post("a")));
+      const attempt = await next();
+      const sent = requests.length;
+      h.equal(await offline.cancel({}), 0);
+      attempt.answer(status);
+      h.equal([(await broker.outcome("requests", id)).state, await offline.flush()], [state, 0], sender);
+      h.equal(requests.length, sent);
+    }
+  }
 });
 
 check("a late request is sent again although there was no room to store that its caller got queued", async (h, f) => {

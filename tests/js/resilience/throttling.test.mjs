@@ -189,7 +189,7 @@ withPages("the poller of a custom store moves to the visible page, and back when
       const holder = (end) => held.find(({ name }) => name.endsWith(end))?.clientId;
       return holder(`${broker.name}:role:poller`) === holder(own);
     }, "this page leading"));
-    await broker.enqueue("kitchen", own, { delay: 0 });
+    await broker.enqueue("kitchen", own, { delay: 1 });
     h.equal(h.bodies(await broker.receive("kitchen", { timeout: 20_000 })), [own]);
   };
   await right.page.bringToFront();

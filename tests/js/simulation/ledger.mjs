@@ -144,8 +144,11 @@ export const mayBeDown = ({ changes }, { url }) =>
       !other.attempts.every((one) => isSuccess(one) || one.end === "cancel"),
   ).length >= 5;
 
+/** @type {(call: Call) => boolean} A cancel does not count a running message, but makes its attempt the last. */
+export const mayHaveCancelled = ({ count, hasResolved }) => count !== 0 || hasResolved === true;
+
 /** @type {(change: Change) => boolean} */
-export const mayBeCancelled = ({ cancels }) => cancels.some(({ count }) => count !== 0);
+export const mayBeCancelled = ({ cancels }) => cancels.some(mayHaveCancelled);
 
 /** @type {(change: Change) => boolean} Whether it may have been cancelled with `running: true`. */
 export const mayBeStopped = ({ cancels }) => cancels.some(({ running, count }) => running && count !== 0);

@@ -272,32 +272,43 @@ withPages(
 );
 
 withPages(
-  "twenty reloads fail the message of an own handler and no request, and switch a queue off only with rollback",
+  "twenty reloads fail the message of an own handler, but no request and no job that advances, and switch a queue off only with rollback",
   1,
   async ([page]) => {
     const name = `reloads-${crypto.randomUUID()}`;
     const load = async (h, _, { name, round }) => {
       const { replay } = await import("pocket-broker/http");
-      const queues = { requests: {}, own: {}, rollback: {}, unguarded: { poisonMessageHandling: false } };
+      const queues = {
+        requests: {},
+        own: {},
+        rollback: {},
+        unguarded: { poisonMessageHandling: false },
+        advancing: {},
+      };
       const broker = await h.open({ definitions: { queues } }, name);
       return Promise.all(
         Object.keys(queues).map(async (queue) => {
           if (round === 0) await broker.enqueue(queue, { url: location.href, method: "GET", headers: {} });
           await new Promise((settled) => {
-            const hang = () => new Promise(() => settled());
+            const hang = (_, tx) => {
+              if (queue !== "requests") tx.progress({ loaded: queue === "advancing" ? round : 0 });
+              return new Promise(() => settled());
+            };
             const recoverability = { finally: queue === "rollback" ? queue : "hold" };
             broker
               .activate(queue, queue === "requests" ? replay({ fetch: hang }) : hang, { recoverability })
               .idle()
               .then(settled, settled);
           });
+          // Commits keep their order, so the progress is stored after this.
+          await broker.poll();
           const { running, state, lastError } = await broker.pending(queue).first();
           return running ? "running" : `${state}: ${lastError.slice(0, 16)}`;
         }),
       );
     };
     for (let round = 0; round < 20; round += 1) {
-      assert.deepEqual(await page.step(load, { name, round }), Array(4).fill("running"));
+      assert.deepEqual(await page.step(load, { name, round }), Array(5).fill("running"));
       await page.reload();
       await page.step((h) =>
         h.until(async () => (await navigator.locks.query()).held.length === 0, "the locks of the last page"),
@@ -307,6 +318,7 @@ withPages(
       "running",
       "failed: Twenty attempts ",
       "ready: The queue is off",
+      "running",
       "running",
     ]);
   },

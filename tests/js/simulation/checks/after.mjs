@@ -1,5 +1,5 @@
 // No request is sent before what it waits for is done.
-import { awaits, describe, isSuccess } from "../ledger.mjs";
+import { awaits, describe, isSuccess, mayHaveCancelled } from "../ledger.mjs";
 
 /** @import { Transaction } from "../../../../pkg/src/types/broker.js" */
 /** @import { Change } from "../ledger.mjs" */
@@ -33,7 +33,9 @@ export const checkDependencies = (world) => {
         parent.outcome?.state === "done" &&
         parent.attempts.some((attempt) => isSuccess(attempt) && attempt.endedAt <= sentAt);
       if (isDone) continue;
-      const cancel = parent.outcome?.state === "cancelled" && parent.cancels.find(isInTime);
+      const cancel =
+        parent.outcome?.state === "cancelled" &&
+        parent.cancels.find((call) => mayHaveCancelled(call) && call.beganAt <= sentAt);
       if (!cancel) {
         world.violate("after: sent early", `${describe(change)} was sent before ${describe(parent)} was done`);
       } else if (

@@ -69,7 +69,7 @@ export const press = async (world, app, verb, filter) => {
   );
   const { value, error } = await (verb === "retry" ? during(world, "hurrying", app.tab, calling) : calling);
   openCalls.delete(note);
-  Object.assign(call, { endedAt: clock.now, count: error ? 0 : value });
+  Object.assign(call, { endedAt: clock.now, count: error ? 0 : value, hasResolved: value !== undefined });
   if (verb === "cancel") cancels.push(call);
 };
 

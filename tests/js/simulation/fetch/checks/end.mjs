@@ -38,7 +38,14 @@ export const checkEnd = (world, flushed) => {
   const { changes, cancels, activeApps, violate } = world;
   if (flushed !== 0 || activeApps().some(({ rows }) => rows?.length !== 0))
     violate("soon: not empty", `the last flush gives ${flushed}`);
-  const dropped = changes.filter(({ result, applied }) => result === "queued" && applied === 0);
+  // `cancel` does not count a request that is being sent.
+  const wasRunning = ({ attempts, cancels: own }) =>
+    own.some((call) =>
+      attempts.some(
+        ({ beganAt, endedAt = Infinity }) => beganAt <= call.endedAt + BRIEFLY && call.beganAt <= endedAt + BRIEFLY,
+      ),
+    );
+  const dropped = changes.filter((write) => write.result === "queued" && write.applied === 0 && !wasRunning(write));
   const counted = cancels.reduce((sum, { count = Infinity }) => sum + count, 0);
   if (dropped.length > counted)
     violate("once: lost", `${dropped.map(describe)} never arrived, but cancel counted ${counted}`);
