@@ -187,7 +187,10 @@ fn remove(work: &mut Work<'_>, lane: &Conversation, class: Class, from: u64, to:
 fn delayed_runs(work: &mut Work<'_>, stored: &[Run]) -> VerbResult<u64> {
     let mut count = 0;
     for run in stored {
-        runs::delete(work, run)?;
+        // Otherwise it is deleted already, or the flush deletes it, and it must be counted off only once.
+        if !run.messages.iter().any(|delayed| work.changes.delayed.contains_key(&delayed.id)) {
+            runs::delete(work, run)?;
+        }
     }
     for_all(stored.iter().flat_map(|run| &run.messages), &mut |delayed| {
         if work.changes.delayed.contains_key(&delayed.id) {

@@ -81,3 +81,20 @@ async fn a_duplicate_replaces_nothing(shop: &Shop) {
     assert_eq!(cancel(&shop.broker, &key("a")).await, 1);
     enqueue(shop, "the id is free again", once(keyed("a"))).await;
 }
+
+#[apply(mount)]
+async fn a_delayed_message_that_one_commit_removes_twice_is_counted_off_once(shop: &Shop) {
+    enqueue(shop, "other", delayed("b", 1_000.0)).await;
+    for cancels_first in [false, true] {
+        let old = try_enqueue(shop, "old", delayed("a", 1_000.0)).await.expect("it is valid")[0];
+        let transaction = shop.broker.begin().expect("the broker is open");
+        if cancels_first {
+            assert_eq!(transaction.cancel(&old.to_string()).await.ok(), Some(true));
+        }
+        for body in ["1", "2"] {
+            enqueue_in(&transaction, shop.message("DEFAULT", body), replacing(keyed("a"))).await.expect("it is valid");
+        }
+        transaction.commit().await.expect("it commits");
+        assert_eq!(states(&shop.broker, &all()).await, ["2 ready", "other delayed"]);
+    }
+}
