@@ -326,6 +326,7 @@ impl Model {
             self.remove_lane(end);
             let failed = side.lane.as_ref().and_then(|lane| lane.failed.clone()).filter(|_| !discard);
             let first = side.unread().into_iter().find(|row| !row.is_system());
+            first.iter().filter(|_| discard).for_each(|row| self.free_id(&row.body));
             let (Some(failed), Some(first)) = (failed, first) else { continue };
             let target = match (&failed.end, &failed.lane) {
                 (Some(end), _) => end.clone(),

@@ -119,6 +119,25 @@ impl Model {
         false
     }
 
+    /// A message is cancelled, discarded or replaced.
+    pub(crate) fn free_id(&mut self, body: &str) {
+        self.seen.retain(|_, (_, first)| first != body);
+    }
+
+    /// Before a step of a commit: it may use the id of a message that was unread `before` the commit, and is done.
+    pub(crate) fn free_id_in_hand(&mut self, enqueue: &Enqueue, before: &Self) {
+        let Some((_, first)) = enqueue.dedupe.and_then(|(id, _)| self.seen.get(&(enqueue.queue, id))).cloned() else {
+            return;
+        };
+        let is_unread = |model: &Self| {
+            let mut rows = model.world.sides.values().flat_map(|side| side.rows.iter().chain(&side.held));
+            rows.any(|row| row.status == 1 && row.body == first)
+        };
+        if is_unread(before) && !is_unread(self) {
+            self.free_id(&first);
+        }
+    }
+
     /// The lane of a key, which is begun if there is none.
     pub(crate) fn open_lane(&mut self, queue: usize, key: &LaneKey, priority: u32) -> End {
         let name = match key {
@@ -158,6 +177,8 @@ impl Model {
         let discarded = side.timers.len() + timers + if all { messages } else { 0 };
         let counts = (discarded as u64, if all { side.rows.len() } else { kept } as u64);
         if all || messages == 0 {
+            let gone: Vec<String> = waiting().map(|row| row.body.clone()).collect();
+            gone.iter().for_each(|body| self.free_id(body));
             self.remove_lane(end);
             return counts;
         }
@@ -185,17 +206,29 @@ impl Model {
         self.spent.extend(side.and_then(|side| side.lane?.handle));
     }
 
-    /// A lane is there as long as it has something: those that a commit has left empty go with it. But within the commit the next call may
+    /// A lane is there as long as it has something, be it a group state: those that a commit has left empty go with it. But within the commit the next call may
     /// still find it.
-    pub(crate) fn empty_lanes(&self) -> Vec<End> {
+    pub(crate) fn empty_lanes(&self, names: &Names) -> Vec<End> {
         let is_empty =
             |side: &Side| side.lane.is_some() && side.rows.is_empty() && side.held.is_empty() && side.timers.is_empty();
-        self.world.sides.iter().filter(|(_, side)| is_empty(side)).map(|(end, _)| end.clone()).collect()
+        let keeps_state = |end: &End| {
+            self.world.sides[end]
+                .lane
+                .as_ref()
+                .is_some_and(|lane| matches!(lane.key, LaneKey::Text(_) | LaneKey::Plain))
+                && self.state(names, end).is_ok_and(|state| state.is_some())
+        };
+        self.world
+            .sides
+            .iter()
+            .filter(|(end, side)| is_empty(side) && !keeps_state(end))
+            .map(|(end, _)| end.clone())
+            .collect()
     }
 
     /// The commit is over.
     pub(crate) fn sweep(&mut self, names: &Names) {
-        let empty = self.empty_lanes();
+        let empty = self.empty_lanes(names);
         if !empty.is_empty() {
             empty.iter().for_each(|end| self.remove_lane(end));
             self.forget_empty_groups(names);

@@ -83,7 +83,7 @@ pub(crate) struct Model {
     pub(crate) spent: BTreeSet<Rc<str>>,
     /// Messages that were cancelled or have expired, by the lane that they left. Whoever saw one there knows its handle.
     pub(crate) removed: BTreeMap<End, Bodies>,
-    /// Messages that were replaced while they ran. Only their own commit may receive them.
+    /// Messages that were replaced or cancelled while they ran. Only their own commit may receive them.
     pub(crate) replaced: Bodies,
     pub(crate) has_bin: bool,
     /// What is delayed, in the order in which it will go.
@@ -230,6 +230,10 @@ impl Model {
                 return Err(ErrorCode::TransactionClosed);
             }
             self.world.take(end, rows)?;
+            // A reader of the error queue has not done the message's work.
+            if self.world.sides[end].lane.as_ref().is_some_and(|lane| lane.failed.is_some()) {
+                rows.iter().for_each(|row| self.free_id(&row.body));
+            }
             self.failures.remove(end);
         }
         Ok(())

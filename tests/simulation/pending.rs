@@ -90,7 +90,7 @@ impl Model {
         self.world.sides.iter().filter(|(_, side)| is_meant(side)).map(|(end, _)| end.clone()).collect()
     }
 
-    /// `cancel_pending`. It leaves the rows in `self.busy`. Returns how many messages it removed.
+    /// `cancel_pending`. The rows in `self.busy` stay for their last attempt. Returns how many messages it removed.
     pub(crate) fn cancel_pending(&mut self, which: &Which) -> Result<u64, ErrorCode> {
         if !self.is_there(which.queue) {
             return Err(ErrorCode::QueueNotFound);
@@ -102,6 +102,12 @@ impl Model {
             let gone: Vec<Row> = side.rows.iter().chain(&side.held).filter(goes).cloned().collect();
             count += gone.len() as u64;
             self.remove_with_copies(&end, &gone);
+            let side = &self.world.sides[&end];
+            let running = side.rows.iter().filter(|row| which.has_enqueued(side, row));
+            for body in running.map(|row| row.body.clone()).collect::<Vec<_>>() {
+                self.free_id(&body);
+                self.replaced.insert(body);
+            }
         }
         for body in self.delayed_of(which) {
             count += u64::from(self.cancel(&body));
@@ -112,6 +118,7 @@ impl Model {
     /// A queue may have retained copies when the messages failed. Those go too.
     pub(crate) fn remove_with_copies(&mut self, end: &End, gone: &[Row]) {
         gone.iter().for_each(|row| self.remove_row(end, row));
+        gone.iter().for_each(|row| self.free_id(&row.body));
         for side in self.world.sides.values_mut() {
             side.rows.retain(|copy| copy.status != 0 || gone.iter().all(|row| row.body != copy.body));
         }
@@ -184,10 +191,6 @@ impl Model {
         if let Some(which) = enqueue.replaced() {
             let delayed = if ready.is_some() { 0 } else { self.delayed_of(&which).len() };
             freed = self.cancel_pending(&which)? as usize - delayed;
-            for side in self.world.sides.values() {
-                let running = side.rows.iter().filter(|row| which.has_enqueued(side, row));
-                self.replaced.extend(running.map(|row| row.body.clone()));
-            }
         }
         let (after, added) = (self.length(enqueue.queue), enqueue.messages.len());
         // A delayed enqueue needs room for one. One that replaces as many as it adds needs none.

@@ -201,7 +201,9 @@ impl Model {
 
     fn receive(&mut self, ids: &[Id], starts_handler: bool) -> Option<Answer> {
         for (index, id) in ids.iter().enumerate() {
-            let message = self.find(*id).filter(|message| message.is_free() && message.replaced.is_none() && !message.is_cancelled)?;
+            let message = self
+                .find(*id)
+                .filter(|message| message.is_free() && message.replaced.is_none() && !message.is_cancelled)?;
             self.ahead_of(message).iter().all(|ahead| ids[..index].contains(ahead)).then_some(())?;
         }
         for id in ids {

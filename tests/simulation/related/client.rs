@@ -197,7 +197,14 @@ impl Client {
         };
         let (message_id, queue) = (self.id(id), QUEUES[queue].into());
         let failure = Failure { kind, error: refusal(), message_id, queue, stack: "".into(), endpoint: "".into() };
-        (failure, Recoverability { immediate_retries: 1_000, finally: pocket_broker::Finally::ErrorQueue, ..Recoverability::default() })
+        (
+            failure,
+            Recoverability {
+                immediate_retries: 1_000,
+                finally: pocket_broker::Finally::ErrorQueue,
+                ..Recoverability::default()
+            },
+        )
     }
 
     fn judge(&self, transaction: &Transaction, call: &Call) -> Result<()> {

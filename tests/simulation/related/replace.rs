@@ -29,7 +29,8 @@ impl Model {
         let lanes: std::collections::BTreeSet<_> = over.map(|it| (it.lane, it.is_abandoned)).collect();
         for (lane, is_abandoned) in lanes {
             if !is_abandoned || self.choose() {
-                let is_it = |it: &Message| it.lane == lane && it.is_abandoned == is_abandoned && it.place != Place::Running;
+                let is_it =
+                    |it: &Message| it.lane == lane && it.is_abandoned == is_abandoned && it.place != Place::Running;
                 self.cancel(&self.ids(|it| it.is_cancelled && is_it(it)));
                 self.end_replaced_in(lane);
             }
