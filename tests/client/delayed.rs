@@ -176,7 +176,7 @@ async fn each_breaker_reports_once_after_its_own_time(mut shop: Shop) -> Result<
         let store = ListStore::default();
         shop = with_store(shop, &store, settings).await?;
         store.fails_in.set(methods);
-        shop.orders.enqueue(&1).delay(secs(0)).await?;
+        shop.orders.enqueue(&1).delay(std::time::Duration::from_millis(1)).await?;
         for (seconds, expected) in [(4, vec![]), (2, vec![breaker]), (60, vec![])] {
             shop.clock.advance(secs(seconds)).await;
             assert_eq!(reported(&shop), expected);
