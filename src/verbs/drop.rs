@@ -6,7 +6,7 @@ use crate::base::{EndpointId, Error, Result, sort};
 use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinition, ServiceDefinition, State};
 use crate::rules::dedupe::holders;
 use crate::rules::definitions::define::Defining;
-use crate::rules::dependencies::cancellations;
+use crate::rules::dependencies::{cancel_calls, cancellations};
 use crate::rules::dropped::drop_stored;
 use crate::rules::membership;
 use crate::rules::remote::closed;
@@ -73,6 +73,7 @@ pub(crate) fn drop_queue(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
         work.drop_due(&Queue::due(queue.number, at));
     }
     cancellations::forget(work, name);
+    cancel_calls::forget(work, name);
     holders::release(work, Some(name))?;
     let mut defining = Defining::from(&work.catalog);
     defining.drop_service(name);

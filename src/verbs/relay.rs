@@ -5,11 +5,13 @@
 //! deletes a checkpoint's records before it reads the next batch. So a batch with the current revision has no record
 //! that was taken before, and a relay that was killed, frozen or overtaken is refused and gets the current checkpoint.
 
+mod cancelled;
+
 use std::rc::Rc;
 
 use serde::Deserialize;
-use uuid::Uuid;
 
+use self::cancelled::Cancelled;
 use crate::base::{ErrorCode, Instant, sort};
 use crate::model::dependency::Node;
 use crate::model::relay::{Receipt, RelayCheckpoint, SourceRecord};
@@ -123,13 +125,7 @@ pub(crate) struct Relay {
 impl Relay {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<RelayAnswer> {
         work.after_others()?;
-        if self.heeds_cancels {
-            for same in self.records.chunk_by(|a, b| a.record.queue == b.record.queue) {
-                if let Some(Staged { record, .. }) = same.first() {
-                    cancellations::prefetch_filters(work, &record.queue);
-                }
-            }
-        }
+        Cancelled::prefetch(work, self);
         let mut source = self.source(work)?;
         let relayed = if source.checkpoint.revision == self.revision {
             let full = self.take_all(work, &mut source)?;
@@ -150,14 +146,13 @@ impl Relay {
         self.read_ahead(work)?;
         let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
         let mut is_changed = false;
-        let cancelled = self.cancelled(work)?;
-        let cancel_of = |staged: &Staged| cancelled.iter().find(|(id, _)| *id == staged.record.message.id);
-        let is_plain = |staged: &Staged| staged.is_plain() && cancel_of(staged).is_none();
+        let cancelled = Cancelled::find(work, self)?;
+        let is_plain = |staged: &Staged| staged.is_plain() && cancelled.at(staged).is_none();
         let together = |a: &Staged, b: &Staged| is_plain(a) && is_plain(b) && a.record.goes_with(&b.record, &catalog);
         for_all(self.records.chunk_by(together), &mut |chunk| {
             let Some(first) = chunk.first().filter(|first| !full.contains(&first.record.queue)) else { return Ok(()) };
             let Staged { record, after, .. } = first;
-            let cancelled_at = cancel_of(first).map(|(_, at)| *at);
+            let cancelled_at = cancelled.at(first);
             let step = if cancelled_at.is_some() { Step::Drop } else { first.step };
             let messages = chunk.iter().map(|staged| staged.record.message.clone()).collect();
             let enqueue = Enqueue::new(
@@ -193,6 +188,7 @@ impl Relay {
             }
             Ok(())
         })?;
+        cancelled.count(work, &receipts)?;
         if is_changed {
             // Dropped records come out of staging order.
             if self.records.iter().any(|staged| staged.step == Step::Drop) {
@@ -202,24 +198,6 @@ impl Relay {
             work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), source.record()));
         }
         Ok(full)
-    }
-
-    /// The messages that were cancelled while they were staged, each with the time of that.
-    fn cancelled(&self, work: &mut Work<'_>) -> VerbResult<Vec<(Uuid, Instant)>> {
-        let mut found = Vec::new();
-        let is_new = |staged: &&Staged| self.heeds_cancels && matches!(staged.step, Step::Enqueue | Step::Placeholder);
-        let since = self.records.iter().map(|staged| staged.at).fold(f64::INFINITY, f64::min);
-        for queue in Rc::clone(&work.catalog).queues.keys() {
-            let mut own = self.records.iter().filter(is_new).filter(|staged| staged.record.queue == *queue).peekable();
-            if own.peek().is_none() {
-                continue;
-            }
-            let filters = cancellations::Filters::since(work, queue, since)?;
-            for Staged { record: StagedRecord { message, options, .. }, at, .. } in own {
-                found.extend(filters.find(work, options.key.as_deref(), message.id, *at).map(|at| (message.id, at)));
-            }
-        }
-        Ok(found)
     }
 
     /// Reads the lookups of all keys first. Otherwise every record would be enqueued once more for each read phase.

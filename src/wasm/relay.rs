@@ -17,10 +17,10 @@ use crate::base::ids::text;
 use crate::model::record::float;
 use crate::model::{OutgoingMessage, PendingFilter, Reason, Thrown};
 use crate::runtime::call::Call;
-use crate::verbs::Verb;
 use crate::verbs::pending::{Action, ChangePending, Target};
 use crate::verbs::redrive::SizeLimit;
 use crate::verbs::relay::{Relay, RelayAnswer, Relayed, Staged, StagedRecord, Step};
+use crate::verbs::{Answer, Verb};
 use crate::web::convert::{Opaque, read, write};
 
 #[wasm_bindgen]
@@ -32,7 +32,8 @@ impl RawBroker {
         self.member.core.staging_clock.get_or_init(|| Box::new(now));
     }
 
-    /// Makes relays drop the matching messages that were staged before `at`, a time of the staging clock.
+    /// Makes relays drop the matching messages that were staged before `at`, a time of the staging clock. A second call
+    /// with the same arguments resolves to how many they have dropped.
     #[wasm_bindgen(js_name = cancelStaged)]
     pub fn cancel_staged(&self, queue: String, key: Option<String>, message_id: Option<String>, at: f64) -> Promise {
         let filter = PendingFilter { key: key.map(Rc::from), message_id: message_id.map(Rc::from) };
@@ -45,7 +46,10 @@ impl RawBroker {
             size_limit: SizeLimit::default(),
             count: 0,
         };
-        promise(async move { member.call(Call::Verb(Verb::Pending(change)), None).await.map(|_| JsValue::UNDEFINED) })
+        promise(async move {
+            let answer = member.call(Call::Verb(Verb::Pending(change)), None).await?;
+            Ok(if let Answer::Count(count) = answer { float(count) } else { 0.0 }.into())
+        })
     }
 
     /// Relays a batch, given as columns. `ids` has the text of each id, without a separator. `numbers` has each record's

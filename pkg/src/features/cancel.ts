@@ -1,5 +1,5 @@
 // `broker.cancel`, which also covers staged messages. The engine notes the call, so that no relay delivers what was staged before it
-// (`src/rules/dependencies/cancellations.rs`). The staging stores that this broker knows are then searched, to count those messages and free their space.
+// (`src/rules/dependencies/cancel_calls.rs`). The staging stores that this broker knows are then searched, to count those messages and free their space.
 import { type Core, openRaw, rethrowOf } from "../client/core.js";
 import { deleteStagedBodies } from "../client/placeholders.js";
 import type { RelaySource } from "../types/outbox.js";
@@ -7,7 +7,7 @@ import { cancelTime } from "../util/staged.js";
 import { within } from "../util/waiting.js";
 import type { RawBroker, RawPendingFilter } from "../wasm/raw.js";
 import { keyOf, type Task } from "./relay/batch.js";
-import { Commits, holdRelays, OUTDATED } from "./relay/commits.js";
+import { Commits, OUTDATED } from "./relay/commits.js";
 import { type Entry, isTooNew, type Position } from "./relay/source.js";
 
 /** Milliseconds to wait for the application's database, whose transaction or upgrade may be waiting for this very call. */
@@ -33,24 +33,38 @@ export async function cancel(
 
   const everywhere = async (raw: RawBroker): Promise<number> => {
     // `cancel` must work when the storage has no room for the note.
-    const note = (): Promise<unknown> => raw.cancelStaged(queue, key, messageId, at).catch((): void => {});
-    // Both calls share a commit. An id is noted only if its message is not in the queue.
-    const noted = state === undefined && messageId === undefined ? note() : undefined;
-    let count = await (running ? raw.cancelRunning(queue, filter) : raw.changePending(queue, filter, false));
-    if (running && count > 0) core.hints.cancelled();
-    if (count > 0) await deleteStagedBodies(core, queue);
+    const note = (): Promise<number> => raw.cancelStaged(queue, key, messageId, at).catch(() => 0);
+    const inQueue = async (): Promise<number> => {
+      const count = await (running ? raw.cancelRunning(queue, filter) : raw.changePending(queue, filter, false));
+      if (running && count > 0) core.hints.cancelled();
+      if (count > 0) await deleteStagedBodies(core, queue);
+      return count;
+    };
     // A staged message has no state yet.
-    if (state !== undefined || (messageId !== undefined && count > 0)) return count;
-    await (noted ?? note());
-    // What can't be dropped now is dropped by its relay.
-    for (const source of sources) count += await within(TIMEOUT, dropStaged(core, source, isMeant)).catch(() => 0);
-    return count;
+    if (state !== undefined) return inQueue();
+    // An id is noted only if its message is not in the queue.
+    if (messageId !== undefined && (await inQueue()) > 0) return 1;
+    // These two share a commit, so no relay comes between them.
+    let [, count] = await Promise.all([note(), inQueue()]);
+    let mayBeRelayed = false;
+    for (const source of sources) {
+      // What can't be dropped now is dropped by its relay.
+      const dropped = await within(TIMEOUT, dropStaged(core, source, isMeant)).catch(() => 0);
+      mayBeRelayed ||= dropped !== undefined;
+      count += dropped ?? 0;
+    }
+    // A relay may have been first.
+    return mayBeRelayed ? count + (await note()) : count;
   };
-  return core.line.run(openRaw(core), (raw) => holdRelays(core, everywhere(raw))).catch(rethrowOf(core));
+  return core.line.run(openRaw(core), everywhere).catch(rethrowOf(core));
 }
 
-/** Ends the chosen records as cancelled, and returns how many. Their receipts keep every relay from taking them. */
-async function dropStaged(core: Core, names: RelaySource, isMeant: (entry: Entry) => boolean): Promise<number> {
+/** Ends the chosen records as cancelled, and returns how many. Their receipts keep every relay from taking them. undefined: there is no such database. */
+async function dropStaged(
+  core: Core,
+  names: RelaySource,
+  isMeant: (entry: Entry) => boolean,
+): Promise<number | undefined> {
   // Foreign records are the relay's to report.
   const commits = new Commits(core, names, (): void => {});
   try {
@@ -60,7 +74,7 @@ async function dropStaged(core: Core, names: RelaySource, isMeant: (entry: Entry
         const { taken } = await commits.commit(await dropsIn(commits, isMeant), new Map());
         // The receipts stay until a relay has deleted the records.
         await commits.deleteRelayed().catch((): void => {});
-        return taken.size;
+        return taken.size > 0 || commits.source.isConnected ? taken.size : undefined;
       } catch (error) {
         if (error !== OUTDATED) throw error;
       }

@@ -286,8 +286,8 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
 
   /**
    * Moves the records that `stage` has committed into their queues, now and as they come: each exactly once and in staging order, however many tabs and
-   * workers relay. A record that can't be enqueued goes to the error queue. Those of a full queue stay staged until it has room. If the database or the
-   * store does not exist, the relay waits for it. Failures are retried, and reported by `critical-error`. Errors: InvalidArgument; of `done`: Closed.
+   * workers relay. A record that can't be enqueued goes to the error queue. Those of a full queue stay staged until it has room. If the database does not
+   * exist, the relay waits for it. Failures, such as a database without that store, are retried, and reported by `critical-error`. Errors: InvalidArgument; of `done`: Closed.
    * @param source Default: the store of `openOutbox(broker.name)`.
    */
   relay(source?: RelaySource): Relay;
@@ -304,7 +304,9 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   }): Promise<Outcome<R>>;
   /**
    * Removes matching enqueued messages in any state, in one commit; {} means all. Without `running`, a message whose handler is running is not
-   * counted: its attempt may commit, but there is no other. The call never waits for a handler. Resolves with the number removed. Errors: as `pending`.
+   * counted: its attempt may commit, but there is no other. The call never waits for a handler. Resolves with the number removed.
+   * Without `state`, it also cancels messages that are staged. Those count if their store is that of `openOutbox` or was given to this broker's `relay`.
+   * Errors: as `pending`; InvalidArgument for a field without a value.
    */
   cancel(queue: NamesOf<D>["queue"], filter: PendingFilter, options?: {
     /** Also removes a message whose handler is running, in any tab: its `tx.signal` aborts, and its commit is refused. A server may still apply its request. */
@@ -327,9 +329,10 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * Moves messages from the error queue back to where they failed, ahead of the others there, under their old ids and numbers. Default: all. What was ENDed
    * or dropped meanwhile stays, with an event "message-failed"; so does what could not be read. Those that handlers have left on hold are
    * retried in their place. Resolves with the number of messages moved or retried.
+   * Errors: InvalidArgument for a field without a value, unless `messageId` has one.
    */
   returnToSource(filter?: FailedFilter): Promise<number>;
-  /** Deletes the messages that `failed` lists; {} means all. Resolves with their number. */
+  /** Deletes the messages that `failed` lists; {} means all. Resolves with their number. Errors: as `returnToSource`. */
   discardFailed(filter: FailedFilter): Promise<number>;
   /** Deletes archive rows older than `before`; resolves with their number. */
   purgeArchive(before: Instant): Promise<number>;

@@ -62,7 +62,7 @@ export interface Message<B = any, N extends string = string, S = any> {
   headers: Record<string, string>;
   /** The key that it was enqueued with, also in the error queue. */
   key: string | null;
-  /** Structured-clone value, as sent; class instances come as plain objects. `undefined` when sent without one. */
+  /** Structured-clone value, as sent; class instances come as plain objects, without private fields. `undefined` when sent without one. */
   body: B;
   /** Failed attempts of handlers so far. */
   attempts: number;

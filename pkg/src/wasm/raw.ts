@@ -282,8 +282,8 @@ export interface RawBroker extends RawVerbs {
     source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | RawFailedTarget | undefined)[],
     bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: (Headers | undefined)[] | undefined, heedsCancels: boolean,
   ): Promise<RawRelayed>;
-  /** Relays then drop the matching messages that were staged before `at`. */
-  cancelStaged(queue: string, key: string | undefined, messageId: string | undefined, at: number): Promise<void>;
+  /** Relays then drop the matching messages that were staged before `at`. A second call resolves to how many they have dropped. */
+  cancelStaged(queue: string, key: string | undefined, messageId: string | undefined, at: number): Promise<number>;
   setStagingClock(now: () => number): void;
   queues(): Promise<Rust.QueueInfo[]>;
   conversations(filter: Rust.EndpointFilter, token: Token, all: boolean): Promise<Rust.Page<Rust.Endpoint>>;

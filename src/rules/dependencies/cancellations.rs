@@ -2,19 +2,13 @@
 //!
 //! The broker can't know whether anything is staged, or for how long. So a queue keeps its last [`LENGTH`] cancelled keys
 //! without an expiry, in one record of `meta`. A dependent that is older than all of them is put on hold in doubt.
-//!
-//! A second record of the same form has the filters of the queue's last calls of `cancel`. A relay drops the messages that
-//! match one and were staged before it. If the filter is forgotten by then, they are delivered.
 
 use std::rc::Rc;
 
-use uuid::Uuid;
-
 use super::release::hold_reason;
-use crate::base::ids::text;
 use crate::base::{Instant, Map, Value, sort};
 use crate::model::dependency::Wait;
-use crate::model::{Dependency, Fields, Finished, OutcomeState, PendingFilter, Read};
+use crate::model::{Dependency, Fields, Finished, OutcomeState, Read};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{VerbResult, Work, for_all};
 
@@ -29,12 +23,8 @@ struct Cancellations {
 }
 
 impl Cancellations {
-    fn of(work: &mut Work<'_>, key: Key) -> VerbResult<Self> {
-        let written = work.changes.writes.iter().rev().find_map(|change| match change {
-            Change::Put(StoreName::Meta, own, record) if *own == key => Some(record.clone()),
-            _ => None,
-        });
-        let record = if written.is_some() { written } else { work.get(StoreName::Meta, key)? };
+    fn of(work: &mut Work<'_>, queue: &str) -> VerbResult<Self> {
+        let record = current(work, key(queue))?;
         // A damaged record must not refuse every `cancel`.
         Ok(record.and_then(|record| Self::read(&record).ok()).unwrap_or_default())
     }
@@ -67,21 +57,22 @@ fn key(queue: &str) -> Key {
     Key::list(["cancelled".into(), queue.into()])
 }
 
-fn filters_key(queue: &str) -> Key {
-    Key::list(["cancels".into(), queue.into()])
-}
-
-fn filter_hash(key: Option<&str>, id: Option<&str>) -> u64 {
-    hash(&[id.unwrap_or_default(), if key.is_some() { " " } else { "" }, key.unwrap_or_default()].concat())
+/// A record of `meta`, as this unit of work has written or found it.
+pub(super) fn current(work: &mut Work<'_>, key: Key) -> VerbResult<Option<Value>> {
+    let written = work.changes.writes.iter().rev().find_map(|change| match change {
+        Change::Put(StoreName::Meta, own, record) if *own == key => Some(record.clone()),
+        _ => None,
+    });
+    if written.is_some() { Ok(written) } else { work.get(StoreName::Meta, key) }
 }
 
 /// Whether a cancel came after the staging. If only the cancel lies in the future, the clock was set back between the two.
-fn is_later(work: &Work<'_>, at: Instant, staged_at: Instant) -> bool {
+pub(super) fn is_later(work: &Work<'_>, at: Instant, staged_at: Instant) -> bool {
     at > staged_at && !(staged_at..at.floor()).contains(&now(work))
 }
 
 /// FNV-1a. The hasher of the standard library may change between releases.
-fn hash(key: &str) -> u64 {
+pub(super) fn hash(key: &str) -> u64 {
     key.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
@@ -97,7 +88,7 @@ pub(crate) fn note(work: &mut Work<'_>, finished: &[Finished], at: Option<Instan
         queues.change(queue, |hashes| hashes.push(hash(&key)));
     }
     for_all(queues.iter(), &mut |(queue, hashes)| {
-        let mut known = Cancellations::of(work, key(queue))?;
+        let mut known = Cancellations::of(work, queue)?;
         known.add(hashes.clone(), at.unwrap_or_else(|| now(work)));
         work.write(Change::Put(StoreName::Meta, key(queue), known.record()));
         Ok(())
@@ -108,7 +99,7 @@ pub(crate) fn note(work: &mut Work<'_>, finished: &[Finished], at: Option<Instan
 pub(crate) fn hold(work: &mut Work<'_>, waits: &[Wait], staged_at: Instant) -> VerbResult<Option<Rc<str>>> {
     let mut doubt = None;
     for Wait { on: dependency, .. } in waits {
-        let (known, own) = (Cancellations::of(work, key(&dependency.queue))?, hash(&dependency.key));
+        let (known, own) = (Cancellations::of(work, &dependency.queue)?, hash(&dependency.key));
         let is_later = |at: Instant| is_later(work, at, staged_at);
         if known.entries.iter().any(|(hash, at)| *hash == own && is_later(*at)) {
             return Ok(Some(hold_reason(dependency)));
@@ -120,44 +111,11 @@ pub(crate) fn hold(work: &mut Work<'_>, waits: &[Wait], staged_at: Instant) -> V
     Ok(doubt.map(|queue| format!("DependencyCancelled: More than {LENGTH} keys of the queue \"{queue}\" were cancelled while this message was staged, perhaps also one that it waited for. Run it anyway with retryNow, or cancel it.").into()))
 }
 
-/// Notes a call of `cancel` that was made `at` this time of the staging clock.
-pub(crate) fn note_filter(work: &mut Work<'_>, queue: &str, filter: &PendingFilter, at: Instant) -> VerbResult<()> {
-    let mut known = Cancellations::of(work, filters_key(queue))?;
-    known.add(vec![filter_hash(filter.key.as_deref(), filter.message_id.as_deref())], at);
-    work.write(Change::Put(StoreName::Meta, filters_key(queue), known.record()));
-    Ok(())
-}
-
-/// A queue's calls of `cancel` since some time.
-pub(crate) struct Filters(Vec<(u64, Instant)>);
-
-impl Filters {
-    pub(crate) fn since(work: &mut Work<'_>, queue: &str, since: Instant) -> VerbResult<Self> {
-        let mut entries = Cancellations::of(work, filters_key(queue))?.entries;
-        entries.retain(|(_, at)| *at > since);
-        Ok(Self(entries))
-    }
-
-    /// When a message was cancelled, if that was after it was staged.
-    pub(crate) fn find(&self, work: &Work<'_>, key: Option<&str>, id: Uuid, staged_at: Instant) -> Option<Instant> {
-        self.0.first()?;
-        let id = text(id);
-        let own =
-            [(None, None), (key, None), (None, Some(&*id)), (key, Some(&*id))].map(|(key, id)| filter_hash(key, id));
-        self.0.iter().find(|(hash, at)| own.contains(hash) && is_later(work, *at, staged_at)).map(|(_, at)| *at)
-    }
-}
-
 pub(crate) fn prefetch(work: &mut Work<'_>, queue: &str) {
     work.reads.want(StoreName::Meta, key(queue));
-}
-
-pub(crate) fn prefetch_filters(work: &mut Work<'_>, queue: &str) {
-    work.reads.want(StoreName::Meta, filters_key(queue));
 }
 
 /// For a queue that is dropped.
 pub(crate) fn forget(work: &mut Work<'_>, queue: &str) {
     work.write(Change::Delete(StoreName::Meta, key(queue)));
-    work.write(Change::Delete(StoreName::Meta, filters_key(queue)));
 }

@@ -3,7 +3,8 @@
 //! `link` finds what a new message waits for, `arrival` puts it into its lane, and `release` ends the wait.
 //!
 //! `hand_over` passes the dependents of a replaced message on, and `cancellations` remembers a cancel for dependents that
-//! are not relayed yet. RECEIVE sees only `model::conversation::links`.
+//! are not relayed yet. `cancel_calls` does so for the cancelled messages themselves.
+//! RECEIVE sees only `model::conversation::links`.
 //!
 //! These rules must hold:
 //! - Dependencies and the order of lanes never form a cycle. Each step that could close one asks `cycles`. A replacement
@@ -15,6 +16,7 @@
 //! - `maxLength` never refuses the replacement of a message that others wait for.
 
 pub(crate) mod arrival;
+pub(crate) mod cancel_calls;
 pub(crate) mod cancellations;
 pub(crate) mod cycles;
 pub(crate) mod hand_over;

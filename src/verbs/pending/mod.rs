@@ -18,7 +18,7 @@ use crate::base::{Instant, Value};
 use crate::model::lane::{named, names_of};
 use crate::model::pending::failed_lookups;
 use crate::model::{Class, Conversation, PendingFilter, PendingState, Retry, RowAddress};
-use crate::rules::dependencies::cancellations;
+use crate::rules::dependencies::cancel_calls;
 use crate::rules::{by_key, removal};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::SizeLimit;
@@ -47,7 +47,7 @@ pub(crate) enum Target {
     Rows(Vec<RowAddress>),
     /// Messages that a custom store has listed.
     Listed(Vec<Uuid>),
-    /// Those that were staged before this time of the staging clock. A relay drops them, so they are not counted.
+    /// Those that were staged before this time of the staging clock. A relay drops them, and only a repeat of the verb counts those.
     Staged(PendingFilter, Instant),
 }
 
@@ -153,7 +153,7 @@ impl ChangePending {
                 count
             }
             Target::Listed(ids) => cancel::listed(work, ids)?,
-            Target::Staged(filter, at) => cancellations::note_filter(work, &self.queue, filter, *at).map(|()| 0)?,
+            Target::Staged(filter, at) => cancel_calls::note(work, &self.queue, filter, *at)?,
         };
         if !is_cancel {
             retry::end_pauses(work, &scope)?;

@@ -66,19 +66,22 @@ inPage("a running handler gets the timer of a conversation that is on hold", asy
   h.equal(h.bodies(await broker.failed().toArray()), ["question"]);
 });
 
-inPage("a handler runs once if a call is refused for good, and again if the call may succeed later", async (h, _, t) => {
-  const broker = await t.open();
-  await broker.define({ queues: { full: { maxLength: 1 } } });
-  await broker.enqueue("full", 0);
-  broker.addEventListener("message-failed", () => {});
-  for (const [call, expected] of [
-    [(tx) => tx.enqueue("nowhere", 1), 1],
-    [(tx) => tx.enqueue("other", () => {}), 1],
-    [(tx) => tx.enqueue("full", 1), 6],
-    [(tx) => tx.enqueue("nowhere", 1).catch(t.fail), 6],
-  ]) {
-    const messageId = await broker.enqueue("notes", 1);
-    await broker.drain("notes", (_, tx) => call(tx), { recoverability: { delayedRetries: 0 } });
-    h.equal((await broker.pending("notes", { messageId }).first()).attempts, expected, String(call));
-  }
-});
+inPage(
+  "a handler runs once if a call is refused for good, and again if the call may succeed later",
+  async (h, _, t) => {
+    const broker = await t.open();
+    await broker.define({ queues: { full: { maxLength: 1 } } });
+    await broker.enqueue("full", 0);
+    broker.addEventListener("message-failed", () => {});
+    for (const [call, expected] of [
+      [(tx) => tx.enqueue("nowhere", 1), 1],
+      [(tx) => tx.enqueue("other", () => {}), 1],
+      [(tx) => tx.enqueue("full", 1), 6],
+      [(tx) => tx.enqueue("nowhere", 1).catch(t.fail), 6],
+    ]) {
+      const messageId = await broker.enqueue("notes", 1);
+      await broker.drain("notes", (_, tx) => call(tx), { recoverability: { delayedRetries: 0 } });
+      h.equal((await broker.pending("notes", { messageId }).first()).attempts, expected, String(call));
+    }
+  },
+);

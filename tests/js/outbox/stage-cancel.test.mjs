@@ -245,3 +245,23 @@ inStagingPage("a relay that starts later drops what was staged before a cancel, 
     h.equal((await next.pending("children").first()).state, left.includes("other") ? "ready" : "failed");
   }
 });
+
+inStagingPage("cancel also counts the staged messages that another broker's relay drops first", async (h, _, t) => {
+  const [broker, app] = [await t.openWith(), new t.App()];
+  const other = await t.openWith(undefined, {}, broker.name);
+  await broker.relay(app.source).stop();
+  await app.stage([1, 2], "mail", { key: 1 });
+  // The search of `cancel` begins with this call.
+  const restore = h.patch(
+    IDBFactory.prototype,
+    "databases",
+    (original) =>
+      async function () {
+        restore();
+        await t.relayOnce(other, app.source);
+        return original.call(this);
+      },
+  );
+  h.stopTimers();
+  h.equal([await broker.cancel("mail", { key: 1 }), await broker.count("mail"), await app.keys()], [2, 0, []]);
+});

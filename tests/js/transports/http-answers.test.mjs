@@ -423,7 +423,10 @@ forReplay("with top above 1, each request is sent once, also through a handler a
       const onResponse = async (_response, { body }, tx) => {
         await tx.enqueue("answers", body.body);
       };
-      broker.activate("requests", wrap(t.replay({ fetch: server.fetch, onResponse })), { top: 5, recoverability: { finally: "error-queue" } });
+      broker.activate("requests", wrap(t.replay({ fetch: server.fetch, onResponse })), {
+        top: 5,
+        recoverability: { finally: "error-queue" },
+      });
       await clock.advance(0);
       h.equal([server.requests.length, await broker.count("requests")], [4, 3], "the first three have committed");
       await clock.advance(2 * t.MINUTE);

@@ -14,20 +14,6 @@ export interface Committed {
   size: number;
 }
 
-/** By broker: settles when its calls of `cancel` have ended. */
-const cancels: WeakMap<Core, Promise<unknown>> = /* @__PURE__ */ new WeakMap();
-
-/** Keeps the broker's relays from committing during a `cancel`. They would drop its messages before it has counted them. */
-export function holdRelays<T>(core: Core, cancel: Promise<T>): Promise<T> {
-  const all = Promise.allSettled([cancels.get(core), cancel]).then((): void => {
-    if (cancels.get(core) === all) cancels.delete(core);
-  });
-  cancels.set(core, all);
-  return cancel;
-}
-
-export const runningCancels = (core: Core): Promise<unknown> | undefined => cancels.get(core);
-
 export class Commits {
   readonly source: Source;
   readonly #core: Core;

@@ -5,7 +5,7 @@ import type { EnqueueOptions } from "../../types/verbs.js";
 import { unlessAborted } from "../../util/abort.js";
 import { BrokerError } from "../../util/errors.js";
 import { afterOf, type Blocked, isAboutBody } from "./batch.js";
-import { Commits, type Committed, OUTDATED, runningCancels } from "./commits.js";
+import { Commits, type Committed, OUTDATED } from "./commits.js";
 import { readFailure } from "./lost.js";
 import { cancelsIn, repairsIn } from "./overtaking.js";
 import { type Entry, isTooNew, type Position, type Source } from "./source.js";
@@ -159,8 +159,7 @@ export class Passes {
   }
 
   /** undefined: a body of the batch can't be stored, so its records have to go one at a time. */
-  async #commit(batch: readonly Entry[], blocked: Blocked): Promise<Committed | undefined> {
-    await runningCancels(this.#core);
+  #commit(batch: readonly Entry[], blocked: Blocked): Promise<Committed | undefined> {
     return this.#commits.commit(batch, blocked).catch((error: unknown) => {
       if (!isAboutBody(error)) throw error;
       return batch.length > 1 ? undefined : this.#bodies.add(batch[0] as Entry, error, blocked);

@@ -236,6 +236,10 @@ export class Source {
     return written ?? write();
   }
 
+  get isConnected(): boolean {
+    return this.#database !== undefined;
+  }
+
   /** Forgets the failures of a doubtful record, because it could be read. */
   trust(): void {
     this.#doubt = undefined;

@@ -1,0 +1,98 @@
+//! Remembers the calls of `cancel`, for messages that were still staged then.
+//!
+//! A relay drops the messages that match a call's filter and were staged before it. Each queue keeps its last [`LENGTH`]
+//! calls in one record of `meta`, without an expiry. A message whose call has been forgotten is delivered.
+
+use uuid::Uuid;
+
+use super::cancellations::{current, hash, is_later};
+use crate::base::ids::text;
+use crate::base::{Instant, Value};
+use crate::model::{Fields, PendingFilter};
+use crate::store::{Change, Key, StoreName};
+use crate::work::{VerbResult, Work};
+
+const LENGTH: usize = 1_024;
+
+/// For so many milliseconds, a call may still ask for its count. After that, the next one with its filter replaces it.
+const COUNTING: f64 = 60_000.0;
+
+/// The hash of a filter, and the time of its call by the staging clock.
+pub(crate) type Call = (u64, Instant);
+
+/// A queue's calls, oldest first, each with how many messages relays have dropped for it.
+pub(crate) struct Calls(Vec<(Call, u64)>);
+
+impl Calls {
+    /// Those after this time.
+    pub(crate) fn since(work: &mut Work<'_>, queue: &str, since: Instant) -> VerbResult<Self> {
+        let record = current(work, key(queue))?;
+        // A damaged record must not refuse every `cancel`.
+        let bytes = record.and_then(|record| Fields::open(&record).ok()?.any().bytes()).unwrap_or_default();
+        let call = |[hash, at, count]: &[[u8; 8]; 3]| {
+            ((u64::from_be_bytes(*hash), f64::from_be_bytes(*at)), u64::from_be_bytes(*count))
+        };
+        let calls = bytes.as_chunks::<8>().0.as_chunks::<3>().0.iter().map(call);
+        Ok(Self(calls.filter(|((_, at), _)| *at > since).collect()))
+    }
+
+    /// The first call that has cancelled a staged message.
+    pub(crate) fn find(&self, work: &Work<'_>, key: Option<&str>, id: Uuid, staged_at: Instant) -> Option<Call> {
+        self.0.first()?;
+        let id = text(id);
+        let filters = [(None, None), (key, None), (None, Some(&*id)), (key, Some(&*id))];
+        let own = filters.map(|(key, id)| filter_hash(key, id));
+        self.0.iter().map(|(call, _)| *call).find(|(hash, at)| own.contains(hash) && is_later(work, *at, staged_at))
+    }
+
+    fn write(&self, work: &mut Work<'_>, queue: &str) {
+        let mut bytes = Vec::new();
+        for ((hash, at), count) in self.0.iter().skip(self.0.len().saturating_sub(LENGTH)) {
+            bytes.extend_from_slice([hash.to_be_bytes(), at.to_be_bytes(), count.to_be_bytes()].as_flattened());
+        }
+        let record = Value::list(vec![Value::from(1u32), Value::from_bytes(&bytes)]);
+        work.write(Change::Put(StoreName::Meta, key(queue), record));
+    }
+}
+
+/// Notes a call. If it is noted already, this only returns how many messages relays have dropped for it.
+pub(crate) fn note(work: &mut Work<'_>, queue: &str, filter: &PendingFilter, at: Instant) -> VerbResult<u64> {
+    let call = (filter_hash(filter.key.as_deref(), filter.message_id.as_deref()), at);
+    let mut calls = Calls::since(work, queue, f64::NEG_INFINITY)?;
+    if let Some((_, count)) = calls.0.iter().find(|(known, _)| *known == call) {
+        return Ok(*count);
+    }
+    calls.0.retain(|((hash, then), _)| *hash != call.0 || *then > at - COUNTING);
+    calls.0.push((call, 0));
+    calls.write(work, queue);
+    Ok(0)
+}
+
+/// Counts a message for each of these calls.
+pub(crate) fn count(work: &mut Work<'_>, queue: &str, dropped: &[Call]) -> VerbResult<()> {
+    let mut calls = Calls::since(work, queue, f64::NEG_INFINITY)?;
+    for call in dropped {
+        if let Some((_, count)) = calls.0.iter_mut().find(|(known, _)| known == call) {
+            *count = count.saturating_add(1);
+        }
+    }
+    calls.write(work, queue);
+    Ok(())
+}
+
+pub(crate) fn prefetch(work: &mut Work<'_>, queue: &str) {
+    work.reads.want(StoreName::Meta, key(queue));
+}
+
+/// For a queue that is dropped.
+pub(crate) fn forget(work: &mut Work<'_>, queue: &str) {
+    work.write(Change::Delete(StoreName::Meta, key(queue)));
+}
+
+fn key(queue: &str) -> Key {
+    Key::list(["cancels".into(), queue.into()])
+}
+
+fn filter_hash(key: Option<&str>, id: Option<&str>) -> u64 {
+    hash(&[id.unwrap_or_default(), if key.is_some() { " " } else { "" }, key.unwrap_or_default()].concat())
+}
