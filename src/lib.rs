@@ -103,6 +103,7 @@ pub use self::{
     features::views::stats::{BrokerStats, Gauges},
     features::views::transmission::TransmissionRow,
     features::views::{Extent, Page},
+    model::archive::DropCause,
     model::delayed::Delay,
     model::delayed::settings::DelayedSettings,
     model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode},

@@ -138,7 +138,7 @@ impl Broker {
         Ok(Page { rows: rows.into_iter().map(|unsent| unsent.row).collect(), next })
     }
 
-    /// The rows that END copied to the archive.
+    /// The archived rows.
     ///
     /// # Errors
     /// `InvalidArgument`.

@@ -1,4 +1,4 @@
-//! Reading and purging the messages that ended conversations have left in the archive.
+//! Reading and purging the archive.
 
 use std::rc::Rc;
 use std::time::SystemTime;
@@ -14,8 +14,9 @@ use crate::features::views::Extent;
 use crate::model::RowFilter;
 
 impl Client {
-    /// The messages of all conversations that were ended [`with_archive`](super::EndConversation::with_archive), in the
-    /// order of those ends.
+    /// The messages of all conversations that were ended [`with_archive`](super::EndConversation::with_archive), and
+    /// those that the broker has dropped, in the order in which they were archived. A dropped message has a
+    /// [`cause`](Row::cause), and is deleted after 30 days unless the archive was asked for.
     ///
     /// To upload an audit trail, take [`now`](Self::now), upload these rows, and then pass that time to
     /// [`purge_archive`](Self::purge_archive), so that nothing unread is deleted. A reload can make you upload a message

@@ -243,6 +243,8 @@ impl SendMessage {
 
 /// How to end a conversation. Awaiting it ends this end, and the other gets [`Ended`](super::DialogEvent::Ended).
 ///
+/// Its timers are cancelled. Its unread and delayed messages go to the [archive](super::Client::archive) for 30 days.
+///
 /// # Errors
 /// `ConversationNotFound`, `InvalidState`, `InvalidEndError`, `GroupLocked`.
 #[derive(Debug)]
@@ -273,7 +275,7 @@ impl EndConversation {
         self
     }
 
-    /// The other end is not told.
+    /// The other end is not told, and this end's unread, delayed and untransmitted messages are deleted.
     pub fn with_cleanup(mut self) -> Self {
         self.end.options.cleanup = true;
         self

@@ -13,6 +13,7 @@ use super::error::{ClientError, Result};
 use super::id::{ConversationHandle, MessageId};
 use super::time::system_time;
 use crate::base::{ErrorCode, Instant};
+use crate::model::archive::DropCause;
 use crate::model::conversation::endpoint::LastError;
 use crate::model::message::system;
 use crate::model::{FailedAt, Rows, Status, rows};
@@ -87,12 +88,17 @@ pub struct Row {
     pub(super) stored: rows::Message,
     failed: Option<Rc<FailedAt>>,
     archived: Option<(Instant, Rc<str>)>,
+    cause: Option<DropCause>,
 }
 
 impl Row {
     pub(super) fn all(parts: &[Rows]) -> Vec<Self> {
-        let row =
-            |part: &Rows, stored| Self { stored, failed: part.failure().cloned(), archived: part.archived.clone() };
+        let row = |part: &Rows, stored| Self {
+            stored,
+            failed: part.failure().cloned(),
+            archived: part.archived.clone(),
+            cause: part.cause,
+        };
         parts.iter().flat_map(|part| part.messages().into_iter().map(move |stored| row(part, stored))).collect()
     }
 
@@ -106,14 +112,19 @@ impl Row {
         &self.stored.message_type_name
     }
 
-    /// Of an archived message: when its conversation was ended.
+    /// Of an archived message: when it was archived.
     pub fn archived_at(&self) -> Option<SystemTime> {
         self.archived.as_ref().map(|(at, _)| system_time(*at))
     }
 
-    /// Of an archived message: the queue of the service that ended its conversation.
+    /// Of an archived message: the queue of the service that had it.
     pub fn archived_from(&self) -> Option<&str> {
         self.archived.as_ref().map(|(_, queue)| &**queue)
+    }
+
+    /// Of an archived message: why the broker dropped it. `None` if it is there only because an archive was asked for.
+    pub fn cause(&self) -> Option<DropCause> {
+        self.cause
     }
 
     /// The message. The caller names the type, because sent and received bodies usually differ.

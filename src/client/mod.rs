@@ -85,6 +85,8 @@ pub use worker::{Finally, Worker, WorkerBuilder};
 #[doc(inline)]
 pub use crate::base::error::ErrorCode;
 #[doc(inline)]
+pub use crate::model::archive::DropCause;
+#[doc(inline)]
 pub use crate::model::definitions::SentBy;
 #[doc(inline)]
 pub use crate::model::delayed::store::TransactionMode;

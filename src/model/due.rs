@@ -13,9 +13,10 @@
 //! | transmission may be retried | of the side | |
 //! | a message of a lane may have expired | of the side | |
 //! | outcomes expire, from the stamp on (the list is a fifth part of the key) | of the queue | |
+//! | rows that the broker archived on its own, under this stamp, are deleted | 0 | |
 //!
 //! Exactly one record of `conversations`, `seen`, `members` or `queues` refers to each row by its time and stamp, except
-//! for late delivery, the outcomes of one key, and the back-off of a delayed message. The last has the message's time and stamp in
+//! for late delivery, the archive, the outcomes of one key, and the back-off of a delayed message. The last has the message's time and stamp in
 //! its key, and stays until that time even if the message is gone.
 
 use std::rc::Rc;
@@ -52,6 +53,8 @@ pub(crate) enum DueKind {
     Expiry,
     /// Outcomes of a queue expire, or those of one key.
     Outcomes(Option<Rc<str>>),
+    /// Rows that the broker archived on its own are deleted.
+    Archive,
 }
 
 /// The key of a due row.
@@ -109,6 +112,7 @@ impl Due {
             DueKind::Transmit => 8,
             DueKind::Expiry => 9,
             DueKind::Outcomes(_) => 10,
+            DueKind::Archive => 11,
         };
         let mut parts = vec![self.at.into(), float(self.stamp).into(), kind.into(), float(self.number).into()];
         if let DueKind::Dedupe(id) | DueKind::Outcomes(Some(id)) = &self.kind {
@@ -135,6 +139,7 @@ impl Due {
                 8 => DueKind::Transmit,
                 9 => DueKind::Expiry,
                 10 => DueKind::Outcomes(parts.optional_text()?),
+                11 => DueKind::Archive,
                 other => return Err(Unreadable::Format(other)),
             };
             Ok(Self { at, stamp, kind, number })
@@ -154,9 +159,12 @@ impl Due {
                 Some(EndpointId::from_number(self.number).conversation)
             }
             DueKind::Lifetime | DueKind::Closed => Some(self.number),
-            DueKind::Dedupe(_) | DueKind::Retention | DueKind::Delivery | DueKind::PutBack | DueKind::Outcomes(_) => {
-                None
-            }
+            DueKind::Dedupe(_)
+            | DueKind::Retention
+            | DueKind::Delivery
+            | DueKind::PutBack
+            | DueKind::Outcomes(_)
+            | DueKind::Archive => None,
         }
     }
 

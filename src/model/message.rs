@@ -238,6 +238,12 @@ impl Run {
         Ok(run)
     }
 
+    /// The indexes of its rows with the numbers `from..to`, if it has any, and the given status.
+    pub(crate) fn between(&self, from: u64, to: u64, status: Status) -> Option<(usize, usize, Status)> {
+        let index = |number: u64| number.saturating_sub(self.first()).to_usize().unwrap_or(usize::MAX).min(self.count);
+        (index(from) < index(to)).then(|| (index(from), index(to), status))
+    }
+
     /// The indexes in `from..to` of the rows with large bodies.
     pub(crate) fn large_between(&self, from: usize, to: usize) -> impl Iterator<Item = usize> {
         self.columns.large.iter().map(|(index, _)| *index).filter(move |index| (from..to).contains(index))

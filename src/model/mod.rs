@@ -17,6 +17,7 @@
 //! - A large body stays where it was written, and is deleted with the last row that has it. Only the quarantine of a
 //!   damaged record copies one.
 
+pub(crate) mod archive;
 pub(crate) mod attempts;
 pub(crate) mod change_log;
 pub(crate) mod columns;

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 
 use crate::base::{Instant, Map, Value};
+use crate::model::archive::DropCause;
 use crate::model::failure::{Recovered, Thrown};
 
 /// The most states that are published in one task. Each becomes an event, and `cancel` may end thousands of lanes.
@@ -227,10 +228,19 @@ pub struct Critical {
 /// A dropped message, or several of one conversation that were dropped together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Dropped {
+    /// The kind of reason.
+    pub cause: DropCause,
     /// The reason, with the count if there are several.
     pub reason: Rc<str>,
-    /// The message's columns. For several messages: the shared columns and the first sequence number.
+    /// The message's columns. For several messages: those of the first.
     pub message: Vec<(&'static str, Value)>,
     /// What can be shown of the envelope that it came in, without the body.
     pub envelope: Option<Value>,
+}
+
+impl Dropped {
+    /// The report of messages that are unreadable.
+    pub(crate) fn corrupt() -> Self {
+        Self { cause: DropCause::Corrupt, reason: "corrupt".into(), message: Vec::new(), envelope: None }
+    }
 }

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Instant, Role, Value};
+use crate::model::archive::DropCause;
 use crate::model::attempts::Retry;
 use crate::model::columns::Column;
 use crate::model::conversation::Conversation;
@@ -54,6 +55,8 @@ pub struct Rows {
     pub is_reversed: bool,
     /// Of archived rows: when, and from which queue.
     pub archived: Option<(Instant, Rc<str>)>,
+    /// Of archived rows: why the broker dropped them, if it did.
+    pub cause: Option<DropCause>,
     /// Of archived rows: the service that sent them, which no endpoint may be left to tell.
     pub(crate) from_service: Option<Rc<str>>,
     /// The class and number of the first row.
@@ -121,6 +124,7 @@ impl Rows {
             packings: cut(&run.columns.packings),
             is_reversed: false,
             archived: None,
+            cause: None,
             from_service: None,
             history: None,
             precedents: None,
@@ -243,7 +247,7 @@ impl Rows {
 }
 
 /// What the rows of one side have in common.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Owner {
     pub(crate) priority: u32,
     pub(crate) group_id: Rc<str>,

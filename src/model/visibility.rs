@@ -12,7 +12,7 @@
 
 use crate::model::conversation::Interval;
 use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::message::{Class, Run, Status, count};
+use crate::model::message::{Class, Run, Status};
 
 /// The rows of a run that are in the queue, in order: ranges `from..to` with their status.
 pub(crate) fn segments(side: &EndpointRecord, run: &Run) -> Vec<(usize, usize, Status)> {
@@ -44,8 +44,5 @@ pub(crate) fn segments(side: &EndpointRecord, run: &Run) -> Vec<(usize, usize, S
 }
 
 fn overlap(run: &Run, interval: Interval, status: Status) -> Option<(usize, usize, Status)> {
-    let first = run.first();
-    let index = |number: u64| usize::try_from(number.saturating_sub(first)).unwrap_or(usize::MAX).min(run.count);
-    let (from, to) = (index(interval.from), if interval.to > first { index(interval.to) } else { 0 });
-    (from < to && first + count(from) < interval.to).then_some((from, to, status))
+    run.between(interval.from, interval.to, status)
 }

@@ -1,223 +1,174 @@
-//! The archive: copies of an endpoint's rows that outlive its END.
+//! The archive: rows that outlive their queue, because the application asked for that or the broker dropped them.
+//!
+//! A large body is neither read nor copied: the archived row refers to it.
 
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Error, Instant, Part, Role, Value, sort};
+use crate::base::{EndpointId, Error, Instant, Role};
+use crate::model::archive::{Archived, BODIES, DropCause, Origin, ROW_COUNT_IN_KEY, body_key, body_keys};
 use crate::model::columns::Column;
-use crate::model::lane::LaneRecord;
-use crate::model::message::{self, ABOVE_ALL_ROWS, count};
-use crate::model::record::float;
-use crate::model::visibility::segments;
-use crate::model::{
-    Class, Columns, Conversation, EndpointRecord, Fields, LaneKey, NEVER, Number, Owner, Read, Rows, Run, Status,
-};
+use crate::model::message::{self, LargeBody, count};
+use crate::model::record::{self, float};
+use crate::model::{Class, Columns, Conversation, Due, DueKind, NEVER, Number, Owner, Row, Rows, Run, Status};
+use crate::rules::consume::Consume;
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Interrupt, VerbResult, Work};
+use crate::work::{Pending, VerbResult, Work};
 
-/// The first part of the keys of archived large bodies. Before format 4, they were inside the archive record.
-const BODIES: &str = "archive";
-/// The first field of an archive record.
-const RECORD_VERSION: u32 = 1;
-/// Where an archive record's key has the part and the row count. Before them are the time and the stamp.
-pub(crate) const PART_IN_KEY: usize = 2;
-const ROW_COUNT_IN_KEY: usize = 3;
-/// The packing of a body that needs no decoding.
-const NOT_PACKED: u32 = 0;
+/// How long rows stay that the broker has archived on its own: 30 days.
+const KEPT: f64 = 30.0 * 86_400_000.0;
 
-/// Which rows of an endpoint are archived.
+/// For how long rows are archived.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Scope {
-    All,
-    /// Those that were received and retained.
-    Received,
+pub(crate) enum Term {
+    /// The application asked for them.
+    UntilPurged,
+    /// [`KEPT`].
+    Limited,
 }
 
-/// A body that has its own record, with the class and number of its row.
-struct LargeBody {
-    class: Class,
-    number: u64,
-    body: Part,
+/// The rows `from..to` of a run.
+#[derive(Clone)]
+pub(crate) struct Stretch {
+    pub(crate) run: Rc<Run>,
+    /// The large bodies of a run that is not stored.
+    large: Rc<[LargeBody]>,
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) status: Status,
+    pub(crate) cause: Option<DropCause>,
 }
 
-/// Runs, and their large bodies.
-struct Contents {
-    runs: Vec<Run>,
-    bodies: Vec<LargeBody>,
+/// Ranges of a run's rows, each with its status.
+pub(crate) type Segments = Vec<(usize, usize, Status)>;
+
+impl Stretch {
+    pub(crate) fn stored(run: Rc<Run>, (from, to, status): (usize, usize, Status)) -> Self {
+        Self { run, large: Rc::new([]), from, to, status, cause: None }
+    }
+
+    fn whole((run, large): (Run, Vec<LargeBody>), status: Status) -> Self {
+        Self { to: run.count, run: Rc::new(run), large: large.into(), from: 0, status, cause: None }
+    }
 }
 
-/// Archives the rows of an endpoint. Returns their count.
-pub(crate) fn copy(
+/// The endpoint as the archive shows it. It may be gone, or in another broker.
+pub(crate) fn origin(work: &Work<'_>, conversation: &Conversation, role: Role) -> Origin {
+    let service = match conversation.side(role) {
+        Some(side) => Some(side.service),
+        None => work.catalog.services.get(conversation.service(role)).map(|service| service.number),
+    };
+    let queue = service.and_then(|service| work.catalog.queue_of(service));
+    Origin {
+        queue: queue.map(|queue| Rc::clone(&queue.name)).unwrap_or_default(),
+        owner: Owner::of(conversation, role),
+    }
+}
+
+/// The rows that `pick` chooses from an endpoint's runs in these ranges, stored or not, in queue order.
+pub(crate) fn collect(
     work: &mut Work<'_>,
     conversation: &Conversation,
     role: Role,
-    queue: &str,
-    scope: Scope,
-) -> VerbResult<u64> {
-    let side = conversation.require_side(role)?;
-    let id = conversation.id_of(role);
-    let expected = count_rows(work, id, side, scope);
-    if work.is_dry_run() || expected == 0 {
-        return Ok(expected);
+    ranges: &[Range],
+    pick: &dyn Fn(&Run) -> Segments,
+) -> VerbResult<Vec<Stretch>> {
+    want(work, ranges);
+    let mut runs = Vec::new();
+    for range in ranges {
+        let stored = read_or_quarantine(work, conversation, range.clone())?;
+        runs.extend(stored.into_iter().map(|run| Stretch::whole((run, Vec::new()), Status::Ready)));
     }
-    let runs = match scope {
-        Scope::All => read_or_quarantine(work, conversation, message::keys_of(id))?,
-        Scope::Received => read_received(work, conversation, id, side.cursor)?,
-    };
-    let mut contents = Contents::with_bodies(work, runs)?;
-    let stamp = work.claim(Number::Stamp, 1)?;
-    work.claim_orders()?;
-    if scope == Scope::All {
-        contents.add_unflushed(work, id, side.service)?;
+    crate::base::sort::by_key(&mut runs, |whole| whole.run.first_order);
+    // By index, because `orders` borrows all of `work`.
+    for index in 0..work.changes.pending.len() {
+        let is_its = |pending: &&Pending| pending.side == conversation.id_of(role) && !pending.rows.is_empty();
+        let Some(pending) = work.changes.pending.get(index).filter(is_its) else { continue };
+        let (service, rows) = (pending.service, count(pending.rows.len()));
+        let first_order = orders(work, service, rows)?;
+        let pending = work.changes.pending.get(index);
+        let pending = pending.ok_or_else(|| Error::internal("pending rows stay until the flush"))?;
+        runs.extend(pending.runs(first_order).into_iter().map(|run| Stretch::whole(run, Status::Ready)));
     }
-    // Queue order, which interleaves sent and received rows.
-    sort::by_key(&mut contents.runs, |run| run.first_order);
-
-    let owner = Owner::of(conversation, role);
-    let mut writer = Writer { owner, queue, bodies: &contents.bodies, stamp, parts: 0, rows: 0 };
-    for run in &contents.runs {
-        for (from, to, status) in segments(side, run) {
-            if scope == Scope::All || status == Status::RetainedReceived {
-                writer.write(work, run, from, to, status);
-            }
+    let mut stretches = Vec::new();
+    for whole in runs {
+        for (from, to, status) in pick(&whole.run) {
+            stretches.push(Stretch { from, to, status, ..whole.clone() });
         }
+    }
+    Ok(stretches)
+}
+
+/// Requests what [`collect`] reads, so that several endpoints share a read phase.
+pub(crate) fn want(work: &mut Work<'_>, ranges: &[Range]) {
+    for range in ranges {
+        work.reads.want_range(StoreName::Messages, range.clone(), None);
+    }
+}
+
+/// Rows that are in no run. The first has the number `sequence`.
+pub(crate) fn of_rows(
+    work: &mut Work<'_>,
+    origin: &Origin,
+    rows: Vec<Row>,
+    sequence: u64,
+    status: Status,
+) -> VerbResult<Vec<Stretch>> {
+    // The queue's own service has the queue's name.
+    let service = work.catalog.services.get(&origin.queue).map(|service| service.number);
+    let first_order = match service {
+        Some(service) => orders(work, service, count(rows.len()))?,
+        None => 0,
+    };
+    let side = EndpointId { conversation: 0, role: Role::Initiator };
+    let pending = Pending { side, class: Class::Sent, service: 0, is_visible: false, first: sequence, sequence, rows };
+    Ok(pending.runs(first_order).into_iter().map(|run| Stretch::whole(run, status)).collect())
+}
+
+fn orders(work: &mut Work<'_>, service: u32, rows: u64) -> VerbResult<u64> {
+    let queue = work.queue_of(service)?.number;
+    work.reserve_orders(queue, rows)?;
+    work.orders(service, rows)
+}
+
+/// Archives rows of one endpoint. Returns their count.
+pub(crate) fn put(work: &mut Work<'_>, origin: &Origin, stretches: &[Stretch], term: Term) -> VerbResult<u64> {
+    if stretches.is_empty() {
+        return Ok(0);
+    }
+    // A whole number, so that `expire` finds it again from the due time.
+    let at = work.now.floor();
+    let stamp = work.claim(Number::Stamp, 1)?;
+    let mut total = 0;
+    for (part, stretch) in (0..).zip(stretches) {
+        let Stretch { run, from, to, status, cause, .. } = stretch;
+        let rows = Rows::of(&work.catalog, &origin.owner, run, *from, *to, *status);
+        let key = [at, float(stamp), float(part), float(count(rows.count))];
+        let mut copy = as_run(&rows, run, *from);
+        for index in run.large_between(*from, *to) {
+            let number = run.first() + count(index);
+            let body = match stretch.large.iter().find(|(other, _)| *other == number) {
+                Some((_, body)) => body.clone(),
+                None => work.unread_body(run.body_key(index)),
+            };
+            work.put_body(body_key(&key, index - from), &body);
+            copy.columns.large.push((index - from, run.size_of(index)));
+        }
+        let record = Archived { key, origin: origin.clone(), status: *status, run: copy, cause: *cause }.record();
+        let key = Key::list(key.map(Key::Number));
+        match term {
+            Term::UntilPurged => work.write(Change::Put(StoreName::Archive, key, record)),
+            Term::Limited => work.changes.dropped_rows.push((key, record)),
+        }
+        total += count(rows.count);
+    }
+    if term == Term::Limited {
+        work.put_due(&Due { at: at + KEPT, stamp, kind: DueKind::Archive, number: 0 }, record::empty());
     }
     work.changes.notification.archive = true;
-    Ok(writer.rows)
-}
-
-/// How many rows [`copy`] will archive, by the endpoint's counters.
-fn count_rows(work: &Work<'_>, id: EndpointId, side: &EndpointRecord, scope: Scope) -> u64 {
-    // The transaction's commit deletes the rows it has received, unless the queue retains them.
-    let retains = work.catalog.queue_of(side.service).is_some_and(|queue| queue.retention);
-    let taken = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
-    let all = side.unread + side.kept + side.copies + side.parked;
-    match scope {
-        Scope::All if retains => all,
-        Scope::All => all.saturating_sub(taken),
-        Scope::Received if retains => side.kept + taken,
-        Scope::Received => side.kept,
-    }
-}
-
-/// Reads the runs with received rows: those below the cursor, and the one that contains it.
-fn read_received(
-    work: &mut Work<'_>,
-    conversation: &Conversation,
-    id: EndpointId,
-    cursor: u64,
-) -> VerbResult<Vec<Run>> {
-    let from_cursor = message::keys_between(id, Class::Received, cursor, ABOVE_ALL_ROWS);
-    let mut at_cursor = work
-        .read_range(StoreName::Messages, from_cursor, Some(1), Run::read)
-        .map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))?;
-    let mut below_cursor = message::keys_of(id);
-    below_cursor.upper = Bound::Excluding(message::key(id, Class::Received, cursor));
-    let mut runs = read_or_quarantine(work, conversation, below_cursor)?;
-    runs.append(&mut at_cursor);
-    Ok(runs)
-}
-
-impl Contents {
-    /// Reads the large bodies of the runs, all in one round trip.
-    fn with_bodies(work: &mut Work<'_>, runs: Vec<Run>) -> VerbResult<Self> {
-        let mut bodies = Vec::new();
-        let mut needs_read = false;
-        for run in &runs {
-            for index in run.large_between(0, run.count) {
-                let number = run.first() + count(index);
-                match work.body(message::key(run.side, run.class, number)) {
-                    Ok(Some(body)) => bodies.push(LargeBody { class: run.class, number, body }),
-                    Ok(None) => {}
-                    Err(Interrupt::NeedsRead) => needs_read = true,
-                    Err(interrupt) => return Err(interrupt),
-                }
-            }
-        }
-        if needs_read { Err(Interrupt::NeedsRead) } else { Ok(Self { runs, bodies }) }
-    }
-
-    /// Adds the endpoint's rows from this unit of work, which are not in a stored run yet.
-    fn add_unflushed(&mut self, work: &mut Work<'_>, id: EndpointId, service: u32) -> VerbResult<()> {
-        // By index, because `orders` borrows all of `work`.
-        for index in 0..work.changes.pending.len() {
-            let rows = match work.changes.pending.get(index) {
-                Some(pending) if pending.side == id && !pending.rows.is_empty() => count(pending.rows.len()),
-                _ => continue,
-            };
-            let first_order = work.orders(service, rows)?;
-            let pending =
-                work.changes.pending.get(index).ok_or_else(|| Error::internal("pending rows stay until the flush"))?;
-            for (run, large) in pending.runs(first_order) {
-                for (number, body) in large {
-                    self.bodies.push(LargeBody { class: run.class, number, body });
-                }
-                self.runs.push(run);
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Writes the archive records of one endpoint, and counts them and their rows.
-struct Writer<'a> {
-    owner: Owner,
-    queue: &'a str,
-    bodies: &'a [LargeBody],
-    stamp: u64,
-    parts: u64,
-    rows: u64,
-}
-
-impl Writer<'_> {
-    /// Writes the rows `from..to` of a run as one record, and copies their large bodies.
-    fn write(&mut self, work: &mut Work<'_>, run: &Run, from: usize, to: usize, status: Status) {
-        let rows = Rows::of(&work.catalog, &self.owner, run, from, to, status);
-        let key = [work.now, float(self.stamp), float(self.parts), float(count(rows.count))];
-        let mut copy = as_run(&rows, run, from);
-        for index in run.large_between(from, to) {
-            let number = run.first() + count(index);
-            let index_in_copy = index - from;
-            match self.bodies.iter().find(|large| large.class == run.class && large.number == number) {
-                Some(large) => {
-                    work.put_body(body_key(&key, index_in_copy), &large.body);
-                    copy.columns.large.push((index_in_copy, run.size_of(index)));
-                }
-                // A lost body is undefined, with nothing to decode.
-                None => copy.columns.packings = copy.columns.packings.with_item(index_in_copy, NOT_PACKED.into()),
-            }
-        }
-        let record = self.record(key, rows.status, &copy);
-        work.write(Change::Put(StoreName::Archive, Key::list(key.map(Key::Number)), record));
-        self.parts += 1;
-        self.rows += count(rows.count);
-    }
-
-    /// The record that [`Archived::read`] reads.
-    fn record(&self, key: [f64; 4], status: Status, run: &Run) -> Value {
-        let owner = &self.owner;
-        let texts = [
-            self.queue,
-            &*owner.group_id,
-            &*owner.handle,
-            &*owner.conversation_id,
-            &*owner.service,
-            &*owner.far_service,
-            &*owner.contract,
-        ];
-        let lane = match &owner.lane {
-            Some(lane) => lane.enqueue_key().map_or_else(|| lane.key.record(), |key| Value::from(&**key)),
-            None => Value::null(),
-        };
-        let mut record = vec![Value::from(RECORD_VERSION)];
-        record.extend(key.map(Value::from));
-        record.extend([Value::from(status.number()), Value::from(owner.priority)]);
-        record.extend(texts.map(Value::from));
-        record.extend([run.record(), lane]);
-        Value::list(record)
-    }
+    Ok(total)
 }
 
 /// The rows, which begin at the index `from` of `source`, as a run of their own without large bodies.
@@ -243,61 +194,40 @@ fn as_run(rows: &Rows, source: &Run, from: usize) -> Run {
     }
 }
 
-/// The key of a large body in the archive record with this key.
-pub(crate) fn body_key(record: &[f64], index: usize) -> Key {
-    let numbers = record.iter().copied().chain([float(count(index))]).map(Key::Number);
-    Key::List([BODIES.into()].into_iter().chain(numbers).collect())
+/// Whether a service's queue archives each row at once, because it retains none for END to archive.
+pub(crate) fn is_immediate(work: &Work<'_>, service: u32) -> bool {
+    !work.is_dry_run() && work.catalog.queue_of(service).is_some_and(|queue| queue.archive && !queue.retention)
 }
 
-/// The keys of all large bodies in the archive record with this key.
-pub(crate) fn body_keys(record: &Key) -> Range {
-    let parts = if let Key::List(parts) = record { parts } else { std::slice::from_ref(record) };
-    Range::prefix([&[BODIES.into()], parts].concat())
-}
-
-/// An archive record: rows of one run that have the same status.
-pub(crate) struct Archived {
-    pub(crate) at: Instant,
-    /// Time, stamp, part, row count.
-    pub(crate) key: Vec<f64>,
-    pub(crate) queue: Rc<str>,
-    pub(crate) status: Status,
-    pub(crate) owner: Owner,
-    pub(crate) run: Run,
-}
-
-impl Archived {
-    pub(crate) fn read(record: &Value) -> Read<Self> {
-        let mut fields = Fields::open(record)?;
-        let key = vec![fields.float()?, fields.float()?, fields.float()?, fields.float()?];
-        let at = key.first().copied().unwrap_or_default();
-        let status = match fields.number()? {
-            0 => Status::RetainedReceived,
-            1 => Status::Ready,
-            2 => Status::NotYetComplete,
-            _ => Status::RetainedSent,
-        };
-        let priority = fields.small()?;
-        let queue = fields.text()?;
-        let mut owner = Owner {
-            priority,
-            group_id: fields.text()?,
-            handle: fields.text()?,
-            conversation_id: fields.text()?,
-            service: fields.text()?,
-            far_service: fields.text()?,
-            contract: fields.text()?,
-            lane: None,
-            retries: Vec::new(),
-            is_blocked: false,
-        };
-        let run = Run::read(&fields.any())?;
-        let lane = fields.any();
-        if !lane.is_null() && !lane.is_undefined() {
-            owner.lane = Some(LaneRecord { key: LaneKey::read(&lane)?, base: 0, failed: None });
-        }
-        Ok(Self { at, key, queue, status, owner, run })
+/// Archives rows that are about to be consumed, if their queue [does that at once](is_immediate).
+pub(crate) fn received(work: &mut Work<'_>, consume: &Consume) -> VerbResult<()> {
+    if !work.catalog.queues.values().any(|queue| queue.archive) {
+        return Ok(());
     }
+    let (id, conversation) = (consume.side, consume.unchanged(work)?);
+    if !is_immediate(work, conversation.require_side(id.role)?.service) {
+        return Ok(());
+    }
+    let key = |number: u64| Range::only(&message::key(id, Class::System, number));
+    let mut ranges: Vec<Range> = consume.system.iter().map(|(_, number)| key(*number)).collect();
+    if let Some(last) = consume.runs.last() {
+        ranges.push(message::keys_between(id, Class::Received, consume.from, last.last));
+    }
+    let pick = |run: &Run| match run.class {
+        Class::System if consume.has((Class::System, run.last)) => vec![(0, run.count, Status::RetainedReceived)],
+        Class::Received => run.between(consume.from, consume.to, Status::RetainedReceived).into_iter().collect(),
+        _ => Vec::new(),
+    };
+    let stretches = collect(work, &conversation, id.role, &ranges, &pick)?;
+    put(work, &origin(work, &conversation, id.role), &stretches, Term::UntilPurged).map(drop)
+}
+
+/// Deletes the rows whose [limited term](Term::Limited) ends with this due row.
+pub(crate) fn expire(work: &mut Work<'_>, due: &Due) {
+    let prefix = vec![Key::Number(due.at - KEPT), Key::Number(float(due.stamp))];
+    work.write(Change::DeleteRange(StoreName::Bodies, body_keys(&Key::List(prefix.clone()))));
+    work.write(Change::DeleteRange(StoreName::Archive, Range::prefix(prefix)));
+    work.changes.notification.archive = true;
 }
 
 /// Deletes what was archived before `before`. Returns the row count, which the keys hold.

@@ -67,7 +67,7 @@ impl Consume {
         taken.system.extend(self.system.iter().copied());
     }
 
-    fn has(&self, (class, number): (Class, u64)) -> bool {
+    pub(crate) fn has(&self, (class, number): (Class, u64)) -> bool {
         match class {
             Class::System => self.system.iter().any(|(_, consumed)| *consumed == number),
             _ => (self.from..self.to).contains(&number),

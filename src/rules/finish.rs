@@ -13,12 +13,13 @@ use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState, Syst
 use crate::rules::consume::Consume;
 use crate::rules::dedupe::holders;
 use crate::rules::dependencies::{cancellations, release};
-use crate::rules::{lane_rows, outcomes};
+use crate::rules::{archive, lane_rows, outcomes};
 use crate::work::dedupe::Fate;
 use crate::work::{Interrupt, VerbResult, Work};
 
 /// Consumes received rows, which are then done. `results` is sorted by message id.
 pub(crate) fn received(work: &mut Work<'_>, consume: &Consume, results: &[(Uuid, Body)]) -> VerbResult<()> {
+    archive::received(work, consume)?;
     consume.run(work)?;
     if consume.ids.is_empty() {
         return Ok(());

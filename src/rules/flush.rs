@@ -21,7 +21,18 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     flush_conversations(work, &arrivals)?;
     write_members(work);
     write_queues(work);
+    write_dropped_rows(work);
     Ok(())
+}
+
+fn write_dropped_rows(work: &mut Work<'_>) {
+    if work.changes.defers_dropped_rows {
+        return;
+    }
+    for (key, record) in std::mem::take(&mut work.changes.dropped_rows) {
+        work.changes.has_dropped_rows = true;
+        work.changes.writes.push(Change::Put(StoreName::Archive, key, record));
+    }
 }
 
 fn flush_conversations(work: &mut Work<'_>, arrivals: &Map<EndpointId, u64>) -> VerbResult<()> {

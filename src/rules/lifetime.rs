@@ -2,8 +2,9 @@
 
 use crate::base::{Instant, Role};
 use crate::model::{Conversation, State};
-use crate::rules::send::change_state;
-use crate::rules::{arrival, local_delivery, mistakes};
+use crate::rules::dropped::{LIFETIME, LIFETIME_ENDED};
+use crate::rules::send::{change_state, drop_unsent};
+use crate::rules::{arrival, local_delivery};
 use crate::work::{VerbResult, Work};
 
 /// Ends the lifetime that lasted until `at`. Returns how many Errors it has added. The caller saves the conversation.
@@ -20,8 +21,7 @@ pub(crate) fn end(work: &mut Work<'_>, conversation: &mut Conversation, at: Inst
         let state = conversation.side(role).map(|side| side.state);
         if state == Some(State::DisconnectedOutbound) && conversation.local == Some(false) {
             // The remote broker no longer accepts these messages.
-            let reason = "the lifetime of the conversation was over before it had arrived";
-            local_delivery::drop_outgoing(work, conversation, role, reason)?;
+            local_delivery::drop_outgoing(work, conversation, role, LIFETIME)?;
             arrival::finish_outbound(work, conversation, role)?;
             continue;
         }
@@ -29,9 +29,10 @@ pub(crate) fn end(work: &mut Work<'_>, conversation: &mut Conversation, at: Inst
         if state.is_none_or(|state| matches!(state, State::DisconnectedOutbound | State::Error | State::Closed)) {
             continue;
         }
-        arrival::fail_anew(work, conversation, role, mistakes::LIFETIME_ENDED, &description)?;
+        arrival::fail_anew(work, conversation, role, LIFETIME_ENDED, &description)?;
         // ER at once, even if the Error is held because the queue is off: nothing may be sent after the lifetime.
         change_state(work, conversation, role, State::Error)?;
+        drop_unsent(work, conversation, role, LIFETIME)?;
         added += 1;
     }
     Ok(added)

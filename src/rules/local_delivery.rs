@@ -11,10 +11,10 @@ use crate::model::message::{count, system};
 use crate::model::{
     Class, Conversation, Due, DueKind, EndpointRecord, FIRST_QUEUE, OutgoingEntry, Row, Run, State, ready_index,
 };
-use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
-use crate::rules::mistakes::CONTRACT_NOT_ACCEPTED;
+use crate::rules::dropped::{CONTRACT_NOT_ACCEPTED, HAS_ENDED, IS_GONE, NOT_ACCEPTED, Tail, Why, drop_rows};
 use crate::rules::repair::quarantine;
 use crate::rules::run_reader::{copy_row, missing, read_runs};
+use crate::rules::send::drop_unsent;
 use crate::rules::{arrival, clock_skew, retention, sweep};
 use crate::store::{Bound, Key, StoreName};
 use crate::work::{Interrupt, VerbResult, Work};
@@ -22,8 +22,6 @@ use crate::work::{Interrupt, VerbResult, Work};
 /// Limits of one late-delivery commit: outgoing entries examined, and runs moved.
 const ENTRIES: u32 = 64;
 const RUNS: u64 = 64;
-
-const NOT_ACCEPTED: &str = "the target service does not accept the contract";
 
 /// Whether the target service is in this broker.
 pub(crate) fn is_local(work: &mut Work<'_>, conversation: &Conversation) -> VerbResult<bool> {
@@ -51,21 +49,20 @@ pub(crate) fn deliver(
     rows: Vec<Row>,
 ) -> VerbResult<()> {
     let peer = role.other();
-    let is_first = role == Role::Initiator
-        && conversation.target.is_none()
-        && conversation.side(role).is_some_and(|side| side.next_send == count(rows.len()));
+    let sequence = conversation.require_side(role)?.next_send.saturating_sub(count(rows.len()));
+    let is_first = role == Role::Initiator && conversation.target.is_none() && sequence == 0;
     if is_first && !open_target(work, conversation)? {
-        drop_rows(work, conversation, role, &rows, NOT_ACCEPTED);
+        drop_rows(work, conversation, role, (sequence, rows), NOT_ACCEPTED)?;
         return refuse(work, conversation, role);
     }
     match conversation.side(peer).map(|side| (side.state, side.service)) {
         Some((State::DisconnectedOutbound, service)) => {
             work.queue_of(service)?;
-            drop_rows(work, conversation, role, &rows, HAS_ENDED);
+            drop_rows(work, conversation, role, (sequence, rows), HAS_ENDED)?;
         }
         Some(_) => arrival::arrive(work, conversation, peer, rows, false)?,
         None => {
-            drop_rows(work, conversation, role, &rows, IS_GONE);
+            drop_rows(work, conversation, role, (sequence, rows), IS_GONE)?;
             fail_peer_gone(work, conversation, role)?;
         }
     }
@@ -243,7 +240,7 @@ impl Arriving {
 }
 
 /// Delivers, in order, rows that have waited for the target service. Returns their count.
-fn deliver_waiting(work: &mut Work<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -> VerbResult<u64> {
+fn deliver_waiting(work: &mut Work<'_>, Arriving { id, runs, rows, .. }: Arriving) -> VerbResult<u64> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let (role, peer) = (id.role, id.role.other());
     let is_first = conversation.local.replace(true) == Some(false)
@@ -254,12 +251,11 @@ fn deliver_waiting(work: &mut Work<'_>, Arriving { id, runs, mut rows, .. }: Arr
     if let Some(state) = conversation.side(peer).map(|side| side.state) {
         moved = count(rows.len());
         let kind = rows.last().map(|row| row.message_type.clone()).unwrap_or_else(|| "".into());
+        let sequence = conversation.require_side(role)?.outgoing.as_ref().map_or(0, |sent| sent.acknowledged);
         if state == State::DisconnectedOutbound {
-            rows.retain(|row| !system::is_system(&row.message_type));
-            drop_rows(work, &conversation, role, &rows, HAS_ENDED);
+            drop_rows(work, &conversation, role, (sequence, rows), HAS_ENDED)?;
         } else if &*kind == system::ERROR {
             // END WITH ERROR has dropped all earlier rows, so the Error is the only one.
-            let sequence = runs.front().map_or(0, |run| run.sequence);
             for row in rows {
                 arrival::arrive_error(work, &mut conversation, peer, row, sequence)?;
             }
@@ -270,10 +266,11 @@ fn deliver_waiting(work: &mut Work<'_>, Arriving { id, runs, mut rows, .. }: Arr
     } else if conversation.side(role).is_some_and(|side| side.state == State::DisconnectedOutbound) {
         drop_outgoing(work, &mut conversation, role, if is_refused { NOT_ACCEPTED } else { IS_GONE })?;
     } else if is_refused {
-        // Its unsent rows are no longer offered for transmission. Its END deletes them.
         refuse(work, &mut conversation, role)?;
+        drop_unsent(work, &mut conversation, role, NOT_ACCEPTED)?;
     } else {
         fail_peer_gone(work, &mut conversation, role)?;
+        drop_unsent(work, &mut conversation, role, IS_GONE)?;
     }
     work.changes.notification.transmission = true;
     let waits = |side: &EndpointRecord| {
@@ -309,15 +306,17 @@ fn acknowledge(
     work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(moved))
 }
 
-/// Drops the undelivered rows of an endpoint that has ENDed. Its final EndDialog or Error is not reported as dropped,
-/// because there is no peer to receive it.
+/// Drops the undelivered rows of an endpoint that has ENDed.
 pub(crate) fn drop_outgoing(
     work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
-    reason: &str,
+    why: Why<'_>,
 ) -> VerbResult<()> {
     let id = conversation.id_of(role);
+    if let Some(tail) = Tail::unsent(id, conversation.require_side(role)?) {
+        tail.drop(work, conversation, role, why)?;
+    }
     let side = conversation.require_side_mut(role)?;
     let (service, next) = (side.service, side.next_send);
     let Some(outgoing) = side.outgoing.take() else { return Ok(()) };
@@ -327,6 +326,5 @@ pub(crate) fn drop_outgoing(
     if outgoing.entry.is_some() {
         work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(waiting))?;
     }
-    drop_stored(work, conversation, role, (outgoing.acknowledged, waiting.saturating_sub(1)), reason);
     Ok(())
 }

@@ -1,39 +1,25 @@
 //! Calls that are valid, but almost never do what was meant. They go ahead, with a warning that names the fix.
 
-use crate::context::Context;
-use crate::model::System;
-use crate::model::conversation::endpoint::{EndpointRecord, LastError};
+use crate::model::conversation::endpoint::LastError;
+use crate::rules::dropped::{CONTRACT_NOT_ACCEPTED, LIFETIME_ENDED};
 use crate::work::Work;
-
-/// The code of the Error for a contract that the target service does not accept.
-pub(crate) const CONTRACT_NOT_ACCEPTED: i32 = -8409;
-pub(crate) const LIFETIME_ENDED: i32 = -8489;
 
 pub(crate) fn archive_without_retention(work: &Work<'_>, queue: &str) {
     let text = format!(
-        "The queue \"{queue}\" has no retention, so its archive gets no sent or received message. Define it with `retention: true`."
+        "The queue \"{queue}\" has no retention, so `archive: true` at the end finds no sent or received message. Define the queue with `archive: true` or `retention: true`."
     );
     work.context.warnings.once("archive", &text);
 }
 
-/// For an endpoint that ENDs. An application may ignore other Errors, but this one means that nothing has arrived.
-pub(crate) fn check_unread_error(work: &Work<'_>, service: &str, side: &EndpointRecord) {
-    // Only the commit knows whether the transaction has received it.
-    let is_unread = !work.is_dry_run() && side.system.iter().any(|row| row.kind == System::Error);
-    if let Some(error) = side.error.as_deref().filter(|error| is_unread && error.code == CONTRACT_NOT_ACCEPTED.into()) {
-        unhandled_error(work.context, service, error);
-    }
-}
-
-/// Says that a conversation was ended although the application has not seen its Error.
-pub(crate) fn unhandled_error(context: &Context, service: &str, error: &LastError) {
+/// Says that a conversation ends although the application has not seen its Error.
+pub(crate) fn unhandled_error(work: &Work<'_>, service: &str, error: &LastError) {
     let fix = match error.code {
         code if code == CONTRACT_NOT_ACCEPTED.into() => " Add it to that service's `contracts`.",
         code if code == LIFETIME_ENDED.into() => " Check its `lifetime`, and the name of the service that it was for.",
         _ => "",
     };
     let text = format!(
-        "A conversation of \"{service}\" has failed with {error}{fix} No handler took that Error, and the conversation was ended with its timers and retained messages. To compensate, handle `SystemMessage.Error`."
+        "A conversation of \"{service}\" has failed with {error}{fix} No handler took that Error, so the conversation ends, and its messages go to the archive. To compensate, handle `SystemMessage.Error`."
     );
-    context.warnings.once(&format!("error {}", error.code), &text);
+    work.context.warnings.once(&format!("error {}", error.code), &text);
 }

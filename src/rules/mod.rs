@@ -39,6 +39,7 @@ pub(crate) mod holds;
 pub(crate) mod index_entries;
 pub(crate) mod lane;
 pub(crate) mod lane_rows;
+pub(crate) mod leftovers;
 pub(crate) mod lifetime;
 pub(crate) mod local_delivery;
 pub(crate) mod membership;

@@ -6,7 +6,7 @@
 use crate::base::{EndpointId, sort};
 use crate::model::conversation::endpoint::LastError;
 use crate::model::{Class, EndpointRecord, Retry, System};
-use crate::rules::mistakes::LIFETIME_ENDED;
+use crate::rules::dropped::LIFETIME_ENDED;
 use crate::rules::run_reader::read_system;
 use crate::work::{VerbResult, Work};
 

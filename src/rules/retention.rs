@@ -1,4 +1,5 @@
-//! Enforces a queue's retention limits (`maxRows`, `maxAge`) by deleting the oldest retained rows and sent copies.
+//! Enforces a queue's retention limits (`maxRows`, `maxAge`) by removing the oldest retained rows and sent copies. A queue
+//! with `archive` archives them.
 //!
 //! This runs at the end of the commit that exceeds a limit, and from a due row when rows get too old. Each commit scans
 //! a bounded number of runs and leaves the rest to the next.
@@ -8,6 +9,7 @@
 //! lane. A holder that only adds a timer or state fails at commit, as after any END (D29), and then finds a new lane.
 
 use std::collections::VecDeque;
+use std::rc::Rc;
 
 use uuid::Uuid;
 
@@ -17,6 +19,7 @@ use crate::model::message::{self, count};
 use crate::model::record::{self, float};
 use crate::model::visibility::segments;
 use crate::model::{Class, EndpointRecord, Queue, QueueDefinition, RUN_ROWS, Run, Status};
+use crate::rules::archive::{self, Segments, Stretch, Term};
 use crate::rules::sweep;
 use crate::store::{Bound, Change, Key, Range, Source, StoreName};
 use crate::work::{VerbResult, Work, pass_over};
@@ -114,6 +117,7 @@ enum Remaining {
 struct Dropped {
     received: u64,
     sent: u64,
+    segments: Segments,
     /// The time of the first retained row that stays.
     first_remaining: Option<Instant>,
 }
@@ -153,6 +157,12 @@ impl Trim {
                 counters.kept = counters.kept.saturating_sub(dropped.received);
                 counters.copies = counters.copies.saturating_sub(dropped.sent);
             })?;
+            if work.queue_of(side.service)?.archive {
+                let shared = Rc::new(run.clone());
+                let rows: Vec<_> =
+                    dropped.segments.iter().map(|rows| Stretch::stored(Rc::clone(&shared), *rows)).collect();
+                archive::put(work, &archive::origin(work, &conversation, run.side.role), &rows, Term::UntilPurged)?;
+            }
             work.save(conversation);
         }
         Ok(dropped.first_remaining)
@@ -175,6 +185,10 @@ impl Trim {
                 }
                 self.excess = self.excess.saturating_sub(1);
                 *counter += 1;
+                match dropped.segments.last_mut() {
+                    Some((_, end, _)) if index > from => *end += 1,
+                    _ => dropped.segments.push((index, index + 1, status)),
+                }
                 side.forget(run, run.first() + count(index) + 1);
             }
         }

@@ -5,14 +5,15 @@ use std::rc::Rc;
 
 use crate::base::Role;
 use crate::model::message::{self, count};
-use crate::model::{Class, Conversation, EndpointRecord, Outgoing, Row, State};
-use crate::rules::dropped::{drop_rows, drop_stored};
+use crate::model::{Class, Conversation, EndpointRecord, Outgoing, Row, State, Status};
+use crate::rules::archive::{self, Term};
+use crate::rules::dropped::{self, Tail, Why, drop_rows};
 use crate::rules::local_delivery::{deliver, is_local};
 use crate::rules::remote::arriving;
 use crate::store::{Change, StoreName};
 use crate::work::{Pending, Purpose, VerbResult, Work};
 
-/// Sends rows on a conversation whose state allows it.
+/// Sends rows on a conversation whose state allows it, or drops them if they are [late](is_late).
 pub(crate) fn send(
     work: &mut Work<'_>,
     mut conversation: Box<Conversation>,
@@ -25,14 +26,10 @@ pub(crate) fn send(
         conversation.local = Some(is_local(work, &conversation)?);
     }
     let is_local = !conversation.transmits(role);
-    let has_final_error = side.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word);
-    // Nothing may follow a failed endpoint's Error, which may already be transmitted.
-    if (is_local || has_final_error) && is_late(work, side.state) {
+    if let Some(why) = dropped::why_over(&side) {
         // Detects a stale catalog. No other queue record is read on this path.
         work.queue_of(side.service)?;
-        let reason = "the far side ended the conversation before the transaction committed";
-        drop_rows(work, &conversation, role, &rows, reason);
-        return Ok(());
+        return drop_rows(work, &conversation, role, (side.next_send, rows), why);
     }
 
     let sequence = side.next_send;
@@ -59,9 +56,13 @@ fn keep_copies(
     rows: &[Row],
     is_local: bool,
 ) -> VerbResult<()> {
-    let id = conversation.id_of(role);
+    let (id, service) = (conversation.id_of(role), conversation.require_side(role)?.service);
+    if archive::is_immediate(work, service) {
+        let origin = archive::origin(work, conversation, role);
+        let copies = archive::of_rows(work, &origin, rows.to_vec(), sequence, Status::RetainedSent)?;
+        archive::put(work, &origin, &copies, Term::UntilPurged)?;
+    }
     let sender = conversation.require_side_mut(role)?;
-    let service = sender.service;
     let retains = work.catalog.queue_of(service).is_some_and(|queue| queue.retention);
     if !retains && is_local {
         return Ok(());
@@ -89,41 +90,51 @@ fn transmit(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, ad
     let now = work.now;
     let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
     let sender = conversation.require_side_mut(role)?;
-    let may_go = sender.state.may_send();
     if sender.outgoing.is_none() && !work.context.transmission.leads_to(&far) {
         // Report it once, so that a misspelt service name is noticed.
         let reason = format!("There is no service \"{far}\" here, and this context has no route to it.");
         work.changes.notification.unsent.push((handle, reason.into()));
     }
     let outgoing = sender.outgoing.get_or_insert_with(Outgoing::default);
-    if may_go {
-        outgoing.entry = outgoing.entry.or(Some(now));
-    }
+    outgoing.entry = outgoing.entry.or(Some(now));
     let service = sender.service;
-    work.changes.notification.transmission |= may_go;
-    work.count(service, |counters| counters.outgoing += if may_go { added } else { 0 })
+    work.changes.notification.transmission = true;
+    work.count(service, |counters| counters.outgoing += added)
 }
 
-/// Whether the peer ended or failed between a transaction's SEND and its commit. This does not fail the commit.
+/// Whether the peer ended or failed before a handler's SEND, or between another transaction's SEND and its commit.
+/// Neither could have known, so the message is dropped and the rest of the work commits.
 pub(crate) fn is_late(work: &Work<'_>, state: State) -> bool {
-    matches!(work.purpose, Purpose::CommitOf(_)) && matches!(state, State::DisconnectedInbound | State::Error)
+    (work.changes.is_of_handler || matches!(work.purpose, Purpose::CommitOf(_)))
+        && matches!(state, State::DisconnectedInbound | State::Error)
 }
 
-/// Queues an endpoint's final row for the peer, if there is one. With `drops`, the rows still awaiting transmission are
-/// dropped, but their retained copies stay.
+/// What becomes of the rows that still await transmission. Their retained copies stay in any case.
+#[derive(Clone, Copy)]
+pub(crate) enum Unsent<'a> {
+    Transmitted,
+    Dropped(Why<'a>),
+    /// WITH CLEANUP names their removal.
+    Deleted,
+}
+
+/// Queues an endpoint's final row for the peer, if there is one.
 pub(crate) fn append_last_word(
     work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Option<Row>,
-    drops: bool,
-    reason: &str,
+    unsent: Unsent<'_>,
 ) -> VerbResult<()> {
     let (id, now, has_row) = (conversation.id_of(role), work.now, row.is_some());
+    if let Unsent::Dropped(why) = unsent
+        && let Some(tail) = Tail::unsent(id, conversation.require_side(role)?)
+    {
+        tail.drop(work, conversation, role, why)?;
+    }
+    let drops = !matches!(unsent, Unsent::Transmitted);
     let side = conversation.require_side_mut(role)?;
     let (service, next) = (side.service, side.next_send);
-    // After END, the last sequence number is the EndDialog's.
-    let messages_end = next.saturating_sub(u64::from(side.state == State::DisconnectedOutbound));
     let outgoing = side.outgoing.get_or_insert_with(Outgoing::default);
     let first = outgoing.acknowledged;
     let waiting = if outgoing.entry.is_some() { next.saturating_sub(first) } else { 0 };
@@ -166,11 +177,21 @@ pub(crate) fn append_last_word(
             counters.outgoing = counters.outgoing.saturating_sub(waiting);
         }
         counters.outgoing += u64::from(has_row);
-    })?;
-    if drops {
-        drop_stored(work, conversation, role, (first, messages_end.saturating_sub(first)), reason);
+    })
+}
+
+/// Drops the rows that a failed endpoint can never transmit, without waiting for its END.
+pub(crate) fn drop_unsent(
+    work: &mut Work<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    why: Why<'_>,
+) -> VerbResult<()> {
+    let side = conversation.require_side(role)?;
+    if side.has_last_word() || Tail::unsent(conversation.id_of(role), side).is_none() {
+        return Ok(());
     }
-    Ok(())
+    append_last_word(work, conversation, role, None, Unsent::Dropped(why))
 }
 
 /// Changes an endpoint's state. DI and ER stop its transmission, except of a final Error; ER also drops parked rows.
@@ -188,7 +209,7 @@ pub(crate) fn change_state(
         && let Some(outgoing) = side.outgoing.as_mut().filter(|_| !goes)
         && outgoing.entry.take().is_some()
     {
-        // The unsent rows lose their entry and leave the transmission queue. END deletes them.
+        // The unsent rows lose their entry and leave the transmission queue. END drops them.
         let waiting = next.saturating_sub(outgoing.acknowledged);
         work.changes.notification.transmission = true;
         work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(waiting))?;

@@ -28,9 +28,9 @@ fn later(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord) {
     work.context.dead.count.set(work.context.dead.count.get().saturating_add(DEAD));
 }
 
-/// Deletes all runs of an endpoint: now, or later if there are many.
+/// Deletes all runs of an endpoint: now, or later if there are many and their space is not needed at once.
 pub(crate) fn remove(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord) {
-    if side.runs > MANY {
+    if side.runs > MANY && !work.changes.defers_dropped_rows {
         later(work, id, side);
     } else if side.runs > 0 {
         work.write(Change::DeleteRange(StoreName::Messages, message::keys_of(id)));

@@ -1,19 +1,19 @@
 //! Runs the verbs of a group commit in one storage transaction.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 use futures_util::future::join;
 
-use crate::base::{Error, ErrorCode};
+use crate::base::{Error, ErrorCode, Value};
 use crate::context::lease;
 use crate::model::{Catalog, Counts, Tally};
 use crate::rules::retention;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::runtime::transaction::stages;
-use crate::store::{StoreName, Tx};
+use crate::store::{Key, StoreName, Tx};
 use crate::verbs::receive_next::Forecast;
 use crate::verbs::{Answer, Verb};
 use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
@@ -29,8 +29,20 @@ pub(super) struct Command {
     pub(super) cancelled: Option<Cancelled>,
     /// It is answered as if it were cancelled.
     pub(super) is_skipped: Cell<bool>,
+    pub(super) dropped_rows: RefCell<DroppedRows>,
     pub(super) tally: Option<Rc<Tally>>,
     pub(super) answer: oneshot::Sender<VerbResult<Answer>>,
+}
+
+/// What is known about the archive records of the rows that a verb drops.
+#[derive(Default)]
+pub(super) enum DroppedRows {
+    #[default]
+    Unknown,
+    /// The verb ran alone, and wrote some.
+    Written,
+    /// They did not fit beside the rows themselves, so the commit leaves them here.
+    Deferred(Vec<(Key, Value)>),
 }
 
 impl Command {
@@ -74,14 +86,23 @@ impl Core {
                 None => Ok(true),
             }
         };
+        let only = if let [only] = batch { Some(&only.dropped_rows) } else { None };
+        changes.defers_dropped_rows = only.is_some_and(|rows| matches!(*rows.borrow(), DroppedRows::Deferred(_)));
         let mut driver = Driver::new(self, tx, &mut reads, &mut changes);
         let (is_current, results) = join(check, run_verbs(&mut driver, batch, forecasts, is_stale)).await;
+        let catalog = driver.catalog;
+        match only {
+            Some(rows) if changes.defers_dropped_rows => {
+                rows.replace(DroppedRows::Deferred(std::mem::take(&mut changes.dropped_rows)));
+            }
+            Some(rows) if changes.has_dropped_rows => _ = rows.replace(DroppedRows::Written),
+            _ => {}
+        }
         match is_current {
             Ok(true) => {}
             Err(error) if !error.is_corrupt() => return Err(error.into()),
             _ => return Err(Interrupt::StaleRecords),
         }
-        let catalog = driver.catalog;
         changes.notification.settle();
         Ok((results?, changes, catalog))
     }

@@ -3,7 +3,8 @@
 //! Verbs issued while a storage transaction runs wait for the next one, so ten thousand calls without `await` need only
 //! a handful. A refused verb fails alone. If the shared transaction fails and the storage may be intact (a full
 //! quota, a File that is gone), the batch is split until the failing verbs are isolated. Order is kept.
-//! A verb that then still does not fit may use the [reserve](super::reserve).
+//! A verb that then still does not fit may use the [reserve](super::reserve). If the rows that it drops are too many for
+//! that, it commits without their archive records, which follow in the space that it has freed.
 //!
 //! This file has the queue and the splitting. [`super::commit_batch`] commits one batch.
 
@@ -18,7 +19,7 @@ use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, ErrorCode, Notifier};
 use crate::model::Tally;
-use crate::runtime::batch::{Cancelled, Command, Done};
+use crate::runtime::batch::{Cancelled, Command, Done, DroppedRows};
 use crate::runtime::core::Core;
 use crate::verbs::{Answer, Poll, Verb, Which};
 use crate::work::{Purpose, VerbResult};
@@ -108,6 +109,7 @@ impl Core {
             call,
             cancelled,
             is_skipped: Cell::new(false),
+            dropped_rows: RefCell::default(),
             tally,
             answer,
         });
@@ -151,6 +153,11 @@ impl Core {
         while let Some(mut part) = parts.pop() {
             match self.commit_batch(&part).await {
                 Ok(results) => {
+                    if let [only] = part.as_slice()
+                        && let DroppedRows::Deferred(records) = only.dropped_rows.take()
+                    {
+                        self.archive_deferred(records).await;
+                    }
                     self.answer_each(part, results);
                     self.keep_reserve().await;
                 }
@@ -174,8 +181,13 @@ impl Core {
         if error.code() == ErrorCode::StorageLost && !error.is_rolled_back() {
             self.announce(&self.anything_changed());
         }
+        let is_full = error.code() == ErrorCode::QuotaExceeded;
         match batch {
             [only] if self.make_room(&only.verb, error).await => Recovery::MadeRoom,
+            [only] if is_full && matches!(*only.dropped_rows.borrow(), DroppedRows::Written) => {
+                only.dropped_rows.replace(DroppedRows::Deferred(Vec::new()));
+                Recovery::MadeRoom
+            }
             [_] => Recovery::GiveUp,
             _ if error.is_storage() && !error.may_be_file() => Recovery::GiveUp,
             _ => Recovery::Split,
@@ -206,7 +218,7 @@ impl Core {
 
 /// What becomes of a batch whose commit has failed.
 enum Recovery {
-    /// Its only verb did not fit the quota. Space was freed, so it runs again.
+    /// Its only verb did not fit the quota. Space was freed or it needs less now, so it runs again.
     MadeRoom,
     /// One of its verbs may be the cause, so each half is committed by itself.
     Split,

@@ -14,7 +14,7 @@ use crate::store::{Mode, StoreName, Tx, transact};
 use crate::work::{ChangeSet, Interrupt, Purpose};
 
 /// The stores that messages go through: a narrower scope costs less, and lets readers of the other stores go on.
-const PLAIN: [StoreName; 9] = [
+const PLAIN: [StoreName; 10] = [
     StoreName::Meta,
     StoreName::Queues,
     StoreName::Conversations,
@@ -24,6 +24,7 @@ const PLAIN: [StoreName; 9] = [
     StoreName::Turns,
     StoreName::Due,
     StoreName::Seen,
+    StoreName::Archive,
 ];
 
 /// How often a batch as a whole requests locks that were not predicted. After that, each call requests its own.

@@ -9,9 +9,10 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 
-use crate::base::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result, Value};
+use crate::model::Notification;
 use crate::runtime::core::Core;
-use crate::store::{Key, Mode, Range, StoreName, noise};
+use crate::store::{Key, Mode, Range, StoreName, Tx, noise};
 use crate::verbs::Verb;
 
 /// They are released one at a time, because the origin's other writers may take what a commit leaves over.
@@ -98,6 +99,25 @@ impl Core {
         // The blocks did not help. If they do not fit now, later commits try again.
         _ = self.refill_reserve().await;
         false
+    }
+
+    /// Writes archive records into the space that their rows had. Each is a commit, because a browser may free it slowly.
+    pub(super) async fn archive_deferred(self: &Rc<Self>, records: Vec<(Key, Value)>) {
+        for (key, record) in records {
+            let put = async |tx: &Tx| {
+                tx.put(StoreName::Archive, key.clone(), record.clone());
+                Ok(())
+            };
+            while let Err(error) = self.transact(&[StoreName::Archive], Mode::ReadWrite, put).await {
+                self.reserve.short_for.set(Some(0));
+                if !(is_full(&error) && (self.compact().await || self.release_block(1).await)) {
+                    let text = format!("Dropped messages could not be archived, and are lost: {error}");
+                    return self.warnings.once("archive lost", &text);
+                }
+            }
+            self.reserve.compactions.set(0);
+        }
+        self.announce(&Notification { archive: true, ..Notification::default() });
     }
 
     /// Frees space for the mark of an attempt, and returns whether it did. The last block is for finishing the message.

@@ -36,7 +36,7 @@ pub enum StoreName {
     Due,
     /// Runs of delayed messages, and the handoffs and tombstones for a custom store.
     Delayed,
-    /// What END copied.
+    /// Archived rows.
     Archive,
     /// Dedupe keys, and the ids of removed delayed messages and finished conversations.
     Seen,

@@ -20,7 +20,7 @@ pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOption
     work.queue(FIRST_QUEUE)?;
     let before = work.look_up(|catalog| catalog.queue(name))?;
     let mut after = before.clone();
-    set_options(work, &mut after, options, limits)?;
+    set_options(&mut after, options, limits)?;
     if let Some(status) = options.status {
         (after.receive_enabled, after.enqueue_enabled) = (status == Status::On, status == Status::On);
     }

@@ -7,7 +7,8 @@ use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinitio
 use crate::rules::dedupe::holders;
 use crate::rules::definitions::define::Defining;
 use crate::rules::dependencies::{cancel_calls, cancellations};
-use crate::rules::dropped::drop_stored;
+use crate::rules::dropped;
+use crate::rules::leftovers::{Leftovers, Unread};
 use crate::rules::membership;
 use crate::rules::remote::closed;
 use crate::verbs::{End, EndError, EndOptions, errors};
@@ -16,8 +17,7 @@ use crate::work::{Interrupt, VerbResult, Work};
 /// The code of the Error that the peers get.
 const SERVICE_DROPPED: f64 = -8_470.0;
 
-/// `DROP SERVICE`: ENDs the service's endpoints with an error, discarding their rows, and removes it. Nothing is
-/// archived: to archive, END the conversations first.
+/// `DROP SERVICE`: ENDs the service's endpoints with an error, and removes it.
 pub(crate) fn drop_service(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
@@ -107,12 +107,20 @@ fn sides_to_end(work: &mut Work<'_>, service: &ServiceDefinition) -> VerbResult<
     let sides = work.sides_of(service.number)?;
     let queues: Vec<u32> = work.catalog.queues.values().map(|queue| queue.number).collect();
     work.need(sides.iter().map(|side| side.conversation), queues)?;
+    let is_asked = work.queue_of(service.number)?.archive;
+    let leftovers = Leftovers { is_asked, is_unhandled: false, unread: Unread::Dropped(dropped::SERVICE_DROPPED) };
     let mut groups = Vec::new();
+    let mut ending = Vec::new();
     for side in &sides {
         let Some(conversation) = work.conversation(side.conversation)? else { continue };
         work.lock(&conversation.group(side.role))?;
         let explicit = conversation.side(side.role).and_then(|side| side.group.clone());
         groups.extend(explicit);
+        ending.push((*side, conversation));
+    }
+    for (id, conversation) in &ending {
+        leftovers.want(work, *id, conversation.require_side(id.role)?);
+        dropped::want_unsent(work, conversation);
     }
     let mut is_missing = false;
     for group in &sort::distinct(groups) {
@@ -133,15 +141,11 @@ fn end(work: &mut Work<'_>, side: EndpointId, service: &str) -> VerbResult<()> {
     else {
         return Ok(());
     };
-    if let Some(left) = conversation.side(side.role) {
-        let unread = (left.cursor, left.unread + left.held_count());
-        drop_stored(work, &conversation, side.role.other(), unread, "the service that it was sent to was dropped");
-    }
     let handle = conversation.handle(side.role);
     let description = format!("The service \"{service}\" was dropped.");
     let error = Some(EndError { code: SERVICE_DROPPED, description });
-    let options = EndOptions { error, archive: Some(false), ..EndOptions::default() };
-    End { handle, options }.run(work).map(drop)
+    let options = EndOptions { error, ..EndOptions::default() };
+    End { handle, options }.run_because(work, Some(dropped::SERVICE_DROPPED)).map(drop)
 }
 
 /// An endpoint whose last messages are undelivered outlives its service in state DO. The queue's own service takes it over.

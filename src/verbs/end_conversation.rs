@@ -5,14 +5,16 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 
 use crate::base::{Body, EndpointId, Error, Result, Role};
+use crate::model::archive::DropCause;
 use crate::model::message::{self, system};
 use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State};
 use crate::rules::delayed::schedule;
-use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
+use crate::rules::dropped::{ENDED, HAS_ENDED, IS_GONE, Tail, Why, drop_rows, why_over};
+use crate::rules::leftovers::{Leftovers, Unread};
 use crate::rules::local_delivery::drop_outgoing;
-use crate::rules::remote::{closed, failing};
-use crate::rules::send::{append_last_word, change_state};
-use crate::rules::{archive, arrival, finish, mistakes, poison, recoverability, reuse, sweep};
+use crate::rules::remote::closed;
+use crate::rules::send::{Unsent, append_last_word, change_state};
+use crate::rules::{arrival, finish, mistakes, poison, recoverability, reuse, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::verbs::errors;
@@ -27,10 +29,13 @@ const MAX_DESCRIPTION: usize = 3_000;
 pub struct EndOptions {
     /// `WITH ERROR`.
     pub error: Option<EndError>,
-    /// `WITH CLEANUP`: the peer is not notified.
+    /// `WITH CLEANUP`: the peer is not notified, and unread and unsent messages are deleted instead of archived.
     pub cleanup: bool,
     /// Copies every row of this endpoint to the archive before deleting it. Default: the queue's setting.
     pub archive: Option<bool>,
+    /// For activation: no function of the handler takes the endpoint's EndDialog or Error. A timer without a reply still
+    /// fires, the record of a failed conversation is archived, and the result is empty.
+    pub automatic: bool,
 }
 
 /// `WITH ERROR = code DESCRIPTION = description`.
@@ -47,7 +52,7 @@ pub struct EndError {
 pub struct EndResult {
     /// Rows that had not been received.
     pub discarded: u64,
-    /// Rows that were copied to the archive.
+    /// Rows that went to the archive: unread and delayed messages, and what `archive` asked for.
     pub archived: u64,
 }
 
@@ -87,8 +92,13 @@ impl EndOptions {
 }
 
 impl End {
-    /// Deletes every row of the endpoint, read or not. The peer is notified, unless it has ended first or this is WITH CLEANUP.
+    /// Removes every row of the endpoint, read or not. The peer is notified, unless it has ended first or this is WITH CLEANUP.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<EndResult> {
+        self.run_because(work, None)
+    }
+
+    /// `forced`: why the broker ends the conversation, and so drops its messages.
+    pub(super) fn run_because(&self, work: &mut Work<'_>, forced: Option<Why<'_>>) -> VerbResult<EndResult> {
         let cleanup = self.options.cleanup;
         let (mut conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
@@ -97,61 +107,36 @@ impl End {
             return work.reject(errors::may_not_end(&conversation, role, side.state));
         }
 
-        let archived = self.archive(work, &conversation, role, &side)?;
-        mistakes::check_unread_error(work, conversation.service(role), &side);
+        let queue = work.queue_of(side.service)?;
+        let is_asked = self.options.archive.unwrap_or(queue.archive);
+        // Rows may be left from before retention was switched off.
+        if is_asked && !queue.archive && !queue.retention && side.kept + side.copies == 0 {
+            mistakes::archive_without_retention(work, &queue.name);
+        }
+        let why_unsent = (!cleanup).then(|| forced.or(why_over(&side)).unwrap_or(ENDED));
+        let unread = match why_unsent {
+            None => Unread::Deleted,
+            Some(_) if conversation.lane.is_some() => Unread::Kept,
+            // The peer's END did not keep this side from reading them.
+            Some(Why(DropCause::PeerEnded, _)) => Unread::Dropped(ENDED),
+            Some(why) => Unread::Dropped(why),
+        };
+        let is_unhandled = self.options.automatic && side.error.is_some();
+        let mut archived = Leftovers { is_asked, is_unhandled, unread }.archive(work, &conversation, role)?;
         if conversation.lane.is_some() {
             if cleanup {
                 finish::discarded(work, &conversation)?;
             }
             return end_lane(work, conversation, archived, cleanup);
         }
+        schedule::forget_all(work, &conversation, role, why_unsent)?;
+        archived += if cleanup { 0 } else { side.delayed };
         let discarded = discard_pending(work, &mut conversation, role, &side)?;
         remove_rows(work, &mut conversation, role, &side)?;
-        let outbound = self.notify_peer(work, &mut conversation, role, &side)?;
+        let outbound = self.notify_peer(work, &mut conversation, role, &side, why_unsent)?;
         self.close(work, &mut conversation, role, outbound)?;
         work.save(conversation);
         Ok(EndResult { discarded, archived })
-    }
-
-    /// Copies the endpoint's rows to the archive, if the call or the queue asks for that. Returns how many.
-    fn archive(
-        &self,
-        work: &mut Work<'_>,
-        conversation: &Conversation,
-        role: Role,
-        side: &EndpointRecord,
-    ) -> VerbResult<u64> {
-        let queue = work.queue_of(side.service)?;
-        if !self.options.archive.unwrap_or(queue.archive) {
-            return Ok(0);
-        }
-        // Rows may be left from before retention was switched off.
-        if !queue.retention && side.kept + side.copies == 0 {
-            mistakes::archive_without_retention(work, &queue.name);
-        }
-        let keeps_unread = conversation.lane.is_some() && !self.options.cleanup;
-        let scope = if keeps_unread { archive::Scope::Received } else { archive::Scope::All };
-        archive::copy(work, conversation, role, &queue.name, scope)
-    }
-
-    fn drop_undeliverable(
-        &self,
-        work: &mut Work<'_>,
-        conversation: &mut Conversation,
-        role: Role,
-        side: &EndpointRecord,
-    ) -> VerbResult<()> {
-        let peer = role.other();
-        // The peer's held messages were removed with this endpoint's rows, so a peer in state DO has nothing to wait for.
-        work.changes.notification.transmission |= side.held_count() > 0;
-        if conversation.side(peer).is_some_and(|side| side.state == State::DisconnectedOutbound) {
-            drop_outgoing(work, conversation, peer, HAS_ENDED)?;
-            arrival::finish_outbound(work, conversation, peer)?;
-        }
-        if self.options.error.is_some() || self.options.cleanup {
-            drop_held(work, conversation, peer, self.why_dropped())?;
-        }
-        Ok(())
     }
 
     /// Drops what can no longer arrive, and sends the EndDialog or Error. `side` is the endpoint as it was before END.
@@ -161,10 +146,18 @@ impl End {
         conversation: &mut Conversation,
         role: Role,
         side: &EndpointRecord,
+        why: Option<Why<'_>>,
     ) -> VerbResult<Outbound> {
         let (peer, is_error, cleanup) = (role.other(), self.options.error.is_some(), self.options.cleanup);
-        let reason = if conversation.side(peer).is_some() { HAS_ENDED } else { IS_GONE };
-        self.drop_undeliverable(work, conversation, role, side)?;
+        // The peer's held messages were removed with this endpoint's rows, so a peer in state DO has nothing to wait for.
+        work.changes.notification.transmission |= side.held_count() > 0;
+        if conversation.side(peer).is_some_and(|side| side.state == State::DisconnectedOutbound) {
+            drop_outgoing(work, conversation, peer, HAS_ENDED)?;
+            arrival::finish_outbound(work, conversation, peer)?;
+        }
+        if is_error || cleanup {
+            drop_held(work, conversation, peer, why)?;
+        }
         if side.has_last_word() && !cleanup {
             // The Error that failed this endpoint, for example over an invalid body, must still be transmitted.
             return Ok(Outbound::Waiting);
@@ -174,17 +167,17 @@ impl End {
         if conversation.transmits(role) {
             let notifies = notifies && (conversation.local == Some(false) || peer_is_here);
             let row = notifies.then_some(self.last_row(work));
-            let reason = if side.state == State::Error && !cleanup { failing::FAILED } else { self.why_dropped() };
-            append_last_word(work, conversation, role, row, !notifies || is_error, reason)?;
+            let unsent =
+                if notifies && !is_error { Unsent::Transmitted } else { why.map_or(Unsent::Deleted, Unsent::Dropped) };
+            append_last_word(work, conversation, role, row, unsent)?;
             return Ok(if notifies { Outbound::Waiting } else { Outbound::Drained });
         }
-        // An EndDialog for a peer that is gone is no loss, but an Error is reported as dropped.
-        if notifies && (peer_is_here || is_error) {
-            let (row, sequence) = (self.last_row(work), conversation.side(role).map_or(0, |side| side.next_send));
+        if notifies {
+            let (row, sequence) = (self.last_row(work), side.next_send);
             match (peer_is_here, is_error) {
                 (true, true) => arrival::arrive_error(work, conversation, peer, row, sequence)?,
                 (true, false) => arrival::arrive(work, conversation, peer, vec![row], true)?,
-                (false, _) => drop_rows(work, conversation, role, &[row], reason),
+                (false, _) => drop_rows(work, conversation, role, (sequence, vec![row]), IS_GONE)?,
             }
         }
         let is_held = conversation.side(peer).is_some_and(|side| side.held_from_far() > 0);
@@ -217,18 +210,9 @@ impl End {
             None => arrival::system_row(work, system::END_DIALOG, Body::none()),
         }
     }
-
-    /// The reason reported for this endpoint's messages that will now never arrive.
-    fn why_dropped(&self) -> &'static str {
-        match (&self.options.error, self.options.cleanup) {
-            (Some(_), _) => "the sender ended the conversation with an error before it had arrived",
-            (None, true) => "the sender ended the conversation with cleanup before it had arrived",
-            (None, false) => "the sender ended the conversation before it had arrived",
-        }
-    }
 }
 
-/// Cancels the endpoint's timers, retries and delayed messages. Returns how many messages END discards, unread rows included.
+/// Cancels the endpoint's timers and retries. Returns how many messages END discards, unread rows included.
 fn discard_pending(
     work: &mut Work<'_>,
     conversation: &mut Conversation,
@@ -244,7 +228,6 @@ fn discard_pending(
         poison::settle(work, side)?;
         recoverability::forget(work, id, side);
     }
-    schedule::forget_all(work, id, side)?;
     let timers = message::count(side.timers.len());
     Ok((side.unread + side.parked + side.held_count() + timers + side.delayed).saturating_sub(received))
 }
@@ -300,19 +283,20 @@ fn remove_runs(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord, trans
 
 /// Drops this endpoint's messages that are held because the peer's queue is off. Rows that the broker made for the peer
 /// itself (`own`: a DialogTimer, the Error of a lifetime) stay.
-fn drop_held(work: &mut Work<'_>, conversation: &mut Conversation, peer: Role, reason: &str) -> VerbResult<()> {
+fn drop_held(work: &mut Work<'_>, conversation: &mut Conversation, peer: Role, why: Option<Why<'_>>) -> VerbResult<()> {
     let id = conversation.id_of(peer);
     // The peer may be remote, not created yet, or gone.
-    let Some(side) = conversation.side_mut(peer).as_mut() else { return Ok(()) };
+    let Some(side) = conversation.side(peer) else { return Ok(()) };
     let dropped = side.held_from_far();
     if dropped == 0 {
         return Ok(());
     }
+    if let Some((held, why)) = side.held.zip(why) {
+        Tail { side: id, class: Class::Received, from: held.from }.drop(work, conversation, peer.other(), why)?;
+    }
+    let side = conversation.require_side_mut(peer)?;
     work.changes.notification.transmission = true;
-    let mut messages = (0, 0);
     if let Some(held) = side.held.take() {
-        // A held EndDialog is not reported as dropped: an Error replaces it, and a cleanup sends nothing.
-        messages = (held.from, side.next_expected.saturating_sub(held.from + u64::from(held.ends)));
         let range = message::keys_between(id, Class::Received, held.from, side.next_expected);
         side.next_expected = held.from;
         if side.has_bodies {
@@ -329,7 +313,5 @@ fn drop_held(work: &mut Work<'_>, conversation: &mut Conversation, peer: Role, r
     }
     side.system.retain(|row| !row.held || row.own);
     let service = side.service;
-    work.count(service, |counters| counters.held = counters.held.saturating_sub(dropped))?;
-    drop_stored(work, conversation, peer.other(), messages, reason);
-    Ok(())
+    work.count(service, |counters| counters.held = counters.held.saturating_sub(dropped))
 }

@@ -9,6 +9,7 @@
 
 pub(crate) mod alter;
 mod answer;
+mod automatic_end;
 pub(crate) mod begin_dialog;
 pub(crate) mod change_delayed;
 pub(crate) mod custom_store;
@@ -195,9 +196,13 @@ impl Verb {
                 for verb in verbs {
                     verb.run_one(work)?;
                 }
+                automatic_end::end_deferred(work, &self.timer_sides())?;
                 Ok(Answer::Done)
             }
-            verb => verb.run_one(work),
+            verb => {
+                let answer = verb.run_one(work)?;
+                automatic_end::end_deferred(work, &verb.timer_sides()).map(|()| answer)
+            }
         }
     }
 
@@ -241,6 +246,9 @@ impl Verb {
             Self::Verdicts(verdicts, results) => verdicts.run(work, &results.borrow()).map(|()| Answer::Done),
             Self::RecordOutcome(message, state) => outcomes::record(work, message, state).map(|()| Answer::Done),
             Self::BeginTimer(timer) => timer.run(work).map(|()| Answer::Done),
+            Self::End(end) if end.options.automatic => {
+                automatic_end::end(work, &end.handle).map(|()| Answer::Ended(EndResult::default()))
+            }
             Self::End(end) => end.run(work).map(Answer::Ended),
             Self::Move(moved) => moved.run(work).map(Answer::Moved),
             Self::GetGroupState(group) => {
@@ -328,6 +336,7 @@ impl Verb {
     pub(crate) fn is_plain(&self) -> bool {
         match self {
             Self::All(verbs, _) => verbs.iter().all(|verb| verb.is_plain()),
+            _ if !self.timer_sides().is_empty() => false,
             Self::End(_) | Self::PurgeArchive(_) | Self::CancelAtCommit { .. } => false,
             // These use the object store `delayed`.
             Self::Poll(_) | Self::ShortenWaits(_) => false,

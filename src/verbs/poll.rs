@@ -1,4 +1,5 @@
-//! Does what is due: dispatches delayed messages, fires timers, expires messages, and ends lifetimes, retry delays, dedupe windows and retention.
+//! Does what is due: dispatches delayed messages, fires timers, expires messages, and ends lifetimes, retry delays, dedupe windows, retention
+//! and the term of archived rows.
 
 use std::rc::Rc;
 
@@ -11,7 +12,7 @@ use crate::rules::clock_skew::Scan;
 use crate::rules::delayed::due::{DueMessages, read_due};
 use crate::rules::local_delivery::Progress;
 use crate::rules::remote::closed;
-use crate::rules::{arrival, clock_skew, dedupe, expiry, lifetime, local_delivery, outcomes, resume};
+use crate::rules::{archive, arrival, clock_skew, dedupe, dropped, expiry, lifetime, local_delivery, outcomes, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::verbs::{Answer, Verb};
 use crate::work::{Interrupt, VerbResult, Work};
@@ -207,6 +208,7 @@ fn run_row(work: &mut Work<'_>, due: &Due, body: Option<Body>, polled: &mut Poll
             }
         },
         DueKind::Retry => resume::when_due(work, due)?,
+        DueKind::Archive => archive::expire(work, due),
         DueKind::PutBack | DueKind::Outcomes(_) => {}
         DueKind::Transmit => work.changes.notification.outgoing = true,
         DueKind::Closed => closed::expire(work, due)?,
@@ -219,6 +221,11 @@ fn run_row(work: &mut Work<'_>, due: &Due, body: Option<Body>, polled: &mut Poll
 fn read_records(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<Vec<Option<Body>>> {
     let bodies = read_bodies(work, rows);
     work.need(rows.iter().filter_map(Due::conversation), [])?;
+    for due in rows.iter().filter(|due| due.kind == DueKind::Lifetime) {
+        if let Some(conversation) = work.conversation(due.number)? {
+            dropped::want_unsent(work, &conversation);
+        }
+    }
     bodies
 }
 

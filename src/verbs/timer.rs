@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{Body, EndpointId, Error, Instant, Result};
+use crate::base::{Body, Decoded, EndpointId, Error, Instant, Result};
 use crate::context::host::Host;
 use crate::model::countdown::Countdown;
 use crate::model::{Conversation, Due, MAX_NAME, Timer};
@@ -63,6 +63,11 @@ impl BeginTimer {
         &self.handle
     }
 
+    /// The endpoint, if this cancels a timer.
+    pub(crate) fn cancels_on(&self) -> Option<EndpointId> {
+        if self.at.is_some() { None } else { Some(Decoded::parse(&self.handle)?.side) }
+    }
+
     pub(crate) fn size(&self) -> f64 {
         self.options.body.size
     }
@@ -95,6 +100,7 @@ impl BeginTimer {
         id: EndpointId,
         at: Option<Instant>,
     ) -> VerbResult<()> {
+        let is_dialog = conversation.lane.is_none();
         let side = conversation.require_side_mut(id.role)?;
         let before = side.timers.iter().position(|timer| timer.name == self.options.name);
         let before = before.map(|index| side.timers.remove(index));
@@ -102,6 +108,9 @@ impl BeginTimer {
             Some(at) => {
                 let timer = Timer { name: Rc::clone(&self.options.name), at, stamp: clock_skew::begin(work)? };
                 side.timers.push(timer.clone());
+                if is_dialog {
+                    side.timer_wait.since = side.cursor;
+                }
                 Some(timer)
             }
             None => None,

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::history::RawHistory;
 use crate::features::views::transmission::Unsent;
+use crate::model::archive::DropCause;
 use crate::model::columns::Column;
 use crate::model::history::Outage;
 use crate::model::record::float;
@@ -44,6 +45,8 @@ pub(super) struct Batch<'a> {
     reverse: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     archived_at: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<DropCause>,
     #[serde(skip_serializing_if = "Option::is_none")]
     queue: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -86,6 +89,7 @@ impl<'a> From<&'a Rows> for Batch<'a> {
             is_blocked: rows.is_blocked(),
             reverse: rows.is_reversed,
             archived_at,
+            cause: rows.cause,
             queue,
             from_service: rows.from_service.as_deref(),
             failed: rows.failed.as_deref().map(RawFailedAt::from),

@@ -4,9 +4,6 @@ use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use crate::base::Value;
-use crate::model::conversation::endpoint::LastError;
-use crate::rules::mistakes;
 use crate::verbs::Verb;
 
 #[wasm_bindgen]
@@ -22,12 +19,6 @@ impl RawBroker {
     #[wasm_bindgen(js_name = warnOnce)]
     pub fn warn_once(&self, kind: &str, text: &str) {
         self.member.core.warnings.once(kind, text);
-    }
-
-    /// Logs that a conversation of a service was ended without a handler for its Error.
-    #[wasm_bindgen(js_name = warnOfError)]
-    pub fn warn_of_error(&self, service: &str, body: JsValue) {
-        mistakes::unhandled_error(&self.member.core, service, &LastError::of(&Value(body)));
     }
 
     /// Resolves to a text if an endpoint's messages wait because there is no route for them.

@@ -9,6 +9,7 @@ use wasm_bindgen::JsValue;
 
 use super::convert::{Opaque, read, write};
 use crate::base::Value;
+use crate::model::archive::DropCause;
 use crate::model::record::float;
 use crate::model::{Critical, Dropped, Failed, Notification, RoleKind, Thrown};
 
@@ -90,15 +91,16 @@ struct RawNotification<'a> {
 
 #[derive(Serialize)]
 struct RawDropped<'a> {
+    cause: DropCause,
     reason: &'a str,
     message: Opaque,
     envelope: Opaque,
 }
 
 impl<'a> From<&'a Dropped> for RawDropped<'a> {
-    fn from(Dropped { reason, message, envelope }: &'a Dropped) -> Self {
+    fn from(Dropped { cause, reason, message, envelope }: &'a Dropped) -> Self {
         let message = Opaque(Value::object(message.clone()).0);
-        Self { reason, message, envelope: envelope.as_ref().map(Opaque::from).unwrap_or_default() }
+        Self { cause: *cause, reason, message, envelope: envelope.as_ref().map(Opaque::from).unwrap_or_default() }
     }
 }
 

@@ -76,6 +76,11 @@ impl Work<'_> {
         Ok(body.map(|body| Part::stored(body, self.reads.remember(row))))
     }
 
+    /// A stand-in for the large body of a row, which is only good for [`Self::put_body`].
+    pub(crate) fn unread_body(&mut self, row: Key) -> Part {
+        Part::stored(Value::undefined(), self.reads.remember(row))
+    }
+
     /// The large bodies of the rows in a range, each after its row's key.
     pub(crate) fn bodies(&mut self, range: Range) -> VerbResult<impl Iterator<Item = (Value, Value)>> {
         Ok(self.reads.answer(super::Request::Bodies(range))?.iter().map(|pair| (pair.item(0), pair.item(1))))

@@ -94,6 +94,14 @@ pub(crate) struct ChangeSet {
     pub(crate) block: (u64, u64),
     /// Writes that concern no cached record.
     pub(crate) writes: Vec<Change>,
+    /// The archive records of dropped rows. They are apart from `writes`, because a full disk can defer them.
+    pub(crate) dropped_rows: Vec<(Key, Value)>,
+    /// The flushes leave `dropped_rows` to later commits, for which this one frees the space.
+    pub(crate) defers_dropped_rows: bool,
+    /// A flush has written some of `dropped_rows`.
+    pub(crate) has_dropped_rows: bool,
+    /// These are the dry runs of a handler's transaction.
+    pub(crate) is_of_handler: bool,
     /// What the flushes have done to the ready index, for the cache.
     pub(crate) index_changes: Vec<IndexChange>,
     pub(crate) notification: Notification,
@@ -145,6 +153,7 @@ pub(crate) struct Mark {
     ended: usize,
     late: usize,
     writes: usize,
+    dropped_rows: usize,
     checkpoint: Checkpoint,
     counts: Counts,
 }
@@ -219,6 +228,7 @@ impl ChangeSet {
             ended: self.ended.len(),
             late: self.late.len(),
             writes: self.writes.len(),
+            dropped_rows: self.dropped_rows.len(),
             checkpoint: self.notification.checkpoint(),
             counts: self.counts,
         }
@@ -273,6 +283,7 @@ impl ChangeSet {
         self.outcomes.truncate(mark.outcomes);
         self.logged.truncate(mark.logged);
         self.writes.truncate(mark.writes);
+        self.dropped_rows.truncate(mark.dropped_rows);
         self.notification.back_to(mark.checkpoint);
         self.counts = mark.counts;
     }

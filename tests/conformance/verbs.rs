@@ -1,10 +1,12 @@
 //! The core verbs, by the behaviours (b…) and decisions (d…) of the specification.
 
 mod archive;
+mod automatic_end;
 mod begin_dialog;
 mod budgets;
 mod commit;
 mod dedupe;
+mod dropped;
 mod end_conversation;
 mod enqueue;
 mod events;

@@ -158,6 +158,10 @@ impl Shelf {
         self.refused.borrow().contains(id)
     }
 
+    pub(crate) fn bodies(&self) -> Vec<String> {
+        self.rows.borrow().iter().filter_map(|row| row.message.body.value.value().text()).collect()
+    }
+
     /// The bodies of what was put off: when it is due only the store knows.
     pub(crate) fn put_off(&self) -> BTreeSet<String> {
         let rows = self.rows.borrow();

@@ -8,7 +8,7 @@ use pocket_broker::error::ErrorCode;
 use uuid::Uuid;
 
 use crate::conformance::random::lane::{Lane, LaneKey};
-use crate::conformance::random::model::{End, Ending, OWN, Row, Side};
+use crate::conformance::random::model::{End, Ending, OWN, Removed, Row, Side};
 use crate::conformance::random::seen::row_of;
 use crate::model::{Model, Names};
 use crate::pending::key_of;
@@ -158,24 +158,31 @@ impl Model {
     }
 
     /// END, of whatever it is.
-    pub(crate) fn end(&mut self, end: &End, how: Ending) -> Result<(u64, u64), ErrorCode> {
+    pub(crate) fn end(&mut self, end: &End, how: Ending) -> Result<Removed, ErrorCode> {
         if self.is_lane(end) {
             return Ok(self.end_lane(end, how == Ending::Cleanup));
         }
-        let (discarded, archived) = self.world.end(end, how)?;
+        let removed = self.world.end(end, how)?;
         self.failures.remove(end);
-        Ok((discarded + self.forget_delayed(end), archived))
+        let delayed = self.forget_delayed(end);
+        let archived = if how == Ending::Cleanup { 0 } else { delayed };
+        Ok(Removed {
+            discarded: removed.discarded + delayed,
+            rows: removed.rows + archived,
+            dropped: removed.dropped + archived,
+        })
     }
 
-    /// END of a lane. Gives how many rows were thrown away unread, and how many the archive gets if it gets any.
-    fn end_lane(&mut self, end: &End, all: bool) -> (u64, u64) {
-        let Some(side) = self.world.sides.get(end) else { return (0, 0) };
+    /// END of a lane.
+    fn end_lane(&mut self, end: &End, all: bool) -> Removed {
+        let Some(side) = self.world.sides.get(end) else { return Removed::default() };
         let is_timer = |row: &&Row| row.kind == "DialogTimer";
         let waiting = || side.rows.iter().filter(|row| row.status == 1).chain(&side.held);
         let (timers, messages) = (waiting().filter(is_timer).count(), waiting().filter(|row| !is_timer(row)).count());
         let kept = side.rows.iter().filter(|row| row.status != 1).count();
         let discarded = side.timers.len() + timers + if all { messages } else { 0 };
-        let counts = (discarded as u64, if all { side.rows.len() } else { kept } as u64);
+        let rows = if all { side.rows.len() + side.held.len() } else { kept };
+        let counts = Removed { discarded: discarded as u64, rows: rows as u64, dropped: 0 };
         if all || messages == 0 {
             let gone: Vec<String> = waiting().map(|row| row.body.clone()).collect();
             gone.iter().for_each(|body| self.free_id(body));

@@ -361,7 +361,6 @@ fn send_run(world: &mut World, end: &End, run: &[Delayed]) -> Result<(), ErrorCo
             side.next_send += 1;
         }
         side.next_send += if queue.retention { 0 } else { bodies.len() as u64 };
-        world.dropped += bodies.len();
     }
     Ok(())
 }

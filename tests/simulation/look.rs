@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use pocket_broker::body::Value;
 use pocket_broker::error::Error;
-use pocket_broker::store::{Key, MemoryStore, Mode, Range, Store, StoreName};
+use pocket_broker::store::{Direction, Key, MemoryStore, Mode, Range, Store, StoreName};
 use pocket_broker::{Broker, DelayedFilter, DelayedMessage, EndpointFilter, Extent, Locks, Message, RowFilter, Rows};
 
+use crate::accounts::Found;
 use crate::conformance::random::model::{PLACES, Queue};
 use crate::conformance::random::seen::{self, SeenEnd, SeenOutside, SeenRows};
 use crate::conformance::support::host::{block_on, host};
@@ -53,11 +55,13 @@ async fn delayed_records(store: &dyn Store) -> Result<u64, Error> {
 /// Whether something is on its way into the store of the application's own, or to be removed from it.
 pub(crate) fn is_under_way(store: &MemoryStore) -> bool {
     block_on(async {
-        let keys = transact(store, &[StoreName::Delayed], Mode::ReadOnly, async |tx| {
-            tx.get_keys(StoreName::Delayed, &Range::all(), None).await
+        let stored = transact(store, &[StoreName::Delayed], Mode::ReadOnly, async |tx| {
+            let named = Range::up_to(Key::list(["".into()]), Key::list(["z".into()]));
+            tx.get_range(StoreName::Delayed, &named, None, Direction::Forward).await
         });
-        let is_text = |key: &Key| matches!(key, Key::List(parts) if matches!(parts.first(), Some(Key::Text(_))));
-        keys.await.expect("it can be read").iter().any(is_text)
+        // The tombstone of a dropped message names its endpoint, and stays until the message is due.
+        let is_dropped = |record: &Value| record.item(4).text().is_some();
+        !stored.await.expect("it can be read").iter().all(is_dropped)
     })
 }
 
@@ -70,7 +74,7 @@ fn shown(delayed: &[DelayedMessage], put_off: &BTreeSet<String>, origin: &Origin
 }
 
 /// Looks, and finds out whether the database is sound. Conversations that nobody knows are learned of.
-pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violation> {
+pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<(Look, Found), Violation> {
     let put_off = origin.shelf.as_ref().map(|shelf| shelf.put_off()).unwrap_or_default();
     block_on(async {
         let unsound = |text: String| Violation { kind: Kind::Unsound, text };
@@ -136,8 +140,17 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violati
         } else if count != delayed.len() as u64 && !origin.is_trusting {
             return Err(unsound(format!("{count} are said to be delayed, and {} are", delayed.len())));
         }
+        let archive = broker.archive(&RowFilter::default(), None, Extent::All).await.map_err(failed)?.rows;
         broker.close().await;
-        Ok(Look {
+        let mut found = Found::default();
+        let dropped = archive.iter().filter(|rows| rows.cause.is_some()).flat_map(Rows::messages);
+        found.dropped.extend(dropped.filter_map(|message| message.body.text()));
+        let unread = all.iter().filter(|message| message.status.number() == 1);
+        found.waiting.extend(unread.filter_map(|message| message.body.text()));
+        found.waiting.extend(transmission.iter().filter_map(|row| row.body.text()));
+        found.waiting.extend(delayed.iter().filter_map(|message| message.body.value.value().text()));
+        found.waiting.extend(origin.shelf.iter().flat_map(|shelf| shelf.bodies()));
+        let look = Look {
             delayed: shown(&delayed, &put_off, origin),
             pending,
             put_off,
@@ -148,7 +161,8 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violati
             tried: lanes::tried(&all),
             lanes: lanes::seen(&endpoints, &all),
             held: lanes::held(&transmission),
-        })
+        };
+        Ok((look, found))
     })
 }
 

@@ -11,6 +11,7 @@
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, clippy::string_slice, clippy::unwrap_used)]
 #![allow(clippy::print_stdout)]
 
+mod accounts;
 mod actor;
 mod calls;
 mod custom_store;
@@ -161,6 +162,11 @@ fn an_enqueue_that_is_committed_twice_is_noticed() {
 #[test]
 fn a_dedupe_id_that_is_not_stored_is_noticed() {
     assert!(is_found(Sabotage::Forgetful, Mix::Lanes, Kind::Unexplained));
+}
+
+#[test]
+fn a_dropped_message_that_is_not_archived_is_noticed() {
+    assert!(is_found(Sabotage::NoArchive, Mix::Dialogs, Kind::Lost));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use pocket_broker::definitions::{Definitions, QueueOptions};
 use pocket_broker::store::{FaultStore, Faults, MemoryStore, Store};
 use pocket_broker::{Broker, DelayedSettings, Host, Locks, Sharing};
 
+use crate::accounts::Accounts;
 use crate::actor::Actor;
 use crate::conformance::random::model::{BIN, PLACES, World, rules};
 use crate::conformance::support::host::{block_on, host, ids};
@@ -76,6 +77,7 @@ pub(crate) struct Run {
     /// The events that were looked at.
     seen: usize,
     ledger: Ledger,
+    accounts: Accounts,
 }
 
 /// How much has happened.
@@ -124,6 +126,7 @@ pub(crate) fn run(seed: u64, sabotage: Option<Sabotage>, is_told: bool) -> Resul
         retries: if has_faults { u64::from(u32::MAX) } else { origin.below(2) as u64 },
         models: vec![Model::of(world, has_bin, origin.shelf.is_some())],
         seen: 0,
+        accounts: Accounts::default(),
         ledger: Ledger::new(origin.has_jumps, origin.has_pending),
         origin,
     };
@@ -330,7 +333,7 @@ impl Run {
         let events = self.origin.journal.events.borrow()[self.seen..].to_vec();
         self.ledger.note_expired(&events);
         self.ledger.enter(&records)?;
-        let look = look(&self.origin, &self.store)?;
+        let (look, messages) = look(&self.origin, &self.store)?;
         if let Some(shelf) = &self.origin.shelf {
             self.origin.names.borrow_mut().refused = shelf.refused();
         }
@@ -350,6 +353,7 @@ impl Run {
         if found.is_empty() {
             return Err(self.name(&look, furthest.1, furthest.2 + &format!("\n(after {steps} steps)")));
         }
+        self.accounts.check(&records, &names, &messages)?;
         self.models = found;
         self.seen += events.len();
         Ok(())

@@ -34,6 +34,8 @@ pub(crate) enum Sabotage {
     Forgetful,
     /// What is moved to the error queue does not stay there.
     Grave,
+    /// What is dropped does not reach the archive.
+    NoArchive,
     /// Nobody is told when a wait is over.
     Sleep,
     /// A dialog that names a group is begun without it.
@@ -273,6 +275,9 @@ impl BrokenSession {
         let is_put = |change: &Change, store| change.store() == store && matches!(change, Change::Put(..));
         if self.saboteur.strikes(Sabotage::Forgetful) {
             changes.retain(|change| !is_put(change, StoreName::Seen));
+        }
+        if self.saboteur.strikes(Sabotage::NoArchive) {
+            changes.retain(|change| !is_put(change, StoreName::Archive));
         }
         if self.saboteur.strikes(Sabotage::Sleep) {
             changes.retain(|change| !is_put(change, StoreName::Due));

@@ -8,8 +8,8 @@ export type Batch = { count: number; status: number; priority: number; order: nu
   groupId: string; handle: string; conversationId: string; serviceName: string; contract: string; key: string | null;
   types: Column<string>; validations: Column<string>; ids: Opaque; times: Column<number>; headers: Opaque;
   bodies: Opaque; packings: Opaque; attempts: number; retryAt: number | null; lastError: string | null;
-  reason?: RawReason; isOnHold: boolean; isBlocked: boolean; reverse: boolean; archivedAt?: number; queue?: string;
-  fromService?: string; failed?: RawFailedAt; history?: RawHistory; precedents?: Precedents };
+  reason?: RawReason; isOnHold: boolean; isBlocked: boolean; reverse: boolean; archivedAt?: number; cause?: DropCause;
+  queue?: string; fromService?: string; failed?: RawFailedAt; history?: RawHistory; precedents?: Precedents };
 export type BeginDialog = { from?: string; to?: string; contract?: string | undefined; toBroker?: string | undefined;
   relatedConversation?: string | undefined; relatedGroup?: string | undefined; lifetime?: number | undefined;
   reuse?: string | undefined };
@@ -29,9 +29,12 @@ export type DelayedSettings = { transactionMode?: TransactionMode; numberOfRetri
   timeToTriggerStoreCircuitBreaker?: number; timeToTriggerFetchCircuitBreaker?: number;
   timeToTriggerDispatchCircuitBreaker?: number; maximumRecoveryFailuresPerSecond?: number; errorQueue?: string };
 export type Dependency = { queue: string; key: string };
+export type DropCause = "ended" | "peer-ended" | "failed" | "lifetime" | "refused" | "service-dropped" |
+  "unhandled-error" | "corrupt";
 export type Durability = "strict" | "relaxed";
 export type EndError = { code: number; description: string };
-export type EndOptions = { error?: EndError | undefined; cleanup?: boolean; archive?: boolean | undefined };
+export type EndOptions = { error?: EndError | undefined; cleanup?: boolean; archive?: boolean | undefined;
+  automatic?: boolean };
 export type EndResult = { discarded: number; archived: number };
 export type Endpoint = { conversationHandle: string; conversationId: string; isInitiator: boolean;
   conversationGroupId: string; service: string; farService: string; farBrokerInstance: string | null; contract: string;
@@ -84,7 +87,7 @@ export type RawDelivery = { status: "stored"; acknowledgement: Acknowledgement |
   acknowledgement: Acknowledgement | null } | { status: "later"; reason: string;
   after?: number } | { status: "refused"; reason: string; reply?: RawEnvelope };
 export type RawDisabled = { queue: string; reason: string };
-export type RawDropped = { reason: string; message: Opaque; envelope: Opaque };
+export type RawDropped = { cause: DropCause; reason: string; message: Opaque; envelope: Opaque };
 export type RawEnqueue = { key?: string | undefined; ordered?: boolean | undefined; priority?: number | undefined;
   dedupeId?: string | undefined; dedupeWindow?: number | undefined; replace?: boolean | undefined;
   timeToLive?: number | undefined; after?: Dependency[] | undefined };

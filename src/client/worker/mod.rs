@@ -19,10 +19,7 @@ use super::platform;
 use super::time::millis;
 use super::transaction::Transaction;
 use crate::base::Body;
-use crate::model::conversation::endpoint::LastError;
-use crate::model::message::system;
 use crate::model::{self, rows};
-use crate::rules::mistakes;
 use crate::runtime::call::Call;
 use crate::verbs::{End, EndOptions, Verb};
 
@@ -185,13 +182,9 @@ impl<T: 'static> WorkerBuilder<T> {
 
 /// Ends the conversation of an EndDialog or Error that the handler can't take.
 async fn end_unhandled(tx: &Transaction, row: &rows::Message) -> Result<()> {
-    let scope = tx.scope();
-    let end = End { handle: Rc::clone(&row.conversation_handle), options: EndOptions::default() };
-    scope.call(Call::Verb(Verb::End(end))).await?;
-    if *row.message_type_name == *system::ERROR {
-        mistakes::unhandled_error(&scope.connection.core, &row.service_name, &LastError::of(&row.body));
-    }
-    Ok(())
+    let options = EndOptions { automatic: true, ..EndOptions::default() };
+    let end = End { handle: Rc::clone(&row.conversation_handle), options };
+    tx.scope().call(Call::Verb(Verb::End(end))).await.map(drop)
 }
 
 /// Handles the messages of a queue in the background. Several tabs may run one for the same queue: each message goes to

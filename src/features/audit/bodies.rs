@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{Audit, keys, records};
 use crate::base::Result;
+use crate::model::archive::{Archived, body_key};
 use crate::model::due::{Due, timer_body};
-use crate::rules::archive::{Archived, body_key};
 use crate::store::{StoreName, Tx};
 use crate::work::bodies::Reference;
 
@@ -32,7 +32,9 @@ impl Audit {
         let mut rows = Vec::new();
         for (_, record) in records(tx, StoreName::Archive).await? {
             let Ok(Archived { key, run, .. }) = Archived::read(&record) else { continue };
-            rows.extend(run.large_between(0, run.count).map(|index| body_key(&key, index)));
+            // A body is archived without a read, so it may have been lost before.
+            let bodies = run.large_between(0, run.count).map(|index| body_key(&key, index));
+            rows.extend(bodies.filter(|row| !self.lost_bodies.contains(row)));
         }
         for (key, record) in records(tx, StoreName::Due).await? {
             if timer_body(&record).is_ok_and(|body| body.is_absent()) {

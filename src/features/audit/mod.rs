@@ -146,6 +146,7 @@ impl Audit {
             self.due.iter().filter(is_it).cloned().collect::<Vec<Key>>()
         };
         let (deliveries, put_back) = (of_kind(DueKind::Delivery), of_kind(DueKind::PutBack));
+        let archived = of_kind(DueKind::Archive);
         let forgotten = conversations.values().filter(|conversation| self.could_come_in(conversation));
         for number in
             forgotten.filter(|_| deliveries.is_empty()).map(|conversation| conversation.number).collect::<Vec<_>>()
@@ -154,6 +155,7 @@ impl Audit {
         }
         expected.due.extend(deliveries);
         expected.due.extend(put_back);
+        expected.due.extend(archived);
         self.check_dedupe_keys(&conversations, &mut expected);
         self.check_delayed(&conversations, &mut expected);
         self.check_nodes(&conversations, &mut expected);

@@ -8,7 +8,7 @@ use super::back_off::again_at;
 use super::calls::{ask, commit_step};
 use crate::base::{Instant, Result};
 use crate::model::{DelayedMessage, DelayedMessageStore};
-use crate::rules::delayed::tombstones::{Removal, Removed, gone, id_of, read};
+use crate::rules::delayed::tombstones::{KNOWN_CANCELLED, Removal, Removed, gone, id_of, read};
 use crate::runtime::core::Core;
 use crate::store::{Bound, Direction, Key, Mode, StoreName};
 use crate::verbs::custom_store::Step;
@@ -40,6 +40,10 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
             let (removal, since) = read(record).unwrap_or((Removal::Cancelled, now));
             if removal == Removal::Asking && (now - since).abs() < ASKING {
                 again_at(&mut again, since + ASKING);
+                continue;
+            }
+            // The poller archives it when it is due. Long after that, the store must have lost it.
+            if removal == Removal::Dropped && now - since < KNOWN_CANCELLED {
                 continue;
             }
             let Some(id) = id_of(&key.to_value()) else { continue };

@@ -1,13 +1,13 @@
-//! `archive`: the rows that END copied.
+//! `archive`: the archived rows.
 
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
+use crate::model::archive::{Archived, PART_IN_KEY, body_key};
 use crate::model::message::count;
 use crate::model::{Owner, RowQuery, Rows, Status};
-use crate::rules::archive::{Archived, PART_IN_KEY, body_key};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::VerbResult;
@@ -35,8 +35,8 @@ pub(crate) async fn select_archive(
         let same = |wanted: &Option<Rc<str>>, value: &str| {
             wanted.as_deref().is_none_or(|wanted| wanted.eq_ignore_ascii_case(value))
         };
-        let owner = &archived.owner;
-        filter.queue.as_deref().is_none_or(|queue| *queue == *archived.queue)
+        let owner = &archived.origin.owner;
+        filter.queue.as_deref().is_none_or(|queue| *queue == *archived.origin.queue)
             && filter.has_key(owner.lane.as_ref())
             && same(&filter.conversation, &owner.handle)
             && same(&filter.group, &owner.group_id)
@@ -57,7 +57,7 @@ pub(crate) async fn select_archive(
                     return Err(problem.at(StoreName::Archive, key.unwrap_or(&Key::Number(-1.0))).into());
                 }
             };
-            let mut key = archived.key.clone();
+            let mut key = archived.key.to_vec();
             if is_wanted(&archived) {
                 let mut stretches = filter.cut(&archived.run, 0, archived.run.count, archived.status, None);
                 if filter.reverse {
@@ -68,7 +68,7 @@ pub(crate) async fn select_archive(
                     if from >= to {
                         return Ok(page);
                     }
-                    let mut part = Rows::of(&driver.catalog, &archived.owner, &archived.run, from, to, status);
+                    let mut part = Rows::of(&driver.catalog, &archived.origin.owner, &archived.run, from, to, status);
                     for index in archived.run.large_between(from, to) {
                         match read_body(driver.tx, &body_key(&key, index)).await? {
                             Some(body) => part = part.with_body(index - from, body),
@@ -77,8 +77,9 @@ pub(crate) async fn select_archive(
                         }
                     }
                     part.is_reversed = filter.reverse;
-                    part.archived = Some((archived.at, Rc::clone(&archived.queue)));
-                    let Owner { service, far_service, .. } = &archived.owner;
+                    part.archived = Some((archived.at(), Rc::clone(&archived.origin.queue)));
+                    part.cause = archived.cause;
+                    let Owner { service, far_service, .. } = &archived.origin.owner;
                     part.from_service =
                         Some(Rc::clone(if status == Status::RetainedSent { service } else { far_service }));
                     rows += count(part.count);

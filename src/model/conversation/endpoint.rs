@@ -10,7 +10,7 @@ use num_traits::ToPrimitive;
 use super::attempted::Attempted;
 use super::links::Links;
 use super::reorder::Ahead;
-use super::{Held, Interval, Outgoing, State, System, SystemRow, Timer};
+use super::{Held, Interval, Outgoing, State, System, SystemRow, Timer, TimerWait};
 use crate::base::Value;
 use crate::model::attempts::{AttemptCounts, Retry};
 use crate::model::expiry::Expiry;
@@ -59,6 +59,7 @@ pub(crate) struct EndpointRecord {
     /// Transmission state, if the peer is remote or its service is not defined here.
     pub(crate) outgoing: Option<Outgoing>,
     pub(crate) timers: Vec<Timer>,
+    pub(crate) timer_wait: TimerWait,
     pub(crate) attempt_counts: AttemptCounts,
     pub(crate) retry: Option<Box<Retry>>,
     /// The retry states of DialogTimers and Errors that have failed while `retry` was another row's.
@@ -132,6 +133,7 @@ impl EndpointRecord {
             has_group_state: false,
             outgoing: None,
             timers: Vec::new(),
+            timer_wait: TimerWait::default(),
             attempt_counts: AttemptCounts::default(),
             retry: None,
             passing: Vec::new(),

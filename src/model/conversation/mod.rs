@@ -77,6 +77,15 @@ pub(crate) struct Timer {
     pub(crate) stamp: u64,
 }
 
+/// What the automatic end knows about a dialog's timers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TimerWait {
+    /// The cursor when the latest timer began. A message from this number on is a reply.
+    pub(crate) since: u64,
+    /// The endpoint ends as soon as it has no timer left.
+    pub(crate) defers_end: bool,
+}
+
 /// The messages that are held back because the queue is off: sequence numbers `from` and above.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Held {

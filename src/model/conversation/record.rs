@@ -6,7 +6,7 @@ use super::attempted::Attempted;
 use super::endpoint::{EndpointRecord, LastError};
 use super::links::Links;
 use super::reorder::Ahead;
-use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
+use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer, TimerWait};
 use crate::base::{Bits, Instant, Result, Value};
 use crate::model::attempts::{AttemptCounts, Retry};
 use crate::model::expiry::Expiry;
@@ -192,7 +192,9 @@ impl EndpointRecord {
         // Trailing fields are left out while they have their defaults.
         let has_attempts =
             self.retry.is_some() || self.attempt_counts.was_begun || self.attempted != Attempted::default();
-        let needs_attempts = has_attempts || self.links.is_some() || self.error.is_some() || !self.passing.is_empty();
+        let has_wait = self.timer_wait != TimerWait::default();
+        let needs_attempts =
+            has_attempts || self.links.is_some() || self.error.is_some() || !self.passing.is_empty() || has_wait;
         let needs_removals = !self.gaps.is_empty() || self.expiry.is_some() || needs_attempts;
         let is_ahead = self.ahead != Ahead::default();
         if self.delayed > 0 || is_ahead || needs_removals {
@@ -208,7 +210,15 @@ impl EndpointRecord {
             side.push(self.attempted.record());
         }
         let passing = (!self.passing.is_empty()).then(|| Value::list(self.passing.iter().map(Retry::record).collect()));
-        let last = [self.links.as_ref().map(Links::record), self.error.as_ref().map(|error| error.body()), passing];
+        let wait = [record::value(self.timer_wait.since), Value::from(self.timer_wait.defers_end)];
+        let [since, defers_end] = wait.map(|field| has_wait.then_some(field));
+        let last = [
+            self.links.as_ref().map(Links::record),
+            self.error.as_ref().map(|error| error.body()),
+            passing,
+            since,
+            defers_end,
+        ];
         let needed = last.iter().rposition(Option::is_some).map_or(0, |index| index + 1);
         side.extend(last.into_iter().take(needed).map(|field| field.unwrap_or_else(Value::undefined)));
         Value::list(side)
@@ -282,6 +292,7 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
     for retry in fields.list()? {
         side.passing.extend(Retry::read(&retry)?);
     }
+    side.timer_wait = TimerWait { since: fields.optional_number()?.unwrap_or(0), defers_end: fields.flag()? };
     Ok(Some(side))
 }
 

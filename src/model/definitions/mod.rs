@@ -142,7 +142,7 @@ pub struct QueueOptions {
     pub max_age: Option<f64>,
     /// `POISON_MESSAGE_HANDLING`. Default true.
     pub poison_message_handling: Option<bool>,
-    /// Whether every END archives. Default false.
+    /// Whether all that the queue receives and sends is archived: when it leaves retention, or else at once. Default false.
     pub archive: Option<bool>,
     /// `ACTIVATION (STATUS)`. Default on.
     pub activation: Option<Status>,

@@ -14,7 +14,6 @@ use crate::model::{
     QueueDefinition, QueueOptions, SentBy, ServiceDefinition, ServiceOptions, Validation,
 };
 use crate::rules::local_delivery::deliver_later;
-use crate::rules::mistakes;
 use crate::rules::outcomes;
 use crate::store::{Change, StoreName};
 use crate::work::{Cached, Interrupt, VerbResult, Work};
@@ -136,7 +135,7 @@ impl Defining {
         check_name("queue", name)?;
         if let Some(known) = self.catalog.queues.get(name) {
             let mut queue = known.clone();
-            set_options(work, &mut queue, options, limits)?;
+            set_options(&mut queue, options, limits)?;
             let changed = queue != *known;
             self.put_queue(&queue, changed);
             return Ok(());
@@ -151,7 +150,7 @@ impl Defining {
         }
         let number = work.claim(Number::Queue, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?;
         let mut queue = new_queue(name, number);
-        set_options(work, &mut queue, options, limits)?;
+        set_options(&mut queue, options, limits)?;
         if options.status == Some(Status::Off) {
             (queue.receive_enabled, queue.enqueue_enabled) = (false, false);
         }
@@ -310,12 +309,7 @@ pub(crate) fn implicit_service(queue: &QueueDefinition, number: u32) -> ServiceD
 /// 2^53, up to which a JavaScript number holds every integer exactly.
 const MAX_BOUND: f64 = 9_007_199_254_740_992.0;
 
-pub(crate) fn set_options(
-    work: &Work<'_>,
-    queue: &mut QueueDefinition,
-    options: &QueueOptions,
-    limits: Limits,
-) -> Result<()> {
+pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions, limits: Limits) -> Result<()> {
     for (argument, bound) in [("maxRows", options.max_rows), ("maxAge", options.max_age)] {
         if bound.is_some_and(|bound| !(0.0..=MAX_BOUND).contains(&bound)) {
             return Err(Error::invalid_argument(argument, "is not a number from 0 to 2^53"));
@@ -340,9 +334,6 @@ pub(crate) fn set_options(
     queue.archive = options.archive.unwrap_or(queue.archive);
     queue.activation = options.activation.map_or(queue.activation, |activation| activation == Status::On);
     queue.body = options.body.unwrap_or(queue.body);
-    if options.archive == Some(true) && !queue.retention {
-        mistakes::archive_without_retention(work, &queue.name);
-    }
     Ok(())
 }
 

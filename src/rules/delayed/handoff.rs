@@ -15,15 +15,16 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::tombstones::{Removal, remember};
+use super::tombstones::{Removal, remember, remember_dropped};
 use crate::base::ids::text;
 use crate::base::{EndpointId, Value};
+use crate::model::archive::{DropCause, Origin};
 use crate::model::delayed::Place;
 use crate::model::message::count;
 use crate::model::record::{self, float};
 use crate::model::{Delayed, Fields, Handoff, Read};
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{VerbResult, Work};
+use crate::work::{VerbResult, Work, for_all};
 
 /// The value of a name record: where a message that entered the handoff is now.
 #[derive(Clone, Debug, PartialEq)]
@@ -219,36 +220,53 @@ pub(crate) fn forget(work: &mut Work<'_>, id: Uuid, side: Option<EndpointId>, st
     }
 }
 
-/// Cancels an ending endpoint's messages in the handoff and the custom store, which keeps them until it is asked to
-/// remove them. Returns their count, and how many of them were in the handoff.
-pub(crate) fn forget_all(work: &mut Work<'_>, id: EndpointId) -> VerbResult<(u64, u64)> {
+/// What [`forget_all`] has removed.
+#[derive(Default)]
+pub(crate) struct Forgotten {
+    pub(crate) all: u64,
+    pub(crate) in_handoff: u64,
+    /// The messages that were in the handoff, if they are dropped. Their large bodies are not read.
+    pub(crate) dropped: Vec<Delayed>,
+}
+
+/// Removes an ending endpoint's messages from the handoff and the custom store. With a `fate`, they are dropped: only the
+/// store has the content of those that it has taken, so they are archived when it gives them back as due.
+pub(crate) fn forget_all(
+    work: &mut Work<'_>,
+    id: EndpointId,
+    fate: Option<(&Origin, DropCause)>,
+) -> VerbResult<Forgotten> {
+    let mut forgotten = Forgotten::default();
     if work.is_dry_run() {
-        return Ok((0, 0));
+        return Ok(forgotten);
     }
     let mut ids = work.read_range(StoreName::Members, marks_of(id), None, read_mark)?;
     // The stored marks are outdated for messages that this unit of work has withdrawn or moved.
     ids.retain(|id| !work.changes.delayed.contains_key(id));
     if ids.is_empty() {
-        return Ok((0, 0));
+        return Ok(forgotten);
     }
-    for id in &ids {
-        work.reads.want(StoreName::Members, name(*id));
-    }
-    let mut in_handoff = 0;
-    for message in &ids {
+    for_all(ids.iter(), &mut |message| {
         // Damage may have left a mark without its name. The mark is deleted below.
-        let Some(found) = find_name(work, *message)? else { continue };
+        let Some(found) = find_name(work, *message)? else { return Ok(()) };
         if !found.is_in_store {
-            in_handoff += 1;
+            if fate.is_some() {
+                forgotten.dropped.extend(find(work, found.place.stamp)?);
+            }
+            forgotten.in_handoff += 1;
             work.write(Change::Delete(StoreName::Delayed, key(found.place.stamp)));
             work.write(Change::Delete(StoreName::Bodies, found.place.body()));
         }
         work.write(Change::Delete(StoreName::Members, name(*message)));
-        remember(work, *message, Removal::Cancelled, found.place.at);
-    }
+        match fate.filter(|_| found.is_in_store) {
+            Some(fate) => remember_dropped(work, *message, found.place.at, fate),
+            None => remember(work, *message, Removal::Cancelled, found.place.at),
+        }
+        Ok(())
+    })?;
     work.write(Change::DeleteRange(StoreName::Members, marks_of(id)));
     work.changes.notification.delayed = true;
-    Ok((count(ids.len()), in_handoff))
+    Ok(Forgotten { all: count(ids.len()), ..forgotten })
 }
 
 pub(crate) fn mark_record(id: Uuid) -> Value {

@@ -1,19 +1,21 @@
-//! Schedules the messages of a delayed SEND or `enqueue`, and discards an endpoint's delayed messages at END.
+//! Schedules the messages of a delayed SEND or `enqueue`, and removes an endpoint's delayed messages at END.
 
 use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::handoff;
+use super::handoff::{self, Forgotten};
 use super::runs::delete_marked;
-use crate::base::{EndpointId, Error, ErrorCode, Value};
+use crate::base::{EndpointId, Error, ErrorCode, Role, Value};
 use crate::model::countdown::Countdown;
-use crate::model::delayed::run::Mark;
+use crate::model::delayed::run::{Mark, Run};
 use crate::model::delayed::{Place, expires, marks_of};
 use crate::model::message::count;
-use crate::model::{Conversation, Delay, Delayed, EndpointRecord, Handoff, Number, OutgoingMessage, RunKey, To};
+use crate::model::{Conversation, Delay, Delayed, Handoff, Number, OutgoingMessage, RunKey, Status, To};
+use crate::rules::archive;
+use crate::rules::dropped::{Why, drop_unstored};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{Interrupt, Purpose, VerbResult, Work};
+use crate::work::{Interrupt, Purpose, VerbResult, Work, for_all};
 
 /// Schedules messages for one time and returns their ids. For a conversation, the caller updates the endpoint's count.
 /// `seen` is the dedupe key of a single message.
@@ -80,15 +82,31 @@ pub(crate) fn check_lifetime(
     Err(work.at_commit(error.with("handle", handle).with("lifetime", end)))
 }
 
-/// Discards all delayed messages of an endpoint that ends.
-pub(crate) fn forget_all(work: &mut Work<'_>, id: EndpointId, side: &EndpointRecord) -> VerbResult<()> {
+/// Removes all delayed messages of an endpoint that ends. They are dropped for a reason, or deleted WITH CLEANUP.
+pub(crate) fn forget_all(
+    work: &mut Work<'_>,
+    conversation: &Conversation,
+    role: Role,
+    why: Option<Why<'_>>,
+) -> VerbResult<()> {
+    let (id, side) = (conversation.id_of(role), conversation.require_side(role)?);
     // Changes by this unit of work may remain even if the count is 0.
     if side.delayed == 0 && work.changes.delayed.is_empty() {
         return Ok(());
     }
-    let (custom, in_handoff) = if side.delayed > 0 { handoff::forget_all(work, id)? } else { (0, 0) };
-    let built_in = side.delayed.saturating_sub(custom);
-    work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(built_in + in_handoff))?;
+    let origin = archive::origin(work, conversation, role);
+    let fate = why.map(|Why(cause, _)| (&origin, cause));
+    let handed = if side.delayed > 0 { handoff::forget_all(work, id, fate)? } else { Forgotten::default() };
+    let built_in = side.delayed.saturating_sub(handed.all);
+    work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(built_in + handed.in_handoff))?;
+    let mut lost = handed.dropped;
+    if !work.is_dry_run() {
+        lost.extend(delete_runs(work, id, why.is_some())?);
+        work.changes.notification.delayed |= side.delayed > 0;
+    }
+    for stored in lost.iter_mut().filter(|stored| stored.is_large()) {
+        stored.body.value = work.unread_body(stored.body_key());
+    }
     let own = work.changes.delayed.values().filter_map(|shift| shift.to.clone());
     let own: Vec<_> = own.filter(|own| own.side() == Some(id)).collect();
     for delayed in own {
@@ -96,24 +114,33 @@ pub(crate) fn forget_all(work: &mut Work<'_>, id: EndpointId, side: &EndpointRec
             handoff::withdraw(work, &delayed, true);
         }
         work.shift(delayed.id, None, None);
+        lost.push(Delayed::clone(&delayed));
     }
-    if work.is_dry_run() {
-        return Ok(());
-    }
+    let Some(why) = why.filter(|_| !lost.is_empty()) else { return Ok(()) };
+    let rows = lost.iter().map(|delayed| delayed.row(delayed.time)).collect();
+    drop_unstored(work, &origin, (side.next_send, rows), Status::RetainedSent, why)
+}
+
+/// Deletes an endpoint's runs in the built-in store. With `reads`, returns the messages that they still had.
+fn delete_runs(work: &mut Work<'_>, id: EndpointId, reads: bool) -> VerbResult<Vec<Delayed>> {
     let keys = work.get_keys(StoreName::Members, marks_of(id), None).map(<[Value]>::to_vec);
     let marks = work.read_range(StoreName::Members, marks_of(id), None, Mark::read);
-    let (keys, marks) = match (keys, marks) {
-        (Ok(keys), Ok(marks)) => (keys, marks),
-        (Err(interrupt), _) | (_, Err(interrupt)) => return Err(interrupt),
-    };
-    for (key, mark) in keys.iter().zip(marks) {
+    let (keys, marks) = (keys?, marks?);
+    let mut messages = Vec::new();
+    for_all(keys.iter().zip(marks), &mut |(key, mark)| {
         let run = RunKey::of_mark(key).map_err(|problem| {
             Interrupt::from(problem.at(StoreName::Members, &Key::from_value(key).unwrap_or(Key::Number(-1.0))))
         })?;
+        if reads && let Some(record) = work.get(StoreName::Delayed, run.key())? {
+            let read = Run::read(&run.key().to_value(), &record);
+            messages.extend(read.map_err(|problem| problem.at(StoreName::Delayed, &run.key()))?.messages);
+        }
         work.write(Change::Delete(StoreName::Delayed, run.key()));
         delete_marked(&mark, work);
-    }
+        Ok(())
+    })?;
     work.write(Change::DeleteRange(StoreName::Members, marks_of(id)));
-    work.changes.notification.delayed |= side.delayed > 0;
-    Ok(())
+    // This unit of work has cancelled, dispatched or moved the others.
+    messages.retain(|delayed| !work.changes.delayed.contains_key(&delayed.id));
+    Ok(messages)
 }

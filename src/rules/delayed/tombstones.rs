@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use crate::base::ids::text;
 use crate::base::{Instant, Value};
+use crate::model::archive::{DropCause, Origin};
 use crate::model::{Fields, Read, Unreadable};
 use crate::rules::dedupe::DedupeKey;
 use crate::store::{Change, Key, Range, StoreName};
@@ -19,7 +20,7 @@ use crate::work::{VerbResult, Work};
 /// How long a tombstone lasts after the removal or the due time, whichever is later, in milliseconds.
 const KNOWN: f64 = 1_800_000.0;
 /// The same for a cancelled message. A slow `store` call may arrive after `remove`, and the app may then stay closed for days.
-const KNOWN_CANCELLED: f64 = 30.0 * 86_400_000.0;
+pub(crate) const KNOWN_CANCELLED: f64 = 30.0 * 86_400_000.0;
 
 /// What became of a message that the custom store may still have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +31,8 @@ pub(crate) enum Removal {
     Asking,
     /// Cancelled, and a dispatch has since skipped it, which proves that the custom store had it.
     Spared,
+    /// Its endpoint has ended. It stays in the custom store until it is due, and is archived then.
+    Dropped,
 }
 
 /// The range of tombstones whose messages the custom store has yet to remove.
@@ -47,17 +50,34 @@ fn dedupe_key(id: Uuid) -> DedupeKey {
 }
 
 pub(crate) fn remember(work: &mut Work<'_>, id: Uuid, removal: Removal, time: Instant) {
+    put(work, id, removal, time, Vec::new());
+}
+
+/// The tombstone also has what the archive needs to know about the message's endpoint.
+pub(crate) fn remember_dropped(work: &mut Work<'_>, id: Uuid, time: Instant, (origin, cause): (&Origin, DropCause)) {
+    let mut fields = origin.fields();
+    fields.push(cause.record());
+    put(work, id, Removal::Dropped, time, fields);
+}
+
+/// What [`remember_dropped`] has stored. `None` for any other tombstone.
+pub(crate) fn recall_dropped(work: &mut Work<'_>, id: Uuid) -> VerbResult<Option<(Origin, DropCause)>> {
+    let record = work.get(StoreName::Delayed, key(id))?.unwrap_or_default();
+    let mut fields = Fields::of(record.items().into_iter().skip(3).collect());
+    Ok(Origin::read(&mut fields).ok().zip(DropCause::read(&fields.any())))
+}
+
+fn put(work: &mut Work<'_>, id: Uuid, removal: Removal, time: Instant, more: Vec<Value>) {
     let removal: u32 = match removal {
         Removal::Dispatched => 0,
         Removal::Cancelled => 1,
         Removal::Spared => 2,
         Removal::Asking => 3,
+        Removal::Dropped => 4,
     };
-    work.write(Change::Put(
-        StoreName::Delayed,
-        key(id),
-        Value::list(vec![Value::from(1u32), Value::from(removal), Value::from(time)]),
-    ));
+    let mut record = vec![Value::from(1u32), Value::from(removal), Value::from(time)];
+    record.extend(more);
+    work.write(Change::Put(StoreName::Delayed, key(id), Value::list(record)));
     work.changes.notification.hop = true;
 }
 
@@ -95,6 +115,7 @@ pub(crate) fn read(record: &Value) -> Read<(Removal, Instant)> {
         1 => Removal::Cancelled,
         2 => Removal::Spared,
         3 => Removal::Asking,
+        4 => Removal::Dropped,
         _ => return Err(Unreadable::Field("the fate of a message is none")),
     };
     Ok((removal, fields.float()?))

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Role};
 use crate::model::message::{self, ABOVE_ALL_ROWS, count, system};
 use crate::model::{Class, Conversation, Row, Run};
-use crate::rules::dropped::drop_stored;
+use crate::rules::dropped::{FAILED, Tail, why_over};
 use crate::rules::run_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, retention};
 use crate::store::{Change, StoreName};
@@ -170,9 +170,11 @@ pub(crate) fn error(
 /// Drops the parked rows of a failed endpoint, because their gap will never close.
 pub(crate) fn drop_parked(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
     let id = conversation.id_of(role);
+    let side = conversation.require_side(role)?;
+    let Some(from) = side.ahead.parked.first().map(|first| first.from) else { return Ok(()) };
+    Tail { side: id, class: Class::Parked, from }.drop(work, conversation, role, why_over(side).unwrap_or(FAILED))?;
     let side = conversation.require_side_mut(role)?;
     let (service, parked) = (side.service, std::mem::take(&mut side.parked));
-    let Some(first) = side.ahead.parked.first().map(|first| first.from) else { return Ok(()) };
     side.ahead = crate::model::Ahead::default();
     work.changes.drop_rows(&|pending| pending.side == id && pending.class == Class::Parked);
     let range = message::keys_between(id, Class::Parked, 0, ABOVE_ALL_ROWS);
@@ -180,8 +182,5 @@ pub(crate) fn drop_parked(work: &mut Work<'_>, conversation: &mut Conversation, 
         work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
     }
     work.write(Change::DeleteRange(StoreName::Messages, range));
-    work.count(service, |counters| counters.parked = counters.parked.saturating_sub(parked))?;
-    let reason = "the conversation failed before what was sent before it had arrived";
-    drop_stored(work, conversation, role.other(), (first, parked), reason);
-    Ok(())
+    work.count(service, |counters| counters.parked = counters.parked.saturating_sub(parked))
 }

@@ -4,11 +4,10 @@ use crate::base::Role;
 use crate::model::transmission::inbound::{MAX_DESCRIPTION, is_error_code};
 use crate::model::{Conversation, Outgoing, State};
 use crate::rules::arrival;
-use crate::rules::send::append_last_word;
+use crate::rules::dropped::{FAILED, Why};
+use crate::rules::send::{Unsent, append_last_word};
 use crate::work::{VerbResult, Work};
 
-/// The reason reported for dropped rows that awaited transmission.
-pub(crate) const FAILED: &str = "the conversation has failed before it had arrived";
 /// The code of the Error for a message that can never arrive.
 const LOST: f64 = -9672.0;
 /// The sequence number of an Error whose sender no longer knows which numbers it has used.
@@ -31,7 +30,7 @@ pub(crate) fn fail(work: &mut Work<'_>, conversation: &mut Conversation, role: R
         side.ahead.last = None;
     }
     let row = arrival::error_row(work, f64::from(fault.code), &fault.text);
-    append_last_word(work, conversation, role, Some(row), true, FAILED)
+    append_last_word(work, conversation, role, Some(row), Unsent::Dropped(FAILED))
 }
 
 /// Fails an endpoint rebuilt from an unreadable record, whose sequence numbers are lost, and informs the remote broker.
@@ -62,7 +61,7 @@ pub(crate) fn after_loss(work: &mut Work<'_>, conversation: &mut Conversation, r
 
 /// Fails the conversation because a message will never be transmitted, and the peer would wait for it forever.
 pub(crate) fn fail_at_gap(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> VerbResult<()> {
-    end(work, conversation, role, LOST, "A message could not be transmitted. See the sender's error queue.")
+    end(work, conversation, role, (LOST, "A message could not be transmitted. See the sender's error queue."), FAILED)
 }
 
 /// Whether the first messages were skipped before the peer was known to be a broker.
@@ -78,8 +77,8 @@ pub(crate) fn end(
     work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
-    code: f64,
-    text: &str,
+    (code, text): (f64, &str),
+    why: Why<'_>,
 ) -> VerbResult<()> {
     // An endpoint that had ENDed is gone once its last row is released.
     let Some(side) = conversation.side(role).filter(|side| !side.has_last_word()) else { return Ok(()) };
@@ -94,5 +93,5 @@ pub(crate) fn end(
         State::DisconnectedOutbound => {}
         _ => return Ok(()),
     }
-    append_last_word(work, conversation, role, Some(row), true, FAILED)
+    append_last_word(work, conversation, role, Some(row), Unsent::Dropped(why))
 }

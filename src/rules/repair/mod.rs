@@ -21,11 +21,11 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Body, EndpointId, Error, ErrorCode, LARGE_BODY, Result, Role, Value};
+use crate::model::archive::{Archived, body_keys};
 use crate::model::{
     Class, Conversation, DEFAULT, Dropped, ERROR_QUEUE, FailedAt, HeldEntry, Lane, OutgoingEntry, ReadyEntry, Row,
     Thrown, Unreadable, ready_index,
 };
-use crate::rules::archive::{Archived, body_keys};
 use crate::rules::dropped::shared_columns;
 use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
@@ -153,7 +153,7 @@ impl<'a> Lost<'a> {
     fn report(&self, work: &mut Work<'_>) {
         let mut message = shared_columns(self.conversation, self.sender);
         message.push(("messageSequenceNumber", crate::model::record::value(self.shown())));
-        work.changes.notification.dropped.push(Dropped { reason: "corrupt".into(), message, envelope: None });
+        work.changes.notification.dropped.push(Dropped { message, ..Dropped::corrupt() });
         work.changes.counts.dropped += self.count;
     }
 
@@ -206,7 +206,7 @@ pub(crate) fn quarantine_record(
     let problem = problem_of(problem, (store, key))?;
     let failed = lost_in(work, None, "".into(), 0, &problem);
     let row = raw_row(work, store, key, record, bodies);
-    work.changes.notification.dropped.push(Dropped { reason: "corrupt".into(), message: Vec::new(), envelope: None });
+    work.changes.notification.dropped.push(Dropped::corrupt());
     work.changes.counts.dropped += count;
     error_queue::put(work, failed, row)
 }
@@ -217,7 +217,7 @@ pub(crate) fn quarantine_foreign(work: &mut Work<'_>, raw: &Body, problem: &str)
         format!("The delayed message store has given something that is no message: {}.", problem.trim_end_matches('.'));
     let failed = lost_in(work, None, "".into(), 0, &problem);
     let row = arrival::system_row(work, DEFAULT, raw.clone());
-    work.changes.notification.dropped.push(Dropped { reason: "corrupt".into(), message: Vec::new(), envelope: None });
+    work.changes.notification.dropped.push(Dropped::corrupt());
     work.changes.counts.dropped += 1;
     error_queue::put(work, failed, row)
 }

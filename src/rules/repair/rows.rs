@@ -113,11 +113,7 @@ pub(crate) fn quarantine_some(work: &mut Work<'_>, id: EndpointId, max: u32, pro
         if let Some(rows) = &rows {
             work.write(Change::DeleteRange(StoreName::Bodies, rows.range()));
         }
-        work.changes.notification.dropped.push(Dropped {
-            reason: "corrupt".into(),
-            message: Vec::new(),
-            envelope: None,
-        });
+        work.changes.notification.dropped.push(Dropped::corrupt());
         work.changes.counts.dropped += to.saturating_sub(from);
         is_moved = true;
     }

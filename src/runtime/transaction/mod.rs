@@ -236,6 +236,7 @@ impl Transaction {
         self.check_open()?;
         let verb = Rc::new(call.verb(&self.core).await?);
         let mut state = self.borrow_state().await?;
+        state.changes.is_of_handler = self.attempts.start.get() == Attempt::Activated;
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {

@@ -7,10 +7,11 @@ use uuid::Uuid;
 
 use super::change::free_dedupe_key;
 use crate::base::{Body, EndpointId, Error, Instant};
-use crate::model::{Delayed, TransactionMode};
+use crate::model::{Delayed, Status, TransactionMode};
 use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave, needs_retry};
 use crate::rules::delayed::handoff;
-use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, remember};
+use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, recall_dropped, remember};
+use crate::rules::dropped::{ENDED, Why, drop_unstored};
 use crate::rules::lane;
 use crate::work::{VerbResult, Work};
 
@@ -76,6 +77,10 @@ impl Arrive {
         if let Some(known) = known {
             if let Known::Gone(Removal::Cancelled | Removal::Asking, time) = known {
                 remember(work, id, Removal::Spared, time);
+            } else if let Some((origin, cause)) = recall_dropped(work, id)? {
+                let rows = vec![delayed.row(delayed.time)];
+                drop_unstored(work, &origin, (0, rows), Status::RetainedSent, Why(cause, ENDED.1))?;
+                remember(work, id, Removal::Dispatched, delayed.time);
             }
             return Ok(Arrived::Done(0));
         }

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use crate::model::archive::DropCause;
 use crate::model::transmission::inbound::Refusal;
 use crate::model::{Acknowledgement, Dropped, GivenEnvelope, MessageEnvelope, Notification};
 
@@ -41,6 +42,7 @@ pub struct DeliverContext {
 pub(crate) fn refuse_given(given: &GivenEnvelope, refusal: &Refusal, notification: &mut Notification) -> Delivery {
     let reason = Rc::clone(&refusal.0);
     notification.dropped.push(Dropped {
+        cause: DropCause::Refused,
         reason: Rc::clone(&reason),
         message: Vec::new(),
         envelope: Some(given.shown()),

@@ -4,20 +4,20 @@
 
 mod acknowledgements;
 pub(crate) mod delivery;
+mod dropping;
 pub(crate) mod fault;
 pub(crate) mod opening;
 
 use std::rc::Rc;
 
-use crate::base::ids::text;
 use crate::base::{Role, Value};
+use crate::model::archive::DropCause;
 use crate::model::message::system;
 use crate::model::transmission::inbound::{Refusal, refusal};
 use crate::model::{
-    Acknowledgement, Catalog, Conversation, Dropped, EndpointRecord, Envelope, MessageEnvelope, NEVER, Row, State,
-    Verdict, record,
+    Acknowledgement, Catalog, Conversation, EndpointRecord, Envelope, MessageEnvelope, NEVER, Row, State, Verdict,
 };
-use crate::rules::dropped::{HAS_ENDED, shared_columns};
+use crate::rules::dropped::{ENDED, FAILED, HAS_ENDED, Why, why_over};
 use crate::rules::local_delivery::drop_outgoing;
 use crate::rules::remote::arriving::{self, Number, SequencePosition};
 use crate::rules::remote::name::{find, key};
@@ -125,8 +125,8 @@ impl Deliver {
             return if is_over { Ok(Delivery::Repeated(None)) } else { fail(work, conversation, message) };
         }
         match side.state {
-            State::Closed => return Ok(self.discard(work, message, Some(&conversation), HAS_ENDED)),
-            State::DisconnectedOutbound => return self.to_ended(work, conversation, message),
+            State::Closed => return self.discard(work, (message, verdict), Some(&conversation), ENDED),
+            State::DisconnectedOutbound => return self.to_ended(work, conversation, message, verdict),
             _ => {}
         }
         if side.is_here(number) {
@@ -137,11 +137,8 @@ impl Deliver {
         if !is_error && (has_ended || side.ahead.last.is_some_and(|last| number > last)) {
             return Ok(self.refuse(work, &behind_the_last(number)));
         }
-        if has_ended {
-            return Ok(self.discard(work, message, Some(&conversation), "its sender has already ended"));
-        }
-        if side.state == State::Error {
-            return Ok(self.discard(work, message, Some(&conversation), "the conversation has failed here"));
+        if let Some(why) = why_over(&side) {
+            return self.discard(work, (message, verdict), Some(&conversation), why);
         }
         if let Some(later) = is_off(work, side.service)? {
             return Ok(later);
@@ -169,7 +166,7 @@ impl Deliver {
             Some(Err(later)) => return Ok(later),
             Some(Ok(fault)) => {
                 failing::fail(work, &mut conversation, role, &fault)?;
-                self.report(work, message, Some(&conversation), &fault.text);
+                self.drop_message(work, message, Some(&conversation), Why(DropCause::Refused, &fault.text))?;
             }
             None if is_error(message) => arriving::error(work, &mut conversation, role, row(work, message), number)?,
             None => {
@@ -195,13 +192,14 @@ impl Deliver {
         work: &mut Work<'_>,
         mut conversation: Box<Conversation>,
         message: &MessageEnvelope,
+        verdict: &Verdict,
     ) -> VerbResult<Delivery> {
         let (role, is_error) = (receiver(message), is_error(message));
         if !is_error && *message.message_type != *system::END_DIALOG {
-            return Ok(self.discard(work, message, Some(&conversation), HAS_ENDED));
+            return self.discard(work, (message, verdict), Some(&conversation), ENDED);
         }
         if is_error {
-            self.report(work, message, Some(&conversation), HAS_ENDED);
+            self.drop_message(work, message, Some(&conversation), ENDED)?;
         }
         // The peer has ended too, so it would discard whatever is still to be transmitted.
         drop_outgoing(work, &mut conversation, role, HAS_ENDED)?;
@@ -238,53 +236,6 @@ impl Deliver {
         }
         Ok(())
     }
-
-    // ── dropping ──
-
-    fn refuse(&self, work: &mut Work<'_>, refusal: &Refusal) -> Delivery {
-        self.drop(work, Rc::clone(&refusal.0), Vec::new());
-        Delivery::Refused { reason: Rc::clone(&refusal.0), reply: None }
-    }
-
-    /// Drops a message but acknowledges it, so that it is not sent again.
-    fn discard(
-        &self,
-        work: &mut Work<'_>,
-        message: &MessageEnvelope,
-        conversation: Option<&Conversation>,
-        reason: &str,
-    ) -> Delivery {
-        self.report(work, message, conversation, reason);
-        Delivery::Repeated(acknowledgement(work, message, Some(message.sequence)))
-    }
-
-    /// Reports a message as dropped.
-    fn report(
-        &self,
-        work: &mut Work<'_>,
-        message: &MessageEnvelope,
-        conversation: Option<&Conversation>,
-        reason: &str,
-    ) {
-        // The sender has no handle here, so the report shows the receiver's.
-        let mut columns = conversation.map_or_else(Vec::new, |conversation| {
-            let mut columns = shared_columns(conversation, receiver(message).other());
-            columns.retain(|(name, _)| *name != "conversationHandle");
-            columns.push(("conversationHandle", Value::from(&*conversation.handle(receiver(message)))));
-            columns
-        });
-        columns.extend([
-            ("messageId", Value::from(&*text(message.message_id))),
-            ("messageTypeName", Value::from(&*message.message_type)),
-            ("messageSequenceNumber", record::value(message.sequence)),
-        ]);
-        self.drop(work, reason.into(), columns);
-    }
-
-    fn drop(&self, work: &mut Work<'_>, reason: Rc<str>, message: Vec<(&'static str, Value)>) {
-        work.changes.notification.dropped.push(Dropped { reason, message, envelope: Some(self.shown.clone()) });
-        work.changes.counts.dropped += 1;
-    }
 }
 
 /// The retry delay, in milliseconds, for a sender with too many out-of-order messages parked here.
@@ -294,7 +245,8 @@ const WAIT: f64 = 1_000.0;
 fn fail(work: &mut Work<'_>, mut conversation: Box<Conversation>, error: &MessageEnvelope) -> VerbResult<Delivery> {
     let body = error.body.value.value();
     let (code, text) = (body.field("code").number(), body.field("description").text());
-    failing::end(work, &mut conversation, receiver(error), code.unwrap_or_default(), &text.unwrap_or_default())?;
+    let (code, text) = (code.unwrap_or_default(), text.unwrap_or_default());
+    failing::end(work, &mut conversation, receiver(error), (code, &text), FAILED)?;
     work.save(conversation);
     Ok(Delivery::Stored(None))
 }

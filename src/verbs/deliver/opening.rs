@@ -12,7 +12,7 @@ use crate::model::transmission::inbound::{Refusal, refusal};
 use crate::model::{
     Conversation, Due, EndpointRecord, MessageEnvelope, Number, Outgoing, ServiceDefinition, State, Verdict, due,
 };
-use crate::rules::dropped::HAS_ENDED;
+use crate::rules::dropped::ENDED;
 use crate::rules::lifetime;
 use crate::rules::remote::failing::{self, Fault};
 use crate::rules::remote::{arriving, closed};
@@ -32,17 +32,18 @@ impl Deliver {
     ) -> VerbResult<Delivery> {
         let is_first = message.from_initiator && message.sequence == 0;
         if !is_first && self.is_early {
-            return self.early(work, message);
+            return self.early(work, message, verdict);
         }
         if !is_first {
             if message.from_initiator && is_error(message) {
                 // The first message may still be in transit, and would begin a conversation that is never ended.
                 closed::remember(work, &message.conversation_id)?;
             }
-            return Ok(self.discard(work, message, None, "no such conversation is here any more"));
+            return self.discard(work, (message, verdict), None, ENDED);
         }
         if closed::is_remembered(work, &message.conversation_id)? {
-            return Ok(self.discard(work, message, None, HAS_ENDED));
+            // The conversation began with this very message.
+            return Ok(Delivery::Repeated(acknowledgement(work, message, Some(0))));
         }
         if system::is_system(&message.message_type) {
             let problem = refusal("malformed", "a conversation does not begin with an EndDialog or an Error");
@@ -67,9 +68,9 @@ impl Deliver {
 
     /// An early message waits for its conversation's first, because its acknowledgement would cover that one too. It is
     /// given a time only if nothing here holds the first up, which may then never come.
-    fn early(&self, work: &mut Work<'_>, message: &MessageEnvelope) -> VerbResult<Delivery> {
+    fn early(&self, work: &mut Work<'_>, message: &MessageEnvelope, verdict: &Verdict) -> VerbResult<Delivery> {
         if closed::is_remembered(work, &message.conversation_id)? {
-            return Ok(self.discard(work, message, None, HAS_ENDED));
+            return self.discard(work, (message, verdict), None, ENDED);
         }
         let service = match self.accepting(work, message)? {
             Ok(service) => service,

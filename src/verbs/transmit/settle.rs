@@ -6,11 +6,14 @@ use super::backoff;
 use super::reset_backoff::MissedWakeUps;
 use crate::base::ids::{is_id, text};
 use crate::base::{EndpointId, Error, Instant, Role, Value};
+use crate::model::Status;
+use crate::model::archive::DropCause;
 use crate::model::message::system;
 use crate::model::{
     Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Refusal, Reply, Report, Row, SendResult, State, Thrown,
 };
-use crate::rules::dropped::drop_rows;
+use crate::rules::archive;
+use crate::rules::dropped::{FAILED, Why, drop_rows, drop_unstored};
 use crate::rules::remote::acknowledge::{acknowledge, release};
 use crate::rules::remote::failing;
 use crate::rules::run_reader::{copy_row, read_runs};
@@ -215,16 +218,16 @@ fn refuse(
     };
     let row = copy_row(run, work, index)?;
     let refused = format!("the far side refused it: {}", refusal.description);
+    let why = Why(DropCause::Refused, &refused);
     if system::is_system(&row.message_type) {
         // A system message would be of no use in the error queue.
-        drop_rows(work, conversation, role, &[row], &refused);
+        drop_rows(work, conversation, role, (number, vec![row]), why)?;
         release(work, conversation, role, number + 1)?;
         return Ok(true);
     }
     if refusal.ends {
-        drop_rows(work, conversation, role, &[row], &refused);
         // The Error replaces everything that awaits transmission, this message included.
-        failing::end(work, conversation, role, refusal.code, &refusal.description)?;
+        failing::end(work, conversation, role, (refusal.code, &refusal.description), why)?;
         return Ok(false);
     }
     let failed = FailedAt {
@@ -250,7 +253,7 @@ fn refuse(
     release(work, conversation, role, number + 1)?;
     if conversation.far_broker.is_some() {
         // A remote broker would wait for this sequence number for ever, so the conversation fails on both sides.
-        failing::end(work, conversation, role, refusal.code, &refusal.description)?;
+        failing::end(work, conversation, role, (refusal.code, &refusal.description), FAILED)?;
         return Ok(false);
     }
     Ok(true)
@@ -281,8 +284,11 @@ fn take_reply(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, 
         _ => Some("the conversation has ended here".into()),
     };
     if let Some(reason) = refused {
-        drop_rows(work, conversation, peer, &[row], &format!("the answer to a message could not be taken: {reason}"));
-        return Ok(());
+        let is_open = state.is_some_and(|state| !state.is_over());
+        let reason = format!("the answer to a message could not be taken: {reason}");
+        let why = Why(if is_open { DropCause::Refused } else { DropCause::Ended }, &reason);
+        let origin = archive::origin(work, conversation, role);
+        return drop_unstored(work, &origin, (0, vec![row]), Status::Ready, why);
     }
     let ends = *reply.message_type == *system::END_DIALOG;
     if is_error {

@@ -312,7 +312,7 @@ async fn l08_a_poll_does_not_wait_for_a_store_that_hangs(shop: &Shop) {
 }
 
 #[apply(mount)]
-async fn l18_end_conversation_discards_messages_in_the_handoff_and_the_store(shop: &Shop) {
+async fn l18_end_conversation_archives_messages_in_the_handoff_and_the_store(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     let other = shop.order("other").await;
@@ -332,8 +332,11 @@ async fn l18_end_conversation_discards_messages_in_the_handoff_and_the_store(sho
     elsewhere.is_well();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
-    assert_eq!(elsewhere.bodies(), ["m9"], "the store is told");
+    assert_eq!(elsewhere.bodies(), ["m1", "m9"], "only the store has its content");
+    assert_eq!(shop.lost().await, ["Ended: 3 Note 1 m2"]);
     assert_eq!(pass(shop, &tab, 1_000.0).await, 1);
+    assert_eq!(shop.lost().await, ["Ended: 3 Note 1 m2", "Ended: 3 Note 0 m1"]);
+    assert_eq!(elsewhere.bodies(), [""; 0]);
     assert_eq!(shop.rows("error").await.len(), 0);
     tab.close().await;
 }

@@ -120,12 +120,12 @@ async fn b17_a_service_defined_without_the_contract_answers_with_an_error(shop: 
     define(&shop.broker, &[]).await;
     shop.notices();
     assert_eq!(shop.pass(0.0).await, 0);
-    assert_eq!(shop.dropped().len(), 1, "of the one that has ended");
+    assert_eq!(shop.lost().await, ["Refused: 3 Order 0 m1", "Refused: 3 Order 0 m2"]);
     assert_eq!((shop.state(&open).await, shop.state(&ended).await), ("ER", ""));
     assert_eq!(shop.receive("counter").await, ["0 Error 0 -8409"]);
     assert_eq!((shop.outside().await, shop.rows("kitchen").await), (vec![], vec![]));
     shop.end(&open).await;
-    assert_eq!(shop.dropped().len(), 1, "what was held goes with it, and is heard of");
+    assert_eq!(shop.dropped().len(), 2);
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
@@ -185,7 +185,7 @@ async fn a_waiting_end_dialog_arrives_but_an_error_alone_creates_no_target(shop:
     let nowhere = Definitions { services: vec![("Nowhere".into(), service)], ..Definitions::default() };
     shop.broker.define(nowhere).await.expect("a new service");
     shop.pass(0.0).await;
-    assert_eq!(shop.records_in(StoreName::Due).await, 0, "its lifetime goes with it");
+    assert_eq!(shop.due_rows().await, 0, "its lifetime goes with it");
 }
 
 #[apply(mount)]

@@ -58,8 +58,7 @@ async fn b108_a_drop_deletes_the_services_rows_and_its_peers_get_an_error(shop: 
     assert_eq!(shop.state(&dialog.initiator).await, "ER");
     assert_eq!(shop.receive("counter").await, ["0 Error 1 -8470", "0 Confirm 0 r1"]);
     assert_eq!(shop.rows("counter").await, [""; 0], "who had ended is not told");
-    assert_eq!((shop.records_in(StoreName::Messages).await, shop.records_in(StoreName::Bodies).await), (0, 0));
-    assert_eq!(shop.records_in(StoreName::Archive).await, 0);
+    assert_eq!((shop.records_in(StoreName::Messages).await, shop.bodies_after_purge().await), (0, 0));
     let error = refused(shop.broker.begin_dialog(dialog_of("Kitchen", "Back")).await, ErrorCode::ServiceNotFound);
     assert_eq!(error.number(), Some(8423));
     refused(shop.broker.drop_service("Kitchen").await, ErrorCode::ServiceNotFound);
@@ -256,7 +255,10 @@ async fn a_dropped_service_can_be_defined_again(shop: &Shop) {
 #[apply(mount_with_locks)]
 async fn a_failed_drop_drops_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
-    shop.faults.plan(Operation::Commit, 1, Fault::Abort(Error::new(ErrorCode::QuotaExceeded, "No space.")));
+    // The second commit is the one without the archive's records.
+    for commit in [1, 2] {
+        shop.faults.plan(Operation::Commit, commit, Fault::Abort(Error::new(ErrorCode::QuotaExceeded, "No space.")));
+    }
     refused(shop.broker.drop_service("Kitchen").await, ErrorCode::QuotaExceeded);
     shop.send(&dialog.initiator, "Note", "m2").await;
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
@@ -274,12 +276,12 @@ async fn b87_a_drop_deletes_the_services_timers_lifetimes_and_reuse_names(shop: 
     for (handle, timeout) in [(&dialog.initiator, 1_000.0), (&dialog.target, 2_000.0), (&unused.handle, 1_000.0)] {
         shop.timer_of(handle, timeout, "").await;
     }
-    assert_eq!((shop.records_in(StoreName::Due).await, shop.records_in(StoreName::Members).await), (5, 2));
+    assert_eq!((shop.due_rows().await, shop.records_in(StoreName::Members).await), (5, 2));
     drop_it(shop, "Kitchen").await;
-    assert_eq!((shop.records_in(StoreName::Due).await, shop.records_in(StoreName::Members).await), (4, 2));
+    assert_eq!((shop.due_rows().await, shop.records_in(StoreName::Members).await), (4, 2));
     assert_ne!(begin("used").await.handle, used.handle, "one that has failed is not used again");
     drop_it(shop, "Counter").await;
-    assert_eq!((shop.records_in(StoreName::Due).await, shop.records_in(StoreName::Members).await), (0, 0));
+    assert_eq!((shop.due_rows().await, shop.records_in(StoreName::Members).await), (0, 0));
     assert_eq!((shop.pass(90_000.0).await, shop.endpoints(EndpointFilter::default()).await.len()), (0, 0));
 }
 

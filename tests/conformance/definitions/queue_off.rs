@@ -3,7 +3,6 @@
 use pocket_broker::EndResult;
 use pocket_broker::definitions::Status;
 use pocket_broker::error::ErrorCode;
-use pocket_broker::store::StoreName;
 
 use super::super::support::shop::{Shop, refused};
 
@@ -113,7 +112,8 @@ async fn b70_an_error_replaces_the_senders_held_messages(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Error 3 42"], "b70: only the Error goes");
     assert!(shop.transmission().await[0].is_conversation_error());
     assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("DO", "CO"));
-    assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
+    assert_eq!(shop.lost().await, ["Ended: 3 Note 1 m2", "Ended: 3 Note 2 m3"]);
+    assert_eq!(shop.bodies_after_purge().await, 0);
     shop.switch("kitchen", Status::On).await;
     assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("", "ER"));
     assert_eq!(

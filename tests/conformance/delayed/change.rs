@@ -175,7 +175,8 @@ async fn l18_end_conversation_discards_the_delayed_messages_of_its_endpoint(shop
     let ended = transaction.end_conversation(&dialog.initiator, Default::default()).await.expect("it can be ended");
     assert_eq!(ended.discarded, 6);
     transaction.commit().await.expect("it commits");
-    assert_eq!((count(shop).await, shop.records_in(StoreName::Bodies).await), (1, 0));
+    assert_eq!(shop.lost().await.len(), 6);
+    assert_eq!((count(shop).await, shop.bodies_after_purge().await), (1, 0));
     shop.assert_sound().await;
     shop.end(&dialog.target).await;
     assert_eq!((shop.pass(1_000.0).await, count(shop).await, shop.rows("error").await.len()), (0, 0, 0));

@@ -309,8 +309,9 @@ async fn l18_end_conversation_discards_messages_that_its_transaction_rescheduled
         transaction.commit().await.expect("it commits");
         assert_eq!((runs(shop).await.len(), count(shop).await), (0, 0));
         shop.assert_sound().await;
+        assert_eq!(shop.lost().await.len() as u64, ended.discarded);
         shop.end(&dialog.target).await;
-        assert_eq!((shop.records_in(StoreName::Members).await, shop.records_in(StoreName::Bodies).await), (0, 0));
+        assert_eq!((shop.records_in(StoreName::Members).await, shop.bodies_after_purge().await), (0, 0));
     }
 }
 

@@ -171,13 +171,13 @@ async fn d35_a_postponed_message_backs_off_and_uses_no_attempt(shop: &Shop) {
 async fn d35_ending_a_conversation_that_waits_for_a_retry_deletes_its_due_row(shop: &Shop) {
     let dialog = shop.order("m1").await;
     fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
-    assert_eq!(shop.records_in(StoreName::Due).await, 1);
+    assert_eq!(shop.due_rows().await, 1);
     assert_eq!(shop.end(&dialog.target).await.discarded, 1);
-    assert_eq!(shop.records_in(StoreName::Due).await, 0);
+    assert_eq!(shop.due_rows().await, 0);
     let other = shop.order("m1").await;
     fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
     shop.broker.drop_service("Kitchen").await.expect("it can be dropped");
-    assert_eq!((shop.records_in(StoreName::Due).await, shop.state(&other.initiator).await), (0, "ER"));
+    assert_eq!((shop.due_rows().await, shop.state(&other.initiator).await), (0, "ER"));
 }
 
 #[apply(mount)]

@@ -10,7 +10,7 @@ use pocket_broker::{BeginDialog, EndOptions, EndpointFilter, ReceiveOptions};
 
 use super::super::support::detail;
 use super::super::support::host::tick;
-use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send, show_all};
+use super::super::support::shop::{Shop, begin, cleanup, dialog_of, receive, refused, send, show_all};
 
 #[apply(mount)]
 async fn b44_b45_a_group_has_one_reader(shop: &Shop) {
@@ -97,7 +97,7 @@ async fn d25_a_release_during_the_commit_is_noticed(shop: &Shop) {
     let transaction = begin(shop);
     receive(&transaction, "kitchen").await;
     shop.faults.plan(Operation::Commit, 1, Fault::Delay);
-    let ending = pin!(shop.broker.end_conversation(&dialog.target, EndOptions::default()));
+    let ending = pin!(shop.broker.end_conversation(&dialog.target, cleanup()));
     let released = pin!(async {
         while shop.faults.held() == 0 {
             tick().await;

@@ -5,9 +5,9 @@ use pocket_broker::body::{Body, Value};
 use pocket_broker::definitions::Status;
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::Operation;
-use pocket_broker::{Broker, EndOptions, ReceiveOptions};
+use pocket_broker::{Broker, ReceiveOptions};
 
-use super::super::support::shop::{Shop, begin, receive, refused, show_all, top_of};
+use super::super::support::shop::{Shop, begin, cleanup, receive, refused, show_all, top_of};
 
 async fn plain(broker: &Broker, queue: &str) -> Vec<String> {
     show_all(&broker.receive(queue, ReceiveOptions::default(), None).await.expect("the queue is on"))
@@ -82,14 +82,14 @@ async fn d25_a_verb_waits_for_a_group_of_another_tab(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let holder = other.begin().expect("the broker is open");
     receive(&holder, "kitchen").await;
-    let ending = shop.broker.end_conversation(&dialog.target, EndOptions::default());
+    let ending = shop.broker.end_conversation(&dialog.target, cleanup());
     let ended = shop.timer().wakes(ending, async || holder.rollback()).await;
     assert_eq!(ended.expect("the group is free").discarded, 1);
 
     let dialog = shop.order("m2").await;
     let holder = other.begin().expect("the broker is open");
     receive(&holder, "kitchen").await;
-    let ending = shop.broker.end_conversation(&dialog.target, EndOptions::default());
+    let ending = shop.broker.end_conversation(&dialog.target, cleanup());
     refused(shop.timer().wakes(ending, async || shop.timer().fire()).await, ErrorCode::GroupLocked);
     holder.commit().await.expect("it commits");
     assert_eq!(shop.locks_held(), 0);

@@ -101,8 +101,23 @@ pub(crate) struct World {
     pub(crate) deliveries: Vec<(f64, u64)>,
     /// Timers and lifetimes so far: those of one time come in their order. And lanes, and what came back.
     pub(crate) stamps: u64,
-    /// Messages that went nowhere.
-    pub(crate) dropped: usize,
+}
+
+/// What END has removed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Removed {
+    pub(crate) discarded: u64,
+    /// All of the side's rows, which the archive gets if it is asked for.
+    pub(crate) rows: u64,
+    /// Those that it gets in any case.
+    pub(crate) dropped: u64,
+}
+
+impl Removed {
+    /// `discarded` and `archived` of END's result.
+    pub(crate) fn result(self, is_asked: bool) -> (u64, u64) {
+        (self.discarded, if is_asked { self.rows } else { self.dropped })
+    }
 }
 
 fn in_sequence(rows: &[Row]) -> u64 {
@@ -157,8 +172,7 @@ impl World {
         let to = self.services[&end.0].1;
         let is_undecided = end.1 && side.next_send == 0;
         let is_far = self.far.contains(&end.0) || (is_undecided && self.queue_of(to).is_none());
-        if is_late && !is_far {
-            self.dropped += bodies.len();
+        if is_late {
             return Ok(());
         }
         let first = side.next_send;
@@ -191,10 +205,9 @@ impl World {
             self.sides.insert(far.clone(), Side::new(to, self.queue_of(to).unwrap_or_default(), "CO", None));
         }
         match self.sides.get(&far).map(|side| side.state) {
-            Some("DO") => self.dropped += bodies.len(),
+            Some("DO") => {}
             Some(_) => self.arrive(&far, bodies.iter().enumerate().map(row(1)).collect()),
             None => {
-                self.dropped += bodies.len();
                 let number = self.sides[end].next_expected;
                 if !self.sides[end].held.iter().any(|row| row.kind == "Error") {
                     self.arrive(end, vec![Row::new("Error", number, "-8462")]);
@@ -221,13 +234,17 @@ impl World {
         }
     }
 
-    /// Gives how many rows were thrown away unread, and how many the archive gets if it gets any.
-    pub(crate) fn end(&mut self, end: &End, ending: Ending) -> Result<(u64, u64), ErrorCode> {
+    pub(crate) fn end(&mut self, end: &End, ending: Ending) -> Result<Removed, ErrorCode> {
         let side = self.side(end)?.clone();
         if side.state == "DO" && ending != Ending::Cleanup {
             return Err(ErrorCode::InvalidState);
         }
-        let counts = ((side.unread().len() + side.held.len() + side.timers.len()) as u64, side.rows.len() as u64);
+        let unread = [side.unread(), side.held.clone()].concat();
+        let counts = Removed {
+            discarded: (unread.len() + side.timers.len()) as u64,
+            rows: (side.rows.len() + side.held.len()) as u64,
+            dropped: if ending == Ending::Cleanup { 0 } else { Row::count_messages(&unread) },
+        };
         if self.far.contains(&end.0) {
             self.end_from_elsewhere(end, ending)?;
             return Ok(counts);

@@ -60,6 +60,11 @@ impl Row {
         self.returned.is_some() || ["DialogTimer", "Error"].contains(&self.kind)
     }
 
+    /// How many of these rows END drops if they are unread.
+    pub(crate) fn count_messages(rows: &[Self]) -> u64 {
+        rows.iter().filter(|row| !["DialogTimer", "EndDialog"].contains(&row.kind)).count() as u64
+    }
+
     /// It comes from the broker, not from the far side.
     pub(crate) fn is_own(&self) -> bool {
         self.returned.is_some() || self.kind == "DialogTimer" || ["-8462", "-8489"].contains(&self.body.as_str())

@@ -249,7 +249,7 @@ impl Random {
             Call::End(end, ending, archive) => {
                 let is_locked = self.world.sides.contains_key(end) && self.is_locked(tab, &self.group_of(end), None);
                 let expected = if is_locked { Err(ErrorCode::GroupLocked) } else { self.world.end(end, *ending) };
-                let expected = expected.map(|(discarded, archived)| (discarded, if *archive { archived } else { 0 }));
+                let expected = expected.map(|removed| removed.result(*archive));
                 let numbers = answer.map(|answer| {
                     if let Answer::Ended(discarded, archived) = answer { (discarded, archived) } else { (0, 0) }
                 });

@@ -133,8 +133,11 @@ impl Random {
         } else {
             taken.len() as u64
         };
-        let expected = expected.map(|(discarded, archived)| {
-            (discarded.saturating_sub(taken.len() as u64), if archive { archived.saturating_sub(gone) } else { 0 })
+        let expected = expected.map(|mut removed| {
+            removed.discarded = removed.discarded.saturating_sub(taken.len() as u64);
+            removed.rows = removed.rows.saturating_sub(gone);
+            removed.dropped = removed.dropped.saturating_sub(super::model::Row::count_messages(&taken));
+            removed.result(archive)
         });
         let open = &mut self.open[number];
         // The lock comes before the look at the state.

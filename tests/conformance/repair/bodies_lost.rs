@@ -86,7 +86,7 @@ async fn d37_a_missing_first_body_fails_its_dialog_and_the_next_dialog_is_delive
     lose(shop, &[0]).await;
     define_elsewhere(shop).await;
     shop.pass(0.0).await;
-    assert_eq!(shop.records_in(StoreName::Due).await, 0, "everything has come in");
+    assert_eq!(shop.due_rows().await, 0, "everything has come in");
     assert_eq!(shop.receive("kitchen").await, ["0 Note 0 m0", "0 Note 1 m1"]);
     assert_eq!(failed(shop).await.len(), 1);
     assert_eq!(shop.state(&handles[0]).await, "ER", "its first message is lost: nobody is there");

@@ -55,7 +55,8 @@ async fn d37_ending_a_conversation_archives_readable_rows_and_quarantines_the_re
             let ended = shop.broker.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
             assert_eq!(ended.archived, 3);
         }
-        assert_eq!(shop.dropped(), ["corrupt", "corrupt"]);
+        assert_eq!(shop.dropped()[..2], ["corrupt", "corrupt"]);
+        assert_eq!(shop.lost().await, ["Ended: 1 Note 3 m3"]);
         let archive = shop.broker.archive(&RowFilter::default(), None, Extent::All).await.expect("it can be looked at");
         assert_eq!(show_all(&archive.rows), ["0 Order 0 m0", "0 Note 2 m2", "1 Note 3 m3"]);
         assert_eq!(failed(shop).await.len(), 2);

@@ -10,7 +10,7 @@ use pocket_broker::conversation::State;
 use pocket_broker::definitions::{Definitions, QueueOptions, SentBy, ServiceOptions, Status, Validation};
 use pocket_broker::error::{Error, ErrorCode, Result};
 use pocket_broker::message::system;
-use pocket_broker::store::{Faults, Mode, Range, Store, StoreName};
+use pocket_broker::store::{Faults, Key, Mode, Range, Store, StoreName, Tx};
 use pocket_broker::{
     BeginDialog, Broker, ConversationInfo, DelayedSettings, EndOptions, EndResult, Endpoint, EndpointFilter,
     EnqueueOptions, Extent, Message, Notification, OutgoingMessage, QueueInfo, ReceiveOptions, RowFilter, Rows,
@@ -236,6 +236,29 @@ impl Shop {
         transact(&*self.store, &[store], Mode::ReadOnly, async |tx| tx.count(store, &Range::all()).await)
             .await
             .expect("the store can be read")
+    }
+
+    /// The due rows, except those that delete dropped messages from the archive.
+    pub(crate) async fn due_rows(&self) -> usize {
+        let all = async |tx: &Tx| tx.get_keys(StoreName::Due, &Range::all(), None).await;
+        let keys = transact(&*self.store, &[StoreName::Due], Mode::ReadOnly, all).await.expect("the store can be read");
+        keys.iter().filter(|key| !matches!(key, Key::List(parts) if parts[2] == Key::Number(11.0))).count()
+    }
+
+    /// The dropped messages in the archive: "cause: status type number body".
+    pub(crate) async fn lost(&self) -> Vec<String> {
+        let page = self.broker.archive(&RowFilter::default(), None, Extent::All).await.expect("it can be read");
+        let shown = |rows: &Rows| {
+            let cause = rows.cause?;
+            Some(Vec::from_iter(rows.messages().iter().map(|row| format!("{cause:?}: {}", show_message(row)))))
+        };
+        page.rows.iter().filter_map(shown).flatten().collect()
+    }
+
+    /// The large bodies that are stored once the archive is purged.
+    pub(crate) async fn bodies_after_purge(&self) -> u64 {
+        self.broker.purge_archive(f64::MAX).await.expect("the archive can be purged");
+        self.records_in(StoreName::Bodies).await
     }
 
     // ── short ways to the verbs ──

@@ -114,9 +114,8 @@ async fn an_error_is_delivered_despite_missing_messages_and_drops_parked_ones(sh
     shop.notices();
     assert_eq!(deliver_one(shop, far.error(5, 42)).await, "stored, 5", "1 and 4 never come");
     assert_eq!(far.state(shop).await, "ER");
-    let dropped = shop.dropped();
-    assert_eq!(dropped.len(), 1);
-    assert!(dropped[0].ends_with("(2 messages)"), "{dropped:?}");
+    assert_eq!(shop.dropped().len(), 2);
+    assert_eq!(shop.lost().await, ["Failed: 2 Note 2 waits", "Failed: 2 Note 3 waits, too"]);
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 soup", "1 Error 5 42"]);
     for number in [1, 4, 5] {
         assert_eq!(deliver_one(shop, far.message(number, "Note", "late")).await, "repeated, 5");
@@ -177,7 +176,7 @@ async fn d10_an_invalid_body_or_message_type_fails_the_conversation_on_both_side
         assert_eq!(deliver_one(shop, make(&far)).await, "stored, 2", "its number is used up");
         assert_eq!(shop.state(&handle).await, "ER");
         let dropped = shop.dropped();
-        assert_eq!(dropped.len(), 3, "what waited here and there, and the message: {dropped:?}");
+        assert_eq!(dropped.len(), 4, "what waited here and there, and the message: {dropped:?}");
         assert_eq!(shop.outside().await, [format!("Error 2 {code}")], "it goes although the state is ER");
         let rows = shop.rows_of("kitchen", &handle).await;
         assert!(rows.contains(&format!("1 Error 1 {code}")), "{rows:?}");

@@ -40,7 +40,7 @@ async fn b79_a_closed_target_recognises_a_repeated_first_message_for_30_days(sho
     assert_eq!(shop.outside().await, [""; 0]);
     shop.notices();
     assert_eq!(deliver_one(shop, first.clone()).await, "repeated, 0");
-    assert_eq!(shop.dropped(), ["the far side has ended the conversation"]);
+    assert_eq!(shop.dropped(), [""; 0], "it was received");
     shop.pass(HALF_AN_HOUR).await;
     assert_eq!(shop.state(&handle).await, "");
     let told: Vec<_> = shop.notices().into_iter().flat_map(|notice| notice.states).collect();
@@ -85,7 +85,7 @@ async fn d11_a_target_is_closed_when_its_end_is_acknowledged(shop: &Shop) {
     assert_eq!(shop.state(&handle).await, "DO");
     shop.notices();
     assert_eq!(deliver_one(shop, far.message(1, "Note", "late")).await, "repeated, 1");
-    assert_eq!(shop.dropped(), ["the far side has ended the conversation"]);
+    assert_eq!(shop.lost().await.last().map(String::as_str), Some("Ended: 1 Note 1 late"));
     assert_eq!(deliver_one(shop, far.acknowledges(1)).await, "stored, nothing");
     assert_eq!(shop.state(&handle).await, "CD");
     for made in [far.message(0, "Order", "soup"), far.message(1, "Note", "late")] {
@@ -185,7 +185,7 @@ async fn d20_end_conversation_after_a_remote_error_closes_the_endpoint(shop: &Sh
     deliver_one(shop, far.error(1, 42)).await;
     assert_eq!(shop.state(&handle).await, "ER");
     assert_eq!(shop.outside().await, [""; 0], "what waits is held");
-    assert_eq!(shop.end(&handle).await, EndResult { discarded: 2, archived: 0 });
+    assert_eq!(shop.end(&handle).await, EndResult { discarded: 2, archived: 2 });
     assert_eq!(shop.state(&handle).await, "CD");
     assert_eq!(deliver_one(shop, far.error(1, 42)).await, "repeated, 1");
 }
@@ -273,13 +273,13 @@ async fn an_inbound_conversations_lifetime_expires_by_the_local_clock(shop: &Sho
     shop.pass(1.0).await;
     assert_eq!(shop.state(&handle).await, "ER");
     assert_eq!(shop.outside().await, [""; 0], "what waits is held");
-    assert_eq!(shop.dropped().len(), 1, "what had waited for others");
+    assert_eq!(shop.lost().await, ["Lifetime: 2 Note 3 waits", "Lifetime: 3 Confirm 0 it cooks"]);
     assert_eq!(shop.receive("kitchen").await, ["0 Error 1 -8489", "0 Order 0 soup"]);
     assert_eq!(deliver_one(shop, far.message(0, "Order", "soup")).await, "repeated, 0");
     for (made, number) in [(far.message(1, "Note", "late"), 1), (far.error(6, 42), 6), (far.end_dialog(5), 5)] {
         assert_eq!(deliver_one(shop, made).await, format!("repeated, {number}"));
     }
-    assert_eq!(shop.dropped().len(), 3);
+    assert_eq!(shop.lost().await[2..], ["Lifetime: 1 Note 1 late", "Lifetime: 1 Error 6 42"]);
     shop.end(&handle).await;
     assert_eq!(shop.state(&handle).await, "CD");
     shop.pass(HALF_AN_HOUR).await;
@@ -354,7 +354,7 @@ async fn an_error_that_overtakes_the_first_message_prevents_the_conversation(sho
         ["repeated, 0", "repeated, 2"]
     );
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
-    assert_eq!(shop.dropped().len(), 3);
+    assert_eq!(shop.dropped().len(), 2);
     // A target's says nothing of what an initiator begins.
     let far = Far::begins(shop, 2);
     assert_eq!(deliver_one(shop, far.error(2, 42).with("fromInitiator", false)).await, "repeated, 2");

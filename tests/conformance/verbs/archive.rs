@@ -44,7 +44,7 @@ async fn archived_rows_keep_their_order_and_every_column(shop: &Shop) {
     let page =
         shop.broker.archive(&RowFilter::default(), None, Extent::All).await.expect("the archive can be looked at");
     assert!(page.rows.iter().all(|rows| rows.archived == Some((1_700_000_005_000.0, Rc::from("kitchen")))));
-    shop.end(&dialog.initiator).await;
+    shop.clean_up(&dialog.initiator).await;
     assert_eq!(shown(shop).await.len(), 3, "it outlives the conversation");
 }
 
@@ -74,10 +74,10 @@ async fn a_queue_with_archive_on_archives_at_end_unless_the_call_opts_out(shop: 
     let without = EndOptions { archive: Some(false), ..EndOptions::default() };
     assert_eq!(
         shop.broker.end_conversation(&dialog.target, without).await.expect("it can be ended").archived,
-        0,
-        "the call wins"
+        1,
+        "the call wins, and leaves the unread message"
     );
-    assert_eq!(shop.end(&dialog.initiator).await.archived, 0, "the other queue does not archive");
+    assert_eq!(shop.end(&dialog.initiator).await.archived, 1, "the other queue archives only its unread reply");
 }
 
 #[apply(mount)]
@@ -169,7 +169,7 @@ async fn an_end_in_a_transaction_archives_its_uncommitted_retained_rows_too(shop
             shop.rows_of("counter", &dialog.initiator).await,
             ["3 Order 0 m1", "3 Note 1 m2", "1 Confirm 0 r1", "1 EndDialog 1"]
         );
-        shop.end(&dialog.initiator).await;
+        shop.clean_up(&dialog.initiator).await;
     }
 }
 

@@ -148,13 +148,14 @@ async fn a_receive_costs_the_same_at_any_queue_length(shop: &Shop) {
 }
 
 #[apply(mount)]
-async fn an_end_costs_the_same_for_few_rows_and_for_thousands(shop: &Shop) {
+async fn an_end_costs_the_same_for_few_retained_rows_and_for_thousands(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let mut costs = Vec::new();
     for size in [3, 3_000] {
         let dialog = shop.order("m1").await;
         shop.send_many(&dialog.initiator, "Note", 0..size).await;
-        shop.receive_top("kitchen", 2).await;
+        shop.receive("kitchen").await;
+        shop.send(&dialog.initiator, "Note", "unread").await;
         shop.send(&dialog.target, "Confirm", "r1").await;
         shop.send(&dialog.target, "Confirm", "r2").await;
         shop.faults.reset_counts();

@@ -51,7 +51,7 @@ async fn b73_d14_discarded_rows_are_counted(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..300).await;
     shop.receive_top("kitchen", 1).await;
-    assert_eq!(shop.end(&dialog.target).await, EndResult { discarded: 300, archived: 0 });
+    assert_eq!(shop.end(&dialog.target).await, EndResult { discarded: 300, archived: 300 });
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
     assert_eq!(shop.end(&dialog.initiator).await, EndResult { discarded: 1, archived: 0 }, "the EndDialog");
 }
@@ -70,9 +70,9 @@ async fn d13_an_error_for_an_ended_side_is_reported(shop: &Shop) {
         shop.fail(&dialog.target).await;
         let notices = shop.notices();
         let dropped: Vec<_> = notices.iter().flat_map(|notice| &notice.dropped).collect();
-        assert_eq!(dropped.len(), 1, "{notices:?}");
+        assert_eq!(dropped.len(), 2, "the unread order and the Error: {notices:?}");
         let column =
-            |name| dropped[0].message.iter().find(|(other, _)| *other == name).and_then(|(_, value)| value.text());
+            |name| dropped[1].message.iter().find(|(other, _)| *other == name).and_then(|(_, value)| value.text());
         assert_eq!(column("messageTypeName").as_deref(), Some(system::ERROR));
         assert_eq!(column("conversationHandle").as_deref(), Some(&*dialog.target), "who sent it");
         assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("", ""));
@@ -202,7 +202,9 @@ async fn ends_in_any_order_leave_nothing_stored(shop: &Shop) {
         shop.end(first).await;
         shop.end(second).await;
     }
+    shop.pass(30.0 * 86_400_000.0).await;
     for store in [
+        StoreName::Archive,
         StoreName::Conversations,
         StoreName::Messages,
         StoreName::Bodies,
@@ -215,7 +217,7 @@ async fn ends_in_any_order_leave_nothing_stored(shop: &Shop) {
 }
 
 #[apply(mount)]
-async fn an_end_deletes_the_large_bodies_of_unread_rows(shop: &Shop) {
+async fn an_end_archives_the_large_bodies_of_unread_rows(shop: &Shop) {
     use pocket_broker::body::{Body, Value};
     let dialog = shop.order("m1").await;
     for number in 0..3 {
@@ -229,5 +231,5 @@ async fn an_end_deletes_the_large_bodies_of_unread_rows(shop: &Shop) {
     shop.receive_top("kitchen", 2).await;
     assert_eq!(shop.records_in(StoreName::Bodies).await, 2);
     shop.end(&dialog.target).await;
-    assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
+    assert_eq!((shop.records_in(StoreName::Bodies).await, shop.bodies_after_purge().await), (2, 0));
 }

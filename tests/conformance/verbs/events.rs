@@ -208,6 +208,7 @@ async fn d13_a_reply_to_a_cleaned_up_endpoint_is_reported_as_dropped(shop: &Shop
     assert_eq!(shop.state(&dialog.target).await, "ER", "b74, d11: the sender gets an Error");
 
     let dialog = shop.order("m1").await;
+    shop.receive_from("kitchen", &dialog.target).await;
     shop.end(&dialog.initiator).await;
     shop.notices();
     refused(shop.try_send(&dialog.target, "Confirm", "r1").await, ErrorCode::InvalidState);
@@ -216,8 +217,12 @@ async fn d13_a_reply_to_a_cleaned_up_endpoint_is_reported_as_dropped(shop: &Shop
 }
 
 #[apply(mount)]
-async fn d13_undelivered_messages_dropped_by_an_error_or_a_cleanup_are_reported(shop: &Shop) {
-    for ending in ["error", "cleanup"] {
+async fn d13_undelivered_messages_are_reported_after_an_error_and_not_after_a_cleanup(shop: &Shop) {
+    for (ending, reports) in [("error", usize::MAX), ("cleanup", 0)] {
+        let expected = |handle: &str, service: &str, numbers: &[f64]| {
+            let report = |number: &f64| (handle.to_owned(), service.to_owned(), Some(*number));
+            Vec::from_iter(numbers.iter().map(report).take(reports))
+        };
         // Outside of a queue that is off …
         let dialog = shop.order("m1").await;
         shop.switch("kitchen", Status::Off).await;
@@ -225,9 +230,7 @@ async fn d13_undelivered_messages_dropped_by_an_error_or_a_cleanup_are_reported(
         shop.notices();
         end_with(shop, &dialog.initiator, ending).await;
         let notice = only(shop);
-        let [(reason, handle, service, number)] = &dropped(&notice)[..] else { panic!("one END: {notice:?}") };
-        assert_eq!((&**handle, &**service, *number), (&*dialog.initiator, "Kitchen", Some(1.0)));
-        assert!(reason.contains(ending) && reason.contains("3 messages"), "{reason}");
+        assert_eq!(columns(&notice), expected(&dialog.initiator, "Kitchen", &[1.0, 2.0, 3.0]));
         assert!(notice.transmission);
         shop.switch("kitchen", Status::On).await;
         // … and on the way to another broker.
@@ -235,10 +238,7 @@ async fn d13_undelivered_messages_dropped_by_an_error_or_a_cleanup_are_reported(
         shop.send(&far.handle, "Order", "m").await;
         shop.notices();
         end_with(shop, &far.handle, ending).await;
-        let notice = only(shop);
-        let [(reason, handle, _, number)] = &dropped(&notice)[..] else { panic!("one message: {notice:?}") };
-        assert_eq!((&**handle, *number), (&*far.handle, Some(0.0)));
-        assert!(reason.contains(ending) && !reason.contains("messages"), "{reason}");
+        assert_eq!(columns(&only(shop)), expected(&far.handle, "Elsewhere", &[0.0]));
     }
     let far = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     shop.send(&far.handle, "Order", "m").await;
@@ -246,7 +246,10 @@ async fn d13_undelivered_messages_dropped_by_an_error_or_a_cleanup_are_reported(
     shop.end(&far.handle).await;
     assert_eq!(shop.dropped(), [""; 0], "a plain END goes behind what was sent");
     shop.clean_up(&far.handle).await;
-    assert_eq!(shop.dropped().len(), 1, "the message, not the EndDialog");
+}
+
+fn columns(notice: &Notification) -> Vec<(String, String, Option<f64>)> {
+    dropped(notice).into_iter().map(|(_, handle, service, number)| (handle, service, number)).collect()
 }
 
 async fn end_with(shop: &Shop, handle: &str, ending: &str) {
@@ -264,8 +267,7 @@ async fn d13_unread_messages_of_a_dropped_service_are_reported(shop: &Shop) {
     shop.notices();
     shop.broker.drop_service("Kitchen").await.expect("it can be dropped");
     let notice = only(shop);
-    let [(reason, handle, service, number)] = &dropped(&notice)[..] else { panic!("one conversation: {notice:?}") };
-    assert_eq!((&**handle, &**service, *number), (&*first.initiator, "Kitchen", Some(0.0)));
-    assert!(reason.contains("dropped") && reason.contains("2 messages"), "{reason}");
+    let expected = [0.0, 1.0].map(|number| (first.target.to_string(), "Kitchen".to_owned(), Some(number)));
+    assert_eq!(columns(&notice), expected);
     assert_eq!((names(&notice.queues).contains(&"counter"), names(&notice.enqueued)), (true, vec!["counter"]));
 }

@@ -3,7 +3,6 @@
 use pocket_broker::BeginDialog;
 use pocket_broker::definitions::Status;
 use pocket_broker::error::ErrorCode;
-use pocket_broker::store::StoreName;
 
 use super::super::support::detail;
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, to_kitchen};
@@ -40,7 +39,7 @@ async fn b86_both_endpoints_of_an_expired_dialog_remain_until_they_are_ended(sho
     shop.end(&dialog.initiator).await;
     assert_eq!(shop.rows("kitchen").await.len(), 2, "nobody is told of an END after that");
     shop.end(&dialog.target).await;
-    assert_eq!((shop.endpoints(Default::default()).await.len(), shop.records_in(StoreName::Due).await), (0, 0));
+    assert_eq!((shop.endpoints(Default::default()).await.len(), shop.due_rows().await), (0, 0));
 }
 
 #[apply(mount)]
@@ -132,9 +131,9 @@ async fn b81_an_expired_lifetime_takes_messages_out_of_the_transmission_queue(sh
 async fn ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.end(&dialog.target).await;
-    assert_eq!(shop.records_in(StoreName::Due).await, 1);
+    assert_eq!(shop.due_rows().await, 1);
     shop.end(&dialog.initiator).await;
-    assert_eq!(shop.records_in(StoreName::Due).await, 0);
+    assert_eq!(shop.due_rows().await, 0);
 }
 
 #[apply(mount)]

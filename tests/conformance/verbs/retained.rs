@@ -206,7 +206,9 @@ async fn it_equals_what_select_and_the_archive_have_after_the_commit(shop: &Shop
             if !is_archived {
                 assert_eq!(printed(&rows), printed(&shop.messages("house", filter).await), "round {round}");
             } else if filter.conversation == ended {
-                let archive = shop.broker.archive(&filter, None, Extent::All).await.expect("the archive is readable");
+                let mut archive =
+                    shop.broker.archive(&filter, None, Extent::All).await.expect("the archive is readable");
+                archive.rows.retain(|rows| rows.cause.is_none());
                 // The archive numbers new rows without those of other conversations.
                 let unordered = |rows: &[Message]| {
                     printed(&Vec::from_iter(rows.iter().map(|row| Message { queuing_order: 0, ..row.clone() })))

@@ -9,8 +9,9 @@ use pocket_broker::store::{Fault, Operation, StoreName};
 use super::super::support::host::tick;
 use super::super::support::shop::{Dialog, Shop, archived};
 
-/// 600 runs of one row each.
+/// 600 retained runs of one row each.
 async fn many_runs(shop: &Shop) -> Dialog {
+    shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
     let body = |number: u32| Body {
         value: Value::from(f64::from(number)).into(),
@@ -19,6 +20,7 @@ async fn many_runs(shop: &Shop) -> Dialog {
     };
     let messages = (0..600).map(|number| shop.message_of("Note", body(number))).collect();
     shop.broker.send(vec![dialog.initiator.clone()], messages, None).await.expect("they can be sent");
+    shop.receive("kitchen").await;
     assert!(shop.records_in(StoreName::Messages).await > 512);
     dialog
 }
@@ -41,9 +43,9 @@ async fn until_swept_except(shop: &Shop, bodies: u64) {
 #[apply(mount)]
 async fn an_end_hides_many_runs_at_once_and_a_sweep_deletes_them_later(shop: &Shop) {
     let dialog = many_runs(shop).await;
-    assert_eq!(shop.end(&dialog.target).await, EndResult { discarded: 601, archived: 0 });
+    assert_eq!(shop.end(&dialog.target).await, EndResult { discarded: 0, archived: 0 });
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
-    assert_eq!(shop.queue("kitchen").await.ready, 0);
+    assert_eq!(shop.queue("kitchen").await.retained, 0);
     assert_eq!(shop.receive("kitchen").await, [""; 0]);
     shop.assert_sound().await;
     until_swept(shop).await;
@@ -108,7 +110,7 @@ async fn a_sweep_stopped_by_suspend_continues_after_restore(shop: &Shop) {
 async fn many_runs_are_archived_before_they_are_swept(shop: &Shop) {
     let dialog = many_runs(shop).await;
     let ended = shop.broker.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
-    assert_eq!(ended, EndResult { discarded: 601, archived: 601 });
+    assert_eq!(ended, EndResult { discarded: 0, archived: 601 });
     // The archive keeps the six large bodies.
     until_swept_except(shop, 6).await;
     assert_eq!(shop.broker.purge_archive(f64::MAX).await.expect("it can be purged"), 601);

@@ -108,7 +108,7 @@ async fn d14_pending_timers_are_discarded_by_end(shop: &Shop) {
     shop.timer_of(&dialog.target, 1_000.0, "").await;
     shop.timer_of(&dialog.target, 1_000.0, "second").await;
     assert_eq!(shop.end(&dialog.target).await.discarded, 3, "the message and both timers");
-    assert_eq!(shop.records_in(StoreName::Due).await, 0);
+    assert_eq!(shop.due_rows().await, 0);
     assert_eq!(shop.pass(1_000.0).await, 0);
 }
 

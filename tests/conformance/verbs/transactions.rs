@@ -89,7 +89,7 @@ async fn d29_later_calls_of_a_transaction_see_its_uncommitted_end(shop: &Shop) {
     let transaction = begin(shop);
     assert_eq!(
         transaction.end_conversation(&dialog.target, EndOptions::default()).await.expect("it can be ended"),
-        EndResult { discarded: 1, archived: 0 }
+        EndResult { discarded: 1, archived: 1 }
     );
     refused(send(shop, &transaction, &dialog.target, "Confirm", "x").await, ErrorCode::ConversationNotFound);
     refused(transaction.end_conversation(&dialog.target, EndOptions::default()).await, ErrorCode::ConversationNotFound);

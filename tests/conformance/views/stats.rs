@@ -45,7 +45,7 @@ async fn d36_counters_count_what_this_broker_has_committed_since_it_opened(shop:
     // A timer fires for everybody in the context.
     let timer = Counts { timers: 1, enqueued: 1, ..Counts::default() };
     assert_eq!(own, Counts { sends: 4, receives: 1, enqueued: 5, ..timer });
-    assert_eq!(other, Counts { sends: 1, receives: 2, enqueued: 3, ..timer }, "a Confirm and an EndDialog");
+    assert_eq!(other, Counts { sends: 1, receives: 2, enqueued: 3, dropped: 1, ..timer }, "a Confirm and an EndDialog");
     let tab = shop.another_tab().await;
     assert_eq!(stats(&tab).await.counts, Counts::default(), "another tab has done nothing");
     assert_eq!(stats(&tab).await.gauges, stats(&shop.broker).await.gauges, "the database is one");
@@ -223,5 +223,5 @@ async fn d13_dropped_messages_are_counted(shop: &Shop) {
     shop.broker.drop_service("Kitchen").await.expect("it can be dropped");
     let told: usize = shop.notices().iter().map(|notice| notice.dropped.len()).sum();
     let counts = stats(&shop.broker).await.counts;
-    assert_eq!((told, counts.dropped), (3, 6), "r1; three at once; m1 and the Error about r1");
+    assert_eq!((told, counts.dropped), (6, 6), "r1; three notes; m1 and the Error about r1");
 }

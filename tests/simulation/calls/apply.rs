@@ -39,8 +39,8 @@ impl Call {
             (Self::End(end, how, archive), _) => {
                 let end = resolve(model, end);
                 let ended = model.end(&end, *how);
-                if let (Ok((discarded, archived)), Some(Answer::Ended(result))) = (&ended, answer)
-                    && (result.discarded, result.archived) != (*discarded, if *archive { *archived } else { 0 })
+                if let (Ok(removed), Some(Answer::Ended(result))) = (&ended, answer)
+                    && (result.discarded, result.archived) != removed.result(*archive)
                 {
                     return Err(Differs(format!("{ended:?}")));
                 }

@@ -1,0 +1,160 @@
+//! The records of the object store `archive`. The key is [time, stamp, part, row count], and the records of one stamp
+//! belong to one endpoint.
+
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::{Instant, Value};
+use crate::model::lane::{LaneKey, LaneRecord};
+use crate::model::message::{Run, Status, count};
+use crate::model::record::{self, Fields, Read, float};
+use crate::model::rows::Owner;
+use crate::store::{Key, Range};
+
+/// The first part of the keys of archived large bodies. Before format 4, they were inside the archive record.
+pub(crate) const BODIES: &str = "archive";
+/// Where a key has the part and the row count.
+pub(crate) const PART_IN_KEY: usize = 2;
+pub(crate) const ROW_COUNT_IN_KEY: usize = 3;
+
+/// Why the broker has dropped a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum DropCause {
+    /// The side that had the message ended before the message was handled, due or transmitted.
+    Ended,
+    /// The side that the message was for had already ended.
+    PeerEnded,
+    /// The conversation had failed with an Error.
+    Failed,
+    /// The conversation's lifetime was over.
+    Lifetime,
+    /// The receiver did not accept the message, as when its service lacks the contract.
+    Refused,
+    /// The service was dropped.
+    ServiceDropped,
+    /// No handler took the conversation's Error, so the broker ended the conversation.
+    UnhandledError,
+    /// The stored message was unreadable. Its record is in the error queue, not in the archive.
+    Corrupt,
+}
+
+impl DropCause {
+    /// A cause is stored as its index here.
+    const ALL: [Self; 8] = [
+        Self::Ended,
+        Self::PeerEnded,
+        Self::Failed,
+        Self::Lifetime,
+        Self::Refused,
+        Self::ServiceDropped,
+        Self::UnhandledError,
+        Self::Corrupt,
+    ];
+
+    pub(crate) fn record(self) -> Value {
+        record::value(count(Self::ALL.iter().take_while(|cause| **cause != self).count()))
+    }
+
+    pub(crate) fn read(value: &Value) -> Option<Self> {
+        Self::ALL.get(usize::try_from(record::whole(value).ok()?).ok()?).copied()
+    }
+}
+
+/// The endpoint that archived rows come from.
+#[derive(Clone, Debug)]
+pub(crate) struct Origin {
+    pub(crate) queue: Rc<str>,
+    pub(crate) owner: Owner,
+}
+
+impl Origin {
+    /// Its fields in a record, without the lane.
+    pub(crate) fn fields(&self) -> Vec<Value> {
+        let Owner { priority, group_id, handle, conversation_id, service, far_service, contract, .. } = &self.owner;
+        let texts = [&self.queue, group_id, handle, conversation_id, service, far_service, contract];
+        let mut fields = vec![Value::from(*priority)];
+        fields.extend(texts.map(|text| Value::from(&**text)));
+        fields
+    }
+
+    pub(crate) fn read(fields: &mut Fields) -> Read<Self> {
+        let priority = fields.small()?;
+        let queue = fields.text()?;
+        let owner = Owner {
+            priority,
+            group_id: fields.text()?,
+            handle: fields.text()?,
+            conversation_id: fields.text()?,
+            service: fields.text()?,
+            far_service: fields.text()?,
+            contract: fields.text()?,
+            ..Owner::default()
+        };
+        Ok(Self { queue, owner })
+    }
+}
+
+/// An archive record: rows of one run that have the same status and cause.
+pub(crate) struct Archived {
+    /// Time, stamp, part, row count.
+    pub(crate) key: [f64; 4],
+    pub(crate) origin: Origin,
+    pub(crate) status: Status,
+    pub(crate) run: Run,
+    /// `None`: the application asked for the copy, and the broker has not dropped these rows.
+    pub(crate) cause: Option<DropCause>,
+}
+
+impl Archived {
+    pub(crate) fn at(&self) -> Instant {
+        let [at, ..] = self.key;
+        at
+    }
+
+    pub(crate) fn record(&self) -> Value {
+        let lane = match &self.origin.owner.lane {
+            Some(lane) => lane.enqueue_key().map_or_else(|| lane.key.record(), |key| Value::from(&**key)),
+            None => Value::null(),
+        };
+        let mut record = vec![Value::from(1u32)];
+        record.extend(self.key.map(Value::from));
+        record.push(Value::from(self.status.number()));
+        record.extend(self.origin.fields());
+        record.extend([self.run.record(), lane]);
+        record.extend(self.cause.map(DropCause::record));
+        Value::list(record)
+    }
+
+    pub(crate) fn read(record: &Value) -> Read<Self> {
+        let mut fields = Fields::open(record)?;
+        let key = [fields.float()?, fields.float()?, fields.float()?, fields.float()?];
+        let status = match fields.number()? {
+            0 => Status::RetainedReceived,
+            1 => Status::Ready,
+            2 => Status::NotYetComplete,
+            _ => Status::RetainedSent,
+        };
+        let mut origin = Origin::read(&mut fields)?;
+        let run = Run::read(&fields.any())?;
+        let lane = fields.any();
+        if !lane.is_null() && !lane.is_undefined() {
+            origin.owner.lane = Some(LaneRecord { key: LaneKey::read(&lane)?, base: 0, failed: None });
+        }
+        Ok(Self { key, origin, status, run, cause: DropCause::read(&fields.any()) })
+    }
+}
+
+/// The key of a large body in the archive record with this key.
+pub(crate) fn body_key(record: &[f64], index: usize) -> Key {
+    let numbers = record.iter().copied().chain([float(count(index))]).map(Key::Number);
+    Key::List([BODIES.into()].into_iter().chain(numbers).collect())
+}
+
+/// The keys of all large bodies in the archive records whose keys begin like this one.
+pub(crate) fn body_keys(record: &Key) -> Range {
+    let parts = if let Key::List(parts) = record { parts } else { std::slice::from_ref(record) };
+    Range::prefix([&[BODIES.into()], parts].concat())
+}
