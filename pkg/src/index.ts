@@ -25,6 +25,7 @@ export type { BrokerErrorCode } from "./types/errors.js";
 export type { Live } from "./types/live.js";
 export type { Activation, ActivationOptions, Handler, HandlerOf, Recoverability } from "./types/activation.js";
 export type { BodyCodec, Broker, Clock, OpenOptions, Transaction, Views, WasmSource } from "./types/broker.js";
+export type { DropCause } from "./types/archive.js";
 export type { BrokerEvents } from "./types/events.js";
 export type { DelayedDeliverySettings, DelayedFilter, DelayedMessage, DelayedMessages, DelayedMessageStore, TransactionMode } from "./types/delayed.js";
 export type { Definitions, PriorityRule, QueueOptions, SentBy, ServiceChange, ServiceOptions, StandardSchemaV1, Validation } from "./types/definitions.js";

@@ -1,6 +1,7 @@
 // Rows on their way out: what the wasm side gives in columns, as the objects that the application sees.
 import { reasonField } from "../util/reasons.js";
 import { unpack } from "./blobs.js";
+import type { DropCause } from "../types/archive.js";
 import type { Batch, RawDelayed, RawEndpoint, RawOutcome, RawPending, RawStats, RawTransmissionRow } from "../wasm/raw.js";
 import { inTurns } from "../util/turns.js";
 import type { DelayedMessage } from "../types/delayed.js";
@@ -135,11 +136,11 @@ export function outcomeRow<R>({ messageId, key, at, state, body, packing }: RawO
   return { messageId, key, at: new Date(at), state, [DETAILS[state]]: unpack(body, packing) } as Outcome<R>;
 }
 
-export type ArchiveRow = Message & { archivedAt: Date; queue: string; fromService: string };
+export type ArchiveRow = Message & { archivedAt: Date; queue: string; fromService: string; cause: DropCause | null };
 
 export function expandArchive(batches: readonly Batch[]): ArchiveRow[] | Promise<ArchiveRow[]> {
   return inTurns(batches, (rows: ArchiveRow[], batch) => {
-    for (const row of rowsOf(batch)) rows.push(Object.assign(row, { archivedAt: new Date(batch.archivedAt ?? 0), queue: batch.queue ?? "", fromService: batch.fromService ?? "" }));
+    for (const row of rowsOf(batch)) rows.push(Object.assign(row, { archivedAt: new Date(batch.archivedAt ?? 0), queue: batch.queue ?? "", fromService: batch.fromService ?? "", cause: batch.cause ?? null }));
   });
 }
 

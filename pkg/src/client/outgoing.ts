@@ -1,4 +1,5 @@
 // The arguments of the verbs, read once at the call.
+import { isAutomaticEnd } from "../util/automatic-end.js";
 import { abortSignal, anyValue, describe, duration, finiteMilliseconds, flag, instant, isWellFormed, items, keyText, LONGEST_TEXT, longText, milliseconds, options, plain, quoted, text, whole } from "../util/check.js";
 import { BrokerError, invalid } from "../util/errors.js";
 import { MOST_DEPENDENCIES } from "../util/staged.js";
@@ -117,7 +118,7 @@ export function dialogOptions(value: unknown): RawBeginDialog {
 }
 
 const receiving = {
-  top: (top: unknown, argument: string) => whole(top, argument, 1, 0xffff_ffff),
+  top: (top: unknown, argument: string) => top === Infinity ? top : whole(top, argument, 1, 0xffff_ffff),
   timeout: milliseconds,
   signal: abortSignal,
 };
@@ -129,19 +130,22 @@ export function groupOptions(value: unknown): { timeout?: number; signal?: Abort
 export interface Receiving { raw: RawReceive; signal: AbortSignal | undefined }
 
 export function receiveOptions(value: unknown): Receiving {
-  const { signal, ...raw } = options(value, "options", { ...receiving, conversation: conversationHandle, group: text });
+  const { signal, top = 1, ...raw } = options(value, "options", { ...receiving, conversation: conversationHandle, group: text });
   // A missing handle must not consume the messages of another conversation.
   const unset = ["conversation", "group"].find((name) => Object.hasOwn(value ?? {}, name));
   if (unset !== undefined && (raw.conversation ?? raw.group) === undefined) throw invalid(unset, "has no value. Give it one, or leave it out to receive any message");
   if (raw.conversation !== undefined && raw.group !== undefined) throw invalid("group", "and `conversation` exclude each other: give one");
-  return { raw: raw as RawReceive, signal };
+  return { raw: { ...raw, ...limitOf(top) } as RawReceive, signal };
 }
 
 /** For a conversation's own `receive`. */
 export function receiveOwnOptions(value: unknown, conversation: string): Receiving {
-  const { signal, ...raw } = options(value, "options", receiving);
-  return { raw: { ...raw, conversation } as RawReceive, signal };
+  const { signal, top = Infinity, ...raw } = options(value, "options", receiving);
+  return { raw: { ...raw, ...limitOf(top), conversation } as RawReceive, signal };
 }
+
+/** Without `top`, the engine takes all that is ready. */
+const limitOf = (top: number): { top?: number } => (top === Infinity ? {} : { top });
 
 /** undefined for null, which cancels. */
 export function timerTimeout(value: unknown): number | undefined {
@@ -155,6 +159,7 @@ export function timerOptions(value: unknown): { name?: string; body?: unknown } 
 }
 
 export function endOptions(value: unknown): RawEnd {
+  if (isAutomaticEnd(value)) return { automatic: true };
   return options(value, "options", { error: endError, cleanup: flag, archive: flag }) as RawEnd;
 }
 

@@ -298,10 +298,9 @@ export function activate(
   isDrain: boolean,
 ): ReaderPool {
   return reading(() => {
-    const unhandled = ({ serviceName, body }: Message): void => openRaw(owner.core).warnOfError(serviceName, body);
     const [name, work, settings] = [
       text(queue, "queue"),
-      workOf(handler, unhandled),
+      workOf(handler),
       activationSettings(given, handler),
     ] as const;
     openRaw(owner.core);

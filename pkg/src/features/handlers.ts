@@ -1,5 +1,6 @@
 // What an application gives to `activate`, and what it throws there.
 import { SENDER, senderOf, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
+import { AUTOMATIC_END } from "../util/automatic-end.js";
 import type { Attempt } from "../client/attempt.js";
 import type { Verdicts } from "../client/verdicts.js";
 import { describe, isPlain } from "../util/check.js";
@@ -72,9 +73,8 @@ export interface Work {
   run(messages: Message[], tx: Transaction, context: Attempt, results: Results | undefined): Promise<HandlerResult>;
 }
 
-/** `unhandled` is called with each Error whose conversation is ended without a function of the application's. */
-export function workOf(handler: unknown, unhandled: (error: Message) => void): Work {
-  const handle = functionOf(handler, unhandled);
+export function workOf(handler: unknown): Work {
+  const handle = functionOf(handler);
   const sender = senderOf(handler);
   const run: Work["run"] = async (messages, tx, context, results) => {
     if (sender === undefined) {
@@ -85,7 +85,6 @@ export function workOf(handler: unknown, unhandled: (error: Message) => void): W
     const keep = results?.expect(messages);
     const [message] = messages as [Message];
     const result = await sender(message, tx, context);
-    if (message.messageTypeName === SystemMessage.Error) unhandled(message);
     keep?.(results?.replayed.values().next().value);
     return result;
   };
@@ -109,7 +108,7 @@ function refuseUncalled(result: unknown): void {
 type Handle = (messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts) => Promise<void>;
 
 /** One function, whatever the application gave. */
-function functionOf(handler: unknown, unhandled: (error: Message) => void): Handle {
+function functionOf(handler: unknown): Handle {
   if (typeof handler === "function") return (messages, tx, results) => call(handler as () => unknown, messages, tx, results?.expect(messages));
   if (typeof handler !== "object" || handler === null || !isPlain(handler)) {
     throw invalid("handler", `must be a function, or an object with one for each message type, not ${describe(handler)}`);
@@ -118,11 +117,11 @@ function functionOf(handler: unknown, unhandled: (error: Message) => void): Hand
   for (const [messageType, handle] of own) {
     if (typeof handle !== "function") throw invalid(`handler[${JSON.stringify(messageType)}]`, `must be a function, not ${describe(handle)}`);
   }
-  return (messages, tx, results, verdicts) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results, verdicts, unhandled);
+  return (messages, tx, results, verdicts) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results, verdicts);
 }
 
-async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts, unhandled: (error: Message) => void): Promise<void> {
-  const ended = new Set<string>();
+async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts): Promise<void> {
+  const ending = new Set<string>();
   for (const message of messages) {
     if (verdicts.unfinished.has(message.messageId)) {
       verdicts.skipped.push(message.messageId);
@@ -131,15 +130,14 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
     const { messageTypeName: type, conversationHandle: handle } = message;
     const handleOne = own.get(type);
     if (handleOne !== undefined) await call(handleOne, message, tx, results?.expect([message]));
-    else if (type === SystemMessage.EndDialog || type === SystemMessage.Error) {
-      ended.add(handle);
-      await tx.endConversation(handle);
-      if (type === SystemMessage.Error) unhandled(message);
-    } else if (!ended.has(handle)) {
+    else if (type === SystemMessage.EndDialog || type === SystemMessage.Error) ending.add(handle);
+    else if (!(type === SystemMessage.DialogTimer && ending.has(handle))) {
       const fix = type === SystemMessage.DialogTimer ? "Its conversation waits until `activate` has one under `[SystemMessage.DialogTimer]`." : "Give one to activate, or a function for all.";
       throw new UnrecoverableError(`There is no handler for the message type ${JSON.stringify(type)}. ${fix}`);
     }
   }
+  // Last, because the functions for the batch's other messages may still use the conversation.
+  for (const handle of ending) await tx.endConversation(handle, AUTOMATIC_END);
 }
 
 /** What an exception of a handler means. */

@@ -1,4 +1,5 @@
 // An outbox without services: the handler that sends stored requests.
+import { AUTOMATIC_END } from "../util/automatic-end.js";
 import { contextOf, destinationOf, SENDER, wasAttempted, type AttemptContext, type AttemptResult, type HandlerResult, type Sender } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { isUnsure, thrownReason } from "../util/reasons.js";
@@ -58,7 +59,7 @@ export function replayWith(settingsNow: () => ReplaySettings, before?: BeforeAtt
   const sender: Sender = async (message, tx, context) => {
     const { messageTypeName: type, messageId } = message;
     if (type === SystemMessage.EndDialog || type === SystemMessage.Error) {
-      await tx.endConversation(message);
+      await tx.endConversation(message, AUTOMATIC_END);
       return { kind: "done" };
     }
     const sent = await send(settingsNow(), message, tx, context, before);

@@ -1,4 +1,5 @@
 import "./disposable.js";
+import type { DropCause } from "./archive.js";
 import type { Additions, Consistent, Extended } from "./consistent.js";
 import type { Carried, Definitions, QueueOptions, ServiceChange } from "./definitions.js";
 import type { DelayedDeliverySettings, DelayedMessages } from "./delayed.js";
@@ -129,16 +130,21 @@ export interface Views<D extends Definitions = any> {
   }): Rows<TransmissionRow>;
   /** What this Broker has done, and what the database holds: counters and a few short reads, at any number of messages. */
   stats(): Promise<BrokerStats>;
-  /** Rows that END copied with `archive: true`, in the order of the copying. */
+  /**
+   * The messages that `archive: true` has kept, and those that the broker has dropped, in the order in which they were archived.
+   * Rows that the broker has archived on its own are deleted after 30 days. The others stay until `purgeArchive`.
+   */
   archive(filter?: RowFilter & {
     /** From this queue. */
     queue?: string;
     /** Of this conversation, both sides. */
     conversationId?: string;
   }): Rows<Message & {
-    /** When END copied the row. */
+    /** Why the broker dropped the message. null: it did not, and the row is here because of `archive: true`. */
+    cause: DropCause | null;
+    /** When it was archived. */
     archivedAt: Date;
-    /** The queue that it was in. */
+    /** The queue of the service that had it: the sender's if `status` is 3, and otherwise the receiver's. */
     queue: string;
     /** The service that sent it. */
     fromService: string;
@@ -226,7 +232,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    */
   alterService(name: NamesOf<D>["service"], change: ServiceChange): Promise<void>;
   /**
-   * DROP SERVICE: its conversations end and their rows go, without a copy in the archive; the far sides get an Error with code −8470. In one
+   * DROP SERVICE: its conversations end, and their unread and unsent messages go to the archive; the far sides get an Error with code −8470. In one
    * transaction, which takes longer the more conversations there are. Errors: ServiceNotFound, GroupLocked; InUse while a priority names the
    * service; InvalidArgument (a queue's implicit service goes with its queue).
    */

@@ -65,7 +65,10 @@ export interface QueueOptions {
    * that are cut off with their tab. An attempt whose `tx.progress` is a new best resets that count.
    */
   poisonMessageHandling?: boolean;
-  /** Default false. true: every END archives, as if called with `archive: true`. */
+  /**
+   * Default false. true: every message that the queue's services handle or send goes to the archive. With `retention`, it goes there when its side ends
+   * or a limit removes it. Without, it goes there in the commit that receives or sends it.
+   */
   archive?: boolean;
   /** ACTIVATION (STATUS). Default "on". Durable, for all tabs. */
   activation?: "on" | "off";

@@ -1,3 +1,4 @@
+import type { DropCause } from "./archive.js";
 import type { ConversationState, Message } from "./messages.js";
 import type { Handle, MessageId } from "./verbs.js";
 
@@ -44,16 +45,18 @@ export interface BrokerEvents {
     /** "altered": by alterQueue. "poison": by rollbacks. */
     reason: "poison" | "altered";
   };
-  /** A message had nowhere to go any more. */
+  /**
+   * A message can be neither handled nor delivered any more. It is in the archive, unless it was unreadable, or its envelope was refused and its sender still has it.
+   * Of messages that are dropped together, the first 100 have an event each, and one more event has the number of the rest in its `reason`.
+   */
   "message-dropped": {
-    /**
-     * Why, in a sentence. Stored messages of one conversation that go together are told together, with their number. "corrupt": they could not be
-     * read, and their record, if there was one, is in the error queue as it was.
-     */
+    /** Why, as a code. */
+    cause: DropCause;
+    /** Why, in a sentence. */
     reason: string;
     /** If it arrived from another broker: the fields of its envelope that could be read, without headers and body. */
     envelope?: unknown;
-    /** What is known of the message, or of the first of several: its conversation, by the sender's handle (the receiver's if it came from another broker), and the service it was for; not its body. */
+    /** What is known of the message, without its body. `conversationHandle` is that of its row in the archive. */
     message?: Partial<Message>;
   };
   /** Another broker, or a server, has acknowledged a message. */

@@ -223,7 +223,7 @@ export interface BrokerStats {
   transmitted: number;
   /** Transactions that were rolled back after they had received, sent or changed something. */
   rollbacks: number;
-  /** Messages that went nowhere: see the event `message-dropped`. */
+  /** Messages that the broker has dropped: see the event `message-dropped`. */
   dropped: number;
   /** Readers that `activate` and `drain` started. */
   activations: number;

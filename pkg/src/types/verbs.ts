@@ -88,7 +88,7 @@ export interface Verbs<D extends Definitions = any> {
   ): Promise<MessageId[]>;
 
   /**
-   * RECEIVE: ready messages of one conversation group, conversation by conversation in order; [] when there are none.
+   * RECEIVE: the next ready message, or with `top` several of one conversation group, conversation by conversation in order; [] when there are none.
    * On a Broker they are gone when this resolves (at most once): receive in a `transaction` to handle them safely.
    * Errors: QueueNotFound, QueueDisabled, ConversationNotFound, GroupNotFound.
    */
@@ -112,7 +112,10 @@ export interface Verbs<D extends Definitions = any> {
    */
   moveConversation(conversation: ConversationRef, to: GroupRef): Promise<void>;
 
-  /** END CONVERSATION, plain, with error or with cleanup. Every row of this side goes. Errors: ConversationNotFound, InvalidState, InvalidEndError, GroupLocked. */
+  /**
+   * END CONVERSATION. Cancels this side's timers and deletes its retained messages. Its unread and delayed messages go to the archive, and with `error` so do
+   * those that await transmission. Errors: ConversationNotFound, InvalidState, InvalidEndError, GroupLocked.
+   */
   endConversation(conversation: ConversationRef, options?: EndOptions): Promise<EndResult>;
 
   /**
@@ -216,7 +219,10 @@ export interface OutgoingMessage {
 
 /** Options of `receive`. */
 export interface ReceiveOptions {
-  /** At most this many, 1 or more, whatever their size. Default: all that the one group has ready, up to 10 000 rows and 64 MiB. */
+  /**
+   * At most this many, 1 or more, whatever their size. Infinity: all that the one group has ready, up to 10 000 rows and 64 MiB.
+   * Default: 1, or Infinity for a conversation's own `receive`.
+   */
   top?: number;
   /** Only this conversation, in delayed retry or not, unless it is on hold. At most one of the two. */
   conversation?: ConversationRef;
@@ -237,9 +243,9 @@ export interface EndOptions {
     /** 1 to 3 000 characters. */
     description: string;
   };
-  /** END WITH CLEANUP: the far side is not told. */
+  /** END WITH CLEANUP: the far side is not told, and this side's unread, delayed and untransmitted messages are deleted instead of archived. */
   cleanup?: boolean;
-  /** Copies every row of this side, retained ones included, to the archive before they go, in the same transaction. Default: as the queue's `archive`. */
+  /** Archives every row of this side, retained ones included, until `purgeArchive`. Default: as the queue's `archive`. */
   archive?: boolean;
 }
 
@@ -251,11 +257,11 @@ export interface TimerOptions {
   body?: unknown;
 }
 
-/** What END threw away unread, pending timers included, so that nothing is lost silently; and what it copied to the archive. */
+/** What END has removed. */
 export interface EndResult {
-  /** Messages that nobody had received. */
+  /** Unread and delayed messages, and timers. */
   discarded: number;
-  /** Rows that were copied. */
+  /** Rows that went to the archive: the unread and delayed messages, and what `archive` asked for. */
   archived: number;
 }
 
@@ -284,7 +290,7 @@ export interface Conversation<S = any, R = any> {
   send<N extends Sendable<S>>(messageType: N, ...message: SendArguments<S, N>): Promise<MessageId>;
   /** See {@link Verbs.sendMany}. */
   sendMany(messages: readonly Outgoing<S>[], options?: Omit<SendOptions, "headers">): Promise<MessageId[]>;
-  /** `receive` from its queue, for this conversation only. */
+  /** `receive` for this conversation only. Without `top`, it takes all messages that are ready. */
   receive<B = IsAny<R> extends true ? any : never>(
     options?: Omit<ReceiveOptions, "conversation" | "group">,
   ): Promise<ReceivedOn<S, R, B>[]>;

@@ -334,8 +334,6 @@ export interface RawBroker extends RawVerbs {
   onWarning(log: (text: string) => void): void;
   /** Logs the first warning of each kind. */
   warnOnce(kind: string, text: string): void;
-  /** Logs that a conversation of a service was ended without a handler for its Error. */
-  warnOfError(service: string, body: unknown): void;
   /** A text, if the endpoint's messages wait because there is no route for them. */
   whyUnrouted(handle: string): Promise<string | null | undefined>;
   begin(): RawTransaction;
