@@ -14,6 +14,7 @@ use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::runtime::transaction::stages;
 use crate::store::{Key, StoreName, Tx};
+use crate::verbs::automatic_end::end_deferred;
 use crate::verbs::receive_next::Forecast;
 use crate::verbs::{Answer, Verb};
 use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
@@ -135,6 +136,12 @@ async fn run_verbs(
             driver.hand_over().await?;
         }
         let result = run_verb(driver, command).await?;
+        let timer_sides = command.verb.timer_sides();
+        if result.is_ok() && !timer_sides.is_empty() {
+            let effects = driver.changes.effects;
+            driver.run(command.purpose, |work| end_deferred(work, &timer_sides)).await?;
+            is_index_usable &= driver.changes.effects == effects;
+        }
         // So does the release of a dependent, which changes its node.
         is_index_usable &= driver.changes.members.is_empty();
         if let (Ok(_), Verb::All(..), Purpose::CommitOf(transaction)) = (&result, &*command.verb, command.purpose) {

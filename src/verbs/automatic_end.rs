@@ -36,7 +36,7 @@ pub(crate) fn end(work: &mut Work<'_>, handle: &Rc<str>) -> VerbResult<()> {
 
 impl Verb {
     /// The endpoints whose timers it may remove. An automatic end may be waiting for that.
-    pub(super) fn timer_sides(&self) -> Vec<EndpointId> {
+    pub(crate) fn timer_sides(&self) -> Vec<EndpointId> {
         let of_timer = |consume: &Consume| (!consume.is_lane && !consume.system.is_empty()).then_some(consume.side);
         match self {
             Self::All(verbs, _) => verbs.iter().flat_map(|verb| verb.timer_sides()).collect(),
@@ -48,11 +48,9 @@ impl Verb {
     }
 }
 
-/// Makes the deferred ends of those endpoints that have no timer left.
+/// Makes the deferred ends of those endpoints that have no timer left. Runs after a transaction's last verb, because
+/// the timer's handler may still use the conversation.
 pub(crate) fn end_deferred(work: &mut Work<'_>, sides: &[EndpointId]) -> VerbResult<()> {
-    if work.is_dry_run() {
-        return Ok(());
-    }
     let is_due = |side: &EndpointRecord| side.timer_wait.defers_end && !has_timer(side);
     for id in sides {
         if let Some(conversation) = work.conversation(id.conversation)?

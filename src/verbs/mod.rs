@@ -9,7 +9,7 @@
 
 pub(crate) mod alter;
 mod answer;
-mod automatic_end;
+pub(crate) mod automatic_end;
 pub(crate) mod begin_dialog;
 pub(crate) mod change_delayed;
 pub(crate) mod custom_store;
@@ -196,13 +196,9 @@ impl Verb {
                 for verb in verbs {
                     verb.run_one(work)?;
                 }
-                automatic_end::end_deferred(work, &self.timer_sides())?;
                 Ok(Answer::Done)
             }
-            verb => {
-                let answer = verb.run_one(work)?;
-                automatic_end::end_deferred(work, &verb.timer_sides()).map(|()| answer)
-            }
+            verb => verb.run_one(work),
         }
     }
 

@@ -1,8 +1,8 @@
 //! The end of a conversation whose EndDialog or Error no function of a handler takes.
 
-use pocket_broker::EndOptions;
+use pocket_broker::{EndOptions, RowFilter};
 
-use super::super::support::shop::{Dialog, Shop, begin, receive, top_of};
+use super::super::support::shop::{Dialog, Shop, begin, named, receive, show_all, top_of};
 
 /// Handles the counter's next message as such a handler does.
 async fn end_automatically(shop: &Shop, dialog: &Dialog) {
@@ -30,11 +30,17 @@ async fn asked(shop: &Shop) -> Dialog {
 
 #[apply(mount)]
 async fn a_timer_without_a_reply_fires_and_the_conversation_ends_with_it(shop: &Shop) {
+    shop.retain("counter", true).await;
     let dialog = asked(shop).await;
     shop.end(&dialog.target).await;
     end_automatically(shop, &dialog).await;
     assert_eq!((shop.state(&dialog.initiator).await, shop.pass(1_000.0).await), ("DI", 1));
-    assert!(handle(shop).await[0].contains("DialogTimer"));
+    let transaction = begin(shop);
+    assert!(receive(&transaction, "counter").await[0].contains("DialogTimer"));
+    let sent = RowFilter { conversation: Some(dialog.initiator.clone()), ..RowFilter::default() };
+    let record = transaction.retained(&sent).await.expect("the conversation is still there");
+    assert_eq!(show_all(&record)[0], "3 Order 0 m1");
+    transaction.commit().await.expect("it commits");
     assert_eq!((shop.state(&dialog.initiator).await, shop.lost().await), ("", vec![]));
 }
 
@@ -57,7 +63,7 @@ async fn a_reply_before_the_timer_began_does_not_answer_it_and_a_cancel_makes_th
     shop.end(&dialog.target).await;
     end_automatically(shop, &dialog).await;
     assert_eq!(shop.state(&dialog.initiator).await, "DI");
-    let timer = super::super::support::shop::named("no answer", None);
+    let timer = named("no answer", None);
     shop.broker.begin_conversation_timer(&dialog.initiator, None, timer).await.expect("it can be cancelled");
     assert_eq!(shop.state(&dialog.initiator).await, "");
 }
