@@ -38,10 +38,10 @@ export const checkEnd = (world, flushed) => {
   const { changes, cancels, activeApps, violate } = world;
   if (flushed !== 0 || activeApps().some(({ rows }) => rows?.length !== 0))
     violate("soon: not empty", `the last flush gives ${flushed}`);
-  // `cancel` does not count a request that is being sent.
-  const wasRunning = ({ attempts, cancels: own }) =>
+  // `cancel` does not count a request that is being sent, or whose caller still waits.
+  const wasRunning = ({ attempts, cancels: own, madeAt, settledAt }) =>
     own.some((call) =>
-      attempts.some(
+      [{ beganAt: madeAt, endedAt: settledAt }, ...attempts].some(
         ({ beganAt, endedAt = Infinity }) => beganAt <= call.endedAt + BRIEFLY && call.beganAt <= endedAt + BRIEFLY,
       ),
     );
