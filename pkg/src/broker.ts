@@ -137,7 +137,7 @@ export class PocketBroker extends Target implements Broker {
   }
 
   /** Relays what pages have enqueued while they were being left, and lets this one do the same. Never rejects. */
-  async takeOver(): Promise<void> { await this.#leaving?.open(); }
+  static async takeOver(broker: PocketBroker): Promise<void> { await broker.#leaving?.open(); }
 
   // A loss predates `openBroker`, so the check waits for the first listener. However late that is added, it cannot miss the event.
   override addEventListener(type: string, listener: any, options?: AddEventListenerOptions | boolean): void {

@@ -80,7 +80,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   try {
     if (definitions !== undefined) await unlessAborted(broker.define(definitions), signal);
     if (delayed.errorQueue !== ERROR_QUEUE) await unlessAborted(checkErrorQueue(broker, delayed.errorQueue), signal);
-    await unlessAborted(broker.takeOver(), signal);
+    await unlessAborted(PocketBroker.takeOver(broker), signal);
     return broker;
   } catch (error) {
     closeQuietly(broker);

@@ -155,8 +155,8 @@ export class Leaving implements Enqueuer {
 
   async #count(): Promise<number> {
     const { database: name, store } = this.#source;
-    const create = ({ result }: IDBOpenDBRequest): unknown => result.createObjectStore(store, { autoIncrement: true });
-    const database = this.#database ?? (await (globalThis.document ? openDatabase(name, create) : openExisting(name)));
+    const database =
+      this.#database ?? (await (globalThis.document ? openDatabase(name, createStore) : openExisting(name)));
     if (database === undefined) return 0;
     try {
       openRaw(this.#core);
@@ -191,6 +191,15 @@ export class Leaving implements Enqueuer {
     if (type === "freeze") document.addEventListener(type, this.#disconnect, { once: true });
     else if (type === "resume" || (type === "visibilitychange" && !document.hidden)) void this.#catchUp();
   };
+}
+
+function createStore({ result, transaction }: IDBOpenDBRequest): void {
+  try {
+    result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
+  } catch {
+    // The request then fails. A throw would also be reported as uncaught.
+    transaction?.abort();
+  }
 }
 
 function recordsOf({ queue, bodies, options }: Enqueue): StagedValue[] {
