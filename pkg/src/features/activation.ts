@@ -124,12 +124,10 @@ export class ReaderPool implements Activation {
     });
   }
 
-  async stop(): Promise<void> {
+  stop(): Promise<void> {
     this.#dispatch({ type: "stop" });
-    await this.#waits.warnIfStuck(
-      "stop",
-      this.#finished.catch(() => {}),
-    );
+    const stopped = this.#finished.catch(() => {});
+    return this.#waits.warnIfStuck("stop", stopped);
   }
 
   [asyncDispose](): Promise<void> {

@@ -2,6 +2,7 @@
 // awaits a promise, and outside a handler the same wait is right. So the call goes on waiting, and logs why it may never end.
 import type { Core } from "../client/core.js";
 import { safely } from "../util/errors.js";
+import { Done } from "../util/unheard.js";
 import { outsideAngular } from "../util/zones.js";
 import type { Work } from "./handlers.js";
 
@@ -36,18 +37,21 @@ export class HandlerWaits {
     return { ...work, run };
   }
 
-  /** Warns if a handler that runs now, and so may be the caller, keeps `wait` from settling. */
+  /** Warns if `wait` is awaited, and a handler that runs now, and so may be the caller, keeps it from settling. */
   warnIfStuck(method: "stop" | "idle", wait: Promise<void>): Promise<void> {
     for (const signal of this.#running) if (signal.aborted) this.#running.delete(signal);
     const suspects = [...this.#running];
     if (suspects.length === 0) return wait;
+    const given = new Done((resolve) => resolve(wait));
     const warn = (): void => {
-      if (!suspects.some((signal) => this.#running.has(signal) && !signal.aborted)) return;
+      if (!given.isHandled || !suspects.some((signal) => this.#running.has(signal) && !signal.aborted)) return;
       const text = `${method}() is still waiting for a handler of the queue ${JSON.stringify(this.#queue)}. If that handler awaits the call, neither will ever finish`;
       const advice = method === "stop" ? "call stop() there without `await`" : "await idle() outside the handler";
       safely(() => this.#core.raw.warnOnce(method, `${text}: ${advice}.`));
     };
     const timer = outsideAngular(() => setTimeout(warn, this.#isCalling ? SOON : LATER));
-    return wait.finally(() => clearTimeout(timer));
+    const end = (): void => clearTimeout(timer);
+    wait.then(end, end);
+    return given;
   }
 }

@@ -78,7 +78,8 @@ export interface OfflineFetch {
    */
   retry(filter?: PendingFilter): Promise<number>;
   /**
-   * Removes queued requests, except those that are being sent, and resolves with their number. `{}` selects all.
+   * Removes queued requests, and resolves with their number. `{}` selects all. One that is being sent is not counted: that attempt may succeed,
+   * but there is no other.
    *
    * Errors: InvalidArgument, LoadFailed, Closed, storage errors.
    */

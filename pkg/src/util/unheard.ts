@@ -33,7 +33,7 @@ export function report(subject: string, error: unknown, advice: string): void {
 }
 
 /** A promise that notices its handlers. A subclass, because `await` does not call the `then` of a plain one. */
-class Done extends Promise<void> {
+export class Done extends Promise<void> {
   isHandled = false;
 
   // biome-ignore lint/suspicious/noThenProperty: it is a promise

@@ -102,3 +102,17 @@ for (const [method, isAtOnce] of [["stop", true], ["idle", false]]) {
     h.ok(warned[0].includes(method) && warned[0].includes("kitchen"), warned[0]);
   }, { argument: [method, isAtOnce] });
 }
+
+inPage("a slow handler that calls its own stop() without awaiting it commits, and causes no warning", async (h) => {
+  const warned = [];
+  h.patch(console, "warn", () => (text) => warned.push(text));
+  const timers = h.stopTimers();
+  const broker = await h.openShop();
+  await h.order(broker, 2);
+  const activation = broker.activate("kitchen", async () => {
+    activation.stop();
+    await new Promise((resolve) => { setTimeout(resolve, 10_000); });
+  });
+  await timers.advanceUntil(activation.done);
+  h.equal([warned, await broker.count("kitchen")], [[], 1]);
+});

@@ -1,5 +1,8 @@
 /** Calls on a transaction that its work does not await. */
-import { inPage } from "../fixtures/harness.mjs";
+import { allowErrors, inPage } from "../fixtures/harness.mjs";
+
+// Firefox reports an unhandled rejection even if its event was cancelled.
+allowErrors("kichen");
 
 inPage("a handler that does not await a refused call is rolled back, and its message is not consumed", async (h) => {
   const broker = await h.open({ definitions: { queues: { orders: {}, invoices: {} } } });
