@@ -186,6 +186,7 @@ impl Core {
             [only] if self.make_room(&only.verb, error).await => Recovery::MadeRoom,
             [only] if is_full && matches!(*only.dropped_rows.borrow(), DroppedRows::Written) => {
                 only.dropped_rows.replace(DroppedRows::Deferred(Vec::new()));
+                self.reserve.allow_compactions();
                 Recovery::MadeRoom
             }
             [_] => Recovery::GiveUp,

@@ -32,6 +32,12 @@ pub(super) struct Reserve {
     compactions: Cell<u32>,
 }
 
+impl Reserve {
+    pub(super) fn allow_compactions(&self) {
+        self.compactions.set(0);
+    }
+}
+
 /// How many blocks a verb may release. 0: it adds data.
 pub(super) fn share(verb: &Verb) -> u32 {
     match verb {
@@ -115,7 +121,7 @@ impl Core {
                     return self.warnings.once("archive lost", &text);
                 }
             }
-            self.reserve.compactions.set(0);
+            self.reserve.allow_compactions();
         }
         self.announce(&Notification { archive: true, ..Notification::default() });
     }

@@ -1,6 +1,8 @@
 /** The broker works on with a real quota that is nearly or entirely used. It is a file of its own because browsers cache the quota. */
+import { browserName } from "../fixtures/harness.mjs";
 import { open, whileFull, withQuota } from "../fixtures/quota-tests.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
+import { store } from "../support/stores.mjs";
 
 const enqueue = (page, count, bytes, options = {}) =>
   page.step(
@@ -131,3 +133,25 @@ withQuota(
     });
   },
 );
+
+// On LevelDB, a refused commit that deletes much leaves the origin further over its quota than the reserve makes up for.
+const UNREAD = browserName === "chromium" && store !== "sqlite" ? 1 : 40;
+
+withQuota(`with the quota full, a dialog ends and archives a large message and ${UNREAD} others`, async (page) => {
+  await page.step(async (h, _, count) => {
+    const { noise } = await import("/fixtures/database.mjs");
+    const { broker } = h.state;
+    const dialog = await broker.beginDialog({ from: "requests", to: "requests" });
+    const bodies = [...Array.from({ length: count }, () => noise(40_000)), noise(600_000)];
+    await dialog.sendMany(bodies.map((body) => ({ messageType: "DEFAULT", body })));
+    h.state.unread = await broker.select("requests").first();
+  }, UNREAD);
+  await whileFull(page, () =>
+    page.step(async (h, _, count) => {
+      const { broker, unread } = h.state;
+      h.equal(await broker.endConversation(unread), { discarded: count, archived: count });
+      const rows = await broker.archive().toArray();
+      h.equal([rows.length, rows.at(-1).body.length], [count, 600_000]);
+    }, UNREAD + 1),
+  );
+});
