@@ -296,11 +296,7 @@ export function activate(
   isDrain: boolean,
 ): ReaderPool {
   return reading(() => {
-    const [name, work, settings] = [
-      text(queue, "queue"),
-      workOf(handler),
-      activationSettings(given, handler),
-    ] as const;
+    const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given, handler)] as const;
     openRaw(owner.core);
     const run = keepZone(work.run);
     return outsideAngular(() => new ReaderPool(owner, name, { ...work, run }, settings, isDrain));

@@ -60,9 +60,9 @@ withPages(
       ({ state }) =>
         void state.broker.request({ from: "Counter", to: "Kitchen", contract: "Ordering" }, "Order").catch(() => {}),
     );
-    await other.step(
-      async ({ state }) => void ([state.order] = await state.broker.receive("kitchen", { timeout: 20_000 })),
-    );
+    await other.step(async ({ state }) => {
+      [state.order] = await state.broker.receive("kitchen", { timeout: 20_000 });
+    });
     await caller.reload();
     await other.step(async (h) => {
       await h.state.broker.send(h.state.order, "Confirm", "tea");
