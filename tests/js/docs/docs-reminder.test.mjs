@@ -36,7 +36,7 @@ async function openApp(h, start, hour = 8, minute = 0) {
       await app.broker.poll();
     },
     async scheduled() {
-      await h.until(async () => (await isEmpty("changes")) && (await isEmpty("reminders")), "the handlers");
+      await h.until(() => isEmpty("reminders"), "the handler");
       return (await app.broker.pending("reminders").toArray()).map(({ dueAt, body }) => `${local(dueAt)} ${body.text}`);
     },
   };
@@ -78,7 +78,6 @@ for (const [verb, expected] of [
       await app.openAt("2027-03-01T08:00");
       await h.until(() => app.signal, "the reminder");
       await app[verb](app.broker, "pills", { text: "new", hour: 9, minute: 0 });
-      await h.until(async () => (await app.broker.count("changes")) === 0, "the change");
       dismissed.resolve();
       h.equal(await app.scheduled(), expected);
       h.ok(app.signal.aborted);
@@ -93,20 +92,11 @@ for (const [verb, expected] of [
   );
 }
 
-inPage("a change is not lost if the app closes between its cancel and its commit", async (h) => {
+inPage("a change that fails after its cancel leaves the old series", async (h) => {
   const app = await (await import("/app.js")).openApp(h, "2027-03-01T07:00");
-  const closed = Promise.withResolvers();
-  h.patch(
-    app.broker,
-    "cancel",
-    (cancel) =>
-      (...given) =>
-        cancel(...given).then(() => closed.resolve(app.broker.close())),
-  );
-  await app.setReminder(app.broker, "pills", { text: "new", hour: 9, minute: 0 });
-  await closed.promise;
-  await app.openAt("2027-03-01T07:30");
-  h.equal(await app.scheduled(), ["03-01 09:00 new"]);
+  const change = app.setReminder(app.broker, "pills", { text: () => {}, hour: 9, minute: 0 });
+  h.equal(await change.catch((error) => error.code), "NotCloneable");
+  h.equal(await app.scheduled(), ["03-01 08:00 old"]);
 });
 
 withPages(
