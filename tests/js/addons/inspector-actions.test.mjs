@@ -86,7 +86,12 @@ onShop(
 
     await ui.set("[aria-label=Queue]", "");
     await ui.set("[aria-label=Grouping]", "cause");
-    const groups = ["emails|Too large|3", "emails|Mailbox unavailable|2", "jobs|409 Conflict|1"];
+    const groups = [
+      "emails|Too large|3",
+      "emails|Mailbox unavailable|2",
+      "jobs|409 Conflict|1",
+      "jobs|403 Forbidden|1",
+    ];
     await ui.hasRows(["Source", "Error", "Messages"], groups);
     await ui.select("Too large");
     await ui.act("Retry group", /^Retried 3 messages\.$/);

@@ -68,7 +68,7 @@ inPage("one handler for each message type: EndDialog and Error without one are a
   await second.end({ error: { code: 7, description: "no" } });
   const activation = broker.activate("kitchen", { Order: (message, tx) => { seen.push([message.body.n, typeof tx.send]); } });
   await activation.idle();
-  h.equal(seen, [[0, "function"], [1, "function"]], "an Error comes before what is unread, which goes with END");
+  h.equal(seen, [[0, "function"], [1, "function"], [0, "function"]], "an Error comes after its earlier messages");
   h.equal(await broker.conversations().toArray(), []);
   await activation.stop();
 });

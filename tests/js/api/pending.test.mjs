@@ -116,6 +116,8 @@ inPage("a pending message has exactly its documented fields, in every state", as
   const ids = await t.fillKey(broker, "a");
   const plain = await broker.enqueue("notes", new Map([[1n, new Date(5)]]), { headers: { trace: "t1" } });
   const common = {
+    conversationHandle: null,
+    messageTypeName: "DEFAULT",
     key: "a",
     headers: {},
     attempts: 0,
@@ -398,6 +400,8 @@ inPage(
     h.equal(await broker.pending("notes", { key: "d" }).toArray(), [
       {
         messageId: ids[3],
+        conversationHandle: null,
+        messageTypeName: "DEFAULT",
         key: "d",
         body: 4,
         headers: { trace: "t1" },

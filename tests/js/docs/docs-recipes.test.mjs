@@ -41,10 +41,10 @@ withPages("a bulk endpoint stores each reading once, in its meter's order, despi
     const { broker, save, sender } = await import("/fixtures/bulk-endpoint.js");
     broker.addEventListener("message-failed", () => {});
     await Promise.all(Array.from({ length: 250 }, (_, value) => save({ meter: value % 50, value })));
-    await h.until(async () => await broker.count("readings") === 0, "the backlog");
+    await h.until(async () => await broker.count("readings") === 5, "the backlog, without the meter on hold");
     await sender.stop();
     const valuesOf = (meter) => [...stored.values()].filter((reading) => reading.meter === meter).map(({ value }) => value);
-    h.equal([stored.size, valuesOf(0), valuesOf(7)], [249, [0, 50, 100, 150, 200], [57, 107, 157, 207]]);
-    h.equal((await broker.pending("readings").toArray()).map(({ state, lastError }) => [state, lastError]), [["failed", "The server answered 422."]]);
+    h.equal([stored.size, valuesOf(0), valuesOf(7)], [245, [0, 50, 100, 150, 200], []]);
+    h.equal((await broker.pending("readings").toArray()).map(({ state, lastError }) => [state, lastError]), [["failed", "The server answered 422."], ...Array(4).fill(["ready", null])]);
   });
 });

@@ -1,4 +1,5 @@
 // Opens the broker of an offline fetch, and starts sending.
+import type { ReaderPool } from "../../features/activation.js";
 import { MOST_AT_ONCE } from "../../http/gates.js";
 import { BrokerError, init, openBroker } from "../../index.js";
 import type { StoredRequest } from "../../types/http.js";
@@ -46,7 +47,7 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
     // As with plain `fetch`, a refused request does not stop the later ones.
     recoverability: { finally: "error-queue" },
     signal: closed,
-  });
+  }) as ReaderPool;
   // A server-rendered site loads a page after each sign-in, for which forms may be waiting.
   if (host.settings.forms && globalThis.document)
     await syncHookOf(broker)
@@ -102,13 +103,13 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
     },
     async idle(): Promise<boolean> {
       await handOver.run();
-      await activation.idle();
+      await activation.idleHere();
       return !canAnyGo(await pending());
     },
     async endWaits(signal, keepsPauses): Promise<void> {
       await handOver.run();
       // A stored answer may begin a wait, so it is judged first.
-      if (store.cache.records.some(({ answer }) => answer)) await activation.idle();
+      if (store.cache.records.some(({ answer }) => answer)) await activation.idleHere();
       // After the signal, this could end a pause that the server has asked for since.
       if (signal.aborted) return;
       await (keepsPauses ? syncHookOf(broker)?.resume() : broker.retryNow(QUEUE, { state: "retrying" }));
