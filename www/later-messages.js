@@ -68,7 +68,7 @@ export async function schedule(broker, destination, text, time) {
 export async function takeArrived(broker, queues) {
   let taken = 0;
   for (const queue of queues) {
-    for (let some = await broker.receive(queue); some.length > 0; some = await broker.receive(queue)) taken += some.length;
+    for (let some = await broker.receive(queue, { top: Infinity }); some.length > 0; some = await broker.receive(queue, { top: Infinity })) taken += some.length;
   }
   return taken;
 }

@@ -64,7 +64,7 @@ export async function placeOrder(broker, order) {
 /** Takes the receipts that have come. @param {Broker} broker */
 export async function takeReceipts(broker) {
   let taken = 0;
-  for (let some = await broker.receive(BOOK); some.length > 0; some = await broker.receive(BOOK)) taken += some.length;
+  for (let some = await broker.receive(BOOK, { top: Infinity }); some.length > 0; some = await broker.receive(BOOK, { top: Infinity })) taken += some.length;
   return taken;
 }
 

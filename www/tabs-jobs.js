@@ -115,7 +115,7 @@ export function nameOf({ messageTypeName, body }) {
 
 /** Takes away what is written in the list of what was done. @param {Broker} broker */
 export async function forgetDone(broker) {
-  while ((await broker.receive(DONE)).length > 0);
+  while ((await broker.receive(DONE, { top: Infinity })).length > 0);
 }
 
 // ── the poison counter ──

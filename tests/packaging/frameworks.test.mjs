@@ -117,7 +117,7 @@ test("the state of Svelte and Vue is stored as it was at the call", async (t) =>
       note.text = "";
       await stored;
     }
-    return (await broker.receive("outbox")).map(({ body }) => body);
+    return (await broker.receive("outbox", { top: Infinity })).map(({ body }) => body);
   });
   assert.deepEqual(bodies, [{ text: "milk" }, { text: "tea" }]);
 });
