@@ -10,6 +10,7 @@ use litemap::LiteMap;
 use crate::base::{EndpointId, Map};
 use crate::model::message::{RUN_BYTES, count};
 use crate::model::{Class, Lane, ReadyEntry, Run};
+use crate::store::Key;
 
 /// For each of the endpoints that were read last, consecutive runs that a reader is partway through or about to read. A run
 /// never changes and an endpoint never reuses a row number, so a cached run stays valid as long as its endpoint exists.
@@ -212,26 +213,26 @@ impl EndpointQueues {
 
 /// The conversation number of each lane, for prefetching. The conversation's record confirms or refutes it.
 #[derive(Debug, Default)]
-pub(crate) struct Lanes(RefCell<Map<Lane, u64>>);
+pub(crate) struct Lanes(RefCell<Map<Key, u64>>);
 
 /// The most entries kept.
 const LANES: usize = 2_048;
 
 impl Lanes {
     pub(crate) fn get(&self, lane: &Lane) -> Option<u64> {
-        self.0.borrow().get(lane).copied()
+        self.0.borrow().get(&lane.name()).copied()
     }
 
-    pub(crate) fn put(&self, lane: Lane, number: u64) {
-        let mut lanes = self.0.borrow_mut();
-        if lanes.len() >= LANES && !lanes.contains_key(&lane) {
+    pub(crate) fn put(&self, lane: &Lane, number: u64) {
+        let (mut lanes, name) = (self.0.borrow_mut(), lane.name());
+        if lanes.len() >= LANES && !lanes.contains_key(&name) {
             lanes.remove_first();
         }
-        lanes.insert(lane, number);
+        lanes.insert(name, number);
     }
 
     pub(crate) fn forget(&self, lane: &Lane) {
-        self.0.borrow_mut().remove(lane);
+        self.0.borrow_mut().remove(&lane.name());
     }
 }
 

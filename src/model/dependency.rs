@@ -44,6 +44,11 @@ impl Dependency {
         vec![tag.into(), Key::Text(Rc::clone(&self.queue)), Key::Text(Rc::clone(&self.key))]
     }
 
+    /// For a `Map`.
+    pub(crate) fn as_key(&self) -> Key {
+        Key::List(self.prefix(NODES))
+    }
+
     /// Its records with a tag.
     pub(crate) fn all(&self, tag: &str) -> Range {
         Range::prefix(self.prefix(tag))

@@ -25,7 +25,8 @@ pub(crate) fn lanes(work: &mut Work<'_>, service: Option<u32>, key: &Rc<str>) ->
     // Lanes that the same commit has begun are not stored yet.
     for priority in 1..=10 {
         let lane = service.map(|service| Lane { service, priority, key: LaneKey::Text(Rc::clone(key)) });
-        numbers.extend(lane.and_then(|lane| work.changes.lanes.get(&lane)).filter(|number| !numbers.contains(number)));
+        let begun = lane.and_then(|lane| work.changes.lanes.get(&lane.name()));
+        numbers.extend(begun.filter(|number| !numbers.contains(number)));
     }
     let mut lanes = read_all(work, &numbers)?;
     lanes.retain(|lane| lane.lane.as_ref().and_then(LaneRecord::enqueue_key) == Some(key));

@@ -142,7 +142,7 @@ fn remember_queue(work: &Work<'_>, id: EndpointId) {
 fn remember_lane(work: &Work<'_>, number: u64) {
     let Some(cached) = work.changes.conversations.get(&number) else { return };
     if let Some(lane) = cached.current.as_deref().and_then(Lane::of) {
-        work.context.lanes.put(lane, number);
+        work.context.lanes.put(&lane, number);
     } else if let Some(gone) = cached.stored.as_deref().and_then(Lane::of) {
         work.context.lanes.forget(&gone);
     }

@@ -17,7 +17,7 @@ use crate::work::{VerbResult, Work, for_all};
 /// The number of the lane's conversation, if it has one.
 pub(crate) fn number(lane: &Lane, work: &mut Work<'_>) -> VerbResult<Option<u64>> {
     // Try lanes created by this unit of work, then the cache. Either may be outdated, so check the conversation.
-    let known = work.changes.lanes.get(lane).copied().into_iter().chain(work.context.lanes.get(lane));
+    let known = work.changes.lanes.get(&lane.name()).copied().into_iter().chain(work.context.lanes.get(lane));
     for number in known {
         if work.conversation(number)?.is_some_and(|conversation| Lane::of(&conversation).as_ref() == Some(lane)) {
             return Ok(Some(number));
@@ -92,7 +92,7 @@ fn begin(
         touch_source(work, failed);
         work.count(lane.service, |counters| counters.failed += 1)?;
     }
-    work.changes.name_lane(lane.clone(), number);
+    work.changes.name_lane(lane, number);
     let record = Value::list(vec![Value::from(1u32), record::value(number)]);
     work.write(Change::Put(StoreName::Members, lane.name(), record));
     Ok(conversation)

@@ -33,16 +33,11 @@ impl From<Opaque> for Value {
     }
 }
 
-/// Reads the argument called `name`. A wrong type is an `InvalidArgument` that names the field.
+/// Reads the argument called `name`. A wrong type is an `InvalidArgument`. The package has checked each field by then,
+/// with an error that names it.
 pub(crate) fn read<T: DeserializeOwned>(value: &JsValue, name: &str) -> Result<T> {
-    serde_path_to_error::deserialize(Deserializer::from(value.clone())).map_err(|error| {
-        let field = match error.path().to_string() {
-            path if path == "." => name.to_owned(),
-            path if path.starts_with('[') => format!("{name}{path}"),
-            path => format!("{name}.{path}"),
-        };
-        Error::invalid_argument(&field, &format!("can't be read ({})", problem(error.inner())))
-    })
+    T::deserialize(Deserializer::from(value.clone()))
+        .map_err(|error| Error::invalid_argument(name, &format!("can't be read ({})", problem(&error))))
 }
 
 /// As [`read`], for an argument that may be undefined or null.

@@ -75,8 +75,8 @@ pub(crate) struct ChangeSet {
     /// Endpoints whose ready-index entries sort too early, each with the order of its oldest unread row.
     pub(crate) late: Vec<(EndpointId, u64)>,
     pub(crate) group_states: Map<Rc<str>, Option<Body>>,
-    /// The conversation numbers of new lanes.
-    pub(crate) lanes: Map<Lane, u64>,
+    /// The conversation numbers of new lanes, by [`Lane::name`].
+    pub(crate) lanes: Map<Key, u64>,
     /// Lanes that a flush keeps even if they are empty, because more verbs of the same transaction follow it.
     pub(crate) spared_lanes: Vec<u64>,
     /// Changed dedupe keys, by their keys in the store `seen`.
@@ -132,7 +132,7 @@ pub(super) enum Undo {
     Rows(usize, usize),
     /// An index into `pending`, and the rows dropped from it.
     Dropped(usize, Vec<Row>),
-    Lane(Lane, Option<u64>),
+    Lane(Key, Option<u64>),
     DedupeKey(Key, Option<Noted>),
     Delayed(Uuid, Option<Shift>),
     Member(Key, Option<Option<Value>>),
@@ -347,9 +347,9 @@ impl ChangeSet {
     }
 
     /// Records a new lane.
-    pub(crate) fn name_lane(&mut self, lane: Lane, number: u64) {
-        let before = self.lanes.insert(lane.clone(), number);
-        self.undo.push(Undo::Lane(lane, before));
+    pub(crate) fn name_lane(&mut self, lane: &Lane, number: u64) {
+        let before = self.lanes.insert(lane.name(), number);
+        self.undo.push(Undo::Lane(lane.name(), before));
     }
 
     pub(crate) fn note_dedupe_key(&mut self, key: Key, noted: Noted) {

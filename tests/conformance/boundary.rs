@@ -21,27 +21,27 @@ fn open(options: &str) -> Promise {
 }
 
 #[wasm_bindgen_test]
-async fn a_wrong_type_is_an_invalid_argument_that_names_the_field() {
+async fn a_wrong_type_is_an_invalid_argument_that_names_it() {
     let broker = JsFuture::from(open(r#"{"storage": "memory"}"#)).await.expect("it opens");
     let broker = RawBroker::try_from_js_value(broker).expect("it is a broker");
     let enqueue = |options| {
         broker.enqueue("error".into(), Array::of1(&1.into()), None, vec![8.0], JsValue::UNDEFINED, &json(options), None)
     };
     let calls = [
-        ("options.storage", open(r#"{"storage": "disk"}"#)),
-        ("options.delayed.numberOfRetries", open(r#"{"storage": "memory", "delayed": {"numberOfRetries": "3"}}"#)),
-        ("definitions.queues[0][1].maxRows", broker.define(json(r#"{"queues": [["work", {"maxRows": "9"}]]}"#))),
+        ("options", open(r#"{"storage": "disk"}"#)),
+        ("options", open(r#"{"storage": "memory", "delayed": {"numberOfRetries": "3"}}"#)),
+        ("definitions", broker.define(json(r#"{"queues": [["work", {"maxRows": "9"}]]}"#))),
         ("options", broker.begin_dialog(json("7"))),
-        ("options.top", broker.receive("error".into(), json(r#"{"top": "1"}"#), None)),
-        ("options.ordered", enqueue(r#"{"ordered": "no"}"#)),
-        ("filter.status[1]", broker.count("error".into(), json(r#"{"status": [1, "2"]}"#))),
-        ("handles[0]", broker.resume_conversations(&Array::of1(&1.into()))),
+        ("options", broker.receive("error".into(), json(r#"{"top": "1"}"#), None)),
+        ("options", enqueue(r#"{"ordered": "no"}"#)),
+        ("filter", broker.count("error".into(), json(r#"{"status": [1, "2"]}"#))),
+        ("handles", broker.resume_conversations(&Array::of1(&1.into()))),
     ];
-    for (field, call) in calls {
-        let error = Value(JsFuture::from(call).await.expect_err(field));
-        assert_eq!(error.field("code").text().as_deref(), Some("InvalidArgument"), "{field}");
+    for (argument, call) in calls {
+        let error = Value(JsFuture::from(call).await.expect_err(argument));
+        assert_eq!(error.field("code").text().as_deref(), Some("InvalidArgument"), "{argument}");
         let message = error.field("message").text().expect("a message");
-        assert!(message.starts_with(&format!("`{field}` can't be read (")), "{message}");
+        assert!(message.starts_with(&format!("`{argument}` can't be read (")), "{message}");
     }
     let stored = JsFuture::from(broker.count("error".into(), JsValue::UNDEFINED)).await.expect("it counts");
     assert_eq!(stored.as_f64(), Some(0.0));

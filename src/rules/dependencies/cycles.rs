@@ -3,12 +3,11 @@
 //! Nothing waits for a new message, so only three steps could close a cycle: a replacement takes over a rank, it gets
 //! the dependents of a running message, or a message with a rank enters its lane late. Each asks here.
 
-use std::collections::BTreeMap;
-
 use super::nodes;
+use crate::base::Map;
 use crate::model::Dependency;
 use crate::model::dependency::{NODES, Node, RANKS, Wait};
-use crate::store::Range;
+use crate::store::{Key, Range};
 use crate::work::{VerbResult, Work, for_all};
 
 /// After so many keys all nodes are read at once, because each read runs the verb again.
@@ -30,7 +29,7 @@ pub(crate) fn waits_for_itself(work: &mut Work<'_>, mut node: Node, earlier: &[W
 /// The messages that the search has reached so far.
 #[derive(Default)]
 pub(crate) struct Search {
-    keys: BTreeMap<Dependency, Visit>,
+    keys: Map<Key, Visit>,
     has_all: bool,
 }
 
@@ -39,6 +38,22 @@ struct Visit {
     /// The highest rank that a reached message waits for.
     rank: Option<u64>,
     unreached: Vec<Node>,
+}
+
+impl Visit {
+    /// Reaches the messages up to `rank`, and those ahead of them in their lanes. Adds what they wait for to `waits`.
+    fn reach(&mut self, rank: u64, waits: &mut Vec<Wait>) {
+        if self.rank >= Some(rank) {
+            return;
+        }
+        self.rank = Some(rank);
+        let is_awaited = |node: &Node| node.rank.is_some_and(|own| own <= rank);
+        let rows: Vec<_> = self.unreached.iter().filter(|node| is_awaited(node)).filter_map(Node::row).collect();
+        let is_ahead = |(lane, number)| rows.iter().any(|row| row.0 == lane && row.1 > number);
+        for node in self.unreached.extract_if(.., |node| is_awaited(node) || node.row().is_some_and(is_ahead)) {
+            waits.extend(node.unmet().cloned());
+        }
+    }
 }
 
 impl Search {
@@ -52,32 +67,24 @@ impl Search {
                 return Ok(Some(wait.rank));
             }
             self.read(work, &wait.on)?;
-            let visit = self.keys.entry(wait.on).or_default();
-            if visit.rank >= Some(wait.rank) {
-                continue;
-            }
-            visit.rank = Some(wait.rank);
-            let is_awaited = |node: &Node| node.rank.is_some_and(|rank| rank <= wait.rank);
-            let rows: Vec<_> = visit.unreached.iter().filter(|node| is_awaited(node)).filter_map(Node::row).collect();
-            let is_ahead = |(lane, number)| rows.iter().any(|row| row.0 == lane && row.1 > number);
-            for node in visit.unreached.extract_if(.., |node| is_awaited(node) || node.row().is_some_and(is_ahead)) {
-                waits.extend(node.unmet().cloned());
-            }
+            self.keys.change(wait.on.as_key(), |visit| visit.reach(wait.rank, &mut waits));
         }
         Ok(None)
     }
 
     fn read(&mut self, work: &mut Work<'_>, key: &Dependency) -> VerbResult<()> {
-        if self.has_all || self.keys.contains_key(key) {
+        if self.has_all || self.keys.contains_key(&key.as_key()) {
             return Ok(());
         }
         self.has_all = self.keys.len() >= KEYS;
         let range = if self.has_all { Range::prefix(vec![NODES.into()]) } else { key.all(NODES) };
         for node in nodes::in_range(work, range)? {
-            let visit = node.message.dependency().map(|key| self.keys.entry(key).or_default());
-            if let Some(visit) = visit.filter(|visit| visit.rank.is_none()) {
-                visit.unreached.push(node);
-            }
+            let Some(key) = node.message.dependency() else { continue };
+            self.keys.change(key.as_key(), |visit| {
+                if visit.rank.is_none() {
+                    visit.unreached.push(node);
+                }
+            });
         }
         Ok(())
     }
