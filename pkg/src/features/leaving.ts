@@ -6,6 +6,7 @@ import { type Core, openRaw } from "../client/core.js";
 import { Line, together } from "../client/line.js";
 import type { Enqueue, Enqueuer } from "../client/verbs.js";
 import type { RelaySource } from "../types/outbox.js";
+import { safely } from "../util/errors.js";
 import { resultOf } from "../util/indexed-db.js";
 import { openExisting } from "../util/open-existing.js";
 import { openDatabase } from "../util/opening.js";
@@ -18,6 +19,9 @@ import { RunningRelay } from "./relay/relay.js";
 /** Milliseconds to wait for the database. The broker works without it. */
 const TIMEOUT = 5_000;
 
+/** How long a transaction waits for the next call. A codec that answers at once takes a few microtasks. */
+const MICROTASKS = 32;
+
 /** The events after which a page may run no further task. */
 const LAST_EVENTS = ["beforeunload", "pagehide", "unload", "freeze"];
 
@@ -29,6 +33,12 @@ const isLast = (event: Event | undefined): boolean =>
 interface Written {
   ids: Uint8Array;
   lastKey: number;
+}
+
+/** A transaction that takes further calls. `ended` resolves with whether it has committed. */
+interface Batch {
+  store: IDBObjectStore;
+  ended: Promise<boolean>;
 }
 
 /** `written` resolves with undefined if nothing was staged. */
@@ -45,6 +55,9 @@ export class Leaving implements Enqueuer {
   /** The calls that the engine has not got yet, oldest first. */
   readonly #waiting = new Set<Call>();
   #database: IDBDatabase | undefined;
+  #batch: Batch | undefined;
+  /** The microtasks since the last call was written. */
+  #quiet = 0;
   /** The page's latest event. `globalThis.event` is another one if a listener dispatches its own. */
   #event: Event | undefined;
   /** Runs while records are left, as for a full queue. */
@@ -108,30 +121,45 @@ export class Leaving implements Enqueuer {
     void this.relayInTurn(all.then((written) => Math.max(0, ...written.map((one) => one?.lastKey ?? 0))));
   }
 
-  /** Issues the requests and their commit at once. */
-  #write(call: Call): Promise<Written | undefined> {
-    return new Promise((resolve): void => {
-      const records = recordsOf(call);
-      const transaction = (this.#database as IDBDatabase).transaction(OUTBOX_STORE, "readwrite", {
-        durability: "strict",
-      });
-      try {
-        const requests = records.map((record) => transaction.objectStore(OUTBOX_STORE).add(record));
-        // After commit(), WebKit completes a transaction whose request has failed.
-        transaction.oncomplete = (): void =>
-          resolve(
-            requests.some(({ error }) => error)
-              ? undefined
-              : { ids: idsOf(records), lastKey: Number(requests.at(-1)?.result ?? 0) },
-          );
-        transaction.onabort = (): void => resolve(undefined);
-        transaction.commit();
-      } catch (error) {
-        transaction.abort();
-        throw error;
-      }
-      this.#core.hints.staged();
+  async #write(call: Call): Promise<Written | undefined> {
+    const records = recordsOf(call);
+    const { store, ended } = (this.#batch ??= this.#begin());
+    this.#quiet = 0;
+    let last: IDBRequest | undefined;
+    try {
+      for (const record of records) last = store.add(record);
+    } catch (error) {
+      // A call is stored whole or not at all.
+      store.transaction.abort();
+      throw error;
+    }
+    return (await ended) ? { ids: idsOf(records), lastKey: Number(last?.result ?? 0) } : undefined;
+  }
+
+  /** The calls of one listener share a transaction, because Chromium drops those that still wait for their turn when the page has gone. */
+  #begin(): Batch {
+    // Without a flush it ends sooner, for the next listener's sake. The relay's commit is as durable as any other.
+    const transaction = (this.#database as IDBDatabase).transaction(OUTBOX_STORE, "readwrite", {
+      durability: "relaxed",
     });
+    const ended = new Promise<boolean>((resolve): void => {
+      // After commit(), WebKit completes a transaction whose request has failed.
+      transaction.onerror = (): void => resolve(false);
+      transaction.onabort = (): void => resolve(false);
+      transaction.oncomplete = (): void => resolve(true);
+    });
+    const store = transaction.objectStore(OUTBOX_STORE);
+    void this.#commitSoon(transaction);
+    return { store, ended };
+  }
+
+  /** Commits within this task, because there may be no other. */
+  async #commitSoon(transaction: IDBTransaction): Promise<void> {
+    for (this.#quiet = 0; this.#quiet < MICROTASKS; this.#quiet += 1) await undefined;
+    this.#batch = undefined;
+    // It throws if the transaction was aborted.
+    safely(() => transaction.commit());
+    this.#core.hints.staged();
   }
 
   async #pass(lastKey: number): Promise<void> {
@@ -168,12 +196,12 @@ export class Leaving implements Enqueuer {
       transaction.commit();
       return await count;
     } finally {
-      if (database !== this.#database) database.close();
+      if (database !== this.#database) safely(() => database.close());
     }
   }
 
   readonly #disconnect = (): void => {
-    this.#database?.close();
+    safely(() => this.#database?.close());
     this.#database = undefined;
   };
 

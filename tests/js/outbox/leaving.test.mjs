@@ -29,7 +29,7 @@ for (const [way, leave] of Object.entries(WAYS)) {
             await broker.enqueue("mail", 0, { key: "draft" });
             let count = 0;
             const save = () => {
-              broker.enqueue("mail", ++count, { key: "draft" });
+              for (let call = 0; call < 20; call += 1) broker.enqueue("mail", ++count, { key: "draft" });
               broker.enqueueMany("mail", [++count, ++count], { key: "draft" });
             };
             addEventListener("pagehide", save, { once: true });
@@ -43,12 +43,12 @@ for (const [way, leave] of Object.entries(WAYS)) {
             h.afterwards(() => pb.deleteBroker(name));
             const open = () => t.openWith(undefined, hasCodec ? { codec: t.freezingCodec().codec } : {}, name);
             const [broker] = await Promise.all([open(), open()]);
-            await broker.enqueue("mail", 7, { key: "draft" });
+            await broker.enqueue("mail", 45, { key: "draft" });
             return t.bodiesIn(broker);
           }),
           [name, hasCodec],
         );
-        assert.deepEqual(bodies, [0, 1, 2, 3, 4, 5, 6, 7]);
+        assert.deepEqual(bodies, [...Array(46).keys()]);
       },
       survives,
     );
