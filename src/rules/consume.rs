@@ -37,6 +37,8 @@ pub(crate) struct Consume {
     pub(crate) is_lane: bool,
     /// The lane is one of those for messages whose order does not matter.
     pub(crate) is_unordered: bool,
+    /// An earlier attempt at the endpoint never ended.
+    pub(crate) was_cut_off: bool,
 }
 
 #[derive(Clone, Copy, Debug)]

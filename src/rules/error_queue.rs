@@ -80,6 +80,7 @@ impl Unread {
             left: None,
             is_lane: conversation.lane.is_some(),
             is_unordered: false,
+            was_cut_off: false,
         };
         consume.run(work)
     }

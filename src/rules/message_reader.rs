@@ -167,6 +167,7 @@ pub(crate) fn read_rows(
             left: None,
             is_lane: conversation.lane.is_some(),
             is_unordered: conversation.is_unordered(),
+            was_cut_off: side.attempt_counts.unfinished > 0,
         };
         match fill(work, conversation, &stretch, owner, allowance, &mut consume, rows) {
             // If earlier rows were read, now or before in this transaction, succeed. The next reader meets the bad record.

@@ -67,6 +67,8 @@ pub(crate) struct Attempts {
 /// The progress that a transaction has reported.
 #[derive(Debug, Default)]
 struct Reported {
+    /// It is stored only after an attempt that was cut off, so that it costs other jobs nothing.
+    is_needed: Cell<bool>,
     highest: Cell<f64>,
     /// A task is storing it.
     is_storing: Cell<bool>,
@@ -187,12 +189,13 @@ impl Attempts {
     pub(crate) fn note_marks(&self, consumes: &[Consume]) {
         self.marked.borrow_mut().extend(removal::to_mark(consumes));
         self.has_lanes.set(self.has_lanes.get() || consumes.iter().any(|consume| consume.is_lane));
+        self.progress.is_needed.update(|is_needed| is_needed || consumes.iter().any(|consume| consume.was_cut_off));
     }
 
     /// Stores the highest progress in the background. Reports that come meanwhile share the next commit.
     pub(crate) fn progress(&self, core: &Rc<Core>, amount: f64) {
         let (core, reported, reader) = (Rc::clone(core), Rc::clone(&self.progress), self.reader);
-        if !self.has_begun() || !amount.is_finite() || amount <= reported.highest.get() {
+        if !reported.is_needed.get() || !amount.is_finite() || amount <= reported.highest.get() {
             return;
         }
         reported.highest.set(amount);

@@ -62,7 +62,7 @@ inPage("progress takes a ProgressEvent or no total, needs no `this`, and names a
     await broker.enqueueMany("q", [1, 2]);
     await broker.transaction(async (tx) => {
       const { progress } = tx;
-      await tx.receive("q");
+      await tx.receive("q", { top: 2 });
       progress(given);
     });
   }
