@@ -1,6 +1,7 @@
 //! Calls that are valid, but almost never do what was meant. They go ahead, with a warning that names the fix.
 
-use crate::model::conversation::endpoint::LastError;
+use crate::model::System;
+use crate::model::conversation::endpoint::{EndpointRecord, LastError};
 use crate::rules::dropped::{CONTRACT_NOT_ACCEPTED, LIFETIME_ENDED};
 use crate::work::Work;
 
@@ -9,6 +10,15 @@ pub(crate) fn archive_without_retention(work: &Work<'_>, queue: &str) {
         "The queue \"{queue}\" has no retention, so `archive: true` at the end finds no sent or received message. Define the queue with `archive: true` or `retention: true`."
     );
     work.context.warnings.once("archive", &text);
+}
+
+/// For an endpoint that ENDs. An application may ignore other Errors, but this one means that nothing has arrived.
+pub(crate) fn check_unread_error(work: &Work<'_>, service: &str, side: &EndpointRecord) {
+    // Only the commit knows whether the transaction has received it.
+    let is_unread = !work.is_dry_run() && side.system.iter().any(|row| row.kind == System::Error);
+    if let Some(error) = side.error.as_deref().filter(|error| is_unread && error.code == CONTRACT_NOT_ACCEPTED.into()) {
+        unhandled_error(work, service, error);
+    }
 }
 
 /// Says that a conversation ends although the application has not seen its Error.

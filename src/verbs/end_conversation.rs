@@ -113,6 +113,7 @@ impl End {
         if is_asked && !queue.archive && !queue.retention && side.kept + side.copies == 0 {
             mistakes::archive_without_retention(work, &queue.name);
         }
+        mistakes::check_unread_error(work, conversation.service(role), &side);
         let why_unsent = (!cleanup).then(|| forced.or(why_over(&side)).unwrap_or(ENDED));
         let unread = match why_unsent {
             None => Unread::Deleted,

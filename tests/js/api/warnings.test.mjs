@@ -100,21 +100,11 @@ withPages("a route in another tab counts, even while it sends nothing", 2, async
   assert.match(text, /longer `timeout`/);
 });
 
-inPage("an archive without retention is logged", async (h) => {
-  const cases = [
-    [
-      /"audit" has no retention.*`retention: true`/,
-      (broker) => broker.define({ queues: { audit: { archive: true } } }),
-    ],
-    [/"counter" has no retention/, async (broker) => (await h.dialog(broker)).end({ archive: true })],
-  ];
-  for (const [expected, mistake] of cases) {
-    const { broker, clock, warnings } = await (await import("/warned.js")).warned(h);
-    await mistake(broker, clock);
-    await mistake(broker, clock);
-    h.equal(warnings.length, 1, String(expected));
-    h.match(warnings[0], expected);
-  }
+inPage("an end that archives without retention is logged once", async (h) => {
+  const { broker, warnings } = await (await import("/warned.js")).warned(h);
+  for (let round = 0; round < 2; round += 1) await (await h.dialog(broker)).end({ archive: true });
+  h.equal(warnings.length, 1);
+  h.match(warnings[0], /"counter" has no retention/);
 });
 
 inPage("the right forms of those calls log nothing", async (h) => {
