@@ -111,7 +111,7 @@ export class PocketBroker extends Target implements Broker {
     this.#owner = { core, open: this.#open, events: this as unknown as Owner["events"], activations: new Set() };
     this.#views = new ViewCalls(core, () => this.#verbs);
     this.#leaving = isStored ? new Leaving(core, this) : undefined;
-    this.#verbs = new VerbCalls({ core, line: this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs, enqueuer: this.#leaving });
+    this.#verbs = new VerbCalls({ core, line: () => this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs, enqueuer: this.#leaving });
     this.#noteSource(undefined);
     this.#outcomes = new OutcomeWaits(core, this.#views);
     this.#routes = new Routes(core, (envelopes, context, via) => deliver(core, envelopes, context, via));

@@ -71,8 +71,8 @@ export class UnitOfWork {
     const watch = <T>(call: Promise<T>): Promise<T> => (this.#state === "open" ? this.#refusals.watch(call) : call);
     // A conversation outlives the work, so the commit does not wait for its later calls.
     const watchDuringWork = <T>(call: Promise<T>): Promise<T> => (this.#isWorkDone ? call : watch(call));
-    const conversations: VerbCalls = new VerbCalls({ ...route, get line() { return lineNow(); }, target: afterwards, watch: watchDuringWork });
-    const verbs = new VerbCalls({ ...route, line, target: () => this.#openRaw(), watch });
+    const conversations: VerbCalls = new VerbCalls({ ...route, line: lineNow, target: afterwards, watch: watchDuringWork });
+    const verbs = new VerbCalls({ ...route, line: () => line, target: () => this.#openRaw(), watch });
     // What the transaction shows ends with it; its conversations' own `info` does not.
     const ownViews = new ViewCalls(core, () => conversations, () => {
       this.#openRaw();

@@ -39,7 +39,8 @@ export interface Enqueuer { enqueue(call: Enqueue): Promise<Uint8Array> }
 /** What a Broker's or a Transaction's verbs need. */
 export interface Route {
   readonly core: Core;
-  readonly line: Line;
+  /** Not a getter: V8 would keep the first one, and its broker, for ever. */
+  readonly line: () => Line;
   readonly target: Target;
   readonly views: ViewCalls;
   /** What a conversation that is begun here speaks through. */
@@ -89,7 +90,7 @@ export class VerbCalls implements Verbs {
         late?.check();
         return raw.send(handles, messageType, taken.value, taken.packing, taken.size, headers, when, signal);
       };
-      return this.#route.line.run(target, task, together([late?.ready, taken.ready]))
+      return this.#route.line().run(target, task, together([late?.ready, taken.ready]))
         .then<MessageId | MessageId[], never>(several ? idTexts : first, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), [taken], () => "body"));
     });
   }
@@ -113,7 +114,7 @@ export class VerbCalls implements Verbs {
         late?.check();
         return raw.sendMany(handle, columns, ...columnsOf(bodies), headers, when, signal);
       };
-      return this.#route.line.run(target, task, together([late?.ready, ...bodies.map(({ ready }) => ready)]))
+      return this.#route.line().run(target, task, together([late?.ready, ...bodies.map(({ ready }) => ready)]))
         .then(idTexts, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
     });
   }
@@ -141,10 +142,10 @@ export class VerbCalls implements Verbs {
       const hasOwnValidation = this.#route.core.validators.has(bodyKey(queue));
       return raw.enqueue(queue, ...columnsOf(bodies), headers, { ...options, hasOwnValidation }, signal);
     };
-    const { line, enqueuer } = this.#route;
+    const { enqueuer } = this.#route;
     const ready = together([late?.ready, ...bodies.map(({ ready }) => ready)]);
     // Only the engine can tell whether a queue that is unknown here exists.
-    const issued = enqueuer === undefined || late !== undefined || target instanceof Promise ? line.run(target, task, ready)
+    const issued = enqueuer === undefined || late !== undefined || target instanceof Promise ? this.#route.line().run(target, task, ready)
       : enqueuer.enqueue({ queue, bodies, options: { ...options, headers }, signal, ready, issue: () => task(target) });
     return issued.then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
   }
@@ -186,7 +187,7 @@ export class VerbCalls implements Verbs {
       // What is cancelled needs no body. The whole of the DialogTimer's is packed, so that it is unpacked as any other.
       const given = ms === undefined || (name === "" && body === undefined) ? undefined : { name, body };
       const taken: Body = takeBody(this.#route.core, given, "options");
-      return this.#route.line.run(target, (raw) => raw.beginConversationTimer(handle, ms, name, taken.value, taken.packing, taken.size), taken.ready)
+      return this.#route.line().run(target, (raw) => raw.beginConversationTimer(handle, ms, name, taken.value, taken.packing, taken.size), taken.ready)
         .then(nothing, (error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "options"));
     });
   }
@@ -235,7 +236,7 @@ export class VerbCalls implements Verbs {
       const id = groupOrHandle(group);
       const target = this.#route.target();
       const taken: Body = takeBody(this.#route.core, state, "state");
-      return this.#route.line.run(target, (raw) => raw.setGroupState(id, taken.value, taken.packing, taken.size), taken.ready)
+      return this.#route.line().run(target, (raw) => raw.setGroupState(id, taken.value, taken.packing, taken.size), taken.ready)
         .then(nothing, (error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "state"));
     });
   }
@@ -247,7 +248,8 @@ export class VerbCalls implements Verbs {
   }
 
   #batches(queue: string, receiving: Receiving): Promise<Batch[]> {
-    const { core: { codec, raw: broker }, line } = this.#route;
+    const { core: { codec, raw: broker } } = this.#route;
+    const line = this.#route.line();
     const target = this.#route.target();
     if (codec === undefined) return line.run(target, (raw) => raw.receive(queue, receiving.raw, receiving.signal));
     if (target === broker || target instanceof Promise) return receiveAlone(codec, line, target as RawBroker | Promise<RawBroker>, queue, receiving);
@@ -255,7 +257,7 @@ export class VerbCalls implements Verbs {
   }
 
   #issue<T>(task: (raw: RawVerbs) => Promise<T>): Promise<T> {
-    return this.#route.line.run(this.#route.target(), task);
+    return this.#route.line().run(this.#route.target(), task);
   }
 
   /** What is wrong at the call itself rejects as well. */
