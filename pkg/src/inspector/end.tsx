@@ -15,7 +15,7 @@ export function EndButtons({ conversation }: { conversation: Conversation }): VN
   async function end(handle: string, form: FormData): Promise<string> {
     const ref = handle as ConversationEndpoint["conversationHandle"];
     const { discarded, archived } = await broker.endConversation(ref, endOptions(form));
-    return `Ended the conversation: ${counted(discarded, "unread message")} discarded, ${number(archived)} archived.`;
+    return `Ended the conversation: ${counted(discarded, "unread message")} removed, ${number(archived)} archived.`;
   }
   return (
     <>
@@ -26,7 +26,7 @@ export function EndButtons({ conversation }: { conversation: Conversation }): VN
           question={`End the ${quoted(service)} side of this conversation?`}
           isDestructive
           fields={<EndFields />}
-          consequence="Its messages and timers on this side are deleted. Unread messages from enqueue() are kept unless you choose cleanup."
+          consequence="This side’s timers and retained messages are deleted. Its unread and delayed messages go to the archive, but those from enqueue() stay. Cleanup deletes them all."
           run={(form) => end(conversationHandle, form)}
         />
       ))}
@@ -57,7 +57,7 @@ function EndFields(): VNode {
         </label>
       )}
       <label class="check">
-        <input name="archive" type="checkbox" /> Copy its messages to the archive
+        <input name="archive" type="checkbox" /> Copy its retained messages to the archive
       </label>
     </>
   );

@@ -60,7 +60,7 @@ onPage("the page lists brokers only, creates no database and leaves foreign ones
   }
   await visit("");
   assert.deepEqual(await page.$$eval("#brokers a", (links) => links.map((link) => link.textContent)), [name]);
-  assert.deepEqual(await page.evaluate(async () => (await indexedDB.databases()).map((db) => db.name).sort()), [name, "foreign"]);
+  assert.deepEqual(await page.evaluate(async () => (await indexedDB.databases()).map((db) => db.name).sort()), [name, "foreign", `pocket-broker:leaving:${name}`]);
   assert.deepEqual(await foreignStores(), ["messages"]);
 
   await Promise.all([page.waitForNavigation(), press(page, "#brokers a")]);
@@ -104,7 +104,7 @@ onShop("the overview shows the work, waits and breakers of other tabs, and the s
   await app.evaluate(async () => {
     globalThis.second = await shop.open(broker.name);
     await broker.enqueueMany("emails", Array(40).fill(0));
-    await second.receive("emails");
+    await second.receive("emails", { top: Infinity });
   });
   await ui.says(totals, /^40\|40\|0\|0$/);
   // Both Brokers of that tab count the transmission, and one of them closes right after its last piece of work.
@@ -112,7 +112,7 @@ onShop("the overview shows the work, waits and breakers of other tabs, and the s
     shop.supplier.isUp = true;
     await broker.transmit();
     await broker.enqueue("emails", 0, { delay: 1 });
-    await second.receive("emails", { timeout: Infinity });
+    await second.receive("emails", { top: Infinity, timeout: Infinity });
     await second.close();
   });
   await ui.says(totals, /^41\|41\|1\|0$/);
@@ -121,7 +121,7 @@ onShop("the overview shows the work, waits and breakers of other tabs, and the s
   await ui.says(waits, /^[1-9][\d.]*s\|0ms$/);
   await app.evaluate(async () => {
     await broker.alterQueue("receipts", { status: "on" });
-    for (const queue of ["receipts", "kitchen"]) await broker.receive(queue);
+    for (const queue of ["receipts", "kitchen"]) await broker.receive(queue, { top: Infinity });
   });
   // The failed messages are still there, but they wait for no reader.
   await ui.says(waits, /^0ms\|0ms$/);
@@ -226,7 +226,7 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   await ui.says(".empty", /no such conversations/);
   await ui.set("[aria-label=State]", "Error");
   await openTimeline("Kitchen");
-  await ui.act("End side of Counter", /1 unread message discarded/);
+  await ui.act("End side of Counter", /1 unread message removed, 1 archived/);
 
   await app.evaluate(async () => { globalThis.late = await broker.beginDialog({ from: "Counter", to: "Dairy" }); });
   await openTimeline("Dairy");
@@ -237,9 +237,9 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   await ui.click("dialog button", "Back");
 
   await ui.view("Archive");
-  await ui.hasRows(["Queue", "Body"], ['kitchen|{ dish: "soup" }']);
+  await ui.hasRows(["Queue", "Body"], ['counter|{ code: 1, description: "Sold out" }', 'kitchen|{ dish: "soup" }']);
   await ui.act("Purge", /Purged 0 messages/, () => ui.set("[name=time]", "2001-01-01T00:00"));
-  await ui.act("Purge", /Purged 1 message/, () => ui.set("[name=time]", "2101-01-01T00:00"));
+  await ui.act("Purge", /Purged 2 messages/, () => ui.set("[name=time]", "2101-01-01T00:00"));
   await ui.says(".empty", /archive is empty/);
 });
 

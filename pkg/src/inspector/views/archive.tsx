@@ -26,7 +26,7 @@ export function Archive() {
   }), [reverse]);
 
   return (
-    <Table noun="archived message" source={source} columns={COLUMNS} empty="The archive is empty. It fills when conversations end with archive: true."
+    <Table noun="archived message" source={source} columns={COLUMNS} empty="The archive is empty. It gets the messages that the broker drops, and those kept by archive: true."
       actions={(row) => <GoButton view="Conversations" timeline={{ conversation: row.conversationId }} selected={row.messageId}>Show timeline</GoButton>}>
       <OrderSelect isReversed={reverse} onChange={setReverse} />
       <ActionButton label="Purge by time" question="Purge the whole archive up to a time?" isDestructive

@@ -169,7 +169,7 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
         actions={(step, whole) => <StepButtons step={step} whole={whole} isInGroup={isGroup} outline={outline} />}
         empty={
           first === undefined
-            ? "Nothing is stored under this id. What ends without archive: true is deleted."
+            ? "Nothing is stored under this id. Handled messages are kept only with archive: true."
             : "No message is stored."
         }
       >
