@@ -41,7 +41,7 @@ async function read(broker) {
   const [waiting, receipts, failed, stats] = await Promise.all([
     firstWaiting(broker),
     broker.select(BOOK, { status: 1, reverse: true, limit: ROWS }).toArray(),
-    broker.failed({ limit: ROWS }).toArray(),
+    broker.failed({ failedQueue: BOOK, limit: ROWS }).toArray(),
     broker.stats(),
   ]);
   return { waiting, receipts, failed, stats };
