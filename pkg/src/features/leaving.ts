@@ -123,7 +123,8 @@ export class Leaving implements Enqueuer {
 
   async #write(call: Call): Promise<Written | undefined> {
     const records = recordsOf(call);
-    const { store, ended } = (this.#batch ??= this.#begin());
+    this.#batch ??= this.#begin();
+    const { store, ended } = this.#batch;
     this.#quiet = 0;
     let last: IDBRequest | undefined;
     try {

@@ -13,11 +13,4 @@
  * | "corrupt" | The stored message was unreadable. Its record is in the error queue, not in the archive |
  */
 export type DropCause =
-  | "ended"
-  | "peer-ended"
-  | "failed"
-  | "lifetime"
-  | "refused"
-  | "service-dropped"
-  | "unhandled-error"
-  | "corrupt";
+  "ended" | "peer-ended" | "failed" | "lifetime" | "refused" | "service-dropped" | "unhandled-error" | "corrupt";
