@@ -6,7 +6,7 @@ use futures_executor::LocalPool;
 use futures_util::future::join;
 use futures_util::task::LocalSpawn;
 
-use crate::base::{Body, Error, ErrorCode, Value};
+use crate::base::{Body, Clock, Error, ErrorCode, Instant, Value};
 use crate::context::host::Host;
 use crate::context::test_host::{NOW, test_host};
 use crate::model::{DEFAULT, Definitions, Delay, Kind, OutgoingMessage, QueueOptions, Run};
@@ -16,6 +16,14 @@ use crate::verbs::{Answer, Enqueue, EnqueueOptions, PendingOptions, Verb};
 use crate::work::Purpose;
 
 const QUEUE: &str = "mail";
+
+struct Later;
+
+impl Clock for Later {
+    fn now(&self) -> Instant {
+        NOW + 1.0
+    }
+}
 
 /// Runs a test on a database that has [`QUEUE`]. No poller runs, because no broker is open.
 fn with_core(test: impl AsyncFnOnce(Rc<Core>)) {
@@ -80,14 +88,14 @@ fn an_internal_error_rolls_back_its_own_verb_and_spares_the_rest_of_the_batch() 
 #[test]
 fn a_delayed_message_whose_queue_has_lost_its_service_goes_to_the_error_queue() {
     with_core(async |core| {
-        commit(&core, enqueue(&core, Some(Delay::At(NOW)))).await.expect("it is valid");
+        commit(&core, enqueue(&core, Some(Delay::At(NOW + 1.0)))).await.expect("it is valid");
         let damage = transact::<_, Error>(&*core.host.store, &[StoreName::Definitions], Mode::ReadWrite, async |tx| {
             tx.apply(Change::Delete(StoreName::Definitions, Kind::Service.key(QUEUE)));
             Ok(())
         });
         damage.await.expect("the store works");
 
-        let core = open(core.host.clone()).await;
+        let core = open(Host { clock: Rc::new(Later), ..core.host.clone() }).await;
         core.poll().await.expect("damage does not fail the poll");
         assert_eq!(queues_of_rows(&core).await, ["error"]);
     });

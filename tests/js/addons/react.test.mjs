@@ -206,12 +206,12 @@ withReact("useActivation gives an inline `replay` one message at a time, with th
   h.equal(seen, ["second: 2 left", "second: 1 left"]);
 });
 
-withReact("a missing message type goes to the error queue until its handler is added", async (h, _, r) => {
+withReact("a missing message type is on hold until its handler is added", async (h, _, r) => {
   const broker = await h.openShop();
   await h.order(broker);
   const view = r.mount(h, (handlers) => r.useActivation(broker, "kitchen", { ...handlers }), { Note() {} });
   await (await view.ready()).idle();
-  h.equal([await broker.count("error"), view.error], [1, undefined]);
+  h.equal([(await broker.stats()).failed, view.error], [1, undefined]);
   const seen = [];
   view.render({ Note() {}, Order: ({ body }) => seen.push(body) });
   await broker.returnToSource();
@@ -254,7 +254,7 @@ withReact("unmounting leaves no listener and no reader", async (h, pb, r) => {
   view.unmount();
   await h.within(10_000, view.value[0].done, "stopping");
   await h.order(broker);
-  h.equal([listeners.size, (await broker.receive("kitchen")).length], [0, 1]);
+  h.equal([listeners.size, (await broker.receive("kitchen", { top: Infinity })).length], [0, 1]);
 });
 
 withReact("failures reach the error boundary", async (h, pb, r) => {
@@ -312,7 +312,7 @@ withPages("one tab shows what another one sends and handles", 2, async ([watchin
     const Order = ({ body }) => { if (body.n === 1) throw new pb.UnrecoverableError("sold out"); };
     await (await r.mount(h, () => r.useActivation(h.state.broker, "kitchen", { Order })).ready()).idle();
   }, kit(19));
-  await watching.step((h) => h.state.view.shows([0, 1]));
+  await watching.step((h) => h.state.view.shows([2, 1]));
 });
 
 test("the entry is a client module, and renders in Node without opening a broker", async () => {

@@ -35,8 +35,8 @@ inPage("retries and timers come in their order, and ten years pass at once", asy
   await clock.advance(0);
   h.equal(failed.map(([at]) => at), [0]);
   await clock.advance(315_576_000_000);
-  h.equal(failed, [[0, "delayed"], [10_000, "delayed"], [30_000, "delayed"], [60_000, "error-queue"]]);
-  h.equal([clock.now(), h.types(await broker.receive("counter"))], [315_576_000_000, ["DialogTimer"]]);
+  h.equal(failed, [[0, "delayed"], [10_000, "delayed"], [30_000, "delayed"], [60_000, "hold"]]);
+  h.equal([clock.now(), h.types(await broker.receive("counter", { top: Infinity }))], [315_576_000_000, ["DialogTimer"]]);
   await activation.stop();
 });
 
@@ -83,7 +83,7 @@ inPage("time goes on where the storage fails: what is due waits, the breaker tri
     IDBObjectStore.prototype.getAll = getAll;
   }
   await clock.advance(10_000);
-  h.equal([(await broker.stats()).breakers.fetch, h.bodies(await broker.receive("kitchen"))], ["disarmed", [1]]);
+  h.equal([(await broker.stats()).breakers.fetch, h.bodies(await broker.receive("kitchen", { top: Infinity }))], ["disarmed", [1]]);
 });
 
 for (const storage of ["indexeddb", "memory"]) {

@@ -142,7 +142,7 @@ withZone("the NATS transport runs outside the zone, except for onError", async (
     broker.route({ service: "*", transport: pb.natsTransport({ connection, stream, subjectPrefix, onError }) });
   for (const broker of [customer, kitchen]) await app.run(() => route(broker));
   await h.order(customer);
-  h.equal((await kitchen.receive("kitchen", { timeout: 30_000 })).length, 1);
+  h.equal((await kitchen.receive("kitchen", { top: Infinity, timeout: 30_000 })).length, 1);
   h.equal(app.macrotasks, []);
   // Two streams can't have the same subjects.
   const third = await app.open();

@@ -86,7 +86,7 @@ inPage("d30: the headers that a failure writes can't be given, by whichever verb
   h.equal(await broker.count("kitchen"), 0);
   const headers = { failedq: "1", Exceptioninfo: "2", "x-Retries": "3" };
   await broker.enqueue("kitchen", 1, { headers });
-  h.equal((await broker.receive("kitchen")).map((message) => message.headers), [headers], "others can");
+  h.equal((await broker.receive("kitchen", { top: Infinity })).map((message) => message.headers), [headers], "others can");
 });
 
 inPage("a signal whose own methods throw does not fail a commit, and an array's length is read once", async (h) => {
@@ -95,5 +95,5 @@ inPage("a signal whose own methods throw does not fail a commit, and an array's 
   await broker.transaction((tx) => tx.enqueue("kitchen", 1), { signal });
   let length = 0;
   await broker.enqueueMany("kitchen", new Proxy([], { get: (_, key) => (key === "length" ? { valueOf: () => Math.min(++length, 9) } : 2) }));
-  h.equal(h.bodies(await broker.receive("kitchen")), [1, 2]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [1, 2]);
 });

@@ -61,13 +61,13 @@ inStore("every verb and every view gives Blobs back whole, also after a restart;
   h.ok(rows.length > 8 && !h.holdsBlob(rows), `${rows.length} rows in the store, and no Blob`);
   db.close();
   await broker.transaction(async (tx) => {
-    await all(await tx.receive("kitchen"), "received and rolled back");
+    await all(await tx.receive("kitchen", { top: Infinity }), "received and rolled back");
     throw new Error("again");
   }).catch((error) => { if (error.message !== "again") throw error; });
   const again = await h.reopen(broker);
   await all(await again.select("kitchen").toArray(), "selected");
   await all(await again.select("counter").toArray(), "the sender's copies");
-  await all(await again.receive("kitchen"), "received");
+  await all(await again.receive("kitchen", { top: Infinity }), "received");
   await all(await again.select("kitchen").toArray(), "retained");
   await check(await again.getGroupState(counter), 4, "group state");
   await (await h.farSide(again, counter)).end();
@@ -90,7 +90,7 @@ inStore("calls made in one tick happen in the order they were made, Blobs or not
   const counter = await h.order(broker, 0);
   const slow = new Blob([new Uint8Array(2_000_000)]);
   const results = await h.within(20_000, Promise.all([counter.send("Order", slow), counter.send("Order", 1), counter.sendMany([{ messageType: "Order", body: 2 }, { messageType: "Order", body: new Blob(["3"]) }]), counter.send("Order", 4),
-    broker.receive("kitchen"), counter.send("Order", new Blob(["5"])), counter.end(), broker.receive("kitchen")]), "the calls");
+    broker.receive("kitchen", { top: Infinity }), counter.send("Order", new Blob(["5"])), counter.end(), broker.receive("kitchen", { top: Infinity })]), "the calls");
   const tell = (message) => (message.body instanceof Blob ? message.body.size : message.body);
   h.equal([results[4].map(tell), results.at(-1).map(tell)], [[2_000_000, 1, 2, 1, 4], [1, undefined]]);
 });
@@ -103,7 +103,7 @@ inStore("a Blob counts for maxMessageBytes, is cloned at the call, and a bad nei
   body.blob = new Blob(["second"]);
   body.n = 2;
   h.equal((await settled).map((each) => each.reason?.code ?? "ok"), ["ok", "MessageTooLarge", "NotCloneable", "WrongDirection", "ok"]);
-  const [first, last, ...more] = h.bodies(await broker.receive("kitchen"));
+  const [first, last, ...more] = h.bodies(await broker.receive("kitchen", { top: Infinity }));
   h.equal([await first.blob.text(), first.n, await last.text(), more], ["first", 1, "last", []]);
 });
 
@@ -126,6 +126,6 @@ withPages("a File that was deleted from disk fails alone, with its cause", 1, as
     h.equal([settled[1].reason.details.path, settled[1].reason.cause instanceof DOMException], ["body.photo", true]);
     const error = await h.rejects(broker.transaction((tx) => tx.enqueue("kitchen", photo)), { code: isCopied ? "NotCloneable" : "StorageUnavailable" });
     if (!isCopied) h.match(error.message, /holds a File/);
-    h.equal(h.bodies(await broker.receive("kitchen")), ["a", "b", "c"]);
+    h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["a", "b", "c"]);
   }, browserName === "chromium");
 }, { skip: browserName === "webkit" && "its driver can't choose a file" });

@@ -31,7 +31,7 @@ for (const storage of ["indexeddb", "memory"]) {
     await counter.sendMany(Object.values(sent).map((body) => ({ messageType: "Order", body })));
     const again = storage === "memory" ? broker : await h.reopen(broker);
     const expected = Object.entries(values);
-    const got = await again.receive("kitchen");
+    const got = await again.receive("kitchen", { top: Infinity });
     h.equal(got.length, 2 * expected.length);
     got.forEach((message, index) => h.equal(message.body, expected[index % expected.length][1], expected[index % expected.length][0]));
     const kept = await again.select("kitchen").toArray();
@@ -52,7 +52,7 @@ for (const storage of ["indexeddb", "memory"]) {
     await counter.send("Order", { list: [file, { big }], same: [blob, blob], empty: new Blob([]) });
     await counter.send("Order", { image: new ImageData(new Uint8ClampedArray(16).fill(9), 2, 2), point: new DOMPoint(1, 2, 3, 4), key: await crypto.subtle.generateKey({ name: "HMAC", hash: "SHA-256" }, false, ["sign"]) });
     const again = storage === "memory" ? broker : await h.reopen(broker);
-    const [first, second, third] = h.bodies(await again.receive("kitchen"));
+    const [first, second, third] = h.bodies(await again.receive("kitchen", { top: Infinity }));
     const bytes = async (each) => [each.constructor.name, each.type, [...new Uint8Array(await each.arrayBuffer())]];
     h.equal(await bytes(first), await bytes(blob));
     h.equal(await bytes(second.list[0]), await bytes(file));
@@ -81,14 +81,14 @@ for (const storage of ["indexeddb", "memory"]) {
     const seen = [];
     for (let round = 0; round < 2; round += 1) {
       await broker.transaction(async (tx) => {
-        const messages = await tx.receive("kitchen");
+        const messages = await tx.receive("kitchen", { top: Infinity });
         messages.forEach((message) => { h.equal(message.body, original, `round ${round}`); seen.push(message.body); spoil(message.body); message.headers.spoilt = "yes"; });
         throw new Error("again");
       }).catch((error) => { if (error.message !== "again") throw error; });
     }
     const [kept, copies] = [await broker.select("kitchen").toArray(), await broker.select("counter").toArray()];
     h.equal([seen.length, kept.length, copies.length], [6, 3, 3]);
-    for (const row of [...kept, ...copies, ...(await broker.select("kitchen").toArray()), ...(await broker.receive("kitchen")), ...(await broker.select("kitchen").toArray())]) {
+    for (const row of [...kept, ...copies, ...(await broker.select("kitchen").toArray()), ...(await broker.receive("kitchen", { top: Infinity })), ...(await broker.select("kitchen").toArray())]) {
       h.equal([row.body, row.headers], [original, {}]);
       h.equal(seen.includes(row.body), false, "an object of its own");
       seen.push(row.body);
@@ -120,7 +120,7 @@ for (const storage of ["indexeddb", "memory"]) {
     await h.rejects(broker.transaction((tx) => tx.send(counter, "Order", bad.function)), { code: "NotCloneable" });
     h.equal([await broker.count("kitchen"), await h.stateOf(broker, counter)], [0, "SO"], "nothing was stored");
     await counter.send("Order", "works");
-    h.equal((await broker.receive("kitchen")).map((message) => [message.body, message.messageSequenceNumber]), [["works", 0]]);
+    h.equal((await broker.receive("kitchen", { top: Infinity })).map((message) => [message.body, message.messageSequenceNumber]), [["works", 0]]);
   }, { argument: storage });
 }
 
@@ -185,7 +185,7 @@ inPage("200 MB is over the default limit; 3 MB bodies travel whole", async (h) =
   const large = new Uint8Array(3 * 1024 * 1024).map((_, index) => (index * 31) % 251);
   await counter.sendMany([{ messageType: "Order", body: large }, { messageType: "Order", body: "small" }, { messageType: "Order", body: { large } }]);
   h.equal((await broker.select("kitchen").first()).body, large);
-  h.equal(h.bodies(await broker.receive("kitchen")), [large, "small", { large }]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [large, "small", { large }]);
   h.equal(await broker.count("kitchen"), 0);
 });
 
@@ -198,7 +198,7 @@ inPage("a hundred thousand levels deep: stored or refused by name, and the broke
     const sent = await h.within(30_000, counter.send("Order", nest(wrap)).then(() => true, (error) => error), "the send");
     h.ok(sent === true || ["NotCloneable", "MessageTooLarge", "InvalidArgument"].includes(sent.code), String(sent?.code ?? sent));
     await counter.send("Order", "after");
-    const got = await h.within(30_000, broker.receive("kitchen"), "the receive");
+    const got = await h.within(30_000, broker.receive("kitchen", { top: Infinity }), "the receive");
     h.equal([got.length, got.at(-1).body], [sent === true ? 2 : 1, "after"]);
   }
 });
@@ -211,7 +211,7 @@ inPage("bodies that have an object in common share nothing once they are sent, a
   const buffer = new ArrayBuffer(4);
   const bodies = [both, both, { address }, address, new Uint8Array(buffer), new Uint16Array(buffer), [address, address]];
   await counter.sendMany(bodies.map((body) => ({ messageType: "Order", body })));
-  const got = (await broker.receive("kitchen")).map(({ body }) => body);
+  const got = (await broker.receive("kitchen", { top: Infinity })).map(({ body }) => body);
   got.forEach((body, index) => h.equal(body, bodies[index], `body ${index}`));
   const inside = [got[0], got[0].address, got[1], got[1].address, got[2], got[2].address, got[3], got[4].buffer, got[5].buffer, got[6][0]];
   h.equal(new Set(inside).size, inside.length, "objects");

@@ -27,7 +27,7 @@ withAndWithout("no object store holds a body in clear, and every body reads back
   await broker.endConversation((await broker.receive("kitchen"))[0]);
   const dialog = await h.dialog(broker);
   await dialog.send("Order", "secret-retained");
-  await broker.receive("kitchen");
+  await broker.receive("kitchen", { top: Infinity });
   await broker.transaction((tx) => tx.send(dialog, "Order", "secret-transaction"));
   await dialog.beginTimer(1_000, { name: "t", body: "secret-timer" });
   await broker.setGroupState(dialog, new Map([["secret-state", 1n]]));
@@ -68,7 +68,7 @@ withAndWithout("no object store holds a body in clear, and every body reads back
 
   h.equal(h.bodies(await broker.conversation(dialog).receive()), [{ name: "t", body: "secret-timer" }]);
   h.equal(h.bodies(await broker.conversation(asking).receive()), ["secret-reply"]);
-  h.equal(h.bodies(await broker.transaction((tx) => tx.receive("doomed"))), ["secret-failed"]);
+  h.equal(h.bodies(await broker.transaction((tx) => tx.receive("doomed", { top: Infinity }))), ["secret-failed"]);
   const handled = [];
   await broker.drain("jobs", (messages) => { handled.push(...h.bodies(messages)); }, { top: 2 });
   const [file] = handled.splice(jobs.length, 1);
@@ -95,7 +95,7 @@ withAndWithout("a custom delayed store holds no body in clear, nor does the brok
   await clock.advance(1_000);
   await h.until(async () => await store.count(signal) === 0, "the store is empty");
   h.equal(await secretsIn(broker.name), isControl ? ["foreign", "malformed", "own"] : []);
-  h.equal(h.bodies(await broker.receive("kitchen")), ["secret-own", bytes]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["secret-own", bytes]);
   h.equal((await broker.failed().toArray()).map(({ body }) => body.body), ["secret-malformed", new Uint8Array(1)]);
 });
 
@@ -107,7 +107,7 @@ withCodec("plaintext in the buffer behind the encoded bytes is not stored", asyn
     return scratch.subarray(100, 100 + bytes.length);
   } } });
   await broker.enqueue("kitchen", 1);
-  h.equal([await secretsIn(broker.name), h.bodies(await broker.receive("kitchen"))], [[], [1]]);
+  h.equal([await secretsIn(broker.name), h.bodies(await broker.receive("kitchen", { top: Infinity }))], [[], [1]]);
 });
 
 withCodec("a wrong key, another codec or none is refused at opening, and nothing is lost", async (h, pb, { codec, newCodec }) => {
@@ -121,7 +121,7 @@ withCodec("a wrong key, another codec or none is refused at opening, and nothing
     await refused(broker.name, undefined, /"aes-gcm-1"/);
     await refused(plain.name, codec, /created without one/);
   }
-  h.equal(h.bodies(await (await h.open({ codec }, broker.name)).receive("kitchen")), ["kept"]);
+  h.equal(h.bodies(await (await h.open({ codec }, broker.name)).receive("kitchen", { top: Infinity })), ["kept"]);
 
   const unborn = h.name();
   for (const given of [false, {}, "aes"]) await refused(unborn, given, /encode\(\) and decode\(\)/);
@@ -145,14 +145,14 @@ withCodec("calls keep their order, however long each takes to encode and whichev
   for (const n of [1, 2, 3]) await other.enqueue("counter", n);
   release();
   await Promise.all(calls);
-  h.equal(h.bodies(await broker.receive("kitchen")), ["slow", { n: 1 }, undefined, "last"]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["slow", { n: 1 }, undefined, "last"]);
 
   const [, , first, second] = await Promise.all([
     dialog.send("Order", 1), dialog.send("Order", 2), broker.receive("kitchen", { top: 1 }), broker.receive("kitchen"), dialog.send("Order", 3), dialog.end(),
     broker.enqueue("counter", 4), broker.alterQueue("counter", { status: "off" }),
   ]);
   h.equal([h.bodies(first), h.bodies(second), await broker.count("counter")], [[1], [2], 4]);
-  h.equal(h.types(await broker.receive("kitchen")), ["Order", "EndDialog"]);
+  h.equal(h.types(await broker.receive("kitchen", { top: Infinity })), ["Order", "EndDialog"]);
 });
 
 withCodec("close and commit wait for bodies that are being encoded; an abort meanwhile stores nothing", async (h, _, { codec, holdSlow }) => {
@@ -167,7 +167,7 @@ withCodec("close and commit wait for bodies that are being encoded; an abort mea
   const other = await h.open({ codec }, broker.name);
   release();
   await Promise.all(calls);
-  h.equal([await aborted, h.bodies(await other.receive("kitchen"))], ["stop", ["not awaited", "slow"]]);
+  h.equal([await aborted, h.bodies(await other.receive("kitchen", { top: Infinity }))], ["stop", ["not awaited", "slow"]]);
 });
 
 withCodec("a receive that waits holds up no call, and ends by a message, its timeout, its signal or close", async (h, _, { codec }) => {
@@ -190,7 +190,7 @@ withCodec("validators and limits see the plain body, and what they refuse leaves
   await h.rejects(broker.enqueue("counter", new Uint8Array(1_001)), { code: "MessageTooLarge" });
   await broker.enqueue("counter", new Uint8Array(900));
   await Promise.all([dialog.send("Order", 1), dialog.send("Cancel"), dialog.send("Note", { a: 1 })]);
-  h.equal(h.bodies(await broker.receive("kitchen")), [1, undefined, { a: 1 }]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [1, undefined, { a: 1 }]);
   await Promise.all([broker.define({ queues: { late: { body: "json" } } }), broker.enqueue("late", 1), h.rejects(broker.enqueue("late", 1n), { code: "ValidationFailed" })]);
 
   const [failing, invalid] = [conversation(), conversation()];
@@ -239,7 +239,7 @@ withCodec("a damaged body moves to the error queue intact, and the others are ha
   h.match(failed.exceptionMessage, /damaged/);
   codec.onDecode = undefined;
   await broker.returnToSource();
-  h.equal(h.bodies(await broker.receive("kitchen")), ["secret-damaged"]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["secret-damaged"]);
 });
 
 withCodec("an answer to `request` that can't be decoded stays in its queue", async (h, _, { codec }) => {
@@ -267,5 +267,5 @@ withCodec("while the codec fails, transmissions, replies and deliveries are put 
   codec.onEncode = undefined;
   await broker.transmit();
   await broker.deliver(envelope);
-  h.equal([h.bodies(await dialog.receive({ timeout: 30_000 })), h.bodies(await broker.receive("kitchen")), await broker.count("error")], [["reply"], ["incoming"], 0]);
+  h.equal([h.bodies(await dialog.receive({ timeout: 30_000 })), h.bodies(await broker.receive("kitchen", { top: Infinity })), await broker.count("error")], [["reply"], ["incoming"], 0]);
 });

@@ -33,7 +33,7 @@ inPage("sends over many conversations, receives and ends share transactions too"
 inPage("calls made in one tick happen in the order they were made", async (h) => {
   const broker = await h.openShop();
   const counter = await h.order(broker, 0);
-  const results = await Promise.all([counter.send("Order", 1), counter.send("Order", 2), broker.receive("kitchen"), counter.send("Order", 3), broker.receive("kitchen"), counter.end(), broker.receive("kitchen")]);
+  const results = await Promise.all([counter.send("Order", 1), counter.send("Order", 2), broker.receive("kitchen", { top: 2 }), counter.send("Order", 3), broker.receive("kitchen"), counter.end(), broker.receive("kitchen")]);
   h.equal([h.bodies(results[2]), h.bodies(results[4]), h.types(results[6])], [[1, 2], [3], ["EndDialog"]]);
 });
 
@@ -45,7 +45,7 @@ inPage("one bad call among good ones fails alone", async (h) => {
   const settled = await Promise.allSettled([counter.send("Order", 0), counter.send("Confirm", 1), counter.send("Order", 2), counter.send("Order", () => 3), gone.send("Order", 4), broker.receive("nowhere"), broker.send(crypto.randomUUID(), "Order", 6),
     counter.send("Order", 7), h.dialog(broker, { from: "Nobody" }), counter.send("Nope", 9), broker.receive("kitchen", { top: 0 }), counter.send("Order", 11)]);
   h.equal(settled.map((each) => each.reason?.code ?? "ok"), ["ok", "WrongDirection", "ok", "NotCloneable", "ConversationNotFound", "QueueNotFound", "ConversationNotFound", "ok", "ServiceNotFound", "MessageTypeNotFound", "InvalidArgument", "ok"]);
-  h.equal((await broker.receive("kitchen")).map((message) => [message.messageSequenceNumber, message.body]), [[0, 0], [1, 2], [2, 7], [3, 11]], "no gap in the sequence");
+  h.equal((await broker.receive("kitchen", { top: Infinity })).map((message) => [message.messageSequenceNumber, message.body]), [[0, 0], [1, 2], [2, 7], [3, 11]], "no gap in the sequence");
 });
 
 inPage("a promise resolves after the transaction's complete event, and commit() is called", async (h) => {
@@ -93,7 +93,7 @@ inPage("a storage transaction that aborts once is tried again: each message is s
   }
   const settled = await h.within(10_000, Promise.allSettled(Array.from({ length: 5 }, (_, n) => counter.send("Order", n))), "the sends");
   h.equal([aborted, settled.map((each) => each.reason?.code ?? "ok")], [1, Array(5).fill("ok")]);
-  h.equal(h.bodies(await broker.receive("kitchen")), [0, 1, 2, 3, 4]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [0, 1, 2, 3, 4]);
 });
 
 inPage("storage that keeps failing rejects with a named error, stores nothing, and recovers", async (h) => {
@@ -104,7 +104,7 @@ inPage("storage that keeps failing rejects with a named error, stores nothing, a
   h.match(`${error.message} ${error.cause} ${JSON.stringify(error.details)}`, /disk said no|UnknownError/);
   restore.forEach((each) => each());
   await counter.send("Order", "now");
-  h.equal(h.bodies(await broker.receive("kitchen")), [{ n: 0 }, "now"]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [{ n: 0 }, "now"]);
 });
 
 // Firefox overlooks such a failure if commit() has already been called, unless the write is the last one.

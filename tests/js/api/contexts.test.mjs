@@ -28,7 +28,7 @@ async function tour({ openBroker }) {
       isLocked: held.some((lock) => lock.name.endsWith(order.conversationGroupId)),
     };
   });
-  const answers = await broker.receive("counter");
+  const answers = await broker.receive("counter", { top: Infinity });
   await broker.endConversation(answers[0]);
   const conversations = await broker.conversations().toArray();
 

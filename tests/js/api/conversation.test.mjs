@@ -74,7 +74,7 @@ inPage("without a contract the DEFAULT contract and message type are used, by bo
   h.equal(counter.contract, "DEFAULT");
   await counter.send("DEFAULT", 1);
   await counter.sendMany([{ body: 2 }, {}]);
-  const got = await broker.receive("kitchen");
+  const got = await broker.receive("kitchen", { top: Infinity });
   h.equal(got.map((message) => [message.messageTypeName, message.body]), [["DEFAULT", 1], ["DEFAULT", 2], ["DEFAULT", undefined]]);
   await broker.send(got[0], "DEFAULT", "back");
   h.equal(h.bodies(await counter.receive()), ["back"]);
@@ -87,7 +87,7 @@ inPage("END by the target: EndDialog after what was sent, DI, no more sends, wha
   const counter = await h.order(broker, 1);
   const kitchen = await h.farSide(broker, counter);
   await kitchen.sendMany([{ messageType: "Confirm", body: 1 }, { messageType: "Note", body: 2 }]);
-  h.equal(await kitchen.end(), { discarded: 1, archived: 0 });
+  h.equal(await kitchen.end(), { discarded: 1, archived: 1 });
   h.equal(await kitchen.info(), null, "delivery acknowledges at once: no DO, no CD");
   h.equal(await h.stateOf(broker, counter), "DI");
   const error = await h.rejects(counter.send("Order"), { code: "InvalidState", number: 8429, details: { state: "DI" } });
@@ -139,14 +139,14 @@ inPage("a target queue that comes back on gets what waited, in order, EndDialog 
   h.equal((await broker.transmissionQueue().toArray()).length, 4);
   await broker.alterQueue("kitchen", { status: "on" });
   h.equal([await broker.transmissionQueue().toArray(), await h.stateOf(broker, counter)], [[], null]);
-  h.equal([h.types(await broker.receive("kitchen")), h.bodies(await broker.receive("kitchen"))], [["Order", "Order", "EndDialog"], [{ n: 0 }]]);
+  h.equal([h.types(await broker.receive("kitchen", { top: Infinity })), h.bodies(await broker.receive("kitchen", { top: Infinity }))], [["Order", "Order", "EndDialog"], [{ n: 0 }]]);
   await other.send("Order", { n: 1 });
   await broker.alterQueue("kitchen", { status: "off" });
   await h.rejects(broker.receive("kitchen"), { code: "QueueDisabled", number: 9617 });
   await other.send("Order", { n: 2 });
   const again = await h.reopen(broker);
   await again.alterQueue("kitchen", { status: "on" });
-  h.equal(h.bodies(await again.receive("kitchen")), [{ n: 1 }, { n: 2 }]);
+  h.equal(h.bodies(await again.receive("kitchen", { top: Infinity })), [{ n: 1 }, { n: 2 }]);
   await h.rejects(again.alterQueue("nowhere", { status: "on" }), { code: "QueueNotFound" });
 });
 
@@ -159,7 +159,7 @@ inPage("both services may be one: a service that talks to itself", async (h) => 
   await broker.send(message, "DEFAULT", "from myself");
   h.equal(h.bodies(await here.receive()), ["from myself"]);
   await broker.endConversation(message);
-  h.equal(h.types(await broker.receive("q")), ["EndDialog"]);
+  h.equal(h.types(await broker.receive("q", { top: Infinity })), ["EndDialog"]);
   await here.end();
   h.equal(await broker.conversations().toArray(), []);
 });

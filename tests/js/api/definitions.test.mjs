@@ -36,7 +36,7 @@ inPage("any well-formed name of 1 to 128 code points works from end to end, __pr
   broker = await h.reopen(broker, { definitions });
   h.equal((await broker.queues()).map((queue) => queue.name).sort(), [...names, "error"].sort());
   for (const name of names) {
-    const [message, ...rest] = await broker.receive(name);
+    const [message, ...rest] = await broker.receive(name, { top: Infinity });
     h.equal([message.messageTypeName, message.serviceContractName, message.serviceName, message.body, rest.length], [name, name, name, name, 0]);
     h.equal((await broker.conversations({ service: name }).toArray()).length, 2);
   }
@@ -144,7 +144,7 @@ inPage("validation: none, empty and json check the body at the call", async (h) 
   await conversation.send("Nothing", undefined);
   for (const body of good) await conversation.send("Plain", body);
   await conversation.send("Order");
-  const got = await broker.receive("kitchen");
+  const got = await broker.receive("kitchen", { top: Infinity });
   h.equal(h.bodies(got), [undefined, undefined, ...good, undefined]);
   h.equal(got.map((message) => message.validation).join(""), `EE${"J".repeat(good.length)}N`);
 });
@@ -167,10 +167,10 @@ inPage("a Standard Schema validator checks, says what is wrong, and never change
   h.equal(rows.map((row) => [row.validation, row.body]), [["S", { id: "one", extra: new Date(5) }]]);
   const elsewhere = await h.reopen(broker);
   await h.rejects(elsewhere.send(conversation.handle, "Checked", { id: "two" }), { code: "ValidationFailed", details: { missing: true } });
-  h.equal(h.bodies(await elsewhere.receive("kitchen")), [{ id: "one", extra: new Date(5) }], "receiving needs no validator");
+  h.equal(h.bodies(await elsewhere.receive("kitchen", { top: Infinity })), [{ id: "one", extra: new Date(5) }], "receiving needs no validator");
   await elsewhere.define(definitions);
   await elsewhere.send(conversation.handle, "Checked", { id: "two" });
-  h.equal(h.bodies(await elsewhere.receive("kitchen")), [{ id: "two" }]);
+  h.equal(h.bodies(await elsewhere.receive("kitchen", { top: Infinity })), [{ id: "two" }]);
 });
 
 inPage("a body is checked by what was defined before it, whether or not that is awaited; what is defined after it is unknown", async (h) => {
@@ -227,7 +227,7 @@ inPage("a validator that throws fails its own send, and the next call works", as
   const conversation = await broker.beginDialog({ from: "S", to: "S", contract: "C" });
   const settled = await Promise.allSettled([conversation.send("B", 0), conversation.send("B", 1), conversation.send("B", 2)]);
   h.equal(settled.map((each) => each.status), ["fulfilled", "rejected", "fulfilled"]);
-  h.equal(h.bodies(await broker.receive("q")), [0, 2]);
+  h.equal(h.bodies(await broker.receive("q", { top: Infinity })), [0, 2]);
 });
 
 // b03.
@@ -239,7 +239,7 @@ inPage("type and defineBroker cost nothing at run time", async (h, pb) => {
   await conversation.send("Free", new Map([[1, 2]]));
   await h.rejects(conversation.send("Plain", new Map()), { code: "ValidationFailed" });
   await conversation.send("Plain", { a: 1 });
-  h.equal((await broker.receive("q")).map((message) => [message.validation, message.body]), [["N", new Map([[1, 2]])], ["J", { a: 1 }]]);
+  h.equal((await broker.receive("q", { top: Infinity })).map((message) => [message.validation, message.body]), [["N", new Map([[1, 2]])], ["J", { a: 1 }]]);
   const elsewhere = await h.reopen(broker);
   await elsewhere.send(conversation.handle, "Plain", { b: 1 });
   h.equal(await elsewhere.count("q"), 1, "no validator is missing: it is just a validation");

@@ -14,23 +14,23 @@ inPage("enqueue: the short way in, with headers, key and priority", async (h) =>
   h.equal([second.body, second.key, second.priority, second.headers], [undefined, null, 5, {}]);
   const lane = await broker.conversation(first).info();
   h.equal([lane.key, lane.isInitiator, lane.service, lane.state, lane.priority], ["order 7", false, "jobs", "CO", 8]);
-  h.equal(await broker.transaction(async (tx) => h.bodies(await tx.receive("jobs"))), [{ at: new Date(5), list: [1n] }]);
+  h.equal(await broker.transaction(async (tx) => h.bodies(await tx.receive("jobs", { top: Infinity }))), [{ at: new Date(5), list: [1n] }]);
   h.equal(await broker.conversation(first).info(), null, "an empty lane is gone");
   await h.rejects(broker.send(second, "DEFAULT", "an answer"), { code: "InvalidState" });
-  h.equal((await broker.receive("jobs")).length, 1);
+  h.equal((await broker.receive("jobs", { top: Infinity })).length, 1);
   h.equal(await broker.conversations().toArray(), []);
 });
 
 inPage("enqueueMany: one id each, in order; ordered: false goes side by side", async (h) => {
   const broker = await h.open({ definitions: { queues: { jobs: {} } } });
   const ids = await broker.enqueueMany("jobs", ["a", undefined, { n: 1 }], { key: "k", headers: { h: "1" } });
-  const rows = await broker.receive("jobs");
+  const rows = await broker.receive("jobs", { top: Infinity });
   h.equal([rows.map((row) => row.messageId), h.bodies(rows), rows.map((row) => row.headers.h)], [ids, ["a", undefined, { n: 1 }], ["1", "1", "1"]]);
   h.equal(await broker.enqueueMany("jobs", []), []);
   await broker.enqueueMany("jobs", Array.from({ length: 64 }, (_, n) => n), { ordered: false });
   h.equal((await broker.conversations().toArray()).length, 16);
   const found = [];
-  for (let batch; (batch = await broker.receive("jobs")).length > 0;) found.push(...h.bodies(batch));
+  for (let batch; (batch = await broker.receive("jobs", { top: Infinity })).length > 0;) found.push(...h.bodies(batch));
   h.equal(found.sort((a, b) => a - b), Array.from({ length: 64 }, (_, n) => n));
 });
 
@@ -130,7 +130,7 @@ inPage("a thousand calls without await share storage transactions, and keep thei
   const seen = h.spy();
   await Promise.all(Array.from({ length: 1_000 }, (_, n) => broker.enqueue("jobs", n, { key: "k" })));
   h.ok(seen.transactions.length < 20, `${seen.transactions.length} storage transactions`);
-  h.equal(h.bodies(await broker.receive("jobs")), Array.from({ length: 1_001 }, (_, n) => n - 1));
+  h.equal(h.bodies(await broker.receive("jobs", { top: Infinity })), Array.from({ length: 1_001 }, (_, n) => n - 1));
 });
 
 inPage("a Blob in a lane comes back, where the store takes Blobs and where it does not", async (h) => {
@@ -138,7 +138,7 @@ inPage("a Blob in a lane comes back, where the store takes Blobs and where it do
     refuse();
     const broker = await h.open({ definitions: { queues: { jobs: {} } } });
     await Promise.all([broker.enqueue("jobs", { file: new Blob(["one"]) }), broker.enqueue("jobs", "two")]);
-    const [one, two] = await broker.receive("jobs");
+    const [one, two] = await broker.receive("jobs", { top: Infinity });
     h.equal([await one.body.file.text(), two.body], ["one", "two"]);
   }
 });

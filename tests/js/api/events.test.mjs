@@ -42,7 +42,7 @@ withPages("d36: every broker of the origin hears of every commit, in its own pag
   assert.deepEqual(here[0], here[1], "two brokers of one page hear the same");
   const [own] = here;
   assert.equal(own.changed.length, 4, "BEGIN, three SENDs in one, the answer, ALTER QUEUE");
-  assert.deepEqual(own.changed[2], { queues: own.changed[2].queues, conversations: true, delayed: false, transmission: false, archive: false });
+  assert.deepEqual(own.changed[2], { queues: own.changed[2].queues, conversations: true, delayed: false, transmission: false, archive: true });
   assert.deepEqual([...own.changed[2].queues].sort(), ["counter", "kitchen"]);
   assert.deepEqual(own["message-enqueued"], [{ queue: "kitchen" }, { queue: "counter" }], "once per queue and commit");
   const states = [{ handle: initiator, state: "CO" }, { handle: initiator, state: "DI" }, { handle: target, state: "CD" }];
@@ -78,7 +78,7 @@ withPages("d13: who fires and forgets, and is answered: every page hears that th
       return [{ count: seen["message-dropped"].length, reason, message, time: messageEnqueueTime.getTime() }, messageEnqueueTime instanceof Date];
     });
     assert.deepEqual(dropped.message, {
-      messageId: id, messageTypeName: "Confirm", conversationHandle: handle, conversationId, serviceName: "Counter", serviceContractName: "Ordering",
+      messageId: id, messageTypeName: "Confirm", conversationHandle: handle, conversationId, serviceName: "Counter", serviceContractName: "Ordering", messageSequenceNumber: 0,
     });
     assert.match(dropped.reason, /gone/);
     assert.ok(isDate && dropped.time >= before && dropped.time <= Date.now());

@@ -40,7 +40,7 @@ inPageAndWorkers(
       await t.relayOnce(broker, app.source);
       await broker.enqueue("kitchen", deepest);
       h.equal(
-        h.bodies(await broker.receive("kitchen")).map((body) => t.repeat(999, unwrap, body)[0]),
+        h.bodies(await broker.receive("kitchen", { top: Infinity })).map((body) => t.repeat(999, unwrap, body)[0]),
         [7, 7],
       );
     }

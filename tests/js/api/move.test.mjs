@@ -33,7 +33,7 @@ inPage("d29: inside a transaction the move is seen, and a rollback undoes it", a
     await tx.moveConversation(message, saga);
     await tx.moveConversation(second, saga);
     await tx.setGroupState(saga, { orders: 2 });
-    h.equal([await tx.getGroupState(first), (await tx.receive("kitchen", { group: saga })).length], [{ orders: 2 }, 1]);
+    h.equal([await tx.getGroupState(first), (await tx.receive("kitchen", { top: Infinity, group: saga })).length], [{ orders: 2 }, 1]);
   };
   const reason = new RangeError("no");
   h.ok(await broker.transaction(async (tx) => { await work(tx); throw reason; }).catch((caught) => caught) === reason);

@@ -180,7 +180,7 @@ inFreshPage("without IndexedDB: StorageUnavailable, while storage: \"memory\" wo
   await h.rejects(h.within(10_000, pb.openBroker(h.name())), { code: "StorageUnavailable" }, "missing");
   const broker = await h.open({ storage: "memory", definitions: h.shop() });
   await h.order(broker, 3);
-  h.equal((await broker.receive("kitchen")).map((message) => message.body), [{ n: 0 }, { n: 1 }, { n: 2 }]);
+  h.equal((await broker.receive("kitchen", { top: Infinity })).map((message) => message.body), [{ n: 0 }, { n: 1 }, { n: 2 }]);
   Object.defineProperty(globalThis, "indexedDB", { configurable: true, get() { throw new DOMException("no storage for you", "SecurityError"); } });
   const error = await h.rejects(h.within(10_000, pb.openBroker(h.name())), { code: "StorageUnavailable" }, "throwing getter");
   h.match(`${error.message} ${error.cause} ${JSON.stringify(error.details)}`, /no storage for you|SecurityError/);
@@ -251,7 +251,7 @@ inPage("a connection closed behind the library's back is opened again", async (h
   await conversation.send("Order", { n: 1 });
   h.equal(await h.rows(broker, "kitchen"), ["1 Order 0", "1 Order 1"], "each once");
   seen.databases.at(-1).close();
-  h.equal(h.bodies(await broker.receive("kitchen")), [{ n: 0 }, { n: 1 }]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [{ n: 0 }, { n: 1 }]);
   await broker.transaction(async (tx) => {
     await tx.send(conversation, "Order", { n: 2 });
     seen.databases.at(-1).close();

@@ -18,14 +18,14 @@ withPages("two pages hold one conversation, and neither trusts what it remembers
   });
   for (let round = 0; round < 5; round += 1) {
     const got = await right.step(async (h) => {
-      const messages = await h.state.broker.receive("kitchen");
+      const messages = await h.state.broker.receive("kitchen", { top: Infinity });
       h.state.message = messages[0];
       await h.state.broker.send(messages[0], "Confirm", { for: messages[0].body.n });
       return messages.map((message) => [message.body.n, message.messageSequenceNumber]);
     });
     assert.deepEqual(got, [[round, round]], "the right page sees the left page's send");
     const back = await left.step(async (h, _, { n }) => {
-      const messages = await h.state.broker.receive("counter", { conversation: h.state.conversation });
+      const messages = await h.state.broker.receive("counter", { top: Infinity, conversation: h.state.conversation });
       await h.state.conversation.send("Order", { n });
       return messages.map((message) => [message.body.for, message.messageSequenceNumber]);
     }, { n: round + 1 });
@@ -51,12 +51,12 @@ withPages("what one page drops or moves is gone or moved in the other", 2, async
   });
   assert.equal(await right.step((h) => h.state.broker.count("spare")), 0);
   await left.step((h) => h.state.broker.alterService("Kitchen", { queue: "spare" }));
-  assert.deepEqual(await right.step(async (h) => h.bodies(await h.state.broker.receive("spare"))), [{ n: 0 }]);
+  assert.deepEqual(await right.step(async (h) => h.bodies(await h.state.broker.receive("spare", { top: Infinity }))), [{ n: 0 }]);
   await left.step(async (h) => { await h.state.broker.dropService("Kitchen"); await h.state.broker.dropQueue("spare"); });
   const codes = await right.step(async (h) => [
     (await h.rejects(h.state.broker.receive("spare"), { code: "QueueNotFound" })).code,
     (await h.rejects(h.state.broker.beginDialog({ from: "Kitchen", to: "Counter" }), { code: "ServiceNotFound" })).code,
-    (await h.state.broker.receive("counter")).map(({ body }) => body.code).join(),
+    (await h.state.broker.receive("counter", { top: Infinity })).map(({ body }) => body.code).join(),
   ]);
   assert.deepEqual(codes, ["QueueNotFound", "ServiceNotFound", "-8470"]);
 });
@@ -165,7 +165,7 @@ withPages("a reload keeps the instance, the conversation and its rows", 1, async
   assert.equal(await page.step(openHere, name), id);
   const seen = await page.step(async (h, _, handle) => {
     await h.state.broker.send(handle, "Order", { n: 3 });
-    const messages = await h.state.broker.receive("kitchen");
+    const messages = await h.state.broker.receive("kitchen", { top: Infinity });
     await h.state.broker.send(messages[0], "Confirm");
     return [messages.map((message) => [message.body.n, message.messageSequenceNumber]), (await h.state.broker.conversation(handle).receive()).length];
   }, handle);
@@ -205,7 +205,7 @@ withPages("b96: a timer survives a reload, and fires when it is due", 1, async (
   const names = await page.step(async (h, _, handle) => {
     const names = [];
     await h.until(async () => {
-      names.push(...(await h.state.broker.receive("counter", { conversation: handle })).map(({ body }) => `${body.name} ${body.body ?? ""}`));
+      names.push(...(await h.state.broker.receive("counter", { top: Infinity, conversation: handle })).map(({ body }) => `${body.name} ${body.body ?? ""}`));
       return names.length >= 2;
     }, "both timers");
     return names;

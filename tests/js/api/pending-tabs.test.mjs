@@ -89,26 +89,15 @@ withPages(
   },
 );
 
-withPages(
-  "a message that survived a cancel in its handler can be cancelled once that has failed",
-  2,
-  async ([user, worker]) => {
-    await openAll([user, worker]);
-    await user.step(({ state }) => state.broker.enqueue("notes", 1, { key: "a" }));
-    await worker.step(startSlowHandler, { recoverability: { immediateRetries: 0, timeIncrease: 3_600_000 } });
-    const cancel = ({ state }) => state.broker.cancel("notes", { key: "a" });
-    assert.equal(await user.step(cancel), 0);
-    await worker.step(async (h) => {
-      const failed = h.next(h.state.broker, "message-failed");
-      h.state.gate.reject(new Error("broken"));
-      await failed;
-    });
-    assert.deepEqual(
-      [await user.step(states), await user.step(cancel), await worker.step(states)],
-      [["1 retrying"], 1, []],
-    );
-  },
-);
+withPages("a message that runs in another tab gets no further attempt after a cancel", 2, async ([user, worker]) => {
+  await openAll([user, worker]);
+  await user.step(({ state }) => state.broker.enqueue("notes", 1, { key: "a" }));
+  await worker.step(startSlowHandler, { recoverability: { immediateRetries: 0, timeIncrease: 3_600_000 } });
+  assert.equal(await user.step(({ state }) => state.broker.cancel("notes", { key: "a" })), 0);
+  assert.deepEqual(await user.step(states), ["1 ready"]);
+  await worker.step(({ state }) => state.gate.reject(new Error("broken")));
+  await user.step((h) => h.state.t.follow(h.state.broker)([]));
+});
 
 /** Records each body whose handler starts. The handler's commit copies it to "other". */
 const startHandlers = (h) => {
@@ -289,7 +278,7 @@ withPages(
       const { broker, t } = h.state;
       const shows = t.follow(broker);
       await shows(["a1 failed", "a2 ready", "b1 failed", "b2 ready"]);
-      h.equal([await t.handleAll(broker), await broker.failed().toArray(), await broker.returnToSource()], [[], [], 0]);
+      h.equal([await t.handleAll(broker), h.bodies(await broker.failed().toArray())], [[], ["a1", "b1"]]);
       h.equal(await broker.retryNow("notes", { key: "a" }), 1);
       await shows(["b1 failed", "b2 ready"]);
       h.equal(await broker.cancel("notes", { messageId: (await broker.pending("notes").first()).messageId }), 1);

@@ -19,7 +19,7 @@ inPage("d04: an abort, a closed broker and a lock are nobody's poison", async (h
   }
   const [{ consecutiveRollbacks, isReceiveEnabled }] = (await broker.queues()).filter(({ name }) => name === "kitchen");
   h.equal([consecutiveRollbacks, isReceiveEnabled], [0, true]);
-  h.equal((await broker.receive("kitchen")).length, 1);
+  h.equal((await broker.receive("kitchen", { top: Infinity })).length, 1);
 });
 
 // b97.

@@ -110,7 +110,7 @@ inPage("after stop during a commit, the next message is neither handled nor coun
   await activation.done;
   h.equal(seen, [1]);
   h.equal(
-    (await broker.receive("jobs")).map(({ body, attempts }) => [body, attempts]),
+    (await broker.receive("jobs", { top: Infinity })).map(({ body, attempts }) => [body, attempts]),
     [[2, 0]],
   );
 });
@@ -130,7 +130,8 @@ withPages(
     const bodies = await second.step(async (h, _, database) => {
       const broker = await h.open({}, database);
       const received = [];
-      while (received.length < 4) received.push(...h.bodies(await broker.receive("jobs", { timeout: Infinity })));
+      while (received.length < 4)
+        received.push(...h.bodies(await broker.receive("jobs", { top: Infinity, timeout: Infinity })));
       await broker.close();
       return received.sort();
     }, name);

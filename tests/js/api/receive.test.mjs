@@ -21,14 +21,14 @@ inPage("conversation: only that one, though its group has others; group: any mem
   const [far1, far2] = [await h.farSide(broker, one), await h.farSide(broker, two)];
   await far1.send("Confirm", "to one");
   await far2.send("Confirm", "to two");
-  h.equal(h.bodies(await broker.receive("counter", { conversation: two })), ["to two"]);
+  h.equal(h.bodies(await broker.receive("counter", { top: Infinity, conversation: two })), ["to two"]);
   h.equal(h.bodies(await broker.receive("counter", { conversation: two.handle })), []);
   await far2.send("Confirm", "to two again");
-  const both = await broker.receive("counter", { group: one.groupId });
+  const both = await broker.receive("counter", { top: Infinity, group: one.groupId });
   h.equal([h.bodies(both).sort(), new Set(both.map((message) => message.conversationGroupId)).size], [["to one", "to two again"], 1]);
   const [order] = await broker.receive("kitchen", { conversation: far1 });
   await one.send("Order", "a received row as filter");
-  h.equal(h.bodies(await broker.receive("kitchen", { conversation: order })), ["a received row as filter"]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity, conversation: order })), ["a received row as filter"]);
   h.equal(await broker.receive("kitchen", { group: order.conversationGroupId }), []);
 });
 
@@ -89,7 +89,7 @@ inPage("10 000 messages are taken in turns of at most 256 rows and 4 MiB", async
     request.addEventListener("success", () => read.push(JSON.stringify(request.result, (_, value) => (ArrayBuffer.isView(value) ? 0 : value)).length));
     return request;
   };
-  const rows = await broker.receive("rows").finally(() => {
+  const rows = await broker.receive("rows", { top: Infinity }).finally(() => {
     globalThis.Date = RealDate;
     IDBObjectStore.prototype.getAll = getAll;
   });

@@ -44,7 +44,7 @@ inPage("archive: true copies every row of this side, in the same transaction, an
   h.equal([await broker.count("kitchen"), await broker.count("counter")], [0, 5], "3 copies, Confirm, EndDialog: the other side's rows are no business of this END");
   const kept = await broker.archive().toArray();
   const inOrder = [...kept].sort((one, two) => one.queuingOrder - two.queuingOrder);
-  h.equal(inOrder.map(({ archivedAt, queue, fromService, ...row }) => row), rows, "the rows as they were");
+  h.equal(inOrder.map(({ archivedAt, queue, fromService, cause, ...row }) => row), rows, "the rows as they were");
   h.equal(inOrder.map((row) => row.fromService), ["Counter", "Counter", "Counter", "Kitchen"]);
   h.ok(kept.every((row) => row.queue === "kitchen" && row.archivedAt instanceof Date && row.archivedAt >= before - 5 && row.archivedAt <= Date.now() + 5));
   const again = await h.reopen(broker);

@@ -23,7 +23,7 @@ inPage("the new body must pass the rule of its queue or of its message type", as
         "old",
       );
       h.equal(await broker.retryWith(queue, messageId, "new"), true);
-      h.equal(h.bodies(await broker.receive(queue)), ["new"]);
+      h.equal(h.bodies(await broker.receive(queue, { top: Infinity })), ["new"]);
       h.equal(await broker.retryWith(queue, messageId, "again"), false);
     }
   }

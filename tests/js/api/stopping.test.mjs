@@ -20,7 +20,7 @@ const working = async (h, options) => {
   /** The handler that ran has committed, and nothing more was taken. */
   const isOver = async () => {
     h.equal([handled, activation.readers], [[[0, false]], 0]);
-    h.equal([await h.rows(broker, "kitchen", { status: 1 }), h.bodies(await broker.receive("counter"))], [["1 Order 1"], [{ n: 0 }]]);
+    h.equal([await h.rows(broker, "kitchen", { status: 1 }), h.bodies(await broker.receive("counter", { top: Infinity }))], [["1 Order 1"], [{ n: 0 }]]);
   };
   return { broker, activation, open, isOver };
 };

@@ -49,7 +49,10 @@ inPage(
       await Promise.all(calls.map((call) => h.rejects(call, { code: "StorageLost" })));
       restore();
       await broker.enqueue("kitchen", new Blob(["next"]));
-      h.equal(await Promise.all((await broker.receive("kitchen")).map((message) => message.body.text())), ["next"]);
+      h.equal(
+        await Promise.all((await broker.receive("kitchen", { top: Infinity })).map((message) => message.body.text())),
+        ["next"],
+      );
     }
   },
   { skip: browserName === "webkit" && "its two calls do not share a commit there" },
@@ -64,7 +67,7 @@ inPage("Blobs that one commit enqueues and receives are whole, and so are their 
   const sent = ["", "small", "large".repeat(20_000)];
   const textsOf = (rows) => Promise.all(rows.map(({ body }) => body.text()));
   const sends = sent.map((text) => dialog.send("Order", new Blob([text])));
-  const [received] = await Promise.all([broker.receive("kitchen"), ...sends]);
+  const [received] = await Promise.all([broker.receive("kitchen", { top: Infinity }), ...sends]);
   h.equal(await textsOf(received), sent);
   const again = await h.reopen(broker);
   h.equal(await textsOf(await again.select("kitchen").toArray()), sent);

@@ -115,7 +115,7 @@ inPage("beginDialog with `reuse` gives the dialog that is open", async (h) => {
   const inside = await broker.transaction((tx) => tx.beginDialog({ from: "Counter", to: "Kitchen", contract: "Ordering", reuse: "x" }));
   h.equal(inside.handle, one.handle);
   await inside.send("Order", 2);
-  h.equal((await broker.receive("kitchen")).length, 2);
+  h.equal((await broker.receive("kitchen", { top: Infinity })).length, 2);
   await one.end();
   h.ok((await h.dialog(broker, { reuse: "x" })).handle !== one.handle);
   await h.rejects(h.dialog(broker, { reuse: "" }), { code: "InvalidArgument", details: { argument: "reuse" } });

@@ -6,7 +6,7 @@ inPage("commit: received rows, sends, ends, begins and group state become visibl
   const counter = await h.order(broker, 2);
   const finished = await h.order(broker, 1);
   const result = await broker.transaction(async (tx) => {
-    const messages = await tx.receive("kitchen");
+    const messages = await tx.receive("kitchen", { top: Infinity });
     await tx.send(messages[0], "Confirm", "first");
     await tx.sendMany(messages[0], [{ messageType: "Note", body: "second" }, { messageType: "Note", body: "third" }]);
     await tx.setGroupState(messages[0], { seen: 2 });
@@ -20,8 +20,8 @@ inPage("commit: received rows, sends, ends, begins and group state become visibl
   const { begun, handle } = result;
   await begun.send("Order", "a conversation of the transaction speaks through the broker after it");
   broker = await h.reopen(broker);
-  h.equal(h.bodies(await broker.receive("counter", { conversation: counter.handle })), ["first", "second", "third"]);
-  h.equal(h.types(await broker.receive("counter", { conversation: finished.handle })), ["EndDialog"]);
+  h.equal(h.bodies(await broker.receive("counter", { top: Infinity, conversation: counter.handle })), ["first", "second", "third"]);
+  h.equal(h.types(await broker.receive("counter", { top: Infinity, conversation: finished.handle })), ["EndDialog"]);
   h.equal(await broker.getGroupState(handle), { seen: 2 });
   h.equal(await h.rows(broker, "kitchen", { status: [0, 1] }), ["0 Order 0", "0 Order 1", "1 Order 0", "1 Order 1"]);
   h.equal([await h.stateOf(broker, begun.handle), await h.stateOf(broker, finished.handle)], ["CO", "DI"]);
@@ -84,7 +84,7 @@ inPage("preconditions are checked at the call, against the transaction's own vie
     h.equal((await begun.info())?.state ?? "CO", "CO");
     return begun;
   });
-  h.equal((await broker.receive("kitchen", { conversation: await h.farSide(broker, begun) })).map((row) => [row.body, row.messageSequenceNumber]), [[1, 0], [2, 1], [3, 2]]);
+  h.equal((await broker.receive("kitchen", { top: Infinity, conversation: await h.farSide(broker, begun) })).map((row) => [row.body, row.messageSequenceNumber]), [[1, 0], [2, 1], [3, 2]]);
 });
 
 // Reports: devashishdxt/rexie#36
@@ -138,7 +138,7 @@ inPage("close during an open transaction rolls back at once: the signal aborts, 
   let inside;
   const transaction = broker.transaction(async (tx) => {
     inside = tx;
-    const messages = await tx.receive("kitchen");
+    const messages = await tx.receive("kitchen", { top: Infinity });
     await tx.send(messages[0], "Confirm");
     reached.resolve();
     await held;
@@ -179,7 +179,7 @@ inPage("two transactions over the same messages: exactly one gets them, and afte
   for (const first of ["rolls back", "commits"]) {
     let second;
     const outcome = await broker.transaction(async (tx) => {
-      const mine = await tx.receive("kitchen");
+      const mine = await tx.receive("kitchen", { top: Infinity });
       h.equal(mine.length, 3);
       second = await broker.transaction((inner) => inner.receive("kitchen"));
       h.equal(await broker.receive("kitchen"), [], "nor by the broker itself");

@@ -22,7 +22,7 @@ for (const library of ["zod", "valibot", "arktype"]) {
       h.ok(message.includes(issue.message), message);
       h.equal(Array.from(issue.path, (step) => step.key ?? step), ["id"]);
       await send({ id: "7", extra: true });
-      h.equal(h.bodies(await broker.receive(queue)), [{ id: "7", extra: true }]);
+      h.equal(h.bodies(await broker.receive(queue, { top: Infinity })), [{ id: "7", extra: true }]);
     }
   }, { argument: library });
 }

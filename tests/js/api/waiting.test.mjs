@@ -64,7 +64,7 @@ inPage("getConversationGroup locks the next group, and receives nothing", async 
     const other = await tx.getConversationGroup("kitchen", { timeout: 60_000 });
     h.ok(group !== other && other !== null, "two groups");
     h.equal([await tx.getConversationGroup("kitchen", { timeout: 10 }), await broker.receive("kitchen"), await broker.count("kitchen", { status: 1 })], [null, [], 2]);
-    const messages = await tx.receive("kitchen", { group });
+    const messages = await tx.receive("kitchen", { top: Infinity, group });
     h.equal(messages.map((message) => message.conversationGroupId), [group]);
   });
   h.equal(await broker.count("kitchen", { status: 1 }), 1);
@@ -75,7 +75,7 @@ const open = async (h, _, name) => { h.state.broker = await h.open({ definitions
 /** Begins a transaction that receives, and keeps it open until `h.state.finish` is called. */
 const hold = (h) => new Promise((resolve, reject) => {
   h.state.work = h.state.broker.transaction(async (tx) => {
-    const messages = await tx.receive("kitchen");
+    const messages = await tx.receive("kitchen", { top: Infinity });
     resolve(messages.map(({ body }) => body.n));
     await new Promise((finish) => { h.state.finish = finish; });
   });
@@ -95,11 +95,11 @@ withPages("a group has one reader over all pages, and others go on (D21, b44, b4
     await h.rejects(broker.endConversation(row), { code: "GroupLocked", details: { group: row.conversationGroupId } });
     await broker.send(await broker.conversations({ service: "Counter" }).first(), "Note", { n: "arrivals are not blocked" });
     await h.order(broker, 1);
-    return [nothing, (await broker.receive("kitchen")).map(({ body }) => body.n)];
+    return [nothing, (await broker.receive("kitchen", { top: Infinity })).map(({ body }) => body.n)];
   });
   assert.deepEqual(seen, [[[], [], null], [0]]);
   await left.step(async (h) => { h.state.finish(); await h.state.work; });
-  const rest = await right.step(async (h) => (await h.state.broker.receive("kitchen")).map(({ body }) => body.n));
+  const rest = await right.step(async (h) => (await h.state.broker.receive("kitchen", { top: Infinity })).map(({ body }) => body.n));
   assert.deepEqual(rest, ["arrivals are not blocked"]);
 });
 
@@ -111,7 +111,7 @@ withPages("a page that goes away lets go of its groups: the lock wakes the reade
   assert.deepEqual(await left.step(hold), [0]);
   // The reader's next look never comes, so only the lock can wake it.
   await right.step((h) => void h.stopTimers());
-  const waiting = right.step(async (h) => (await h.state.broker.receive("kitchen", { timeout: Infinity })).map(({ body }) => body.n));
+  const waiting = right.step(async (h) => (await h.state.broker.receive("kitchen", { top: Infinity, timeout: Infinity })).map(({ body }) => body.n));
   // It queues for the lock only after it has looked: the third page sees that.
   await third.step(async (h) => { while ((await navigator.locks.query()).pending.length === 0); });
   await left.reload();
@@ -155,7 +155,7 @@ withPages("a commit in one page wakes a reader in another (b34)", 2, async ([lef
   const name = `tabs-${crypto.randomUUID()}`;
   await left.step(open, name);
   await right.step(open, name);
-  const waiting = right.step(async (h) => (await h.state.broker.receive("kitchen", { timeout: Infinity })).map(({ body }) => body.n));
+  const waiting = right.step(async (h) => (await h.state.broker.receive("kitchen", { top: Infinity, timeout: Infinity })).map(({ body }) => body.n));
   await left.step((h) => h.order(h.state.broker, 3).then(() => {}));
   assert.deepEqual((await waiting)[0], 0);
 });

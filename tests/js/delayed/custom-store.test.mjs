@@ -147,7 +147,7 @@ inPage("l14: what is cancelled or moved in a handler is so with the handler's co
   fail = false;
   stopped = undefined;
   await h.until(async () => (await drained()).handled === 1);
-  h.equal(h.bodies(await broker.receive("counter", { timeout: 10_000 })), [2]);
+  h.equal(h.bodies(await broker.receive("counter", { top: Infinity, timeout: 10_000 })), [2]);
   await h.until(() => store.rows.length === 0);
 }, { argument: makeStore });
 

@@ -90,7 +90,7 @@ test("a server has the message when the page is closed before it is due, and a p
     h.equal((await broker.delayed.select().toArray()).map(({ messageId }) => messageId), [id]);
     h.state.now += 1;
     await broker.poll();
-    const [message, ...more] = await broker.receive("kitchen");
+    const [message, ...more] = await broker.receive("kitchen", { top: Infinity });
     h.equal([message.messageId, message.body, message.key, message.priority, message.headers, more.length], [id, new Map([["photo", new Uint8Array([1, 2, 3])]]), "guest 7", 8, { trace: "t1" }, 0]);
     await h.until(async () => (await store.count(new AbortController().signal)) === 0, "the server has forgotten it");
   }, { id, name });
@@ -119,7 +119,7 @@ test("what is sent while the server can't be reached waits in the broker's datab
     h.equal((await store.select({}, new AbortController().signal)).map(({ messageId }) => messageId), [ids[0]]);
     h.state.now += 1_000;
     await broker.poll();
-    h.equal(h.bodies(await broker.receive("kitchen")), ["kept"]);
+    h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["kept"]);
     h.equal(await store.count(new AbortController().signal), 0);
   }, name);
   await page.cleanUp();

@@ -56,7 +56,7 @@ inPage("p33, p37: bodies and headers come as they were sent, empty ones, too, an
   }
   await clock.advance(5);
   for (const queue of ["kitchen", "counter"]) {
-    const rows = await broker.receive(queue);
+    const rows = await broker.receive(queue, { top: Infinity });
     h.equal(rows.map(({ body }) => body), bodies);
     h.equal(rows.map((row) => row.headers), bodies.map(() => headers));
   }

@@ -63,9 +63,9 @@ inPage("l14: what waits can be looked at, cancelled and rescheduled, by an appli
   h.equal([await broker.delayed.cancel(a), await broker.delayed.cancel(a), await broker.delayed.reschedule(b, new Date(1_000_100))], [true, false, true]);
   h.equal((await changed).delayed, true);
   h.state.now += 100;
-  h.equal([await broker.poll(), h.bodies(await broker.receive("kitchen"))], [1, [2]]);
+  h.equal([await broker.poll(), h.bodies(await broker.receive("kitchen", { top: Infinity }))], [1, [2]]);
   h.state.now += 10_000;
-  h.equal([await broker.poll(), h.bodies(await broker.receive("counter"))], [1, [new Map([["k", 1n]])]]);
+  h.equal([await broker.poll(), h.bodies(await broker.receive("counter", { top: Infinity }))], [1, [new Map([["k", 1n]])]]);
 });
 
 // P32.
@@ -93,7 +93,7 @@ inPage("l02, l14: in a transaction a delay counts from the commit, cancel may co
   h.equal([await broker.delayed.count(), await broker.count("counter")], [1, 0]);
   h.state.now += 10;
   await broker.poll();
-  h.equal(h.bodies(await broker.receive("counter")), [2]);
+  h.equal(h.bodies(await broker.receive("counter", { top: Infinity })), [2]);
 });
 
 // P44.
@@ -160,7 +160,7 @@ inPage("l11: what lies among the messages under a key that is none of theirs sta
   h.state.now += 2_000_000;
   await broker.enqueue("kitchen", "last", { delay: 1 });
   h.state.now += 1;
-  h.equal([await h.within(10_000, broker.poll(), "the last one"), h.bodies(await broker.receive("kitchen"))], [1, ["last"]]);
+  h.equal([await h.within(10_000, broker.poll(), "the last one"), h.bodies(await broker.receive("kitchen", { top: Infinity }))], [1, ["last"]]);
   database.close();
 });
 
@@ -176,7 +176,7 @@ inPage("l08: visibilitychange, pageshow, online and resume each poll at once", a
     target.dispatchEvent(new Event(type));
     const waited = await timers.advanceUntil(async () => (await broker.count("kitchen")) === 1, `the message after ${type}`);
     h.ok(waited < 1_000, `${type} made the poller look after ${waited} ms`);
-    h.equal(h.bodies(await broker.receive("kitchen")), [type]);
+    h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [type]);
   }
 });
 

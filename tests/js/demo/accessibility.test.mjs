@@ -65,7 +65,7 @@ for (const width of [1280, 360]) {
     await ui.click("[role=row] .link", "Trips");
     await ui.says(".states", /nights/);
     await audit(page, "the timeline");
-    await ui.select("Failed");
+    await ui.select("On hold");
     await audit(page, "its details");
     assert.equal(await page.evaluate(() => root.querySelector("#view").scrollWidth), width);
     await ui.ask("Edit and retry");

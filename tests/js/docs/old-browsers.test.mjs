@@ -54,7 +54,7 @@ inFreshPage(
     await bank.route({ service: "Shop", transport: wire.right });
     const body = { at: new Date(1), text: "plain", lone: "\ud800", bytes: new Uint8Array([1, 2]) };
     await (await shop.beginDialog({ from: "Shop", to: "Bank" })).send("DEFAULT", body);
-    h.equal(h.bodies(await bank.receive("inbox", { timeout: 10_000 })), [body]);
+    h.equal(h.bodies(await bank.receive("inbox", { top: Infinity, timeout: 10_000 })), [body]);
   },
   { argument: { newer: NEWER, withoutPackage: true } },
 );

@@ -128,7 +128,7 @@ parity("queued, and sent from another address", {}, (site, page) =>
       const { offline } = globalThis;
       history.replaceState(null, "", url);
       const [{ messageId }] = offline.unsent.getSnapshot();
-      while ((await offline.cancel({ messageId })) === 0);
+      await offline.cancel({ messageId });
     }, `${site.blank}?${call.seed}`);
     if (plain.got.length === 0) return assert.deepEqual({ saw, got: take(site) }, plain);
     if (isHidden(call, plain, site)) return assertHidden(site, page, plain);

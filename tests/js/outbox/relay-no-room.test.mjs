@@ -17,7 +17,7 @@ withPages(
           await app.stage([new Blob([new Uint8Array(30_000_000)])]);
           await app.stage(["note"], "other");
           await h.rejects(t.relayOnce(broker, app.source), { code: "QuotaExceeded" });
-          h.equal(h.bodies(await broker.receive("other")), ["note"]);
+          h.equal(h.bodies(await broker.receive("other", { top: Infinity })), ["note"]);
           return broker.name;
         }),
       );

@@ -149,10 +149,11 @@ inStagingPage(
     const idle = relay.idle().then(() => {
       isIdle = true;
     });
-    h.equal(h.bodies(await broker.receive("other", { timeout: 20_000 })), ["passes"]);
+    h.equal(h.bodies(await broker.receive("other", { top: Infinity, timeout: 20_000 })), ["passes"]);
     await h.until(async () => (await app.keys()).length === 598);
     const [reads, received] = [t.countReads(), []];
-    while (received.length < 6) received.push(...h.bodies(await broker.receive("mail", { timeout: 20_000 })));
+    while (received.length < 6)
+      received.push(...h.bodies(await broker.receive("mail", { top: Infinity, timeout: 20_000 })));
     h.ok(reads.reduce((sum, count) => sum + count) < 300, `read ${reads}`);
     h.equal(isIdle, false);
     await broker.alterQueue("mail", { maxLength: Infinity });
@@ -166,7 +167,7 @@ inStagingPage("a database that is recreated while a queue is full is read from i
   await app.stage([...Array(40).keys()]);
   await app.stage(["old"], "other");
   broker.relay(app.source);
-  h.equal(h.bodies(await broker.receive("other", { timeout: 20_000 })), ["old"]);
+  h.equal(h.bodies(await broker.receive("other", { top: Infinity, timeout: 20_000 })), ["old"]);
   await h.until(async () => (await app.keys()).length === 40);
   await app.alter();
   await app.write((store) => {

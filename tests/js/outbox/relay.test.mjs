@@ -12,7 +12,7 @@ inStagingPage(
     await h.rejects(t.relayOnce(broker, app.source), { code: "StorageUnavailable" });
     restore();
     h.equal(
-      [h.bodies(await broker.receive("mail")), await app.keys()],
+      [h.bodies(await broker.receive("mail", { top: Infinity })), await app.keys()],
       [
         [1, 2],
         [1, 2],
@@ -224,6 +224,6 @@ inStagingPage("a page that is put away closes its channel, and reads again when 
   const restore = h.patch(BroadcastChannel.prototype, "postMessage", () => () => {});
   await app.stage(["meanwhile"]);
   dispatchEvent(new PageTransitionEvent("pageshow", { persisted: true }));
-  h.equal(h.bodies(await broker.receive("mail", { timeout: 20_000 })), ["meanwhile"]);
+  h.equal(h.bodies(await broker.receive("mail", { top: Infinity, timeout: 20_000 })), ["meanwhile"]);
   restore();
 });

@@ -28,7 +28,7 @@ withPages("a large write during unload is whole or absent, and does not block th
   await page.run(async (h) => {
     h.equal(sessionStorage.saved, "yes");
     await h.state.broker.enqueue("kitchen", [0]);
-    h.match((await h.state.broker.receive("kitchen")).map(({ body }) => body.length).join(), /^(15000000,)?1$/);
+    h.match((await h.state.broker.receive("kitchen", { top: Infinity })).map(({ body }) => body.length).join(), /^(15000000,)?1$/);
   });
 });
 
@@ -50,7 +50,7 @@ inPage("behind another connection's endless transaction a call fails in time, an
     stall = () => {};
   }
   await broker.enqueue("kitchen", "afterwards");
-  h.equal(h.bodies(await broker.receive("kitchen")), ["afterwards"]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["afterwards"]);
 });
 
 // Reports: learningequality/studio#2094
@@ -79,7 +79,7 @@ inPage("a backing store that will not open is reported, and never deleted", asyn
   });
   h.match((await h.rejects(pb.openBroker(broker.name), { code: "StorageUnavailable" })).message, /UnknownError.*backing store/);
   restore();
-  h.equal(h.bodies(await (await h.reopen(broker)).receive("kitchen")), ["precious"]);
+  h.equal(h.bodies(await (await h.reopen(broker)).receive("kitchen", { top: Infinity })), ["precious"]);
 });
 
 // Reports: redux-offline/redux-offline#396
@@ -127,7 +127,7 @@ inPage("messages that are put back keep their order, from number 0 on", async (h
   const taken = await broker.transaction(async (tx) => {
     throw [...await tx.receive("kitchen", { top: 1 }), ...await tx.receive("kitchen", { top: 1 })];
   }).catch(h.bodies);
-  h.equal([taken, (await broker.receive("kitchen")).map((row) => row.messageSequenceNumber + row.body)], [["a", "b"], ["0a", "1b", "2c"]]);
+  h.equal([taken, (await broker.receive("kitchen", { top: Infinity })).map((row) => row.messageSequenceNumber + row.body)], [["a", "b"], ["0a", "1b", "2c"]]);
 });
 
 // Reports: redux-offline/redux-offline#260
@@ -270,7 +270,7 @@ withPages("collecting closed brokers and finished transactions harms no open bro
   await (await page.page.createCDPSession()).send("HeapProfiler.collectGarbage");
   await page.run(async (h) => {
     await h.until(() => h.state.isCollected);
-    h.equal((await h.state.broker.transaction((tx) => tx.receive("kitchen"))).length, 10);
+    h.equal((await h.state.broker.transaction((tx) => tx.receive("kitchen", { top: Infinity }))).length, 10);
   });
 }, { only: "chromium" });
 

@@ -28,7 +28,7 @@ inPage("a clock that advances at every reading skips no message", async (h) => {
   await Promise.all(times.map((deliverAt) => broker.enqueue("kitchen", deliverAt, { deliverAt })));
   while (now <= times.at(-1)) await broker.poll();
   await broker.poll();
-  h.equal(h.bodies(await broker.receive("kitchen")).sort(), times);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })).sort(), times);
 });
 
 // Reports: node-schedule#435
@@ -85,7 +85,7 @@ inPage("the clock is set back by an hour: a delay ends without a call, and `deli
   h.patch(performance, "now", (now) => () => now.call(performance) + 600_000);
   await broker.enqueue("counter", "short", { delay: 200 });
   offset = -3_600_000;
-  h.equal(h.bodies(await broker.receive("counter", { timeout: 20_000 })), ["short"]);
+  h.equal(h.bodies(await broker.receive("counter", { top: Infinity, timeout: 20_000 })), ["short"]);
   await broker.poll();
-  h.equal(h.bodies(await broker.receive("kitchen")), ["long"], "it is over by the monotonic clock");
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["long"], "it is over by the monotonic clock");
 });

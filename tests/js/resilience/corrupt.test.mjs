@@ -52,15 +52,15 @@ for (const store of ["messages", "conversations", "turns"]) {
 
       // The other conversation knows nothing of it.
       await h.within(10_000, broker.send(good.handle, "Order", "still"), "a send on the other conversation");
-      const got = await h.within(10_000, broker.receive("kitchen", { conversation: goodFar }), "a receive on the other conversation");
+      const got = await h.within(10_000, broker.receive("kitchen", { top: Infinity, conversation: goodFar }), "a receive on the other conversation");
       h.equal(h.bodies(got), [{ n: 1 }, { n: 2 }, "still"]);
       await broker.send(got[0], "Confirm", "answered");
-      h.equal(h.bodies(await broker.receive("counter", { conversation: good.handle })), ["answered"]);
+      h.equal(h.bodies(await broker.receive("counter", { top: Infinity, conversation: good.handle })), ["answered"]);
       for (let round = 0; round < 3; round += 1) {
-        const outcome = await h.within(10_000, broker.receive("kitchen").then((rows) => rows.length, (error) => error.code), "a receive without filter");
+        const outcome = await h.within(10_000, broker.receive("kitchen", { top: Infinity }).then((rows) => rows.length, (error) => error.code), "a receive without filter");
         h.equal(outcome, 0, "nothing else is to be had");
         await broker.send(good.handle, "Order", round);
-        h.equal(h.bodies(await h.within(10_000, broker.receive("kitchen"), "a receive without filter")), [round]);
+        h.equal(h.bodies(await h.within(10_000, broker.receive("kitchen", { top: Infinity }), "a receive without filter")), [round]);
       }
       await h.within(10_000, broker.endConversation(goodFar), "END of the other conversation");
       const begun = await h.within(10_000, h.order(broker, 1), "a new conversation");
@@ -84,9 +84,9 @@ inPage("a whole store emptied by hand: errors, but nothing hangs and deleteBroke
   db.close();
   const broker = await h.open({}, first.name);
   await h.rejects(h.within(10_000, broker.send(counter.handle, "Order"), "send"), { codes: ["ConversationNotFound", "StorageCorrupt"] });
-  const outcome = await h.within(10_000, broker.receive("kitchen").then((rows) => rows.length, (error) => error.code), "receive");
+  const outcome = await h.within(10_000, broker.receive("kitchen", { top: Infinity }).then((rows) => rows.length, (error) => error.code), "receive");
   h.ok([0, "StorageCorrupt"].includes(outcome), String(outcome));
-  h.equal(h.bodies(await h.within(10_000, (async () => { const fresh = await h.order(broker, 1); return broker.receive("kitchen", { conversation: await h.farSide(broker, fresh) }); })(), "a new conversation")), [{ n: 0 }]);
+  h.equal(h.bodies(await h.within(10_000, (async () => { const fresh = await h.order(broker, 1); return broker.receive("kitchen", { top: Infinity, conversation: await h.farSide(broker, fresh) }); })(), "a new conversation")), [{ n: 0 }]);
   await h.within(8_000, pb.deleteBroker(first.name), "deleteBroker");
 });
 

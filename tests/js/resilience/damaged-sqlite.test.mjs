@@ -56,7 +56,7 @@ for (const [what, damage] of [
       const broker = await h.open({ definitions: { queues: { mail: {} } }, lastInstanceId }, "damaged");
       const { lostInstanceId } = await h.next(broker, "storage-lost");
       await broker.enqueue("mail", "new");
-      return [lostInstanceId === lastInstanceId, h.bodies(await broker.receive("mail"))];
+      return [lostInstanceId === lastInstanceId, h.bodies(await broker.receive("mail", { top: Infinity }))];
     },
     [true, ["new"]],
   );
@@ -75,7 +75,7 @@ afterDamage(
     // Calls fail while Chromium repairs the file.
     await h.until(async () => (await broker.count("done").catch(() => 0)) >= 2, "the other messages", 30_000);
     const failed = await broker.failed().toArray();
-    return [h.bodies(await broker.receive("done")), failed.map(({ failedQueue }) => failedQueue)];
+    return [h.bodies(await broker.receive("done", { top: Infinity })), failed.map(({ failedQueue }) => failedQueue)];
   },
   [["before", "after"], ["mail"]],
 );

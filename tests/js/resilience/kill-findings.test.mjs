@@ -82,5 +82,5 @@ inPage("messages of a MessageChannel that WebKit's dying network process loses s
   h.equal((await broker.drain("work", () => {}, { maxReaders: 4 })).handled, 24);
   h.ok(lost > 0, "the readers use a MessageChannel");
   await broker.enqueueMany("work", Array(300).fill("row"));
-  h.equal((await broker.receive("work")).length, 300);
+  h.equal((await broker.receive("work", { top: Infinity })).length, 300);
 });

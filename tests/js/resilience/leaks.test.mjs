@@ -40,7 +40,7 @@ staysFlat("1 000 brokers that are opened, used and closed leave nothing behind",
     await broker.define(h.shop({ queues: { jobs: { body: validator } } }));
     // Each passes a message. Using everything else too is slow, so that is for one of each kind in every 25.
     await broker.enqueue("jobs", number, { signal });
-    h.equal((await broker.receive("jobs", { timeout: 60_000, signal })).length, 1);
+    h.equal((await broker.receive("jobs", { top: Infinity, timeout: 60_000, signal })).length, 1);
     if (number % 25 >= 4) return broker.close();
     await broker.route({ service: "Far", transport: { own, send: async () => [], listen() {} } });
     pb.watch(broker, (views) => views.count("jobs")).subscribe(() => {});

@@ -134,7 +134,7 @@ asleep("a storage transaction is cut off in the middle and begun again: nobody w
   await broker.enqueue("jobs", 1);
   h.ok(rounds > 1, `${rounds} rounds`);
   h.equal(h.bodies(await broker.select("jobs").toArray()), [1]);
-  h.equal(h.bodies(await broker.receive("jobs")), [1]);
+  h.equal(h.bodies(await broker.receive("jobs", { top: Infinity })), [1]);
   await h.order(broker, 1);
   h.equal(await broker.count("kitchen"), 1);
 });
@@ -203,7 +203,7 @@ asleep("close() while the page is put away: what was asked for is done when it i
   h.state.comeBack();
   await Promise.all([sent, closed]);
   const again = await h.open({}, broker.name);
-  h.equal(h.bodies(await again.receive("jobs")), ["last words"]);
+  h.equal(h.bodies(await again.receive("jobs", { top: Infinity })), ["last words"]);
 });
 
 // Reports: reinhardt-web#604, three-d#64
@@ -311,6 +311,6 @@ withPages("d26: while a page is away, other pages have its groups, and it hears 
     return;
   }
   assert.deepEqual(life, RESTORED);
-  const seen = await left.step(async (h) => [h.state.outcome, h.state.tx.signal.aborted, h.bodies(await h.state.broker.receive("news")), h.bodies(await h.state.broker.receive("kitchen"))]);
+  const seen = await left.step(async (h) => [h.state.outcome, h.state.tx.signal.aborted, h.bodies(await h.state.broker.receive("news", { top: Infinity })), h.bodies(await h.state.broker.receive("kitchen", { top: Infinity }))]);
   assert.deepEqual(seen, [["TransactionClosed", "suspended"], true, ["for you"], []]);
 });

@@ -258,7 +258,7 @@ withFiles(
     },
     async (h) => {
       await h.state.timers.advance(10_000);
-      h.equal(h.bodies(await h.state.broker.receive("mail")), ["next"]);
+      h.equal(h.bodies(await h.state.broker.receive("mail", { top: Infinity })), ["next"]);
       h.equal((await h.state.reasons(h.state.broker)).length, 1);
     },
   ),
@@ -350,7 +350,7 @@ withFiles(
     async (h) => {
       await h.state.app.stage(["passes"], "other");
       await h.state.timers.advanceUntil(() => h.state.broker.count("other"), "the record behind it");
-      h.equal(h.bodies(await h.state.broker.receive("other")), ["passes"]);
+      h.equal(h.bodies(await h.state.broker.receive("other", { top: Infinity })), ["passes"]);
       await h.until(async () => (await h.state.app.keys()).length === 1, "the end of the pass");
       h.equal(await h.state.broker.count("error"), 0);
     },

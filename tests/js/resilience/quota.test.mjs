@@ -22,7 +22,7 @@ withPages("quota: the shared transaction aborts, and only the guilty call fails"
       return settled.map((each) => each.reason?.code ?? "ok");
     });
     assert.deepEqual(codes, ["ok", "QuotaExceeded", "ok"]);
-    assert.deepEqual(await page.step(async (h) => h.bodies(await h.state.broker.receive("kitchen"))), [{ n: 0 }, "before", "after"]);
+    assert.deepEqual(await page.step(async (h) => h.bodies(await h.state.broker.receive("kitchen", { top: Infinity }))), [{ n: 0 }, "before", "after"]);
     await page.step(async (h) => {
       const { dump } = await import("/fixtures/database.mjs");
       const { openOutbox, toStoredRequest } = await import("/pkg/dist/outbox.js");
@@ -48,5 +48,5 @@ inPage("a store that refuses one value for want of space: only that call fails",
   const settled = await h.within(30_000, Promise.allSettled(["before", new Uint8Array(100_000), "between", new Uint8Array(100_000), "after"].map((body) => counter.send("Order", body))), "the sends");
   h.equal(settled.map((each) => each.reason?.code ?? "ok"), ["ok", "QuotaExceeded", "ok", "QuotaExceeded", "ok"]);
   h.ok(settled[1].reason.retryable);
-  h.equal((await broker.receive("kitchen")).map((message) => [message.messageSequenceNumber, message.body]), [[0, { n: 0 }], [1, "before"], [2, "between"], [3, "after"]], "no gap in the sequence");
+  h.equal((await broker.receive("kitchen", { top: Infinity })).map((message) => [message.messageSequenceNumber, message.body]), [[0, { n: 0 }], [1, "before"], [2, "between"], [3, "after"]], "no gap in the sequence");
 });

@@ -141,7 +141,7 @@ withReleasedData("staged records keep their ids and options, and their times cou
   await t.relayOnce(t.broker, t.app.source);
   const { messageId, body, headers } = await t.broker.pending("mail", { key: 7 }).first();
   h.equal([messageId, body, headers], [t.ids.replacement, "replacement", { by: "me" }]);
-  h.equal(h.bodies(await t.broker.receive("mail")), ["urgent"]);
+  h.equal(h.bodies(await t.broker.receive("mail", { top: Infinity })), ["urgent"]);
   await t.expectChange(1, "mail", "expiring", "ready", "failed");
   await t.expectChange(2, "mail", "delayed, expiring", "delayed", "ready");
   await t.expectChange(3, "mail", "delayed, expiring", "ready", "failed");
@@ -264,7 +264,7 @@ withFormat3("files and large bodies stay whole when they arrive, expire, fail an
   h.equal(await t.nameOf((await t.broker.outcomes("files", { key: "done" }).first()).result), "result");
   await t.advanceTo(2);
   h.equal(await t.handleFiles(), ["delayed", "ready", "retrying"]);
-  h.equal(await t.namesOf(await t.broker.failed({ failedQueue: "files" }).toArray()), ["expiring", "failed"]);
+  h.equal(await t.namesOf(await t.broker.failed({ failedQueue: "files" }).toArray()), ["expiring", "failed", "held"]);
   h.equal(await t.broker.retryNow("files"), 3);
   await t.broker.drain(
     "files",

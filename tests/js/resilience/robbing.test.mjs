@@ -23,7 +23,7 @@ async function held([left, right]) {
   const got = await left.step((h) => new Promise((resolve) => {
     h.state.work = h.state.broker.transaction(async (tx) => {
       h.state.tx = tx;
-      resolve(h.bodies(await tx.receive("kitchen")));
+      resolve(h.bodies(await tx.receive("kitchen", { top: Infinity })));
       await new Promise((go) => { h.state.go = go; });
     });
     h.state.work.catch(() => {});
@@ -89,7 +89,7 @@ withPages("d26: a holder that shows signs of life keeps its group, however long 
   for (let turns = 0; turns < 3; turns += 1) {
     for (const page of [right, left]) await page.step(pass, 0.8 * LIFE);
   }
-  const got = await right.step(async (h) => [h.state.got, h.bodies(await h.state.broker.receive("kitchen"))]);
+  const got = await right.step(async (h) => [h.state.got, h.bodies(await h.state.broker.receive("kitchen", { top: Infinity }))]);
   assert.deepEqual(got, [[], []]);
   assert.deepEqual(await left.step(look), { held: 1, waits: true, leases: 1 });
   const seen = await left.step(async (h) => {

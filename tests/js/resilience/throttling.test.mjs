@@ -190,7 +190,7 @@ withPages("the poller of a custom store moves to the visible page, and back when
       return holder(`${broker.name}:role:poller`) === holder(own);
     }, "this page leading"));
     await broker.enqueue("kitchen", own, { delay: 1 });
-    h.equal(h.bodies(await broker.receive("kitchen", { timeout: 20_000 })), [own]);
+    h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity, timeout: 20_000 })), [own]);
   };
   await right.page.bringToFront();
   for (const page of [left, right]) {

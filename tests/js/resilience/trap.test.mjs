@@ -42,7 +42,7 @@ inFreshPage("a trap commits nothing by halves, settles every call and frees its 
     await outcome(done);
     h.equal([errors.map(({ error }) => error.code), closes.length], [["Terminated"], 1]);
     await broker.close();
-    h.equal(h.bodies(await survivor.receive("kitchen", { timeout: 20_000 })), [point], `the message after a trap at call ${point}`);
+    h.equal(h.bodies(await survivor.receive("kitchen", { top: Infinity, timeout: 20_000 })), [point], `the message after a trap at call ${point}`);
     h.equal([await survivor.select("counter").toArray(), await survivor.conversations().toArray()], [[], []], `leftovers of call ${point}`);
   }
   h.ok(point > 5, `only ${point} calls were intercepted`);

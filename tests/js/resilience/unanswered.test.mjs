@@ -35,7 +35,7 @@ inFreshPage("a call that another connection blocks for good is rejected, and is 
   await h.rejects(stuck.sending, { code: "StorageUnavailable" });
   stuck.isBlocked = false;
   await counter.send("Order", "afterwards");
-  h.equal(h.bodies(await broker.receive("kitchen")), ["slow", "afterwards"]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["slow", "afterwards"]);
   await broker.close();
   await h.until(() => timers.count() === 0, "the end of the last timer");
 });
@@ -45,7 +45,7 @@ inFreshPage("delays and timeouts work without setTimeout", async (h) => {
   const broker = await h.openShop();
   h.equal(await broker.receive("kitchen", { timeout: 10 }), []);
   await broker.enqueue("kitchen", "later", { delay: 20 });
-  h.equal(h.bodies(await broker.receive("kitchen", { timeout: Infinity })), ["later"]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity, timeout: Infinity })), ["later"]);
   restore.forEach((each) => each());
 });
 
@@ -71,5 +71,5 @@ inFreshPage("a call whose lost connection can't be opened again says StorageUnav
   await h.rejects(sending, { code: "StorageUnavailable", details: { name: broker.name } });
   restore.forEach((each) => each());
   await counter.send("Order", "afterwards");
-  h.equal(h.bodies(await broker.receive("kitchen")), ["afterwards"]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), ["afterwards"]);
 });

@@ -53,10 +53,10 @@ forReplay(
       const server = t.fakeServer(() => answer);
       const spy = h.spy();
       const activation = broker.activate("requests", handler(server), { maxReaders });
-      await activation.idle();
+      await activation.idleHere();
       for (let step = 0; step < 600; step += 1) {
         time.step(100);
-        await activation.idle();
+        await activation.idleHere();
       }
       const counts = `${server.requests.length} attempts, ${spy.transactions.length} storage transactions`;
       h.ok(server.requests.length >= 8 && server.requests.length <= 20 && spy.transactions.length <= 60, counts);

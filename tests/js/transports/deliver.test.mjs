@@ -21,7 +21,7 @@ inPage("headers count toward maxMessageBytes, and large ones need no body", with
   /* far */
   const bare = (sequence, length) => envelope(sequence, { bodyEncoding: "none", body: undefined, headers: { h: "h".repeat(length) } });
   h.equal((await one(bare(0, 100_000))).status, "stored");
-  h.equal((await broker.receive("kitchen")).map(({ body, headers }) => [body, headers.h.length]), [[undefined, 100_000]]);
+  h.equal((await broker.receive("kitchen", { top: Infinity })).map(({ body, headers }) => [body, headers.h.length]), [[undefined, 100_000]]);
   h.equal((await one(bare(1, 200_000))).status, "refused");
 }));
 
@@ -38,7 +38,7 @@ inPage("b88, b89: an envelope that comes twice is one row, one that overtakes wa
   h.equal([message.body, message.headers, message.messageId, message.conversationId], [body, { trace: "t1" }, first.messageId, conversationId]);
   h.equal(await broker.receive("kitchen"), []);
   h.equal(await one(envelope(1)), { status: "stored", acknowledgement: acknowledgement(2) });
-  h.equal(h.bodies(await broker.receive("kitchen")), [{ n: 1 }, { n: 2 }]);
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [{ n: 1 }, { n: 2 }]);
   const info = await broker.conversation(message).info();
   h.equal([info.isInitiator, info.farService, info.farBrokerInstance, info.state, info.receiveSequence], [false, "Desk", FAR, "CO", 3]);
   h.equal(await one(envelope(3, { messageType: END_DIALOG, bodyEncoding: "none", body: undefined })), { status: "stored", acknowledgement: acknowledgement(3) });
@@ -107,7 +107,7 @@ inPage("d10: a body from outside is validated; who can't tell asks for it again"
   h.equal(reply, { v: 1, kind: "message", conversationId, fromInitiator: false, sequence: 0, fromService: "Kitchen", fromBroker: broker.instanceId, toService: "Desk", toBroker: FAR, contract: "Ordering", messageType: ERROR, lifetime: null, headers: {}, bodyEncoding: "json" });
   h.equal([code, description.includes("too salty"), typeof messageId], [{ code: -9615 }, true, "string"]);
   h.equal((await one(envelope(0))).status, "stored");
-  h.equal(h.bodies(await broker.receive("kitchen")), [{ n: 0 }], "as it came: what a validator does to it is not kept");
+  h.equal(h.bodies(await broker.receive("kitchen", { top: Infinity })), [{ n: 0 }], "as it came: what a validator does to it is not kept");
   const postponed = await one(envelope(1, { messageType: "Cancel" }));
   h.equal([postponed.status, postponed.reason.includes("promise")], ["later", true]);
   h.equal((await one(envelope(1, { messageType: "Note", bodyEncoding: "devalue", body: "[[\"Set\"]]" }))).status, "stored", "its number is used up");

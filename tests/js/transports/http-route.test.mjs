@@ -59,7 +59,7 @@ inPage("messages of any kind leave by a route, and answers come back as messages
   h.equal(seen.map(({ headers }) => headers["idempotency-key"]), bodies.map((_, n) => `${conversation.conversationId}/i/${n}`));
   h.equal(seen.map(({ headers }) => headers["content-type"]), ["application/json", "application/octet-stream", "image/png", undefined]);
   h.equal([atob(seen[0].body), atob(seen[1].body) === String.fromCharCode(...bytes), atob(seen[2].body).length, seen[3].body, seen[3].headers.trace], ['{"dish":"soup"}', true, 256, "", "t1"]);
-  const answers = await broker.receive("counter", { timeout: 10_000 });
+  const answers = await broker.receive("counter", { top: Infinity, timeout: 10_000 });
   h.equal(answers.map(({ messageTypeName, body, conversationHandle }) => [messageTypeName, body, conversationHandle]), bodies.map(() => ["Confirm", { minutes: 5 }, conversation.handle]));
   h.equal([await h.stateOf(broker, conversation), (await broker.stats()).transmitted >= bodies.length], ["CO", true]);
   await conversation.end();
@@ -381,7 +381,7 @@ test("1 000 messages in 20 conversations are done once each, in order, and answe
   await home.step(async (h, _, [conversations, messages]) => {
     const { broker, trouble } = h.state;
     const answers = [];
-    for (let rows = await broker.receive("counter"); rows.length > 0; rows = await broker.receive("counter")) answers.push(...rows);
+    for (let rows = await broker.receive("counter", { top: Infinity }); rows.length > 0; rows = await broker.receive("counter")) answers.push(...rows);
     h.equal([answers.length, trouble, await broker.count("error")], [conversations * messages, [], 0]);
     for (let table = 0; table < conversations; table += 1) h.equal(answers.filter(({ body }) => body.table === table).map(({ body }) => body.n), Array.from({ length: messages }, (_, n) => n), `answers to table ${table}`);
     for await (const { conversationHandle } of broker.conversations()) await broker.endConversation(conversationHandle);

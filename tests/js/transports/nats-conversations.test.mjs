@@ -203,7 +203,7 @@ inPage("three brokers serve one service: a conversation lives on one of them wit
   const reading = new AbortController();
   h.afterwards(() => reading.abort());
   const read = async () => {
-    for (;;) for (const { conversationId, body } of await customer.receive("desk", { timeout: Infinity, signal: reading.signal })) taken.set(conversationId, [...taken.get(conversationId) ?? [], body]);
+    for (;;) for (const { conversationId, body } of await customer.receive("desk", { top: Infinity, timeout: Infinity, signal: reading.signal })) taken.set(conversationId, [...taken.get(conversationId) ?? [], body]);
   };
   for (let reader = 0; reader < 4; reader += 1) read().catch(() => {}); // With the signal; without, the test misses what it waits for.
   const open = await Promise.all(Array.from({ length: dialogs }, () => customer.beginDialog({ from: "Desk", to: "Kitchen", contract: "Trade" })));

@@ -213,7 +213,10 @@ forReplay(
     h.equal([(await drain()).remaining, (await drain()).remaining], [1, 1]);
     h.match((await broker.pending("requests").first()).lastError, /can't be stored.*QuotaExceeded/);
     free();
-    h.equal([(await drain()).handled, server.requests.length, h.bodies(await broker.receive("ids"))], [1, 1, ["7"]]);
+    h.equal(
+      [(await drain()).handled, server.requests.length, h.bodies(await broker.receive("ids", { top: Infinity }))],
+      [1, 1, ["7"]],
+    );
   },
 );
 

@@ -154,7 +154,7 @@ export interface Views {
   groups(filter?: { service?: string }): Rows<ConversationGroup>;
   transmissionQueue(filter?: { conversation?: ConversationRef }): Rows<TransmissionRow>;
 
-  archive(filter?: RowFilter & { queue?: string; conversationId?: string }): Rows<Message & { archivedAt: Date; queue: string; fromService: string }>;
+  archive(filter?: RowFilter & { queue?: string; conversationId?: string }): Rows<Message & { archivedAt: Date; queue: string; fromService: string; cause: DropCause | null }>;
 
   failed(filter?: FailedFilter): Rows<FailedMessage>;
 
@@ -411,12 +411,13 @@ export type BrokerErrorCode =
   | "TransactionClosed" | "UnsupportedTransactionMode" | "DelayedStoreFailed" | "NotSupported"
   | "QuotaExceeded" | "StorageUnavailable" | "StorageLost" | "StorageCorrupt" | "UpgradeBlocked" | "VersionTooNew" | "LoadFailed" | "Closed" | "Terminated";
 
+export type DropCause = "ended" | "peer-ended" | "failed" | "lifetime" | "refused" | "service-dropped" | "unhandled-error" | "corrupt";
 export interface BrokerEvents {
   "changed": { queues: readonly string[]; conversations: boolean; delayed: boolean; transmission: boolean; archive: boolean };
   "message-enqueued": { queue: string };
   "progress": { queue: string; messageId: MessageId; key: string | null; loaded: number; total: number | null };
   "queue-disabled": { queue: string; reason: "poison" | "altered" };
-  "message-dropped": { reason: string; envelope?: unknown; message?: Partial<Message> };
+  "message-dropped": { cause: DropCause; reason: string; envelope?: unknown; message?: Partial<Message> };
 
   "message-failed": { messageId: MessageId; queue: string; conversationHandle: Handle; error: unknown; attempts: number; next: "immediate" | "delayed" | "error-queue" | "rollback" | "hold"; retryAt: Date | null };
   "message-transmitted": { messageId: MessageId; conversationHandle: Handle };

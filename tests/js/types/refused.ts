@@ -73,7 +73,7 @@ broker.cancel("mail");
 // @ts-expect-error says 'cc' does not exist on type 'Mail'
 (await broker.pending("mail").first())?.body.cc;
 // @ts-expect-error: only the broker has it.
-broker.transaction((tx) => tx.cancel("mail", {}));
+broker.transaction((tx) => tx.retryNow("mail", {}));
 
 // ── definitions ──
 
