@@ -2,7 +2,7 @@
 // Reads what waits, what has come back and what was refused, and shows it beside what the server has. Whatever a message says is put in as text.
 import { byId, cell, conversationMark, el, fillTable, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
-import { BOOK, lastStatus, orderName } from "./orders-book.js";
+import { BOOK, lastStatus, orderName, PHOTOS } from "./orders-book.js";
 import { counted, moment, remaining } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
@@ -41,10 +41,11 @@ async function read(broker) {
   const [waiting, receipts, failed, stats] = await Promise.all([
     firstWaiting(broker),
     broker.select(BOOK, { status: 1, reverse: true, limit: ROWS }).toArray(),
-    broker.failed({ failedQueue: BOOK, limit: ROWS }).toArray(),
+    broker.failed({ limit: ROWS }).toArray(),
     broker.stats(),
   ]);
-  return { waiting, receipts, failed, stats };
+  // A held photo has its own list.
+  return { waiting, receipts, failed: failed.filter(({ failedQueue }) => failedQueue !== PHOTOS), stats };
 }
 
 /** @param {Awaited<ReturnType<typeof read>>} found */
