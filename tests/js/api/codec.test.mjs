@@ -228,7 +228,7 @@ withCodec("a damaged body moves to the error queue intact, and the others are ha
   const broker = await h.openShop({}, { codec });
   const [, messageId] = await broker.enqueueMany("kitchen", [1, "secret-damaged", 3]);
   codec.onDecode = (body) => { if (body === "secret-damaged") throw new SyntaxError(`can't parse ${body}`); };
-  await h.rejects(broker.receive("kitchen"), { code: "StorageCorrupt", details: { codec: codec.id, messageId } });
+  await h.rejects(broker.receive("kitchen", { top: Infinity }), { code: "StorageCorrupt", details: { codec: codec.id, messageId } });
   await h.rejects(broker.select("kitchen").toArray(), { code: "StorageCorrupt" });
   const handled = [];
   const activation = broker.activate("kitchen", (messages) => { handled.push(...h.bodies(messages)); }, { top: 10, recoverability: { immediateRetries: 0, delayedRetries: 0 } });

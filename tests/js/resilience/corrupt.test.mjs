@@ -34,7 +34,7 @@ for (const store of ["messages", "conversations", "turns"]) {
       const shown = (await h.within(10_000, broker.conversations().toArray(), "conversations")).filter((each) => each.service !== "error").map((each) => each.conversationHandle);
       h.equal(shown.sort(), [good.handle, goodFar, ...(store === "conversations" ? [] : [bad.handle, badFar])].sort());
 
-      const attempts = { send: () => broker.send(bad.handle, "Order"), receive: () => broker.receive("kitchen", { conversation: badFar }), select: () => broker.select("kitchen", { conversation: badFar }).toArray(),
+      const attempts = { send: () => broker.send(bad.handle, "Order"), receive: () => broker.receive("kitchen", { top: Infinity, conversation: badFar }), select: () => broker.select("kitchen", { conversation: badFar }).toArray(),
         info: () => broker.conversation(bad.handle).info(), end: () => broker.transaction(async (tx) => { await tx.endConversation(bad.handle); throw new Error("only trying"); }) };
       for (const [verb, attempt] of Object.entries(attempts)) {
         const error = await h.within(10_000, attempt().then(() => null, (each) => each), verb);
