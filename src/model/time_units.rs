@@ -1,4 +1,4 @@
-//! Refuses an instant that is given as a duration, and seconds or a duration that are given as an instant.
+//! Refuses an instant that is given as a duration, and another unit or a duration that are given as an instant.
 //! `pkg/src/util/instant.ts` has the same test for the durations that never reach the engine.
 
 use crate::base::{Error, Instant, Result};
@@ -7,11 +7,18 @@ use crate::base::{Error, Instant, Result};
 const REAL_TIMES: Instant = 1e12;
 const YEAR: f64 = 365.0 * 86_400_000.0;
 
-/// Refuses a time from 1970 to early 1973. Smaller numbers, such as 0, are a usual way to say "long ago".
+/// Refuses a time from 1970 to early 1973, and one that as microseconds lies within twenty years of now. Smaller
+/// numbers, such as 0, are a usual way to say "long ago", and larger ones to say "never".
 pub(crate) fn check_instant(argument: &str, at: Option<Instant>, now: Instant) -> Result<()> {
-    let Some(at) = at.filter(|at| now >= REAL_TIMES && (1e3..1e11).contains(at)) else { return Ok(()) };
-    let problem =
-        format!("is {at} ms after 1970, which is long past. Give epoch milliseconds, not seconds or a duration");
+    let Some(at) = at.filter(|_| now >= REAL_TIMES) else { return Ok(()) };
+    let mistake = if (1e3..1e11).contains(&at) {
+        "long past. Give epoch milliseconds, not seconds or a duration"
+    } else if (at / 1e3 - now).abs() < 20.0 * YEAR {
+        "thousands of years away. Give epoch milliseconds, not microseconds"
+    } else {
+        return Ok(());
+    };
+    let problem = format!("is {at} ms after 1970, which is {mistake}");
     Err(Error::invalid_argument(argument, &problem))
 }
 

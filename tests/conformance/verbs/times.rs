@@ -21,11 +21,11 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T>, argument: &str) {
 }
 
 #[apply(mount)]
-async fn seconds_or_a_duration_are_refused_as_an_instant(shop: &Shop) {
+async fn another_unit_or_a_duration_is_refused_as_an_instant(shop: &Shop) {
     let (broker, dialog) = (&shop.broker, shop.begin().await);
     let message = || vec![shop.message("Order", "m")];
     let id = broker.enqueue_later("kitchen", message(), later(Delay::After(9.0))).await.expect("it is valid")[0];
-    for at in [NOW / 1_000.0 + 600.0, 60_000.0] {
+    for at in [NOW / 1_000.0 + 600.0, NOW * 1_000.0, 60_000.0] {
         assert_refused(shop.try_enqueue("kitchen", "m", later(Delay::At(at))).await, "deliverAt");
         assert_refused(begin(shop).enqueue("kitchen", message(), later(Delay::At(at))).await, "deliverAt");
         assert_refused(
