@@ -83,11 +83,17 @@ export function testClock(start?: Instant): TestClock {
 
   const readers = (): number => open().reduce((sum, broker) => sum + broker.readers, 0);
 
+  /** Lets one storage transaction pass. Gives how many readers each broker has ever started. */
+  const round = async (): Promise<number[]> => {
+    const started = await Promise.all(open().map((broker) => broker.catchUp().catch(() => 0)));
+    await nextTurn();
+    return started;
+  };
+
   /** Until no reader has started or ended for some rounds. Nothing tells which handler awaits a sleep, or whether any does. */
   const standstill = async (isOver: () => boolean): Promise<void> => {
     for (let [quiet, before] = [0, ""]; !isOver(); quiet += 1) {
-      const started = await Promise.all(open().map((broker) => broker.catchUp().catch(() => 0)));
-      await nextTurn();
+      const started = await round();
       const running = readers();
       // A sleep that has outlived all handlers belongs to none of them.
       if (running === 0) for (const sleeper of others) sleeper.mayBeHandler = false;
@@ -128,6 +134,8 @@ export function testClock(start?: Instant): TestClock {
   };
 
   const go = async (until: number): Promise<void> => {
+    // Limited, because a request may wait for a locked group, and so for this clock.
+    for (let left = ROUNDS_AWAKE; left > 0 && open().some(({ isAsking }) => isAsking); left -= 1) await round();
     await settle();
     for (let at = await next(); at <= until; at = await next()) {
       now = at;

@@ -34,6 +34,8 @@ export interface Core {
   readonly keepsFiles?: true;
   /** Readers that its activations have started. */
   activations: number;
+  /** Calls of `request` that have not begun to wait for their answer yet. */
+  readonly asking: Set<object>;
   /** Why it is closed; undefined while it is open. */
   closed: CloseReason | undefined;
   /** How many readers of a queue its activations run now. */

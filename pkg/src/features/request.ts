@@ -2,7 +2,7 @@
 import { abortSignal, milliseconds, plain } from "../util/check.js";
 import { isCodecError } from "../body/codec.js";
 import { openRaw, type Core } from "../client/core.js";
-import { BrokerError, isLoss, reading, safely } from "../util/errors.js";
+import { BrokerError, invalid, isLoss, reading, safely } from "../util/errors.js";
 import { transact, type UnitOfWork } from "../client/transaction.js";
 import type { Transaction } from "../types/broker.js";
 import { SystemMessage, type Message } from "../types/messages.js";
@@ -14,6 +14,7 @@ const TIMEOUT = 30_000;
 export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown, messageType: string, body: unknown, options: SendOptions | undefined): Promise<Message> {
   const { timeout, signal, begin } = reading(() => {
     const { timeout: ms, signal: abort, ...rest } = plain(dialog, "dialog");
+    if (rest["reuse"] != null) throw invalid("dialog.reuse", "can't be used here: `request` ends its dialog, and a shared one may hold the answer to another message. Leave it out, or use `beginDialog`");
     return {
       timeout: milliseconds(ms ?? TIMEOUT, "dialog.timeout"),
       signal: abort === undefined || abort === null ? undefined : abortSignal(abort, "dialog.signal"),
@@ -43,10 +44,12 @@ export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown
   let asked: Promise<Conversation> | undefined;
   let answer: Message | undefined;
   let cause: string | null | undefined;
+  core.asking.add(begin);
   try {
     answer = await once(async (tx) => {
       asked ??= once(ask);
       const own = tx.conversation(await asked);
+      core.asking.delete(begin);
       const [first] = await own.receive({ top: 1, timeout, ...stoppable });
       // If the storage fails, the END reports that.
       if (first === undefined) cause = await openRaw(core).whyUnrouted(own.handle).catch(() => undefined);
@@ -54,13 +57,14 @@ export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown
       return first;
     }, (unit) => { waiting = unit; });
   } catch (error) {
+    core.asking.delete(begin);
     // END would discard an answer that could not be decoded.
     if (!isCodecError(error)) await asked?.then((begun) => begun.end()).catch(() => {});
     throw error;
   }
   const conversation = await asked as Conversation;
   if (answer === undefined) {
-    const advice = cause == null ? "The dialog was ended; ask again, or give a longer `timeout`." : `${cause} The request waits in the transmission queue, and is still sent once its service can be reached.`;
+    const advice = cause == null ? "It may still handle the request, so repeat only one that is safe to handle twice. To wait longer, pass `timeout`." : `${cause} The request waits in the transmission queue, and is still sent once its service can be reached.`;
     throw new BrokerError("Timeout", `The service ${JSON.stringify(conversation.farService)} has not answered within ${timeout} ms. ${advice}`,
       { retryable: true, details: { service: conversation.farService, timeout } });
   }

@@ -22,6 +22,9 @@ export function watched({ core, activations }: Owner, routes: Routes): Watched {
     get readers(): number {
       return [...activations].reduce((sum, { readers }) => sum + readers, 0);
     },
+    get isAsking(): boolean {
+      return core.asking.size > 0;
+    },
     get isClosed(): boolean {
       return core.closed !== undefined;
     },

@@ -84,6 +84,7 @@ export interface Views<D extends Definitions = any> {
   count(queue: NamesOf<D>["queue"], filter?: RowFilter): Promise<number>;
   /**
    * The messages of the queue that are not done: first those in the error queue, then those in the queue, then the delayed ones. Works in `watch`.
+   * In a transaction, it shows the committed state.
    * Errors: QueueNotFound; NotSupported with a custom delayed store that has no `select`.
    */
   pending<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
@@ -276,7 +277,8 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   }>;
   /**
    * Begins a dialog, sends one message, waits for the first answer and ENDs. Errors: Timeout after `timeout` milliseconds (default 30 000); RemoteError when
-   * the answer is an Error, or the far side ends without one; those of `beginDialog` and `send`. An abort of `signal` rejects with its reason.
+   * the answer is an Error or comes in one commit with one, or the far side ends without an answer; InvalidArgument for `reuse`; those of `beginDialog` and `send`.
+   * An abort of `signal` rejects with its reason. After a Timeout or an abort, the far side may still handle the message.
    * It holds the dialog's group while it waits, so no handler gets the answer, unless this tab closes or is frozen.
    */
   request<

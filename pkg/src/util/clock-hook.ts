@@ -12,6 +12,8 @@ export interface Watched {
   catchUp(): Promise<number>;
   /** How many readers run now. */
   readonly readers: number;
+  /** Whether a `request` has not begun to wait yet, so that its timeout does not run. */
+  readonly isAsking: boolean;
   readonly isClosed: boolean;
 }
 

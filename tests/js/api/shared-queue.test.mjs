@@ -79,9 +79,23 @@ inPage("a request waits for longer than `lockTimeout`", async (h) => {
   const broker = await h.openShop({}, { clock, lockTimeout: 1_000 });
   broker.activate("kitchen", { Order: (order, tx) => tx.send(order, "Confirm", "tea", { delay: 10_000 }) });
   const reply = broker.request({ from: "Counter", to: "Kitchen", contract: "Ordering" }, "Order");
-  await h.until(async () => (await broker.delayed.count()) === 1, "the delayed reply");
   await clock.advance(10_000);
   h.equal((await reply).body, "tea");
+});
+
+inPage("one advance of a test clock times out a request that has just begun", async (h) => {
+  const { testClock } = await import("pocket-broker/testing");
+  const clock = testClock();
+  const broker = await h.openShop({}, { clock });
+  const reply = broker.request({ from: "Counter", to: "Kitchen", contract: "Ordering" }, "Order");
+  await Promise.all([h.rejects(reply, { code: "Timeout" }), clock.advance(30_000)]);
+});
+
+inPage("a request refuses to share its dialog, and sends nothing", async (h) => {
+  const broker = await h.openShop();
+  const shared = { from: "Counter", to: "Kitchen", contract: "Ordering", reuse: "table 1" };
+  await h.rejects(broker.request(shared, "Order"), { code: "InvalidArgument", details: { argument: "dialog.reuse" } });
+  h.equal(await broker.conversations().toArray(), []);
 });
 
 /** Its handler stays in its call until `state.gate` settles. Resolves once it runs. */
