@@ -157,7 +157,9 @@ pub(super) fn group_not_in_queue(id: &str, queue: &str) -> Error {
 
 pub(super) fn group_not_found(id: &str) -> Error {
     let shown: String = id.chars().take(64).collect();
-    let text = format!("No conversation here is in the group \"{shown}\": a group is gone with its last conversation.");
+    let text = format!(
+        "No conversation here is in the group \"{shown}\": a group is gone with its last conversation. For a key's group, pass one of its messages."
+    );
     about_group(ErrorCode::GroupNotFound, text, &shown)
 }
 

@@ -4,6 +4,8 @@ import type { Notice, RawThrown } from "../wasm/raw.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Message } from "../types/messages.js";
 
+const ON_HOLD = "It is on hold, and the later messages of its key or conversation wait until you call `returnToSource` or `discardFailed`. ";
+
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */
 export function announce(target: Source, notice: Notice): void {
   const originals = notice.failed.length > 0 ? new Map(counting) : counting;
@@ -25,7 +27,7 @@ export function announce(target: Source, notice: Notice): void {
       // A handler's failure is reported only where it ran. The others belong to no context, and are reported in each.
       if (isOwn ? errorKind(original) === "later" : !isHandlerless) continue;
       const subject = hasNoQueue ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;
-      reportUnlessHeard(target, event, subject, original, rest.messageId);
+      reportUnlessHeard(target, event, subject, original, rest.messageId, rest.next === "hold" ? ON_HOLD : "");
     }
     for (const [messageId, conversationHandle] of notice.transmitted) fire(target, "message-transmitted", { messageId, conversationHandle });
     for (const [conversationHandle, status] of notice.unsent) fire(target, "transmission-failed", { conversationHandle, status });

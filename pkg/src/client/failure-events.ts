@@ -36,7 +36,14 @@ export function noting(type: string, listener: EventListenerOrEventListenerObjec
 }
 
 /** Call it after the event was fired. A listener on any broker of this database in this context counts, and those fire in the microtasks that are queued already. */
-export function reportUnlessHeard(source: Source, event: Event, subject: string, error: unknown, messageId = ""): void {
+export function reportUnlessHeard(
+  source: Source,
+  event: Event,
+  subject: string,
+  error: unknown,
+  messageId = "",
+  result = "",
+): void {
   const text = `${subject} in the broker "${source.name}"`;
   const key = text + messageId;
   const failures = undecided.get(key) ?? [];
@@ -52,6 +59,6 @@ export function reportUnlessHeard(source: Source, event: Event, subject: string,
     failures.shift();
     if (failures.length === 0) undecided.delete(key);
     if (![...events.values()].some((each) => heard.has(each)))
-      report(text, error, `To handle this, listen to the broker's event "${event.type}".`);
+      report(text, error, `${result}To handle this, listen to the broker's event "${event.type}".`);
   });
 }

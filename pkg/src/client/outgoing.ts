@@ -164,6 +164,7 @@ export function endOptions(value: unknown): RawEnd {
 }
 
 function endError(value: unknown, argument: string): { code: number; description: string } {
+  if (typeof value === "string" || value instanceof Error) throw invalid(argument, `must be { code, description }, with a whole number above 0 as \`code\`, not ${describe(value)}`);
   const { code, description } = plain(value, argument);
   options(value, argument, { code: anyValue, description: anyValue });
   if (code == null && description == null) throw endRefused(argument, 8424, "must have a `code` and a `description`");
