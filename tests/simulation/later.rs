@@ -188,9 +188,11 @@ impl Model {
 
     /// An end takes what it has under way along. Gives how many messages that were.
     pub(crate) fn forget_delayed(&mut self, end: &End) -> u64 {
-        let before = self.delayed.len();
-        self.delayed.retain(|delayed| !matches!(&delayed.to, To::End(sender) if sender == end));
-        (before - self.delayed.len()) as u64
+        let is_own = |delayed: &mut Delayed| matches!(&delayed.to, To::End(sender) if sender == end);
+        let own: Vec<_> = self.delayed.extract_if(.., is_own).collect();
+        let elsewhere = own.iter().filter(|delayed| delayed.is_elsewhere);
+        self.dropped_elsewhere.extend(elsewhere.map(|delayed| delayed.body.clone()));
+        own.len() as u64
     }
 
     /// What a commit delivers: the first ones of the built-in store together, each one of another store by itself.
@@ -204,6 +206,7 @@ impl Model {
         let found = self.delayed.iter().position(|delayed| delayed.is_elsewhere && Some(&delayed.body) == body);
         match found {
             _ if *is_again => Err(Kind::Twice),
+            None if body.is_some_and(|body| self.dropped_elsewhere.remove(body)) => Ok(()),
             None => Err(Kind::Unexplained),
             Some(found) if self.delayed[found].at > event.now => Err(Kind::Early),
             Some(found) => {

@@ -90,6 +90,8 @@ pub(crate) struct Model {
     pub(crate) delayed: Vec<Delayed>,
     /// What was cancelled, where several who do so at a time may all be told that it will not come.
     pub(crate) cancelled: BTreeSet<String>,
+    /// Messages in a custom store whose endpoint has ended. They are archived when they are due.
+    pub(crate) dropped_elsewhere: BTreeSet<String>,
     /// Delayed messages are for a store of the application's own.
     pub(crate) is_elsewhere: bool,
     pub(crate) limits: [Limits; PLACES.len()],
