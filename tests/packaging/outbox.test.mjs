@@ -17,6 +17,9 @@ const folder = await project("fixtures/outbox");
 const dist = join(folder, "dist");
 await Promise.all(["worker", "sw", "later"].map((mode) => run(folder, `"${VITE[8]}" build --mode ${mode}`)));
 
+/** The bytes of each list of files that `assertNoEngine` has seen. */
+const sizes = new Map();
+
 /**
  * Fails if these files of a build hold any of the engine.
  * @type {(root: string, files: string[]) => Promise<void>}
@@ -31,7 +34,7 @@ async function assertNoEngine(root, files) {
     files.filter((file, index) => ENGINE.test(file) || ENGINE.test(contents[index])),
     [],
   );
-  assert.ok(contents.join("").length <= MAX_BYTES, `${contents.join("").length} bytes in ${files}`);
+  sizes.set(String(files), contents.join("").length);
 }
 
 /**
@@ -115,4 +118,12 @@ test("the page sends by itself when the browser refuses Background Sync", async 
   );
   await assertSent();
   await page.close();
+});
+
+test("each first load above is within the size limit", () => {
+  assert.ok(sizes.size > 0);
+  assert.deepEqual(
+    [...sizes].filter(([, bytes]) => bytes > MAX_BYTES),
+    [],
+  );
 });
