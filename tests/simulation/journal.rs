@@ -42,7 +42,7 @@ pub(crate) struct Event {
     pub(crate) marked_by: Option<TaskId>,
     /// The bodies of the messages that it moved to the error queue as expired.
     pub(crate) expires: Vec<String>,
-    /// The tasks that were woken when the commit was answered; `None`: it never was.
+    /// The tasks that were woken when the commit was answered; `None`: it never was, or its caller is told later.
     pub(crate) told: Option<Vec<TaskId>>,
 }
 
@@ -88,6 +88,14 @@ impl Journal {
 
     pub(crate) fn is_quiet(&self) -> bool {
         self.live.get() == 0
+    }
+
+    /// On a full disk, a tab archives what its last commit has dropped before it tells the caller.
+    fn note_deferred_answer(&self, tab: TabId) {
+        let mut events = self.events.borrow_mut();
+        let Some(last) = events.iter().rposition(|event| event.tab == tab && event.wrote) else { return };
+        events[last].told = None;
+        self.answered.borrow_mut().retain(|number| *number != last);
     }
 
     /// A turn is over, in which these tasks were woken.
@@ -221,6 +229,9 @@ impl Session for JournalSession {
 
     fn write(&self, change: Change) -> Result<()> {
         self.wrote.set(true);
+        if !self.is_event && matches!(change, Change::Put(StoreName::Archive, ..)) {
+            self.live.0.note_deferred_answer(self.tab);
+        }
         if change.store() == StoreName::Due && !matches!(change, Change::Put(..)) {
             self.fires.set(true);
         }

@@ -114,10 +114,10 @@ fn check(seed: u64, is_told: bool) {
     }
 }
 
-/// Add each seed that fails. Their rare cases: a live list over a MOVE, an END beside a verdict, and expired tombstones.
+/// Add each seed that fails. Their rare cases: a live list over a MOVE, an END beside a verdict or on a full disk, and expired tombstones.
 #[test]
 fn pinned_seeds_agree_with_the_model() {
-    for seed in [176, 622, 877, 1406, 23486, 26686, 30782] {
+    for seed in [176, 622, 721, 877, 1406, 23486, 26686, 30782] {
         check(seed, false);
     }
 }
