@@ -64,7 +64,7 @@ export function outcomeFilter(value: unknown): RawOutcomeFilter {
 /** For calls that change messages: a field without a value is a mistake, and must not select more of them. */
 function refuseUnset(value: unknown, isHarmless: (name: string, given: null | undefined) => boolean): void {
   for (const [name, given] of Object.entries(value ?? {})) {
-    if ((given === undefined || given === null) && !isHarmless(name, given)) throw invalid(`filter.${name}`, "has no value, so nothing was changed. Check the value that you pass. Only {} means every message");
+    if ((given === undefined || given === null) && !isHarmless(name, given)) throw invalid(`filter.${name}`, "has no value, so nothing was changed. To select every message, pass {}");
   }
 }
 
