@@ -64,7 +64,7 @@ export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown
   }
   const conversation = await asked as Conversation;
   if (answer === undefined) {
-    const advice = cause == null ? "It may still handle the request, so repeat only one that is safe to handle twice. To wait longer, pass `timeout`." : `${cause} The request waits in the transmission queue, and is still sent once its service can be reached.`;
+    const advice = cause == null ? "It may still handle the request, so repeat only one that is safe to handle twice. To wait for a slow service, give a longer `timeout`." : `${cause} The request waits in the transmission queue, and is still sent once its service can be reached.`;
     throw new BrokerError("Timeout", `The service ${JSON.stringify(conversation.farService)} has not answered within ${timeout} ms. ${advice}`,
       { retryable: true, details: { service: conversation.farService, timeout } });
   }
