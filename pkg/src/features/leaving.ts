@@ -54,6 +54,8 @@ export class Leaving implements Enqueuer {
   readonly #writes = new Line();
   /** The calls that the engine has not got yet, oldest first. */
   readonly #waiting = new Set<Call>();
+  /** Settles the transactions whose end has not been heard. Firefox drops the events of a page in the back/forward cache. */
+  readonly #unheard = new Set<() => void>();
   #database: IDBDatabase | undefined;
   #batch: Batch | undefined;
   /** The microtasks since the last call was written. */
@@ -134,7 +136,9 @@ export class Leaving implements Enqueuer {
       store.transaction.abort();
       throw error;
     }
-    return (await ended) ? { ids: idsOf(records), lastKey: Number(last?.result ?? 0) } : undefined;
+    if (!(await ended)) return undefined;
+    // A request whose event was dropped has no result.
+    return { ids: idsOf(records), lastKey: last ? Number(last.result ?? Infinity) : 0 };
   }
 
   /** The calls of one listener share a transaction, because Chromium drops those that still wait for their turn when the page has gone. */
@@ -144,10 +148,15 @@ export class Leaving implements Enqueuer {
       durability: "relaxed",
     });
     const ended = new Promise<boolean>((resolve): void => {
+      const settle = (hasFailed: boolean = Boolean(transaction.error)): void => {
+        this.#unheard.delete(settle);
+        resolve(!hasFailed);
+      };
+      this.#unheard.add(settle);
       // After commit(), WebKit completes a transaction whose request has failed.
-      transaction.onerror = (): void => resolve(false);
-      transaction.onabort = (): void => resolve(false);
-      transaction.oncomplete = (): void => resolve(true);
+      transaction.onerror = (): void => settle(true);
+      transaction.onabort = (): void => settle(true);
+      transaction.oncomplete = (): void => settle(false);
     });
     const store = transaction.objectStore(OUTBOX_STORE);
     void this.#commitSoon(transaction);
@@ -178,8 +187,13 @@ export class Leaving implements Enqueuer {
 
   /** Connects, because a page that is being left has no time for that, and relays what is there. */
   async #catchUp(): Promise<void> {
+    const earlier = [...this.#unheard];
+    // The count waits for those transactions, so they have ended by then.
+    const count = this.#count().finally((): void => {
+      for (const settle of earlier) settle();
+    });
     // If the database can't be read now, its records wait for the next page.
-    if ((await within(TIMEOUT, this.#count()).catch(() => 0)) > 0) await this.relayInTurn();
+    if ((await within(TIMEOUT, count).catch(() => 0)) > 0) await this.relayInTurn();
   }
 
   async #count(): Promise<number> {
@@ -209,7 +223,7 @@ export class Leaving implements Enqueuer {
   #listen(method: "addEventListener" | "removeEventListener"): void {
     if (!globalThis.document) return;
     // In the capture phase, to come before the application's listeners. One for `unload` would keep the page out of the back/forward cache.
-    for (const type of ["beforeunload", "pagehide", "visibilitychange", "freeze", "resume"])
+    for (const type of ["beforeunload", "pagehide", "pageshow", "visibilitychange", "freeze", "resume"])
       globalThis[method]?.(type, this.#onEvent, true);
   }
 
@@ -219,6 +233,8 @@ export class Leaving implements Enqueuer {
     // A frozen page could not give way to `deleteBroker`. This listener comes after those of the application.
     if (type === "freeze") document.addEventListener(type, this.#disconnect, { once: true });
     else if (type === "resume" || (type === "visibilitychange" && !document.hidden)) void this.#catchUp();
+    // A page can come back while its tab is hidden.
+    else if (type === "pageshow" && this.#unheard.size > 0) void this.#catchUp();
   };
 }
 

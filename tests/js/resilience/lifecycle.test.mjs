@@ -220,7 +220,7 @@ asleep("listeners of the page's life are there while a broker is open, and for n
   const second = await h.open({}, first.name);
   const all = ["document freeze", "document resume", "window pagehide", "window pageshow"];
   // Those are the connection's. Each broker adds its own, for `enqueue` while the page is left.
-  const own = ["window freeze", "window pagehide", "window resume"];
+  const own = ["window freeze", "window pagehide", "window pageshow", "window resume"];
   h.equal(there.toSorted(), [...all, ...own, ...own].sort());
   await first.close();
   h.equal(there.toSorted(), [...all, ...own].sort());
