@@ -224,7 +224,8 @@ impl Lanes {
     }
 
     pub(crate) fn put(&self, lane: &Lane, number: u64) {
-        let (mut lanes, name) = (self.0.borrow_mut(), lane.name());
+        let mut lanes = self.0.borrow_mut();
+        let name = lane.name();
         if lanes.len() >= LANES && !lanes.contains_key(&name) {
             lanes.remove_first();
         }

@@ -44,7 +44,7 @@ impl Dependency {
         vec![tag.into(), Key::Text(Rc::clone(&self.queue)), Key::Text(Rc::clone(&self.key))]
     }
 
-    /// For a `Map`.
+    /// Its key in a `Map`. Maps with the same key type share their code, which keeps the engine small.
     pub(crate) fn as_key(&self) -> Key {
         Key::List(self.prefix(NODES))
     }

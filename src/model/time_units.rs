@@ -1,19 +1,26 @@
-//! Refuses an instant that is given as a duration, and another unit or a duration that are given as an instant.
+//! Refuses times that can only be mistakes: an instant in the wrong unit, or an instant and a duration mixed up.
 //! `pkg/src/util/instant.ts` has the same test for the durations that never reach the engine.
+
+use std::ops::Range;
 
 use crate::base::{Error, Instant, Result};
 
 /// September 2001. A clock before this is a test's, whose times may be of any size.
 const REAL_TIMES: Instant = 1e12;
 const YEAR: f64 = 365.0 * 86_400_000.0;
+/// 1970 to early 1973, where epoch seconds and durations land. A smaller number, such as 0, means "long ago".
+const SECONDS_OR_DURATION: Range<Instant> = 1e3..1e11;
+const MICROSECONDS_PER_MS: f64 = 1e3;
 
-/// Refuses a time from 1970 to early 1973, and one that as microseconds lies within twenty years of now. Smaller
-/// numbers, such as 0, are a usual way to say "long ago", and larger ones to say "never".
+/// Refuses epoch seconds, a duration, and epoch microseconds within twenty years of now. A later time means "never".
 pub(crate) fn check_instant(argument: &str, at: Option<Instant>, now: Instant) -> Result<()> {
-    let Some(at) = at.filter(|_| now >= REAL_TIMES) else { return Ok(()) };
-    let mistake = if (1e3..1e11).contains(&at) {
+    let Some(at) = at else { return Ok(()) };
+    if now < REAL_TIMES {
+        return Ok(());
+    }
+    let mistake = if SECONDS_OR_DURATION.contains(&at) {
         "long past. Give epoch milliseconds, not seconds or a duration"
-    } else if (at / 1e3 - now).abs() < 20.0 * YEAR {
+    } else if (at / MICROSECONDS_PER_MS - now).abs() < 20.0 * YEAR {
         "thousands of years away. Give epoch milliseconds, not microseconds"
     } else {
         return Ok(());

@@ -42,7 +42,7 @@ export function reportUnlessHeard(
   subject: string,
   error: unknown,
   messageId = "",
-  result = "",
+  consequence = "",
 ): void {
   const text = `${subject} in the broker "${source.name}"`;
   const key = text + messageId;
@@ -59,6 +59,6 @@ export function reportUnlessHeard(
     failures.shift();
     if (failures.length === 0) undecided.delete(key);
     if (![...events.values()].some((each) => heard.has(each)))
-      report(text, error, `${result}To handle this, listen to the broker's event "${event.type}".`);
+      report(text, error, `${consequence}To handle this, listen to the broker's event "${event.type}".`);
   });
 }

@@ -54,12 +54,12 @@ export class Leaving implements Enqueuer {
   readonly #writes = new Line();
   /** The calls that the engine has not got yet, oldest first. */
   readonly #waiting = new Set<Call>();
-  /** Settles the transactions whose end has not been heard. Firefox drops the events of a page in the back/forward cache. */
-  readonly #unheard = new Set<() => void>();
+  /** For each batch that has had no final event, a function that ends it. Firefox drops those events in the back/forward cache. */
+  readonly #unsettled = new Set<() => void>();
   #database: IDBDatabase | undefined;
   #batch: Batch | undefined;
   /** The microtasks since the last call was written. */
-  #quiet = 0;
+  #idleMicrotasks = 0;
   /** The page's latest event. `globalThis.event` is another one if a listener dispatches its own. */
   #event: Event | undefined;
   /** Runs while records are left, as for a full queue. */
@@ -127,7 +127,7 @@ export class Leaving implements Enqueuer {
     const records = recordsOf(call);
     this.#batch ??= this.#begin();
     const { store, ended } = this.#batch;
-    this.#quiet = 0;
+    this.#idleMicrotasks = 0;
     let last: IDBRequest | undefined;
     try {
       for (const record of records) last = store.add(record);
@@ -143,20 +143,21 @@ export class Leaving implements Enqueuer {
 
   /** The calls of one listener share a transaction, because Chromium drops those that still wait for their turn when the page has gone. */
   #begin(): Batch {
-    // Without a flush it ends sooner, for the next listener's sake. The relay's commit is as durable as any other.
+    // Without a flush, the next listener's transaction can start sooner. The relay's commit is as durable as any other.
     const transaction = (this.#database as IDBDatabase).transaction(OUTBOX_STORE, "readwrite", {
       durability: "relaxed",
     });
     const ended = new Promise<boolean>((resolve): void => {
-      const settle = (hasFailed: boolean = Boolean(transaction.error)): void => {
-        this.#unheard.delete(settle);
-        resolve(!hasFailed);
+      const settle = (isCommitted: boolean): void => {
+        this.#unsettled.delete(settleWithoutEvent);
+        resolve(isCommitted);
       };
-      this.#unheard.add(settle);
+      const settleWithoutEvent = (): void => settle(transaction.error === null);
+      this.#unsettled.add(settleWithoutEvent);
       // After commit(), WebKit completes a transaction whose request has failed.
-      transaction.onerror = (): void => settle(true);
-      transaction.onabort = (): void => settle(true);
-      transaction.oncomplete = (): void => settle(false);
+      transaction.onerror = (): void => settle(false);
+      transaction.onabort = (): void => settle(false);
+      transaction.oncomplete = (): void => settle(true);
     });
     const store = transaction.objectStore(OUTBOX_STORE);
     void this.#commitSoon(transaction);
@@ -165,7 +166,7 @@ export class Leaving implements Enqueuer {
 
   /** Commits within this task, because there may be no other. */
   async #commitSoon(transaction: IDBTransaction): Promise<void> {
-    for (this.#quiet = 0; this.#quiet < MICROTASKS; this.#quiet += 1) await undefined;
+    for (this.#idleMicrotasks = 0; this.#idleMicrotasks < MICROTASKS; this.#idleMicrotasks += 1) await undefined;
     this.#batch = undefined;
     // It throws if the transaction was aborted.
     safely(() => transaction.commit());
@@ -187,7 +188,7 @@ export class Leaving implements Enqueuer {
 
   /** Connects, because a page that is being left has no time for that, and relays what is there. */
   async #catchUp(): Promise<void> {
-    const earlier = [...this.#unheard];
+    const earlier = [...this.#unsettled];
     // The count waits for those transactions, so they have ended by then.
     const count = this.#count().finally((): void => {
       for (const settle of earlier) settle();
@@ -234,7 +235,7 @@ export class Leaving implements Enqueuer {
     if (type === "freeze") document.addEventListener(type, this.#disconnect, { once: true });
     else if (type === "resume" || (type === "visibilitychange" && !document.hidden)) void this.#catchUp();
     // A page can come back while its tab is hidden.
-    else if (type === "pageshow" && this.#unheard.size > 0) void this.#catchUp();
+    else if (type === "pageshow" && this.#unsettled.size > 0) void this.#catchUp();
   };
 }
 
