@@ -1,3 +1,4 @@
+import { safely } from "../util/errors.js";
 import { CHANNEL } from "../util/staged.js";
 import { outsideAngular } from "../util/zones.js";
 
@@ -9,24 +10,20 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 
 /** Tells the relays of all tabs and workers to read. It may come before the commit, because IndexedDB makes their reads wait for the writing transaction. */
 export function notify(): void {
-  try {
-    if (Math.abs(Date.now() - postedAt) < INTERVAL) timer ??= outsideAngular(() => setTimeout(post, INTERVAL));
-    else post();
-  } catch {
-    // A sandbox may refuse timers. Relays poll as well.
-  }
+  // A sandbox may refuse timers and channels. Relays poll as well.
+  if (Math.abs(Date.now() - postedAt) < INTERVAL)
+    timer ??= safely(() => outsideAngular(() => setTimeout(post, INTERVAL)));
+  else post();
 }
 
 /** The channel is closed at once: an open one would keep Node running, and a message on it would evict the page from the back/forward cache. */
 function post(): void {
-  clearTimeout(timer);
-  timer = undefined;
   postedAt = Date.now();
-  try {
+  safely((): void => {
+    clearTimeout(timer);
+    timer = undefined;
     const channel = new BroadcastChannel(CHANNEL);
     channel.postMessage(0);
     channel.close();
-  } catch {
-    // Relays poll as well.
-  }
+  });
 }

@@ -1,4 +1,5 @@
 // Asking the browser to keep the database, and noticing that it did not.
+import { safely } from "./errors.js";
 
 /**
  * Asks the browser not to evict this origin's data, and resolves with whether the data is now exempt. It never rejects: where the browser cannot
@@ -16,7 +17,7 @@ export async function persistStorage(): Promise<boolean> {
 
 /** Asks where that shows no prompt. `src/web/persistence.rs` does the same for the engine. */
 export function persistSilently(): void {
-  if (/AppleWebKit/.test(globalThis.navigator?.userAgent)) void persistStorage();
+  safely(() => /AppleWebKit/.test(globalThis.navigator?.userAgent) && navigator.storage.persist().catch(() => {}));
 }
 
 /** Notes a database's instance id in localStorage, or removes the note, and returns the previous id. */
