@@ -1,13 +1,11 @@
 // Reads an answer as text, within limits of size and time.
-import { safely } from "../util/errors.js";
+import { decode } from "../http/answer.js";
 import { within } from "../util/waiting.js";
 
 /** So many bytes of HTML or JSON are read. */
 export const MOST_READ: number = 2 * 1024 * 1024;
 /** Of plain text, only so many bytes are read, for quoting. */
 const MOST_QUOTED = 2_048;
-/** A page names its encoding within so many bytes. */
-const HEAD = 1_024;
 /** Milliseconds for a whole body. */
 export const READ_TIMEOUT = 25_000;
 
@@ -60,14 +58,4 @@ export async function readBytes(
 export async function readContent(response: Response, pause: number, timeout: number): Promise<Content> {
   const [bytes, end] = await readBytes(response, bytesToRead(response), pause, timeout);
   return { ...decode(new Uint8Array(await bytes.arrayBuffer()), typeOf(response)), end };
-}
-
-/** In the order of the HTML standard: the byte order mark, the header, then the page's own tag. */
-function decode(bytes: Uint8Array, type: string): Omit<Content, "end"> {
-  const latin = new TextDecoder("latin1");
-  const head = latin.decode(bytes.subarray(0, HEAD));
-  const marked = { "\xef\xbb": "utf-8", "\xff\xfe": "utf-16le", "\xfe\xff": "utf-16be" }[head.slice(0, 2)];
-  const charset = marked ?? /(?:^|<meta)[^<>]*?charset\s*=\s*["']?([\w-]+)/i.exec(`${type}>${head}`)?.[1];
-  const text = safely(() => new TextDecoder(charset, { fatal: !charset }).decode(bytes, { stream: true }));
-  return text === undefined ? { text: latin.decode(bytes) } : { text, charset };
 }

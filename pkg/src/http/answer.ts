@@ -26,8 +26,7 @@ export async function readRefusal(arrived: Arrived): Promise<{ description: stri
   const { response } = arrived;
   const content = await readUpTo(arrived, KEPT, true);
   const type = response.headers.get("content-type") ?? "";
-  const charset = /charset=\W?([\w-]+)/i.exec(`${type} ${text(content)}`)?.[1];
-  const body = safely(() => new TextDecoder(charset).decode(content.bytes, { stream: true })) ?? text(content);
+  const { text: body } = decode(content.bytes, type);
   const isPage = /html/i.test(type) && body.includes("<");
   const quoted = isPage ? "" : clip(body.trim(), QUOTED);
   return { description: `The server answered ${named(response)}${quoted === "" ? "." : `: ${quoted}`}`, body, isPage };
@@ -122,6 +121,17 @@ export async function readUpTo({ response, cut }: Arrived, most: number, isLenie
     at += part.length;
   }
   return { bytes, isWhole };
+}
+
+/** A page names its encoding within so many bytes. */
+const HEAD = 1_024;
+
+/** Text in the charset that the header `type` or else the page declares; UTF-8 if neither names a known one. Half a character at the end is left out. */
+export function decode(bytes: Uint8Array, type: string): { text: string; charset: string | undefined } {
+  const head = /html/i.test(type) ? String.fromCharCode(...bytes.subarray(0, HEAD)) : "";
+  const declared = /(?:^|<meta)[^<>]*?charset\s*=\s*["']?([\w-]+)/i.exec(`${type}>${head}`)?.[1];
+  const charset = declared && safely(() => new TextDecoder(declared).encoding);
+  return { text: new TextDecoder(charset).decode(bytes, { stream: true }), charset };
 }
 
 let decoder: TextDecoder | undefined;
