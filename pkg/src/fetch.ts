@@ -10,6 +10,7 @@ import { openEngine } from "./fetch/engine/open.js";
 import type { OfflineFetch, OfflineFetchOptions } from "./types/fetch.js";
 
 export { isQueued } from "./http/queued.js";
+export { SignInRequired } from "./http/sign-in.js";
 export type { OfflineFetch, OfflineFetchOptions } from "./types/fetch.js";
 export type { StoredRequest } from "./types/http.js";
 export type { Live } from "./types/live.js";
@@ -22,7 +23,7 @@ export type { PendingFilter, PendingMessage } from "./types/pending.js";
  * A second call with the same name returns the same object, which then uses the new options. On a server, its `fetch` is the plain one.
  *
  * Errors: InvalidArgument.
- * @param name The name of the broker. If users sign in, give each their own, and check the user in `headers`.
+ * @param name The name of the broker. If users sign in, give each their own.
  */
 export function createOfflineFetch(name: string, options: OfflineFetchOptions): OfflineFetch {
   return create(name, options, openEngine);

@@ -35,6 +35,7 @@ export class Attempt implements AttemptContext {
   readonly destinations: Map<string, string> = new Map();
   mayRewrite = false;
   openBatches = 0;
+  declare failures: NonNullable<AttemptContext["failures"]>;
   /** Only in an activation. */
   turn: TurnWait | undefined;
   readonly #backoffs: Backoffs;
@@ -115,9 +116,10 @@ export class Attempt implements AttemptContext {
     return result;
   }
 
-  async runBatch<T>(destination: string, send: () => Promise<AttemptResult<T>>): Promise<AttemptResult<T>> {
+  async runBatch<T>(destination: string, send: (past: Past) => Promise<AttemptResult<T>>): Promise<AttemptResult<T>> {
+    const past = this.#past(this.#ids[0] ?? "");
     const noted = this.#note(this.#ids.at(-1) ?? "", "possible");
-    const result = this.#paused(destination) ?? (await send());
+    const result = this.#paused(destination) ?? (await send(past));
     noted.effect = result.effect;
     this.batchResult = result;
     return result;

@@ -2,3 +2,4 @@
 export { create } from "../fetch/create.js";
 export { lazyEngine } from "../fetch/lazy-engine.js";
 export { isQueued } from "../http/queued.js";
+export { SignInRequired } from "../http/sign-in.js";

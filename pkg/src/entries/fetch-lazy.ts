@@ -2,7 +2,7 @@
 import type { OfflineFetch } from "../types/fetch.js";
 import { create, lazyEngine } from "./fetch-core.js";
 
-export { isQueued } from "./fetch-core.js";
+export { isQueued, SignInRequired } from "./fetch-core.js";
 
 const spare = (suffix: string): string => new URL("./fetch-spare.js", import.meta.url).href + suffix;
 

@@ -6,7 +6,7 @@ import type { OfflineFetch } from "../types/fetch.js";
 import { create } from "./fetch-core.js";
 import { openEngine } from "./fetch-engine.js";
 
-export { isQueued } from "./fetch-core.js";
+export { isQueued, SignInRequired } from "./fetch-core.js";
 
 /** The main entry's `init` knows where the wasm is. */
 const open: OpenEngine = (host) => openEngine(host, () => init(host.settings.wasm));

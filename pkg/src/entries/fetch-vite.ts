@@ -5,7 +5,7 @@ import { assetUrl } from "./asset-url.js";
 import { create, lazyEngine } from "./fetch-core.js";
 import spare from "./fetch-spare.js?url";
 
-export { isQueued } from "./fetch-core.js";
+export { isQueued, SignInRequired } from "./fetch-core.js";
 
 interface ViteMeta extends ImportMeta {
   env: { MODE: string };

@@ -3,6 +3,7 @@ import type { Attempt } from "../client/attempt.js";
 import { reasonOf, type Core } from "../client/core.js";
 import { whileCounting } from "../client/failure-events.js";
 import { fallbackMarks } from "../client/fallback-marks.js";
+import { retryWith } from "../client/retry-with.js";
 import type { UnitOfWork } from "../client/transaction.js";
 import { TurnWait } from "../client/turn.js";
 import type { HandlerFailure, HandlerResult } from "../util/attempts.js";
@@ -105,6 +106,10 @@ export class Handling {
     const attempt = backlog.begin(rows, { results: core.unstored, ...unit.earlier });
     unit.attempt = attempt;
     attempt.turn = new TurnWait(() => unit.raw, unit.earlier.isMarked === true);
+    attempt.failures = {
+      list: () => unit.facade.failed({ failedQueue: queue }).toArray(),
+      retryWith: (messageId, body) => retryWith(core, queue, messageId, body),
+    };
     unit.received.push({ queue, rows: [...rows] });
     try {
       const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;

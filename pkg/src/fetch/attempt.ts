@@ -1,17 +1,20 @@
 // One attempt without the engine, direct or early. `http/` builds it and judges its answer.
+import { authorize } from "../http/authorize.js";
 import { type Exchange, mayBeBlocked, unlessBlocked } from "../http/blocked.js";
 import { forBridge, goesNative } from "../http/capacitor.js";
+import { credentialsIn } from "../http/credentials.js";
 import { announced, fetchAsOwn } from "../http/own-attempts.js";
 import { addHeaders, type Init, initOf, mayForbidKey, neverLeft, send, Unanswered } from "../http/send.js";
 import { headersToSend, timeLimit } from "../http/settings.js";
-import type { Call } from "../http/target.js";
+import { type Call, targetOf } from "../http/target.js";
+import { withoutBody } from "../http/to-stored-request.js";
 import { judgeDirect } from "../http/verdict.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { shown } from "../util/errors.js";
 import type { FormCall } from "../util/forms-hook.js";
 import { isUnsure, thrownReason } from "../util/reasons.js";
-import { isOffline } from "../util/retry-later.js";
+import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { within } from "../util/waiting.js";
 import { type RequestRecord, sizeOf } from "./record.js";
@@ -31,10 +34,13 @@ export interface Outgoing {
   /** Ends the attempt. */
   readonly abort: AbortController;
   form?: FormCall | undefined;
+  /** What the option `headers` gives at the call, while an attempt may use that. */
+  asked?: Promise<Headers> | undefined;
 }
 
 export interface Attempted {
-  answer?: { response: Response; call: Call };
+  /** `hint`: what to say if the server asks for a credential. */
+  answer?: { response: Response; call: Call; hint?: string | undefined };
   /** The answer is one that a waiting caller gets. */
   isFinal?: boolean;
   /** What plain `fetch` would have rejected with. */
@@ -58,7 +64,7 @@ export function responseOf({ answer, error }: Attempted): Response {
 async function withCall<T>(
   write: Outgoing,
   stored: StoredRequest | undefined,
-  work: (call: Call) => Promise<T>,
+  work: (call: Call, hint?: string) => Promise<T>,
 ): Promise<T> {
   const { id, request, settings } = write;
   const { url, keepalive, referrer, referrerPolicy, mode } = request;
@@ -70,17 +76,14 @@ async function withCall<T>(
     headers: new Headers(request.headers),
   };
   const fixed = !settings.checkUser && settings.fixedHeaders;
-  const given = fixed ? new Headers([...fixed]) : await headersToSend(settings, url, request);
-  if (init.headers.has("authorization")) {
-    if (!given.has("authorization"))
-      report("`headers` has no Authorization header", url, "If this request is queued, it is sent without one.");
-    given.delete("authorization");
-  }
+  const given = fixed ? new Headers([...fixed]) : await (write.asked ?? headersToSend(settings, url, request));
+  const own = credentialsIn(init.headers).filter((name) => !stored?.headers[name]);
+  const hint = authorize(given, stored ?? withoutBody(request), settings, own);
   addHeaders(init, given, settings, id, write.retryKey);
   let call: Call = { input: stored ? url : request, init };
   if (stored && write.form?.renew) call = await write.form.renew(stored, init);
   if (stored?.body && goesNative(call, settings)) call = await forBridge(call, new Blob([stored.body]), init.headers);
-  return write.left.aborted ? work(call) : announced(call, () => work(call));
+  return write.left.aborted ? work(call, hint) : announced(call, () => work(call, hint));
 }
 
 /** For a request that could not be stored: it has no time limit, and the caller gets whatever `fetch` gives. */
@@ -107,14 +110,16 @@ export async function attempt(
   const { settings, abort } = write;
   const limit = timeLimit(settings, stored ? sizeOf(stored) : 0);
   let isSent = false;
+  let hint: string | undefined;
   const exchange: Exchange<Attempted> = async (call, check) => {
     if (abort.signal.aborted || !maySend()) return UNSENT;
     isSent = true;
     const response = await send(call, settings, abort.signal);
     check?.(response);
-    return answered(response, call);
+    return answered(response, call, hint);
   };
-  const run = async (call: Call): Promise<Attempted> => {
+  const run = async (call: Call, ofCall?: string): Promise<Attempted> => {
+    hint = ofCall;
     const wasOffline = isOffline();
     try {
       // The `lastError` of an older record has no reason, and may be of an answer.
@@ -144,9 +149,7 @@ export async function attempt(
   } catch (error) {
     if (abort.signal.aborted) return { error, changes: { mayBeApplied: isSent } };
     abort.abort(error);
-    const lastError = isSent
-      ? `The answer took longer than \`timeout\`, ${limit} ms.`
-      : `Not sent yet, because its headers could not be made. ${failureText(error)}`;
+    const lastError = isSent ? `The answer took longer than \`timeout\`, ${limit} ms.` : whyUnsent(error);
     return {
       error,
       changes: { mayBeApplied: isSent, lastError, reason: isSent ? { kind: "unanswered" } : thrownReason(error) },
@@ -154,17 +157,25 @@ export async function attempt(
   }
 }
 
-async function answered(response: Response, call: Call): Promise<Attempted> {
+/** The package's own reasons are whole sentences. */
+const whyUnsent = (error: unknown): string =>
+  errorKind(error) === "later"
+    ? shown(error).message
+    : `Not sent yet, because its headers could not be made. ${failureText(error)}`;
+
+async function answered(response: Response, call: Call, hint: string | undefined): Promise<Attempted> {
   const { status, headers } = response;
+  const lacksToken = status === 401 && hint;
+  if (hint && (lacksToken || status === 403)) report("A request lacks a credential", targetOf(call).url, hint);
   const { isFinal, mayBeApplied, rejection } = await judgeDirect(response, call);
   const value = headers.get("retry-after");
   // Any refusal may ask for a pause, because the request is queued if the answer is late. Another tab may then send it.
   const retryAfter =
     value === null || status < 400 ? undefined : { value, date: headers.get("date") ?? "", at: Date.now() };
-  const lastError = `The server answered ${status}.${retryAfter ? " It has asked for a pause." : ""}`;
+  const lastError = `The server answered ${status}.${retryAfter ? " It has asked for a pause." : ""}${lacksToken ? ` ${hint}` : ""}`;
   return {
-    answer: { response, call },
-    isFinal,
+    answer: { response, call, hint },
+    isFinal: isFinal && !lacksToken,
     error: rejection && new TypeError(rejection),
     changes: { mayBeApplied, lastError, reason: { kind: "answered", status }, retryAfter },
   };

@@ -18,8 +18,12 @@ import {
 /** Milliseconds between reads while waiting for another tab. One that dies sends no notification. */
 export const POLL = 1_000;
 
-/** The ids of changed records, and an update that could not be stored, with the id of its lease. */
-type Notification = [ids: readonly string[], unstored?: [leaseId: string, changes: Partial<RequestRecord>]];
+/** The ids of changed records, an update that could not be stored with the id of its lease, and whether `createOfflineFetch` was called. */
+type Notification = [
+  ids: readonly string[],
+  unstored?: [leaseId: string, changes: Partial<RequestRecord>] | undefined,
+  isCreated?: boolean,
+];
 
 export class RecordCache {
   readonly #name: string;
@@ -224,7 +228,7 @@ export class RecordCache {
     this.#channel.onmessage = ({ data }: MessageEvent<Notification>): void => {
       // An older build, which can no longer open the database, sends other messages.
       if (Array.isArray(data[0])) this.#note(data);
-      this.#database.isDeleted = false;
+      if (data[2]) this.#database.revive();
       this.notify();
       this.#onChange();
     };

@@ -10,10 +10,13 @@ import type { Host } from "./host.js";
 import { isLive } from "./leases.js";
 import type { RequestRecord } from "./record.js";
 import type { Added } from "./store.js";
+import { supersede, supersedeIfDone } from "./supersede.js";
 
 /** One call of `fetch` that matches. */
 export interface Write extends Outgoing {
-  readonly key: string | null;
+  key: string | null;
+  /** What is known of its user beyond the request itself. */
+  readonly owner: Pick<StoredRequest, "subject" | "user">;
   /** Its abort removes the request. It is the caller's, except with `keepAborted`. */
   readonly signal: AbortSignal;
   storedIn?: "database" | "journal";
@@ -74,6 +77,7 @@ export class StoredCall {
     const { record, isFirst, waited } = this.#added;
     const { lease } = record;
     write.signal.addEventListener("abort", this.#forwardAbort);
+    if (!isFirst) write.asked = undefined;
     if (!write.running && (isFirst || (await this.#getsTurn()))) this.#beginAttempt();
 
     const { running } = write;
@@ -117,6 +121,7 @@ export class StoredCall {
   async #settle(attempted: Attempted): Promise<void> {
     await this.#rejectIfAborted();
     const { answer, isFinal } = attempted;
+    await supersedeIfDone(this.#host, this.#added.record, answer);
     if (answer && isFinal && (await this.#remove(durabilityOfRemoval(answer))))
       return this.#endAnswered(attempted, answer.response);
 
@@ -142,6 +147,7 @@ export class StoredCall {
   async #endLate(late: Changes, running: Promise<Attempted>): Promise<void> {
     this.#respondQueued(late);
     const changes = await this.#conclude(await running);
+    if (changes.isDone) await supersede(this.#host, this.#added.record).catch(() => {});
     await this.#host.store.update(this.#added.record, changes);
     this.#write.abort.abort();
   }

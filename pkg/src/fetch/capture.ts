@@ -4,6 +4,7 @@ import type { StoredRequest } from "../types/http.js";
 import { safely } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
 import { pageUrl } from "./match.js";
+import { sizeOf } from "./record.js";
 
 export interface Capture {
   /** A copy that needed no reading, if the kind of body allows one. */
@@ -16,9 +17,9 @@ export function capture(request: Request, input: RequestInfo | URL, init: Reques
   const head = headOf(request, init);
   const withBody = (body: StoredRequest["body"]): StoredRequest => (body === undefined ? head : { ...head, body });
   const given = tagOf(init?.body) === "URLSearchParams" ? String(init?.body) : (init?.body ?? undefined);
-  if (typeof given === "string" ? given.length < LARGE : given === undefined && tagOf(input) !== "Request") {
-    const now = withBody(given as string | undefined);
-    return { now, read: async () => now };
+  if (typeof given === "string" || (given === undefined && tagOf(input) !== "Request")) {
+    const now = withBody(given);
+    return { now, read: async () => (sizeOf(now) < LARGE ? now : withBodyOf(request, head)) };
   }
   const copy = request.keepalive ? copyOf(given, head) : undefined;
   return {
@@ -40,7 +41,6 @@ export function capture(request: Request, input: RequestInfo | URL, init: Reques
 
 function headOf(request: Request, init: RequestInit | undefined): StoredRequest {
   const head = withoutBody(request);
-  delete head.headers["authorization"];
   // Another page may send it, and servers read the form's page from `Referer`.
   if (pageUrl().startsWith("http")) head.referrer ??= pageUrl();
   if (init?.priority) head.priority = init.priority;

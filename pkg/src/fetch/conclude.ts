@@ -1,6 +1,5 @@
 // What is stored after an attempt whose answer no caller gets.
-import { type Content, text } from "../http/answer.js";
-import { hintAtForms } from "../http/form-hint.js";
+import type { Content } from "../http/answer.js";
 import { hasCapacitorHttp } from "../http/capacitor.js";
 import {
   blocked,
@@ -11,9 +10,10 @@ import {
   type Sent,
 } from "../http/conclusion.js";
 import { keyForRetry } from "../http/key.js";
+import { peek } from "../http/peek.js";
 import { MAX_BODY_BYTES } from "../http/result.js";
 import { fromStoredResponse, toStoredResponse } from "../http/stored-answer.js";
-import { askedBy, decide, decideForeign, peek } from "../http/verdict.js";
+import { askedBy, decide, decideForeign } from "../http/verdict.js";
 import type { Fail } from "../util/attempts.js";
 import { within } from "../util/waiting.js";
 import type { Attempted } from "./attempt.js";
@@ -57,9 +57,9 @@ export async function conclude(
 
   const inTime = <T>(reading: Promise<T>): Promise<T | undefined> =>
     within(Math.max(timeLeft(lease), GRACE) - GRACE / 2, reading).catch(() => undefined);
-  const { response, call } = answer;
+  const { response, call, hint } = answer;
   const refusedFor = refusedSince === undefined ? 0 : Date.now() - refusedSince;
-  const known = { isRepeated, wantsNoAnswer: request.mode === "no-cors", refusedFor };
+  const known = { isRepeated, wantsNoAnswer: request.mode === "no-cors", refusedFor, hint };
   const asked = await inTime(askedBy(call, response, settings.isFetchGiven, known));
   if (!asked) return changes;
   const read = (): Promise<Content | undefined> =>
@@ -81,7 +81,6 @@ export async function conclude(
   }
   // As in `replay`, a key makes it safe to ask again for a body that has broken off.
   if (!content && asked.hasKey && response.ok) return changes;
-  if (content) void hintAtForms(request, text(content));
   return { ...changes, answer: stored, isDone: true };
 }
 
@@ -107,10 +106,7 @@ function postponed({ past, maxServerFailures }: Sent, changes: Changes, result: 
   };
 }
 
-/**
- * The record keeps an `answer` that fails it again, because builds up to 0.3.0 hand it over as a waiting request.
- * They have no count of its server failures, and would retry the answer that has reached the limit.
- */
+/** The record keeps an `answer` that fails it again, so that no early attempt sends it. */
 export function failed({ failure }: RequestRecord, changes: Changes, { reason, why, headers, health }: Fail): Changes {
   return {
     ...changes,

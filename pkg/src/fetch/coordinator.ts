@@ -41,6 +41,7 @@ export class Coordinator implements Host {
   readonly unsent: Unsent;
   readonly loader: EngineLoader;
   readonly early: EarlyAttempts;
+  readonly firstRead: Promise<unknown>;
   /** The engine's messages at the last read. They include any that the application has enqueued on the broker itself. */
   pending: Row[] | undefined;
   #poll: ReturnType<typeof setTimeout> | undefined;
@@ -57,9 +58,11 @@ export class Coordinator implements Host {
     this.unsent = new Unsent(this.store, closed);
     this.loader = new EngineLoader(this, open);
     this.early = new EarlyAttempts(this, this.loader);
+    this.store.revive();
     void this.store.setClosed(false);
     persistSilently();
     this.#listen();
+    this.firstRead = this.store.list().catch(() => {});
   }
 
   get left(): AbortSignal {

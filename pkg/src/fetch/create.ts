@@ -33,6 +33,7 @@ export function create(name: string, given: unknown, open: OpenEngine): OfflineF
   if (!("indexedDB" in globalThis || "document" in globalThis)) return onServer(settings);
   if (known !== undefined) {
     known.host.settings = settings;
+    if (known.host.store.database.isDeleted) known.host.store.revive();
     return known.api;
   }
   const closing = new AbortController();
@@ -59,8 +60,12 @@ function apiOf(
   return {
     fetch: (...call): Promise<Response> =>
       new Promise((resolve, reject): void => {
-        const { plainFetch, globalFetch, matches, keepAborted } = host.settings;
+        const { plainFetch, ownFetch, globalFetch, matches, keepAborted } = host.settings;
         const isAttempt = isMarked(call[1]);
+        if (store.database.isDeleted) {
+          resolve((isAttempt ? globalFetch : ownFetch)(...call));
+          return;
+        }
         const request = isAttempt ? undefined : matchingRequest(matches, call[0], call[1]);
         if (keepAborted) request?.signal.addEventListener("abort", () => reject(request.signal.reason));
         if (request === undefined) resolve((isAttempt ? globalFetch : plainFetch)(...call));

@@ -7,8 +7,8 @@ import { recount } from "../util/recount.js";
 import { within } from "../util/waiting.js";
 import type { Entry, RequestRecord } from "./record.js";
 
-/** The database's version. A build refuses a higher one. */
-const FORMAT = 3;
+/** The database's version. A build refuses a higher one. In 4, a request may have an owner or be superseded, which older builds would ignore. */
+const FORMAT = 4;
 const STORES: (keyof Stores)[] = ["requests", "unrelayed", "state", "done"];
 /** Milliseconds after which a browser that does not answer counts as failed. */
 const TIME_LIMIT = 10_000;
@@ -52,7 +52,7 @@ export const recordWith = ({ requests }: Stores, id: string): Promise<RequestRec
   resultOf(requests.index("id").get(id));
 
 function upgrade({ result: database }: IDBOpenDBRequest, oldVersion: number): void {
-  database.createObjectStore("done", { keyPath: ["at", "order"] });
+  if (oldVersion < 3) database.createObjectStore("done", { keyPath: ["at", "order"] });
   if (oldVersion < 2) database.createObjectStore("state");
   if (oldVersion > 0) return;
   const requests = database.createObjectStore("requests", { keyPath: "order", autoIncrement: true });
@@ -62,8 +62,10 @@ function upgrade({ result: database }: IDBOpenDBRequest, oldVersion: number): vo
 }
 
 export class Database {
-  /** `deleteBroker` has deleted it. A read would create it again, so only a new request resets this. */
+  /** `deleteBroker` has deleted it. Nothing is read or stored until `createOfflineFetch` resets this. */
   isDeleted = false;
+  /** The page has closed its connection, and so could not hear of a deletion. */
+  #wasAway = false;
   readonly #name: string;
   readonly #onLoss: () => void;
   readonly #running = new Set<IDBTransaction>();
@@ -102,6 +104,10 @@ export class Database {
       // In a page that was frozen, the timer may fire before the events of a transaction that has committed.
       return (await within(TIME_LIMIT + bytes / BYTES_PER_MS, committed).catch(() => within(TIME_LIMIT, committed)))[0];
     } catch (thrown) {
+      if (this.isDeleted && !transaction) {
+        this.disconnect();
+        return undefined;
+      }
       // `interrupt` has aborted it, and the page has resumed.
       if (transaction && !this.#running.has(transaction)) return this.transact(mode, work, bytes);
       // The requests of an aborted transaction only say that it was aborted.
@@ -130,6 +136,17 @@ export class Database {
     }
   }
 
+  /** For a page that is suspended. If the database is gone when the page returns, it counts as deleted. */
+  leave(): void {
+    this.#wasAway ||= this.#connection !== undefined;
+    this.disconnect();
+  }
+
+  /** Lets the next transaction create the database. */
+  revive(): void {
+    this.isDeleted = this.#wasAway = false;
+  }
+
   /** Running transactions finish, and the next one connects again. */
   disconnect(): void {
     this.#connection?.then((database) => database.close()).catch(() => {});
@@ -142,7 +159,13 @@ export class Database {
   }
 
   async #open(): Promise<IDBDatabase> {
-    const database = await openDatabase(this.#name, upgrade, FORMAT);
+    const upgradeUnlessDeleted = (request: IDBOpenDBRequest, oldVersion: number): void => {
+      this.isDeleted ||= this.#wasAway && oldVersion === 0;
+      if (this.isDeleted) request.transaction?.abort();
+      else upgrade(request, oldVersion);
+    };
+    const database = await openDatabase(this.#name, upgradeUnlessDeleted, FORMAT);
+    this.#wasAway = false;
     database.onclose = database.onversionchange = (event: Partial<IDBVersionChangeEvent>): void => {
       this.isDeleted = event.newVersion === null;
       database.close();

@@ -3,7 +3,7 @@
 import { MOST_AT_ONCE } from "../http/gates.js";
 import { timeLimit } from "../http/settings.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
-import { withReason } from "../util/reasons.js";
+import { notYet } from "../util/reasons.js";
 import { uuid } from "../util/uuid.js";
 import { doubled } from "../util/waiting.js";
 import { attempt, type Outgoing } from "./attempt.js";
@@ -12,6 +12,7 @@ import type { EngineLoader } from "./engine-loader.js";
 import type { Host } from "./host.js";
 import { isLive, leaseLength } from "./leases.js";
 import { isBacklog, isFailed, isLeased, type Listed, pauseLeft, sizeOf } from "./record.js";
+import { supersede } from "./supersede.js";
 
 /** Milliseconds from one attempt to the next. The wait doubles up to the longest. */
 const FIRST_WAIT = 1_000;
@@ -150,7 +151,7 @@ export class EarlyAttempts {
     if (past === undefined) return false;
 
     const checkUser = async (): Promise<void> => {
-      if (await store.isSignedOut()) throw withReason("signIn", new Error(SIGNED_OUT));
+      if (await store.isSignedOut()) throw notYet("signIn", SIGNED_OUT);
     };
     const { url, method, headers } = stored;
     const request = new Request(url, { method, headers });
@@ -170,6 +171,7 @@ export class EarlyAttempts {
     const conclusion = attemptForm
       ? await attemptForm(outgoing.settings, past, stored, left.aborted ? left : abort.signal)
       : await conclude(settings, leased, await attempt(outgoing, stored, maySend, past), past.mayBeApplied);
+    if (conclusion.isDone) await supersede(this.#host, past).catch(() => {});
     await store.update(leased, conclusion);
     return tries > 1 && !conclusion.isDone;
   }

@@ -27,6 +27,8 @@ export interface Host {
   readonly settings: Settings;
   readonly store: RequestStore;
   readonly closed: AbortSignal;
+  /** From then on, the store's cache has the records of earlier visits. Never rejects. */
+  readonly firstRead: Promise<unknown>;
   /** Aborts at `pagehide`. A page that returns from the back/forward cache gets a new one. */
   readonly left: AbortSignal;
   /** `isUsed`: the application reads the list, and so learns of failed requests. */

@@ -1,6 +1,10 @@
 // The first half of a call: the request is read and stored, in call order within its key.
+import { ownerOf } from "../http/authorize.js";
+import { credentialsIn } from "../http/credentials.js";
 import { KEY_HEADER } from "../http/key.js";
 import { isAnnounced, isServiceWorker, mayBeAnnounced } from "../http/own-attempts.js";
+import { hasPassword, showsPassword } from "../http/passwords.js";
+import { initOf } from "../http/send.js";
 import { timeLimit } from "../http/settings.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
@@ -16,9 +20,11 @@ import { type Capture, capture, hasStream } from "./capture.js";
 import { recordWith } from "./database.js";
 import type { Host } from "./host.js";
 import { leaseLength } from "./leases.js";
+import { keyFor, learnOwner, whenKeyIsKnown } from "./owner.js";
 import { laneOf, type RequestRecord, sizeOf } from "./record.js";
 import { keyOf } from "./settings.js";
 import type { Added, LeaseFor, RequestStore } from "./store.js";
+import { supersedeIfDone } from "./supersede.js";
 
 /** After so many milliseconds a call asks for a `sync` event, in case its tab is killed. A quicker one does not wake the worker. */
 const SLOW_CALL = 1_000;
@@ -39,6 +45,8 @@ interface Incoming {
   readonly place: Place;
   /** Aborts when the call has ended. */
   readonly over: AbortSignal;
+  /** Resolves when `write.owner` is complete. */
+  learning?: Promise<unknown> | undefined;
 }
 
 /** The time for which a caller waits for the server's answer. */
@@ -53,6 +61,8 @@ type Storing =
   | { state: "stored"; added: Stored }
   /** The call is the second press of a form. It is not stored, and shares the answer to the first. */
   | { state: "repeated"; awaitFirstAnswer: () => Promise<Response> }
+  /** It has a password, and is not stored. */
+  | { state: "secret"; request: StoredRequest }
   /** The request is not in the database, but may be in the journal. */
   | { state: "failed"; error: unknown };
 
@@ -121,17 +131,20 @@ export class Intake {
     );
   }
 
-  #admit({ write, over }: Incoming): void {
+  #admit(incoming: Incoming): void {
+    const { write, over } = incoming;
     const { id, request, settings } = write;
     this.#host.closed.throwIfAborted();
-    if (request.headers.has("authorization") && !settings.hasHeaders) {
+    const [credential] = credentialsIn(request.headers);
+    if (credential && !settings.hasHeaders) {
       throw invalid(
         "headers",
-        "is missing. The request's Authorization header is never stored, so pass createOfflineFetch a function that returns the current one",
+        `is missing. The request's header ${credential} is never stored, so pass createOfflineFetch a function that returns the current one`,
       );
     }
     this.#unsettled.set(id, write);
     write.form = settings.forms?.begin(write, over);
+    incoming.learning = learnOwner(write);
   }
 
   async #storeAndSend(incoming: Incoming, respond: Respond): Promise<void> {
@@ -144,6 +157,8 @@ export class Intake {
         return new StoredCall(this.#host, write, storing.added, respond).run();
       case "repeated":
         return respond(storing.awaitFirstAnswer());
+      case "secret":
+        return respond(await this.#sendSecret(write, storing.request));
       case "failed":
         return respond(write.storedIn ? answerQueued(write) : await this.#sendUnstored(incoming, storing.error));
     }
@@ -161,14 +176,22 @@ export class Intake {
 
   /** Reads the request, waits for the earlier calls of its key, and stores it. Behind a backlog it gets no lease. */
   async #store(incoming: Incoming): Promise<Storing> {
-    const { write, place, over } = incoming;
-    const { id, key, settings, left, signal } = write;
+    const { write, place, over, learning } = incoming;
+    const { id, settings, left, signal, owner } = write;
     const { store } = this.#host;
-    const isBehind = store.cache.hasBacklog(laneOf(key));
-    const locked = !isBehind && !left.aborted && store.leases.hold(id, left, over);
-    const reading = readRequest(incoming);
-    const [{ stored, wait }, hasLock] = await unlessAborted(Promise.all([reading, locked, place.earlier]), signal);
+    const hasBacklog = store.cache.hasBacklog(laneOf(write.key));
+    const hold = (): Promise<boolean> | false => !left.aborted && store.leases.hold(id, left, over);
+    const locked = !hasBacklog && hold();
+    const keyIsKnown = learning && whenKeyIsKnown(this.#host, learning, over);
+    const steps = Promise.all([readRequest(incoming), locked, place.earlier, keyIsKnown]);
+    const [{ stored: read, wait }] = await unlessAborted(steps, signal);
+    if (!settings.storePasswords && (await hasPassword(read))) return { state: "secret", request: read };
 
+    const stored = { ...read, ...owner };
+    const key = keyFor(this.#host, write.key, stored);
+    const isBehind = hasBacklog && key === write.key;
+    write.key = key;
+    const hasLock = await (locked || (!isBehind && hold()));
     const awaitFirstAnswer = await write.form?.repeats(stored);
     if (awaitFirstAnswer) return { state: "repeated", awaitFirstAnswer };
     stopIfJournaled(write);
@@ -184,7 +207,17 @@ export class Intake {
     });
     if (write.storedIn === "journal") store.journal.remove(id);
     write.storedIn = "database";
+    void learning?.then(() => this.#addOwner(write, stored));
     return { state: "stored", added: { ...added, stored, leasedAt, waited: wait.waited } };
+  }
+
+  /** For an owner who became known after the request was stored as `stored`. */
+  async #addOwner({ id, owner }: Write, stored: StoredRequest): Promise<void> {
+    if (ownerOf({ ...stored, ...owner }) === ownerOf(stored)) return;
+    await this.#host.store
+      .amend("relaxed", [id], ({ request }) => ({ request: { ...request, ...owner } }))
+      // It is then sent like a request whose user can't be known.
+      .catch(() => {});
   }
 
   /** Adds the request to the database. `leaseFor` runs inside that transaction. */
@@ -204,9 +237,9 @@ export class Intake {
   }
 
   /** A page that is left sees no commit end. So the request goes to the journal, and with `keepalive` to the server too. */
-  #leave({ write, captured, over }: Incoming): void {
+  #leave({ write, captured, over, learning }: Incoming): void {
     const { store, closed } = this.#host;
-    const { id, key, request } = write;
+    const { id, request, settings } = write;
     const { now } = captured;
     // When the page returns, the lease is over, and Firefox would never settle the attempt.
     if (request.keepalive) globalThis.addEventListener("pageshow", () => write.abort.abort(), { signal: over });
@@ -214,13 +247,25 @@ export class Intake {
 
     // This has to be asked before the journal has the request itself.
     const isFirst = this.#isFirstOfKey(write);
-    if (!write.storedIn && now && store.journal.add({ id, key, lane: laneOf(key), request: now }))
+    const mayStore = !write.storedIn && now && (settings.storePasswords || !showsPassword(now));
+    if (mayStore && this.#addToJournal(write, now)) {
       write.storedIn = "journal";
+      // If `headers` waits for nothing, the page still runs this.
+      void learning?.then((): void => {
+        if (store.journal.list().some((record) => record.id === id)) this.#addToJournal(write, now);
+      });
+    }
 
     if (!request.keepalive || this.#hasBacklog(write)) return;
     // No page sees the answer, so the stored request is sent as well. Without a key, any server would apply both.
     if (!write.storedIn || (isFirst && hasIdempotencyKey(write)))
       write.running ??= attempt(write, now, () => !closed.aborted);
+  }
+
+  #addToJournal({ id, key: given, owner }: Write, read: StoredRequest): boolean {
+    const request = { ...read, ...owner };
+    const key = keyFor(this.#host, given, request);
+    return this.#host.store.journal.add({ id, key, lane: laneOf(key), request });
   }
 
   /** Whether no request of its key is in the journal, and no earlier call of its key is unsettled. */
@@ -232,6 +277,17 @@ export class Intake {
   /** Whether a stored request of its key is known, apart from those of unsettled calls. */
   #hasBacklog({ key }: Write): boolean {
     return this.#host.store.cache.lastSeen.some(({ id, lane }) => lane === laneOf(key) && !this.#unsettled.has(id));
+  }
+
+  /** Sends the request as plain `fetch` would. */
+  async #sendSecret(write: Write, read: StoredRequest): Promise<Response> {
+    const { id, key, running, owner } = write;
+    this.#unsettled.delete(id);
+    if (running && (await running) !== UNSENT) return responseOf(await running);
+    const response = await sendOnce(write, read, this.#host.closed);
+    const newer = { order: Infinity, key, request: { ...read, ...owner } };
+    await supersedeIfDone(this.#host, newer, { response, call: { input: read.url, init: initOf(read) } });
+    return response;
   }
 
   /** Sends the request as plain `fetch` would, unless it is known to overtake a stored one. */
@@ -247,7 +303,8 @@ export class Intake {
     const records = await listInTime(store);
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
 
-    report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
+    if (!store.database.isDeleted)
+      report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
     return sendOnce(write, await captured.read().catch(() => undefined), closed);
   }
 }
@@ -256,7 +313,7 @@ function newWrite({ settings, left }: Host, request: Request, init: RequestInit 
   const id = uuid();
   const key = keyOf(settings, request);
   const { signal } = settings.keepAborted ? new AbortController() : request;
-  return { id, key, request, signal, init: { ...init }, settings, left, abort: new AbortController() };
+  return { id, key, owner: {}, request, signal, init: { ...init }, settings, left, abort: new AbortController() };
 }
 
 /** Sends a request that must not be stored. */

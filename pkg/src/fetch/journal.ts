@@ -1,5 +1,6 @@
 // Browsers drop some or all IndexedDB commits of a page that is being left. Its last requests go to localStorage, which is synchronous,
 // and the next page moves them into the database. The storage promise covers these items.
+import { decodeBytes, encodeBytes } from "../util/base64.js";
 import { journalPrefix } from "../util/fetch-hooks.js";
 import { itemsWith, removeItem, withStorage } from "../util/local-storage.js";
 import type { NewRecord } from "./record.js";
@@ -11,11 +12,12 @@ export class Journal {
     this.#prefix = journalPrefix(broker);
   }
 
-  /** Returns whether the request is stored. Its body must not be a Blob. */
+  /** Returns whether the request is stored. Its body must not be a Blob. One that is there already is replaced, and keeps its place. */
   add(record: NewRecord): boolean {
     const { body } = record.request;
-    const order = (this.list().at(-1)?.order ?? 0) + 1;
-    const item = JSON.stringify([{ ...record, order }, body instanceof ArrayBuffer && [...new Uint8Array(body)]]);
+    const all = this.list();
+    const order = all.find(({ id }) => id === record.id)?.order ?? (all.at(-1)?.order ?? 0) + 1;
+    const item = JSON.stringify([{ ...record, order }, body instanceof ArrayBuffer && encodeBytes(body)]);
     return (
       withStorage((storage): true => {
         storage.setItem(this.#prefix + record.id, item);
@@ -28,7 +30,8 @@ export class Journal {
   list(): (NewRecord & { order: number })[] {
     const read = (item: string): NewRecord & { order: number } => {
       const [record, bytes] = JSON.parse(item);
-      if (bytes) record.request.body = new Uint8Array(bytes).buffer;
+      // Up to format 3, the bytes are an array of numbers.
+      if (bytes) record.request.body = Array.isArray(bytes) ? new Uint8Array(bytes).buffer : decodeBytes(bytes);
       return record;
     };
     return itemsWith(this.#prefix)

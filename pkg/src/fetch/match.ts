@@ -36,6 +36,13 @@ export function matcherOf(match: OfflineFetchOptions["match"]): Matcher {
   };
 }
 
+/** The origins that a string `match` names. */
+export function originsOf(match: OfflineFetchOptions["match"]): string[] {
+  const prefix = typeof match === "string" ? match.trim() : "";
+  const urls = HOST.test(prefix) ? [`http://${prefix}`, `https://${prefix}`] : [prefix && resolved(prefix)];
+  return urls.flatMap((url) => safely(() => new URL(url as string).origin) ?? []);
+}
+
 /** The page's URL may change without a reload, so a prefix has both its first meaning and its present one. */
 function prefixMatcher(prefix: string): Matcher {
   const first = resolved(prefix);

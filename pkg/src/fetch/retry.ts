@@ -1,12 +1,20 @@
 // `offline.retry`. It waits for the engine only if it selects a request that no early attempt can send.
-import { addHeaders, initOf } from "../http/send.js";
 import type { PendingFilter } from "../types/pending.js";
 import type { Coordinator } from "./coordinator.js";
 import type { Host } from "./host.js";
 import { isFailed, isRelayed, isSelected, type Listed, type RequestRecord, retried } from "./record.js";
-import type { Settings } from "./settings.js";
 
 export async function retry(host: Coordinator, filter: PendingFilter): Promise<number> {
+  const matching = (await host.store.list()).filter((record) => isSelected(record, filter));
+  const current = matching.filter(({ request }) => !request.superseded);
+  if (current.length === matching.length) return retryAll(host, filter);
+  let count = 0;
+  for (const { id, key } of current)
+    count += await retryAll(host, { ...filter, ...(key !== null && { key }), messageId: id });
+  return count;
+}
+
+async function retryAll(host: Coordinator, filter: PendingFilter): Promise<number> {
   const { store, loader, early } = host;
   const hasState = (record: Listed): boolean =>
     filter.state === undefined || filter.state === (isFailed(record) ? "failed" : "retrying");
@@ -41,28 +49,23 @@ async function resetFailures({ store }: Host, records: Listed[]): Promise<void> 
 }
 
 /** Puts failed requests back into their lanes, unless the engine may have them. Returns their ids. */
-async function revive({ store, settings }: Host, records: Listed[]): Promise<Set<string>> {
+async function revive({ store }: Host, records: Listed[]): Promise<Set<string>> {
   if (records.length === 0) return new Set();
   const edited = await store.edit(
     "strict",
     records,
-    ({ record, stage }, { requests }) => stage === "queued" && requests.put(asQueued(record, settings)),
+    ({ record, stage }, { requests }) => stage === "queued" && requests.put(asQueued(record)),
   );
   return new Set(edited.map(({ id }) => id));
 }
 
-function asQueued(record: RequestRecord, settings: Settings): RequestRecord {
-  const { id, request, failure, tries = 0 } = record;
-  // Builds up to 0.3.0 do not look for the key in `failure`, and must not send the request with another.
-  const init = initOf(request);
-  addHeaders(init, new Headers(), settings, id, failure?.["HttpRetryKey"]);
+function asQueued(record: RequestRecord): RequestRecord {
   return {
     ...record,
     ...retried(record),
-    request: { ...request, headers: Object.fromEntries(init.headers) },
     answer: undefined,
     // This refuses the edits of tabs that still see it as failed.
-    tries: tries + 1,
+    tries: (record.tries ?? 0) + 1,
     triedAt: 0,
   };
 }

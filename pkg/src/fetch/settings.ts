@@ -1,5 +1,5 @@
 // The arguments of the entry, and what its options say about a call.
-import { type ReplayAdapter, type ReplaySettings, requestSettings, toHeaders } from "../http/settings.js";
+import { ORIGINS, type ReplayAdapter, type ReplaySettings, requestSettings, toHeaders } from "../http/settings.js";
 import type { OfflineFetchOptions } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
 import { invalid, safely, withName } from "../util/errors.js";
@@ -23,7 +23,7 @@ import {
 } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
 import { outsideAngular } from "../util/zones.js";
-import { isPrefix, type Matcher, matcherOf } from "./match.js";
+import { isPrefix, type Matcher, matcherOf, originsOf } from "./match.js";
 import { passThrough, warningOfMisses } from "./pass-through.js";
 
 const WAIT = 5_000;
@@ -51,6 +51,7 @@ const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
           : safely(() => toHeaders(value as HeadersInit)),
   ],
   idempotencyKey: [(value) => value === false || isFunction(value), "false or a function"],
+  origins: ORIGINS,
   request: FUNCTION,
   onResponse: FUNCTION,
   maxServerFailures: [
@@ -59,6 +60,7 @@ const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
   ],
   queuedResponse: FUNCTION,
   keepAborted: FLAG,
+  storePasswords: FLAG,
   fetch: FUNCTION,
   wasm: [(value) => isText(value) && value !== "", "the URL of the .wasm file", urlText],
 };
@@ -73,13 +75,14 @@ const FILTER: Record<keyof PendingFilter, Rule> = {
 
 export interface Settings
   extends ReplaySettings,
-    Pick<OfflineFetchOptions, "key" | "wasm" | "queuedResponse" | "keepAborted"> {
+    Pick<OfflineFetchOptions, "key" | "wasm" | "queuedResponse" | "keepAborted" | "storePasswords"> {
   readonly matches: Matcher;
   readonly wait: number;
   readonly forms?: FormsHook;
-  readonly hasHeaders: boolean;
   readonly failureText: typeof failureText;
-  /** For calls that are passed through. */
+  /** The option `fetch`, or else the global one. */
+  readonly ownFetch: typeof fetch;
+  /** The same, for calls that do not match. */
   readonly plainFetch: typeof fetch;
   /** The global `fetch` at the first creation. */
   readonly globalFetch: typeof fetch;
@@ -101,17 +104,20 @@ export function readSettings(name: string, given: unknown, globalFetch: typeof f
   // `replay` recognises Capacitor's unpatched `fetch` by its identity.
   const isUnpatched = send === Reflect.get(globalThis, "CapacitorWebFetch");
   const ofRequest = requestSettings(read);
+  const ownFetch = passThrough(read.fetch, globalFetch);
   const settings: Settings = {
     ...read,
     ...ofRequest,
     timeout: read.timeout ?? Math.max(ofRequest.timeout, wait),
     fetch: isUnpatched ? send : (...call) => outsideAngular(() => send(...call)),
-    plainFetch: warningOfMisses(passThrough(read.fetch, globalFetch)),
+    ownFetch,
+    plainFetch: warningOfMisses(ownFetch),
     globalFetch,
     failureText,
     matches: matcherOf(match),
     wait,
     hasHeaders: "headers" in read,
+    origins: [...((read.origins ?? []) as string[]), ...originsOf(match)],
   };
   return (given as { [FORMS]?: FormsAdapter })[FORMS]?.forFetch(settings, name) ?? settings;
 }

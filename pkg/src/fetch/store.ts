@@ -1,6 +1,7 @@
 // The stored requests of all tabs. Every change to them goes through this class, which tells the cache.
 import { isServiceWorker } from "../http/own-attempts.js";
 import type { StoredRequest } from "../types/http.js";
+import { BrokerError } from "../util/errors.js";
 import { fetchDatabase } from "../util/fetch-hooks.js";
 import { resultOf } from "../util/indexed-db.js";
 import { RecordCache } from "./cache.js";
@@ -62,6 +63,12 @@ export class RequestStore {
       .catch(() => {});
   }
 
+  /** Undoes the effect of `deleteBroker`, in every tab. */
+  revive(): void {
+    this.database.revive();
+    this.cache.announce([], undefined, true);
+  }
+
   /** All records, oldest first. */
   async list(): Promise<Listed[]> {
     await this.recover();
@@ -83,7 +90,8 @@ export class RequestStore {
     this.#batch = isLarge ? undefined : batch;
     const index = batch.inserts.push((stores) => insert(stores, given, leaseFor)) - 1;
     return batch.committed.then((all): Added => {
-      const added = all?.[index] as Added;
+      const added = all?.[index];
+      if (added === undefined) throw new BrokerError("StorageLost", "The database has been deleted.");
       this.cache.noteAdded(added.record);
       return added;
     });
@@ -93,7 +101,6 @@ export class RequestStore {
     const inserts: Batch["inserts"] = [];
     const committed = this.added.then(() => {
       if (this.#batch?.inserts === inserts) this.#batch = undefined;
-      this.database.isDeleted = false;
       return this.database.transact(
         "strict",
         async (stores): Promise<Added[]> => {
@@ -199,9 +206,19 @@ export class RequestStore {
   /** Makes the present attempt of these requests their last, whichever tab has it. */
   async cancelRunning(records: RequestRecord[]): Promise<void> {
     const ids = records.map(({ id }) => id);
-    await this.write("strict", ids, async (stores): Promise<void> => {
+    await this.amend("strict", ids, () => ({ isCancelled: true }));
+  }
+
+  /** Changes the records that still exist, whichever lease they have. */
+  async amend(
+    durability: IDBTransactionDurability,
+    ids: string[],
+    changesTo: (record: RequestRecord) => Partial<RequestRecord> | undefined,
+  ): Promise<void> {
+    if (ids.length === 0) return;
+    await this.write(durability, ids, async (stores): Promise<void> => {
       for (const record of await Promise.all(ids.map((id) => recordWith(stores, id))))
-        if (record) stores.requests.put({ ...record, isCancelled: true });
+        if (record) stores.requests.put({ ...record, ...changesTo(record) });
     });
   }
 
@@ -253,7 +270,7 @@ export class RequestStore {
   /** A message would evict a page from the back/forward cache, and a frozen page's connection would block `deleteBroker`. */
   disconnect(): void {
     this.cache.disconnect();
-    this.database.disconnect();
+    this.database.leave();
   }
 }
 

@@ -5,6 +5,7 @@ import type { Row } from "./host.js";
 import { liveValue, type SetValue } from "./live-value.js";
 import { isBacklog, isFailed, isRelayed, type Listed, type RequestRecord } from "./record.js";
 import type { RequestStore } from "./store.js";
+import { AS_SUPERSEDED } from "./supersede.js";
 
 /** What one read has found. */
 export interface Found {
@@ -66,7 +67,9 @@ export class Unsent {
         others.push({ ...record, request: request ?? record.request });
       }
       this.#requests = requests;
-      this.#publish(joined(pending ?? [], [...others, ...this.#added], problemOf).map(withQuote));
+      const superseded = new Set(records.filter(({ request }) => request.superseded).map(({ id }) => id));
+      const rows = joined(pending ?? [], [...others, ...this.#added], problemOf).map(withQuote);
+      this.#publish(rows.map((row) => (superseded.has(row.messageId) ? { ...row, ...AS_SUPERSEDED } : row)));
     } catch (error) {
       this.#publish(undefined, error);
     }

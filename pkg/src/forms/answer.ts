@@ -1,13 +1,14 @@
 // Whether a form is refused, unsure or sent. Each result keeps the input. Without one, the table in http/verdict.ts holds.
 import { isForbidden } from "../http/answer.js";
-import { type Decision, headerRedirectOf, wantsOnlyJson } from "../http/verdict.js";
+import { type Decision, headerRedirectOf, isChallenge, isJsonCall, isProof, wantsOnlyJson } from "../http/verdict.js";
+import type { StoredRequest } from "../types/http.js";
 import { safely } from "../util/errors.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
 import { isDownload } from "./content.js";
-import { isForm } from "./fields.js";
+import { isForm, typeOf } from "./fields.js";
 import type { Html } from "./html.js";
 import type { Reply } from "./reply.js";
-import { hasUsers, isSignIn, type Site } from "./site.js";
+import { hasUsers, isSignIn, mayBeHome, mayRepeat, type Site } from "./site.js";
 import { asksAgain, echoesIn, formIn, hasFields, isForLaravel, isSamePath, type Submission } from "./submission.js";
 import { NOT_ALLOWED, type Visit } from "./visit.js";
 import { newMessages, quote } from "./words.js";
@@ -43,21 +44,30 @@ export async function decideForm(reply: Reply, context: Context): Promise<Decisi
   const { site, sent, before } = context;
   if (type === "opaqueredirect") return afterHiddenRedirect(context);
   const place = headerRedirectOf({ ok: true, headers, url }, sent.request.url);
-  if ((place || redirected) && isSignIn(site, place ?? url, sent.page)) return afterSignIn(context);
+  if (isChallenge(reply.response)) return undefined;
+  const isAtSignIn = (place || redirected) && isSignIn(site, place ?? url, sent.page);
+  const ofSignIn = isAtSignIn && (await afterSignIn(place ?? url, place ? undefined : reply.html, context));
+  if (ofSignIn) return ofSignIn;
   if (place && ok) return SENT;
   if (status === 200 && isDownload(reply.response)) return unsure("The server answered with a file");
   if (redirected) return afterRedirect(reply, context);
-  if (status === 500 && site.retryServerErrors === false) return unsure("The server answered 500");
+  const isRepeatable = mayRepeat(site, sent.request.headers);
+  if (status === 500 && !isRepeatable) return unsure("The server answered 500");
   // No later attempt would have a better token.
-  const isLast = before?.isGone || (sent.wasForbidden && site.retryServerErrors === false);
+  const isLast = before?.isGone || (sent.wasForbidden && !isRepeatable);
   if (isForbidden(status) ? isLast : reply.html && [400, 422].includes(status)) return refused(reply.said);
-  // The table takes this page for a captive portal's.
-  const isPortal = reply.html && !isForm(sent.request) && wantsOnlyJson(sent.request.headers["accept"] ?? "");
-  if (!ok || isPortal) return undefined;
+  if (!ok || (reply.html && isPageForApi(reply.html, sent.request))) return undefined;
   // SvelteKit shows the form after a success too, and gives a refusal its status.
   if (status !== 200 || headers.has("x-sveltekit-page")) return SENT;
   if (reply.end === "broken") return unsure("The answer broke off");
   return reply.html ? afterPage(reply, reply.html, context) : afterJson(Object(reply.json), context);
+}
+
+/** The table takes such a page for a sign-in or a captive portal. */
+function isPageForApi({ isFragment }: Html, request: StoredRequest): boolean {
+  const { accept = "", "hx-request": isOfHtmx } = request.headers;
+  if (isForm(request)) return false;
+  return wantsOnlyJson(accept) || (!isFragment && !isOfHtmx && isJsonCall({ accept, contentType: typeOf(request) }));
 }
 
 /** The browser hides where a navigation is redirected to. */
@@ -67,9 +77,14 @@ async function afterHiddenRedirect({ site, sent, before, revisit }: Context): Pr
   return unsure("The browser hides where the server's redirect leads");
 }
 
-async function afterSignIn({ site, before, revisit }: Context): Promise<Decision> {
+/** Gives undefined for a home page that names the form's user, although it has the sign-in form too. */
+async function afterSignIn(url: string, html: Html | undefined, context: Context): Promise<Decision | undefined> {
+  const { site, sent, before, revisit, reload } = context;
+  const isHome = mayBeHome(site, url, sent);
+  if (isHome && site.user && site.user === (html ?? (await reload?.(url)))?.user) return undefined;
   if (site.signIn === undefined) return unsure("The server redirected to a sign-in, and `signIn` is not set");
-  if (site.user && before && (await revisit?.())) return refused(NOT_ALLOWED);
+  if ((isHome || (site.user && before)) && (await revisit?.()))
+    return isHome ? unsure("The server redirected to a page with the sign-in form") : refused(NOT_ALLOWED);
   return { verdict: "retry", kind: "signIn", reason: `Not saved yet: ${SIGNED_OUT}.`, isUnapplied: true };
 }
 
@@ -79,7 +94,12 @@ async function afterRedirect({ response, html, end, errors }: Reply, context: Co
   const { site, sent, before, reload } = context;
   // After a 307 or 308, this is the answer to the form itself.
   if (!ok) return unsure(`The server redirected to ${url}, which answered ${status}`);
-  if (html && site.signIn === undefined && showsSignIn(html, context)) return afterSignIn(context);
+  // The form may never have arrived as a POST.
+  if (isProof(status, false) && !isProof(status, sent.request.method === "POST"))
+    return unsure(`The server redirected to ${url}, which answered ${status}`);
+  const ofSignIn = html && site.signIn === undefined && showsSignIn(html, context);
+  const decision = ofSignIn && (await afterSignIn(url, html, context));
+  if (decision) return decision;
   const back = unsure("The server redirected back to the form");
   const echoes = echoesIn(html, sent);
   if (![sent.page, sent.request.url].some((own) => isSamePath(url, own))) return errors[0] && echoes > 0 ? back : SENT;
@@ -101,7 +121,7 @@ async function afterJson(
 ): Promise<Decision> {
   const { request, fields, page } = context.sent;
   const place = type === "redirect" && safely(() => new URL(location as string, request.url).href);
-  if (place && isSignIn(context.site, place, page)) return afterSignIn(context);
+  if (place && isSignIn(context.site, place, page)) return (await afterSignIn(place, undefined, context)) ?? SENT;
   if (type !== "failure" || typeof status !== "number") return SENT;
   const typed = new Set(fields.map(([, value]) => value));
   const values = [safely(() => JSON.parse(data as string))].flat();

@@ -24,7 +24,9 @@ export function isSecret(name: string): boolean {
 
 export const typeOf = ({ headers }: StoredRequest): string => new Headers(headers).get("content-type") ?? "";
 
-export const isForm = (request: StoredRequest): boolean => /form-(urlencoded|data)/i.test(typeOf(request));
+export const isFormType = (type: string): boolean => /form-(urlencoded|data)/i.test(type);
+
+export const isForm = (request: StoredRequest): boolean => isFormType(typeOf(request));
 
 /** A referrer policy may shorten the referrer, but not htmx's header. */
 export const pageOf = ({ url, headers, referrer }: StoredRequest): string =>

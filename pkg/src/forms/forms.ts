@@ -38,7 +38,7 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  *
  * **Refused forms.** A form is refused by a status such as 400 or 422, by SvelteKit's failure, or, without a redirect, by the same form with a new error inside
  * it. An error is text whose class or id has a word such as `error` or `invalid`. Laravel is asked for JSON, so that it answers 422. A 403 or 419 is
- * retried for an hour, or once with `retryServerErrors: false`. If the form's page is gone, the first one refuses the form. Statuses that are not named
+ * retried once, or for an hour with `retryServerErrors: true`. If the form's page is gone, the first one refuses the form. Statuses that are not named
  * here mean what they mean for `replay`.
  *
  * **Unsure forms.** A form fails with `mayBeApplied` when its answer could mean either success or refusal:
@@ -49,9 +49,12 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  * - The server redirects to an error page, or from a delete form to that form's own URL.
  * - The server redirects to the form's `action` with a slash added, and shows the form there. Give the `action` that slash.
  * - The server redirects to a sign-in page, and the option `signIn` is not set.
+ * - The server redirects to a home page with the sign-in form, which does not name the form's user although they are signed in. If it names them, the form is sent.
+ *   `signIn` counts as a home page if it is `afterQueued` or a folder above the form's page, such as `/`, and the redirect's query does not name the form.
+ * - The server redirects a POST to a URL that answers 202 or 204.
  * - The server redirects back to the form and shows an error or the submitted values, but they are gone when the page is loaded again.
  * - The server redirects to another page that has the form, its values and an error.
- * - With `retryServerErrors: false`, the status is 500, or a 502, 504 or 524 arrives after more than 20 s on a working connection.
+ * - Without `retryServerErrors: true`, the status is 500, or a 502, 504 or 524 arrives after more than 20 s on a working connection.
  * - An answer without a redirect is cut off, asks for a password, or is HTML of over 2 MiB or 1 024 nested elements.
  * - The form's receipt can't be stored.
  * - A plain form's redirect arrives after `wait`, on a Laravel site or a site with a sign-in. The browser hides its target, so raise `wait` for a slow server.

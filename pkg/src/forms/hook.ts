@@ -12,6 +12,7 @@ import { decideForm } from "./answer.js";
 import { bytesToRead, isDownload } from "./content.js";
 import { fieldsOf, isForm, isSecret } from "./fields.js";
 import { forgetAnswer, sendAndNote } from "./lost-answers.js";
+import { pageUser } from "./page-user.js";
 import { panelFor } from "./panel.js";
 import { readQuotes } from "./quotes.js";
 import { readReply } from "./reply.js";
@@ -48,6 +49,7 @@ export function hookFor(site: Site, queue: string, settings: Settings, receipts:
       ...beginPress(`${queue} ${client}`, request, over, requeue),
       ...(isStale && { renew }),
       endOfWait,
+      user: site.isUserGiven ? site.user : globalThis.document ? undefined : pageUser(),
       onAnswer(stored, response): void {
         forgetAnswer(site, id);
         if (request.mode === "navigate" && response.type !== "opaqueredirect") notePostedPage(stored).catch(() => {});

@@ -1,5 +1,6 @@
 // What a server's HTML has: its forms, tokens and messages, in one pass. The browser's parser is missing in a worker.
 import { Parser } from "htmlparser2";
+import { USER_TAG } from "../http/credentials.js";
 import { type Field, isToken, valuesOf } from "./fields.js";
 
 export interface Control {
@@ -57,8 +58,6 @@ interface Scope {
   labelCount: number;
   errorCount: number;
 }
-
-export const USER_TAG = "pocket-broker-user";
 
 /** The parser's work for each tag grows with its depth. */
 const DEEPEST = 1_024;

@@ -31,7 +31,9 @@ export function sendAndNote(site: Site, request: Request, send: typeof fetch): P
   const reply = answer.then((response) => readReply(response.clone())).catch(() => undefined);
   const judge = async (): Promise<Decision | undefined> => {
     const stored = await reading;
-    await (site.timeout ? within(site.timeout, answer) : awaitAnswer(site, url, stored.body, answer));
+    await (site.timeout
+      ? within(site.timeout, answer)
+      : awaitAnswer(site, url, { body: stored.body ?? null, headers }, answer));
     const read = await reply;
     const decision = read && (await decideForm(read, { site, sent: await submissionOf(stored) }));
     return decision && { body: read.said, ...decision };

@@ -1,5 +1,5 @@
 // Tells the service worker whose page the user is working in. It needs no network, so a link that drops after a sign-in can't leave the last user there.
-import { USER_TAG } from "./html.js";
+import { taggedUser } from "../http/credentials.js";
 
 const CACHE = "pocket-broker:user";
 const KEY = "/pocket-broker-user";
@@ -17,7 +17,7 @@ export async function pageUser(): Promise<string> {
 }
 
 async function storeUser(): Promise<string> {
-  const user = document.querySelector<HTMLMetaElement>(`meta[name="${USER_TAG}"]`)?.content ?? "";
+  const user = taggedUser() ?? "";
   await globalThis.caches
     ?.open(CACHE)
     // On a full disk, no user is better than the last one.

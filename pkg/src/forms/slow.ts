@@ -3,7 +3,7 @@ import { TIMEOUT, timeToUpload } from "../http/settings.js";
 import { withReason } from "../util/reasons.js";
 import { sleep } from "../util/waiting.js";
 import { isAnswering } from "./probe.js";
-import type { Site } from "./site.js";
+import { mayRepeat, type Site } from "./site.js";
 
 // All in milliseconds.
 export const LONGEST_WAIT = 300_000;
@@ -20,7 +20,7 @@ const unsure = (why: string): Error =>
 export async function awaitAnswer(
   site: Site,
   url: string,
-  body: unknown,
+  { body, headers }: Pick<RequestInit, "body" | "headers">,
   answer: Promise<Response>,
 ): Promise<Response> {
   const began = performance.now();
@@ -45,7 +45,7 @@ export async function awaitAnswer(
   };
 
   const throwIfCutOff = (): void => {
-    if (hadLink && site.retryServerErrors === false && performance.now() - began > CUT_OFF + upload)
+    if (hadLink && !mayRepeat(site, headers) && performance.now() - began > CUT_OFF + upload)
       throw unsure("The request was cut off while the server was working on it");
   };
 

@@ -1,17 +1,18 @@
 // Before each attempt, the form's page names the signed-in user, and has the current CSRF token.
 import { retryAfter } from "../http/answer.js";
+import { USER_TAG } from "../http/credentials.js";
 import { mayBeIntercepted } from "../http/own-attempts.js";
 import { TIMEOUT } from "../http/settings.js";
 import type { Reason } from "../types/pending.js";
 import { isChromium } from "../util/chromium.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
-import { withReason } from "../util/reasons.js";
+import { notYet, withReason } from "../util/reasons.js";
 import { isOffline } from "../util/retry-later.js";
 import { uuid } from "../util/uuid.js";
 import { sleep } from "../util/waiting.js";
 import { isHtml, readContent } from "./content.js";
 import { isToken } from "./fields.js";
-import { type Html, readHtml, USER_TAG } from "./html.js";
+import { type Html, readHtml } from "./html.js";
 import { hasUsers, isSignIn, type Site } from "./site.js";
 import { formIn, isSamePath, type Submission } from "./submission.js";
 import { pageTokensOf } from "./tokens.js";
@@ -42,10 +43,6 @@ export const NOT_ALLOWED = "The site asks for a sign-in, although you are signed
 /** Milliseconds between tries while the browser says that it is online. No event will tell that the link is back. */
 const RECONNECT = 5_000;
 
-// The engine knows its errors by name. Their classes would bring the main entry into this one.
-const retryLater = (kind: Reason["kind"], why: string, after?: number): Error =>
-  withReason(kind, Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after }));
-
 /** Fails a form without sending it. `said` is for its user. */
 export const unrecoverable = (kind: Reason["kind"], why: string, said?: string): Error =>
   withReason(kind, Object.assign(new Error(why), { name: "UnrecoverableError", said }));
@@ -63,18 +60,18 @@ export async function visit(site: Site, sent: Submission, signal: AbortSignal): 
     const mayBeSignedIn = site.user && site.user === (own.html.user ?? site.user);
     if (mayBeSignedIn && isSignedIn(await get(start)) && (await get(address)).wantsSignIn)
       throw unrecoverable("refused", NOT_ALLOWED);
-    throw retryLater("signIn", SIGNED_OUT);
+    throw notYet("signIn", SIGNED_OUT);
   }
   const isGone = own.status === 404 || own.status === 410;
   // An error page seldom has the site's layout, and the referrer of a worker's own request is its script.
   const { html, wantsSignIn } = own.isPage ? own : await get(start);
   const user = own.html.user ?? html.user;
   const isUser = site.user === undefined || site.user === (user ?? "");
-  if (wantsSignIn || (!isUser && user !== undefined)) throw retryLater("signIn", SIGNED_OUT);
+  if (wantsSignIn || (!isUser && user !== undefined)) throw notYet("signIn", SIGNED_OUT);
   const lacksToken = tokens.length > 0 && html.tokens.length === 0;
-  if (own.status === 500 && (!isUser || lacksToken)) throw retryLater("failing", "the form's page answered 500");
+  if (own.status === 500 && (!isUser || lacksToken)) throw notYet("failing", "the form's page answered 500");
   if (!isUser && isGone) throw unrecoverable("thrown", "The form's page no longer exists.");
-  if (!isUser) throw retryLater("signIn", `${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
+  if (!isUser) throw notYet("signIn", `${SIGNED_OUT}. The form's page has no <meta name="${USER_TAG}">`);
 
   const findToken = async (): Promise<Html> => {
     const isInField = sent.fields.some(([name]) => isToken(name));
@@ -104,7 +101,7 @@ export async function load(site: Site, sent: Submission, address: string, signal
   const get = (init?: RequestInit): Promise<Response> =>
     fetch(url, { cache: "no-store", headers: { Accept: "text/html" }, credentials, signal: over.signal, ...init });
   const unreachable = (): never => {
-    throw retryLater("unanswered", "the form's page can't be reached", isOffline() ? undefined : RECONNECT);
+    throw notYet("unanswered", "the form's page can't be reached", isOffline() ? undefined : RECONNECT);
   };
 
   // A redirect to a sign-in on another site looks like a network error.
@@ -125,7 +122,7 @@ export async function load(site: Site, sent: Submission, address: string, signal
   const wantsSignIn =
     (isHidden && !failsRedirects) || status === 401 || (redirected && isSignIn(site, response.url, sent.page));
   if (!wantsSignIn && (status > 501 || status === 408 || status === 429))
-    throw retryLater("failing", `the form's page answered ${status}`, retryAfter(headers));
+    throw notYet("failing", `the form's page answered ${status}`, retryAfter(headers));
   const html = { ...readHtml(text), charset };
   return {
     status,

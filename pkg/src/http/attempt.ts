@@ -41,6 +41,8 @@ export interface Job<T> extends Policy {
   /** The request was made with the mode "no-cors". */
   readonly wantsNoAnswer?: boolean;
   readonly lastReason?: Reason | undefined;
+  /** What to say if the server asks for a credential. */
+  readonly hint?: string | undefined;
   /** The server failures that the broker's history lacks. */
   readonly earlierFailures?: number | undefined;
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
@@ -232,12 +234,18 @@ export function askedIn(
     past,
     context,
     wantsNoAnswer = false,
-  }: Omit<Sent, keyof Policy> & Pick<Job<unknown>, "call" | "wantsNoAnswer">,
+    hint,
+  }: Omit<Sent, keyof Policy> & Pick<Job<unknown>, "call" | "wantsNoAnswer" | "hint">,
   arrived: Arrived,
   { isFetchGiven }: RequestSettings,
 ): Promise<Asked> {
   const refusedFor = past.refusedSince === undefined ? 0 : context.now() - past.refusedSince;
-  return askedBy(call, arrived.response, isFetchGiven, { wantsNoAnswer, isRepeated: past.mayBeApplied, refusedFor });
+  return askedBy(call, arrived.response, isFetchGiven, {
+    wantsNoAnswer,
+    isRepeated: past.mayBeApplied,
+    refusedFor,
+    hint,
+  });
 }
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */

@@ -6,6 +6,8 @@ import { isOffline } from "../util/retry-later.js";
 import { type Arrived, isForbidden, pauseOf, readRefusal, retryAfter } from "./answer.js";
 import { type Asked, type Decision, effectOf, redirectNote } from "./verdict.js";
 
+const OF_ONE_REQUEST = [403, 409, 413, 419, 423];
+
 /** When a sender gives a request up, and what it then stores. */
 export interface Policy {
   readonly maxServerFailures?: number | undefined;
@@ -32,12 +34,13 @@ export async function failOrPostpone(
 ): Promise<Postponed | Fail> {
   const { status } = arrived.response;
   const effect = decision.isUnapplied ? "refused" : effectOf(arrived, asked, decision.verdict === "retry");
+  const hint = status === 401 || isForbidden(status) ? asked.hint : undefined;
   const fail = async (
     health: Evidence["health"],
     { kind, description, note, body: reasons }: Partial<Extract<Decision, { verdict: "fail" }>>,
   ): Promise<Fail> => {
     const { description: quoted, body, isPage } = await readRefusal(arrived);
-    const reason = description ?? sentences(quoted, redirectNote(arrived, asked), note);
+    const reason = description ?? sentences(quoted, redirectNote(arrived, asked), note, hint);
     const mayBeApplied = sent.past.mayBeApplied || effect === "possible";
     // A 409 may answer a repeat that the browser has made by itself.
     const isInDoubt = !mayBeApplied && (status === 409 || asked.mayHideRedirect);
@@ -65,7 +68,7 @@ export async function failOrPostpone(
   const now = sent.context.now();
   return {
     kind: "retry",
-    reason: sentences(decision.reason, decision.isUnapplied ? undefined : redirectNote(arrived, asked)),
+    reason: sentences(decision.reason, decision.isUnapplied ? undefined : redirectNote(arrived, asked), hint),
     why: { kind: decision.kind ?? "answered", ...statusOf(arrived.response) },
     effect,
     isServerFailure,
@@ -85,7 +88,7 @@ export async function conclude(...given: Parameters<typeof failOrPostpone>): Pro
     ...result,
     after,
     // These answers are about one request, and each has to be tried to reach the end of its hour.
-    health: pauseOf(arrived) !== undefined || isForbidden(status) || status === 409 || status === 423 ? "up" : "down",
+    health: pauseOf(arrived) !== undefined || OF_ONE_REQUEST.includes(status) ? "up" : "down",
     isFirm: after !== undefined,
   };
 }

@@ -3,19 +3,20 @@ import { checked } from "../checked.js";
 import { RetryLater, UnrecoverableError } from "../index.js";
 import type { Transaction } from "../types/broker.js";
 import type { HttpOptions } from "../types/http.js";
-import { type AttemptContext, type AttemptResult, contextOf } from "../util/attempts.js";
+import { type AttemptContext, type AttemptResult, contextOf, type Past } from "../util/attempts.js";
 import { invalid } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
 import { tagOf } from "../util/tag.js";
-import { type Arrived, drain, pauseOf, readRefusal } from "./answer.js";
+import { type Arrived, drain, pauseOf, readRefusal, retryAfter } from "./answer.js";
 import { fetchWithin, textOf, uploadOf } from "./call.js";
+import { isWebPage, peek } from "./peek.js";
 import { isQueued } from "./queued.js";
 import { neverLeft } from "./send.js";
 import { readUrl, replayOptions } from "./options.js";
 import type { RequestSettings } from "./settings.js";
 import type { Call } from "./target.js";
 import { inTurn, type Upload } from "./uploads.js";
-import { isWebPage, peek } from "./verdict.js";
+import { CHALLENGE, isChallenge, isKeyInUse, isTooLargeForNow, PATIENCE } from "./verdict.js";
 
 /** The server refuses the size of the batch, or one of its items. */
 const REFUSED = [400, 409, 413, 422];
@@ -37,9 +38,10 @@ interface BatchRequest {
  * |---|---|
  * | 2xx | It resolves with the response, once the whole body has arrived |
  * | 400, 409, 413 or 422 | The batch is halved until the server accepts it. An item that is refused alone fails |
+ * | A 413 with `Retry-After`, or a 409 from a busy server | The whole batch waits for up to an hour, and is then halved in the same way |
  * | No answer, 408, or a 5xx other than 503 | The batch is halved, in case its size or one item is the cause. A single item waits |
  * | 429 or 503 with `Retry-After` | The queue sends nothing to that server until then, from any tab, unless you call `retryNow` |
- * | Anything else, such as 401, 503, a redirect or a web page, or the device is offline | The whole batch waits |
+ * | Anything else, such as 401, 503, a redirect, a web page or a firewall's challenge, or the device is offline | The whole batch waits |
  *
  * Items that wait are retried with back-off until they arrive or you cancel them.
  *
@@ -60,7 +62,7 @@ export async function fetchBatch(
     const upload = await uploadOf(call, settings);
     const request = { call, settings, upload, context };
     const result = await inTurn(upload, tx.signal, () =>
-      context.runBatch(upload.origin, () => send(request, tx.signal)),
+      context.runBatch(upload.origin, (past) => send(request, past, tx.signal)),
     );
     if (result.kind === "fail") throw new UnrecoverableError(result.reason);
     if (result.kind === "retry") throw new RetryLater(result.after, result.reason, { cause: result.cause });
@@ -90,6 +92,7 @@ function readCall(url: string | URL, init: RequestInit): Call {
 
 async function send(
   { call, settings, upload, context }: BatchRequest,
+  { refusedSince }: Past,
   aborted: AbortSignal,
 ): Promise<AttemptResult<Response>> {
   const wasOffline = isOffline();
@@ -104,7 +107,8 @@ async function send(
     return await fetchWithin(call, settings, upload, either.signal, (arrived) => {
       const pause = pauseOf(arrived);
       if (pause !== undefined) context.pause?.(upload.origin, pause);
-      return judge(arrived, pause);
+      const now = context.now();
+      return judge(arrived, Math.min(refusedSince ?? now, now), now);
     });
   } catch (cause) {
     aborted.throwIfAborted();
@@ -117,13 +121,14 @@ async function send(
       effect,
       health: "unknown",
       isOwn: !isOffline(),
+      refusedSince,
     };
   } finally {
     for (const signal of signals) signal?.removeEventListener("abort", follow);
   }
 }
 
-async function judge(arrived: Arrived, pause: number | undefined): Promise<AttemptResult<Response>> {
+async function judge(arrived: Arrived, refusedSince: number, now: number): Promise<AttemptResult<Response>> {
   const { response } = arrived;
   const { ok, status } = response;
   // A server may apply some items before it refuses one.
@@ -133,6 +138,10 @@ async function judge(arrived: Arrived, pause: number | undefined): Promise<Attem
     const reason = `The server redirected the request to ${response.url}. If that is no sign-in page, send the request there.`;
     return { kind: "retry", reason, ...evidence };
   }
+  if (isChallenge(response)) {
+    drain(arrived);
+    return { kind: "retry", reason: CHALLENGE, ...evidence, why: { kind: "portal", status } };
+  }
   if (ok) {
     // A body that breaks off is the link's failure, and must not become the handler's.
     await peek(response, Infinity);
@@ -141,9 +150,12 @@ async function judge(arrived: Arrived, pause: number | undefined): Promise<Attem
       return { kind: "retry", reason: PAGE, ...evidence, why: { kind: "portal", status } };
     return { kind: "done", value: response, ...evidence };
   }
+  const mayPass = isTooLargeForNow(response) || (await isKeyInUse(response));
   const { description: reason } = await readRefusal(arrived);
+  const after = mayPass ? retryAfter(response.headers) : pauseOf(arrived);
+  const wait = { kind: "retry", reason, after, isFirm: after !== undefined, ...evidence } as const;
+  if (mayPass && now - refusedSince < PATIENCE) return { ...wait, refusedSince };
   if (REFUSED.includes(status))
     return { kind: "fail", reason, headers: {}, ...evidence, why: { kind: "refused", status } };
-  const isOwn = status === 408 || (status >= 500 && status !== 503);
-  return { kind: "retry", reason, after: pause, isFirm: pause !== undefined, isOwn, ...evidence };
+  return { ...wait, isOwn: status === 408 || (status >= 500 && status !== 503) };
 }

@@ -3,8 +3,9 @@ import { describe, flag, oneOf, options, positiveMilliseconds, whole } from "../
 import { checked } from "../checked.js";
 import { invalid, shown } from "../util/errors.js";
 import { FORMS } from "../util/forms-hook.js";
+import { check } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
-import { replaySettings, requestSettings, toHeaders, type ReplayAdapter, type ReplaySettings, type RequestSettings } from "./settings.js";
+import { ORIGINS, replaySettings, requestSettings, toHeaders, type ReplayAdapter, type ReplaySettings, type RequestSettings } from "./settings.js";
 import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
 
 const PROTOCOLS = ["plain", "envelope"] as const;
@@ -48,6 +49,7 @@ export function replayOptions(given: ReplayOptions | undefined): ReplaySettings 
     const read = options(given, "options", {
       ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>>,
       maxServerFailures: (value: unknown, argument: string) => (value === Infinity ? value : whole(value, argument, 1)), progress: flag,
+      origins: (value: unknown, argument: string) => check(value, argument, ORIGINS) as string[],
       // `forms` returns these too. Here no caller waits for an answer.
       ...(FORMS in Object(given) && { queuedResponse: readFunction, keepAborted: flag }) as object,
     });

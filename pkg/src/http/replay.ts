@@ -1,17 +1,17 @@
 // An outbox without services: the handler that sends stored requests.
 import { AUTOMATIC_END } from "../util/automatic-end.js";
-import { contextOf, destinationOf, SENDER, wasAttempted, type AttemptContext, type AttemptResult, type HandlerResult, type Sender } from "../util/attempts.js";
+import { contextOf, destinationOf, NOWHERE, SENDER, wasAttempted, type AttemptContext, type AttemptResult, type HandlerResult, type Sender } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { isUnsure, thrownReason } from "../util/reasons.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { copyOf } from "./answer.js";
+import { authorize } from "./authorize.js";
 import { attempt, deferral, standaloneContext, type Job } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
 import { blocked } from "./conclusion.js";
 import { addHeaders, initOf } from "./send.js";
 import { forCapacitor } from "./capacitor-limits.js";
-import { hintAtForms } from "./form-hint.js";
 import { keyForRetry } from "./key.js";
 import { replayOptions } from "./options.js";
 import { headersToSend, type ReplaySettings } from "./settings.js";
@@ -20,6 +20,8 @@ import { trackHeaders } from "./request-headers.js";
 import { callInstead } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
 import { fromStoredRequest, sendable } from "./stored-request.js";
+import { supersedingInQueue, type Superseding } from "./supersede-failed.js";
+import { replacesResource, SUPERSEDED } from "./superseded.js";
 import type { Call } from "./target.js";
 import { fitsXhr } from "./xhr.js";
 import { RetryLater, SystemMessage, UnrecoverableError } from "../index.js";
@@ -44,17 +46,21 @@ export interface Kept { readonly copy: Response | undefined; readonly result?: R
  */
 export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   const settings = replayOptions(options);
-  return replayWith(() => settings);
+  const { isSuperseded, onReplace } = supersedingInQueue();
+  return replayWith(() => settings, async (message) => isSuperseded(message) ? { known: { superseded: true } } : {}, onReplace);
 }
 
 /** What attempts without the engine have left. @internal */
-type Early = Pick<Job<Kept>, "earlier" | "earlierFailures">;
+interface Early extends Pick<Job<Kept>, "earlier" | "earlierFailures"> {
+  /** What has become known about the request since its message was stored. */
+  readonly known?: Partial<StoredRequest> | undefined;
+}
 
 /** Runs before each attempt. If it rejects, the message waits. If it gives an answer, that is judged and nothing is sent. @internal */
 export type BeforeAttempt = (message: Message<StoredRequest>) => Promise<Early>;
 
 /** `replay`, with settings that may change. @internal */
-export function replayWith(settingsNow: () => ReplaySettings, before?: BeforeAttempt): Handler<StoredRequest> {
+export function replayWith(settingsNow: () => ReplaySettings, before: BeforeAttempt, onReplace?: Superseding["onReplace"]): Handler<StoredRequest> {
   const standalone = standaloneContext();
   const sender: Sender = async (message, tx, context) => {
     const { messageTypeName: type, messageId } = message;
@@ -64,6 +70,10 @@ export function replayWith(settingsNow: () => ReplaySettings, before?: BeforeAtt
     }
     const sent = await send(settingsNow(), message, tx, context, before);
     if (sent.kind === "done") context.replayed?.set(messageId, sent.value?.result);
+    // This comes before the commit, so that a tab which dies in between repeats both.
+    if (sent.kind === "done" && sent.effect !== "unsent" && replacesResource(message.body)) {
+      await onReplace?.(message, context).catch((error: unknown) => report("An older request could not be marked as superseded", error, "Discard it, because a retry would undo a newer write."));
+    }
     return resultOf(sent);
   };
   // An activation calls the sender. This is for an application's handler that wraps it, which expects an exception.
@@ -92,7 +102,7 @@ function resultOf(result: AttemptResult): HandlerResult {
   return { kind: "later", after: result.after, error: new RetryLater(result.after, reason, cause === undefined ? undefined : { cause }) };
 }
 
-async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, context: AttemptContext, before: BeforeAttempt | undefined): Promise<AttemptResult<Kept>> {
+async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, context: AttemptContext, before: BeforeAttempt): Promise<AttemptResult<Kept>> {
   const { messageId } = message;
   const { onResponse, maxServerFailures } = settings;
   const destination = destinationOf(message);
@@ -100,6 +110,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   let call: Call | "done";
   let early: Early | undefined;
   let isInRequest = false;
+  const noted: Noted = {};
   const request: typeof settings.request = settings.request && ((...given) => {
     isInRequest = true;
     return settings.request?.(...given);
@@ -110,8 +121,10 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     // What `onResponse` did on the earlier transaction was rolled back.
     if (earlier?.kind === "done" && earlier.value?.copy !== undefined) await onResponse?.(earlier.value.copy.clone(), message, tx);
     if (earlier !== undefined) return earlier;
-    early = before && await before(message);
-    call = early?.earlier ? { input: message.body.url, init: { ...initOf(message.body), body: null } } : await callFor({ ...settings, request }, message, tx);
+    early = await before(message);
+    if (message.body?.superseded ?? early.known?.superseded) return await context.run(messageId, NOWHERE, () => ({ kind: "fail", reason: SUPERSEDED, why: { kind: "superseded" }, headers: {}, ...unsent }));
+    noted.known = early.known;
+    call = early.earlier ? { input: message.body.url, init: { ...initOf(message.body), body: null } } : await callFor({ ...settings, request }, message, tx, noted);
     if (call !== "done") call = await forCapacitor(call, settings);
   } catch (cause) {
     tx.signal.throwIfAborted();
@@ -126,6 +139,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   return await attempt<Kept>({
     messageId, call, maxServerFailures,
     ...early,
+    hint: noted.hint,
     wasAttempted: wasAttempted(message.headers),
     lastReason: message.reason,
     wantsNoAnswer: message.body.mode === "no-cors",
@@ -137,9 +151,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
       if (isPrivate) return { copy, result: withoutBody(response) };
       // Without a key, asking again for the body would apply the request twice.
       if (!response.ok || !hasKey) orElse({ copy, result: withoutBody(response) });
-      const result = await readResult(arrived);
-      if (!onResponse && typeof result.body === "string") void hintAtForms(message.body, result.body);
-      return { copy, result };
+      return { copy, result: await readResult(arrived) };
     },
     keyHeaders: (keepsKey) => keyForRetry(keepsKey, message.headers),
   }, settings, context, tx.signal) as AttemptResult<Kept>;
@@ -153,18 +165,22 @@ function unsureOf({ message, said = "" }: Error & { said?: string }, { headers }
 /** Reads the Request that the option `request` has returned. */
 type Unread = (signal: AbortSignal) => Promise<Call>;
 
-async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction): Promise<Call | "done"> {
+/** What goes into the making of a request, and comes out of it, beside the call. */
+type Noted = { known?: Early["known"]; hint?: string | undefined };
+
+async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, noted: Noted): Promise<Call | "done"> {
   const { timeout } = settings;
-  const made = await limited(timeout, tx.signal, tookLonger("Making the request", timeout), ({ signal }) => make(settings, message, tx, signal));
+  const made = await limited(timeout, tx.signal, tookLonger("Making the request", timeout), ({ signal }) => make(settings, message, tx, signal, noted));
   if (typeof made !== "function") return made;
   const limit = Math.max(timeout, TIME_TO_READ);
   return limited(limit, tx.signal, `Reading the body of the Request from \`request\` took longer than ${limit} ms.`, ({ signal }) => made(signal));
 }
 
-async function make(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal): Promise<Call | Unread | "done"> {
+async function make(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal, noted: Noted): Promise<Call | Unread | "done"> {
   const { url, init } = fromStoredRequest(message.body);
   if (init.body) init.body = await sendable(init.body);
   const given = await headersToSend(settings, url, init);
+  noted.hint = authorize(given, { ...message.body, ...noted.known }, settings);
   addHeaders(init, given, settings, message.messageId, message.headers["HttpRetryKey"]);
   if (settings.request === undefined) return { input: url, init };
 
@@ -174,6 +190,7 @@ async function make(settings: ReplaySettings, message: Message<StoredRequest>, t
   if (other === "done") return other;
   if (other === request) return { input: url, init: { ...init, headers: new Headers(request.headers) } };
   if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${typeof other === "string" ? JSON.stringify(other) : describe(other)}. To remove the message unsent, return "done"; to fail it, throw UnrecoverableError.`);
-  const sent = await headersOf(other as Request);
+  const [sent, hint] = await headersOf(other as Request);
+  noted.hint = hint ?? noted.hint;
   return (reading) => callInstead(other as Request, init, sent, message.messageId, reading);
 }

@@ -1,6 +1,7 @@
 // The settings of a sender, from its checked options. `pocket-broker/fetch` has them too, so this must not import the main entry.
 import type { HttpOptions, ReplayOptions } from "../types/http.js";
-import { shown } from "../util/errors.js";
+import { safely, shown } from "../util/errors.js";
+import type { Rule } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
 import { outsideAngular } from "../util/zones.js";
 import type { Call } from "./target.js";
@@ -60,7 +61,20 @@ export interface ReplaySettings extends RequestSettings {
   readonly request?: ReplayOptions["request"];
   readonly onResponse?: ReplayOptions["onResponse"];
   readonly maxServerFailures?: number | undefined;
+  readonly hasHeaders: boolean;
+  /** Those that get credentials, beside the page's own. */
+  readonly origins: readonly string[];
+  /** `forms` checks a request's `user` against a fresh page, so this page's meta tag does not count. */
+  readonly asksServerForUser?: boolean;
 }
+
+const originOf = (url: unknown): unknown => safely(() => new URL(url as string).origin);
+
+export const ORIGINS: Rule = [
+  (origins) => Array.isArray(origins) && origins.every((origin) => /^https?:\/\/[^*%]+$/.test(origin)),
+  'an array of origins, such as ["https://api.example.com"], without wildcards',
+  (origins) => Array.isArray(origins) && origins.map(originOf),
+];
 
 /** What `forms` has for `replay`, under the key `FORMS`. */
 export interface ReplayAdapter {
@@ -73,6 +87,8 @@ export function replaySettings(read: ReplayOptions): ReplaySettings {
     onResponse: read.onResponse,
     maxServerFailures: read.maxServerFailures,
     progress: read.progress ?? false,
+    hasHeaders: read.headers !== undefined,
+    origins: (read.origins ?? []) as string[],
     ...requestSettings(read),
   };
 }

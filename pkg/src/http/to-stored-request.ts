@@ -2,8 +2,9 @@
 import type { StoredRequest } from "../types/http.js";
 import { isChromium } from "../util/chromium.js";
 import { tagOf } from "../util/tag.js";
-import { invalid } from "../util/errors.js";
+import { invalid, safely } from "../util/errors.js";
 import { inOneBuffer } from "../util/one-buffer.js";
+import { credentialsIn, subjectOf } from "./credentials.js";
 
 /** The settings of a request that are stored, with the defaults of `fetch`. */
 const DEFAULTS = {
@@ -26,29 +27,46 @@ const TEXT = /^(text\/|application\/(([\w.+-]+\+)?(json|xml)|x-www-form-urlencod
 /** The browser adds these headers itself, although a service worker sees them. */
 const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
 
+/** By URL, the last call that has not settled. Reading a large body takes longer than reading a small one. */
+const reading = new Map<string, Promise<unknown>>();
+
 /**
  * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. The request may still be used afterwards, but must not have been before: give a service worker's
  * `event.request.clone()` to `fetch`. It keeps the URL, method, headers and body, and `credentials`, `redirect`, `referrer`, `referrerPolicy`, `cache`, `integrity` and the `mode` "same-origin" unless they have their defaults.
  * It drops the mode "no-cors", which would remove the idempotency key and hide the response. To keep that mode, add it to the result.
  * It also leaves out the headers that the browser adds, such as `sec-*` and `user-agent`, and the `redirect` of a navigation.
  *
+ * Credential headers, such as `Authorization` and `X-Api-Key`, are left out too: return them from the option `headers` of `replay`.
+ * Calls for the same URL resolve in call order. The function of `pocket-broker/http` also refuses a body with a password, and notes the page's user.
+ *
  * Errors: InvalidArgument.
  */
-export async function toStoredRequest(request: Request): Promise<StoredRequest> {
+export const toStoredRequest: (request: Request) => Promise<StoredRequest> = readInOrder;
+
+/** `finish` gets the result before its turn ends, and may change or reject it. */
+export async function readInOrder(
+  request: Request,
+  finish?: (stored: StoredRequest) => Promise<StoredRequest>,
+): Promise<StoredRequest> {
   if (tagOf(request) !== "Request") throw invalid("request", "must be a Request");
   if (request.bodyUsed) throw invalid("request", "has been read already: pass `request.clone()` to `fetch`");
   if (!/^https?:/.test(request.url)) throw invalid("request", "must be http or https");
   const stored = withoutBody(request);
   // That mode would drop the idempotency key and hide the response.
   if (stored.mode === "no-cors") delete stored.mode;
-  return withBodyOf(request, stored);
+  const whole = withBodyOf(request, stored).then(finish);
+  const turn = Promise.allSettled([whole, reading.get(request.url)]);
+  reading.set(request.url, turn);
+  await turn;
+  if (reading.get(request.url) === turn) reading.delete(request.url);
+  return whole;
 }
 
 export async function withBodyOf(request: Request, stored: StoredRequest): Promise<StoredRequest> {
-  // Both are cloned now, because the caller may use the request before this call resolves.
-  const [whole, small] = [request.clone(), request.clone()];
+  // Both clones are made now, because the caller may use the request before this call resolves.
+  const small = request.clone();
   try {
-    const blob = await copyOfBody(whole);
+    const blob = await copyOfBody(request.clone());
     if (blob.size >= LARGE) {
       // The Blob may only refer to a file, which may be gone.
       await new Response(blob.slice(-1)).text();
@@ -65,9 +83,20 @@ export const withBytes = (stored: StoredRequest, bytes: ArrayBuffer): StoredRequ
     ? { ...stored, body: TEXT.test(stored.headers["content-type"] ?? "") ? asText(bytes) : bytes }
     : stored;
 
+/** Without its credentials too. */
 export function withoutBody(request: Request): StoredRequest {
-  const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
-  return { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
+  const omitted = credentialsIn(request.headers);
+  const subject = subjectOf(request.headers);
+  return {
+    url: request.url,
+    method: request.method,
+    headers: Object.fromEntries(
+      [...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name) && !omitted.includes(name)),
+    ),
+    ...fetchSettingsOf(request),
+    ...(omitted[0] && { omitted }),
+    ...(subject && { subject }),
+  };
 }
 
 /** The body as a Blob without a type: the header says what it is. Firefox reads a clone into memory, but a new Request into a temporary file. */
@@ -81,13 +110,8 @@ async function copyOfBody(request: Request): Promise<Blob> {
 }
 
 /** Returns the bytes as they are if encoding the text would give other ones. */
-export function asText(bytes: ArrayBuffer): string | ArrayBuffer {
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return bytes;
-  }
-}
+export const asText = (bytes: ArrayBuffer): string | ArrayBuffer =>
+  safely(() => new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes)) ?? bytes;
 
 /** The settings that differ from the defaults. Leaving out the others lets a `fetch` of the application's supply its own. */
 export function fetchSettingsOf(request: FetchSettings): FetchSettings {

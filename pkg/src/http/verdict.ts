@@ -6,6 +6,7 @@
 // - A 2xx with one of `REDIRECT_HEADERS` or with `Refresh` fails, unless it is 201 or 202. Such a redirect is not followed, but
 //   `onResponse` sees `redirected` and the target in `url`. Another origin must list the header in `Access-Control-Expose-Headers`.
 // - The 200 of a SvelteKit action that has failed or redirected fails.
+// - A firewall's challenge, as from AWS WAF or Cloudflare, is retried whatever its status is.
 // - An opaque response is done with the mode "no-cors", and otherwise fails.
 // - The 202 of another offline fetch, as in a service worker, is retried if the request has an idempotency key, and otherwise fails.
 // - With `keepOutcomes`, a 2xx whose body breaks off is retried if the request has an idempotency key. Otherwise it is done, and
@@ -17,18 +18,19 @@
 import type { Reason } from "../types/pending.js";
 import type { Evidence } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
-import { isForbidden, named, readUpTo, text, type Arrived, type Content } from "./answer.js";
+import { isForbidden, named, text, type Arrived } from "./answer.js";
 import { canCheckIntegrity, hasIntegrity } from "./integrity.js";
 import { KEY_HEADER } from "./key.js";
+import { isWebPage, isWholePage, peek, SNIFFED } from "./peek.js";
 import { isQueued } from "./queued.js";
 import { type Call, targetOf, withoutHash } from "./target.js";
 
-/** A 403 or 419, or a 409 or 423 that may come from an attempt that is still running, is retried for so many milliseconds. */
-const PATIENCE = 3_600_000;
-/** So many bytes show what kind of body it is. */
-const SNIFFED = 1_024;
+/** A refusal that may pass, such as a 403 or a busy 409, is retried for so many milliseconds. */
+export const PATIENCE = 3_600_000;
 /** How idempotency middleware says that it is still working on a key. */
 const KEY_IN_USE = /idempoten|request.{0,20}in.progress|in.progress request/i;
+/** How the Idempotency-Key draft says so. It is applied to a `Link` header without its URLs. */
+const DESCRIBED_BY = /;\s*rel\s*=\s*("([^"]* )?describedby[ "]|describedby\s*([;,]|$))/i;
 /** How SvelteKit's JSON for a form action begins if the action has failed or redirected. Its status is 200 even then. */
 const ACTION_RESULT = /^\{"type":"(failure|redirect)"(\}|,"(status":\d|data":"|location":"))/;
 const ACTION_RESULT_BYTES = 32;
@@ -78,13 +80,15 @@ export interface Asked {
   readonly isKeyInUse: boolean;
   /** For how many milliseconds the server has refused it. */
   readonly refusedFor: number;
+  /** Which credential it lacks, and what to do about that. */
+  readonly hint?: string | undefined;
 }
 
 export async function askedBy(
   call: Call,
   response: Response,
   isFetchGiven: boolean,
-  known: Pick<Asked, "wantsNoAnswer" | "isRepeated" | "refusedFor">,
+  known: Pick<Asked, "wantsNoAnswer" | "isRepeated" | "refusedFor" | "hint">,
 ): Promise<Asked> {
   const { url, method } = targetOf(call);
   const headers = new Headers(call.init.headers);
@@ -114,14 +118,30 @@ export async function judgeDirect(
   // The caller must not wait for the body that `redirectsOf` reads, so any other URL from a replacement for `fetch` counts.
   const isElsewhere = redirected || (!isFromBrowser(response) && !!url && url !== withoutHash(targetOf(call).url));
   const isRunning = mayBeRunning(status, await isKeyInUse(response));
+  const isBlocked = isChallenge(response);
   // After a redirect, the status may be that of the next page, and the write is already answered.
   const isUnavailable = UNAVAILABLE.includes(status) && !redirected;
   return {
-    isFinal: !isUnavailable && !isRunning,
-    mayBeApplied: !isRefused(status, isRunning, isElsewhere),
+    // The caller would take a challenge with a 2xx for a success.
+    isFinal: !isUnavailable && !isRunning && !isTooLargeForNow(response) && !(isBlocked && response.ok),
+    mayBeApplied: !isRefused(status, isRunning, isElsewhere) && !(isBlocked && !isElsewhere),
     rejection: await rejectionOf(response, call),
   };
 }
+
+/** A firewall has kept the request from the server, until the browser passes a test. */
+export const isChallenge = ({ headers }: Response): boolean =>
+  /challenge|captcha/i.test(`${headers.get("x-amzn-waf-action")} ${headers.get("cf-mitigated")}`);
+
+export const CHALLENGE = "A firewall has answered with a challenge, which the browser must pass on a page of the site.";
+
+/** By RFC 9110, a 413 with `Retry-After` is temporary. */
+export const isTooLargeForNow = ({ status, headers }: Response): boolean =>
+  status === 413 && headers.has("retry-after");
+
+/** Whether no sign-in page would have this status. A redirect turns a POST into a GET, which can get all of these but 201. */
+export const isProof = (status: number, isRedirectedPost: boolean): boolean =>
+  status === 201 || (!isRedirectedPost && (status === 202 || status === 204));
 
 const mayBeRunning = (status: number, isInDoubt: boolean): boolean => status === 423 || (status === 409 && isInDoubt);
 
@@ -170,7 +190,7 @@ const isSuccess = ({ ok, type, status }: Response, asked: Asked): boolean =>
   (asked.isRepeated && !asked.isRedirected && asked.method === "DELETE" && (status === 404 || status === 410));
 
 /** Why a success may not mean that the request was applied. "failure" and "redirect" are results of a SvelteKit action. */
-type Doubt = "header" | "redirected" | "page" | "failure" | "redirect" | "hidden";
+type Doubt = "header" | "redirected" | "portal" | "page" | "failure" | "redirect" | "hidden";
 
 async function doubtAbout(response: Response, asked: Asked): Promise<Doubt | undefined> {
   const { ok, status, headers } = response;
@@ -178,10 +198,14 @@ async function doubtAbout(response: Response, asked: Asked): Promise<Doubt | und
   if (!ok) return hidden;
   // Here a 204 is the status of the redirect itself.
   if (redirectHeaderOf(headers) && ![201, 202].includes(status)) return "header";
-  const isProof = [201, 202, 204].includes(status);
-  if (asked.isRedirected && !isProof) return "redirected";
-  if (wantsOnlyJson(asked.accept) && (await isWebPage(response))) return "page";
-  return isProof ? undefined : ((await actionResultOf(response, asked)) ?? hidden);
+  const hasProof = isProof(status, asked.isRedirected && asked.method === "POST");
+  if (asked.isRedirected && !hasProof) return "redirected";
+  if (wantsOnlyJson(asked.accept) && (await isWebPage(response))) return "portal";
+  if (hasProof) return undefined;
+  // Without a key, a server that does answer JSON with a page would apply every retry.
+  if (asked.method !== "GET" && (await isWholePage(response)))
+    return hidden ?? (isJsonCall(asked) && asked.hasKey ? "portal" : "page");
+  return (await actionResultOf(response, asked)) ?? hidden;
 }
 
 /** Leaves the response's body unread. */
@@ -189,6 +213,8 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
   const { response } = arrived;
   const { status, type } = response;
   const answered = `The server answered ${named(response)}`;
+  if (isChallenge(response))
+    return { verdict: "retry", kind: "portal", reason: CHALLENGE, isUnapplied: !asked.isRedirected };
   if (isSuccess(response, asked)) return decideSuccess(response, await doubtAbout(response, asked));
   if (type === "opaque")
     return ambiguous(
@@ -208,16 +234,16 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
       verdict: "retry",
       reason: `${answered}. The request is retried with the credentials that are current then.`,
     };
-  if (isForbidden(status) || mayBeRunning(status, asked.isRepeated || asked.isKeyInUse)) {
+  const isRunning = mayBeRunning(status, asked.isRepeated || asked.isKeyInUse);
+  if (isRunning || isForbidden(status) || isTooLargeForNow(response)) {
     if (asked.refusedFor >= PATIENCE)
       return {
         verdict: "fail",
         isRefusal: true,
-        note: isForbidden(status)
-          ? "It has refused the request for an hour."
-          : `It has answered so for an hour. ${IF_APPLIED}`,
+        note: isRunning ? `It has answered so for an hour. ${IF_APPLIED}` : "It has refused the request for an hour.",
       };
-    const why = isForbidden(status) ? "credentials may change" : "an earlier attempt may still be running";
+    const change = isForbidden(status) ? "credentials may change" : "the server may have room later";
+    const why = isRunning ? "an earlier attempt may still be running" : change;
     return {
       verdict: "retry",
       isRefusal: true,
@@ -249,12 +275,17 @@ function decideSuccess(response: Response, doubt: Doubt | undefined): Decision {
       return ambiguous(
         `The server redirected the request to ${response.url}, which answered ${named(response)}. ${MAY_BE_SIGN_IN}`,
       );
-    case "page":
+    case "portal":
       return {
         verdict: "retry",
         kind: "portal",
-        reason: `The request asked for JSON and got an HTML page with ${named(response)}: a captive portal or a proxy may have answered. If the server did, decide in \`onResponse\`.`,
+        reason: `The request is for a JSON API and got an HTML page with ${named(response)}: a sign-in, a captive portal or a proxy may have answered. If the API did, decide in \`onResponse\`.`,
       };
+    case "page":
+      return ambiguous(
+        `The server answered ${named(response)} with a whole HTML page. That may be a confirmation, a refused form or a sign-in page, ` +
+          "so the request may or may not have been applied. For forms, use `forms` from pocket-broker/forms. Otherwise decide in `onResponse`.",
+      );
     case "failure":
       return { verdict: "fail", note: "That is how SvelteKit reports that a form action has failed." };
     case "redirect":
@@ -275,10 +306,6 @@ async function actionResultOf(response: Response, { method, contentType }: Asked
   if (!isForm || !response.headers.get("content-type")?.includes("json")) return undefined;
   return ACTION_RESULT.exec(text(await peek(response, ACTION_RESULT_BYTES)))?.[1] as Doubt | undefined;
 }
-
-/** `readUpTo` on a copy. */
-export const peek = async (response: Response, most: number, isLenient?: boolean): Promise<Content> =>
-  readUpTo({ response: response.clone(), cut: (): void => {} }, most, isLenient);
 
 /** Only the browser can give a Response its real `url`. Other code has to cover that property. */
 const isFromBrowser = (response: Response): boolean =>
@@ -310,9 +337,13 @@ export async function isRedirected(response: Response, sentTo: string): Promise<
 }
 
 /** A browser resends a request by itself if a reused connection drops, so even a first attempt can find its key in use. */
-async function isKeyInUse(response: Response): Promise<boolean> {
-  if (response.status !== 409) return false;
-  return response.headers.has("retry-after") || KEY_IN_USE.test(text(await peek(response, SNIFFED, true)));
+export async function isKeyInUse(response: Response): Promise<boolean> {
+  const { status, headers } = response;
+  if (status !== 409) return false;
+  const links = headers.get("link")?.replace(/<[^>]*>/g, "") ?? "";
+  return (
+    headers.has("retry-after") || DESCRIBED_BY.test(links) || KEY_IN_USE.test(text(await peek(response, SNIFFED, true)))
+  );
 }
 
 export function redirectNote({ response }: Arrived, asked: Asked): string | undefined {
@@ -327,22 +358,14 @@ function ambiguous(description: string): Decision {
 
 export const wantsOnlyJson = (accept: string): boolean => names(accept, "json") && !names(accept, "html");
 
+/** It sends JSON, and does not ask for a page. */
+export const isJsonCall = ({ accept, contentType }: Pick<Asked, "accept" | "contentType">): boolean =>
+  /json/i.test(contentType) && !names(accept, "html");
+
 /** Whether an Accept header names a format, and not merely through a wildcard. */
 function names(accept: string, format: string): boolean {
   return accept
     .toLowerCase()
     .split(",")
     .some((range) => range.split(";")[0]?.includes(format) && !/;\s*q=0(\.0*)?\s*(;|$)/.test(range));
-}
-
-/** Looks at the body, because PHP and Express label everything as text/html by default, JSON and "OK" too. */
-export async function isWebPage(response: Response): Promise<boolean> {
-  const type = response.headers.get("content-type");
-  if (type !== null && !/html/i.test(type)) return false;
-  // The status of a failure counts even if its body breaks off.
-  const content = await peek(response, SNIFFED, !response.ok);
-  const start = text(content).trimStart();
-  // Templates can put any amount of white space before the first tag.
-  if (start === "") return type !== null && !content.isWhole;
-  return type === null ? /^<(!doctype html|html)/i.test(start) : !/^[{["]/.test(start) && /<[a-z!?]/i.test(start);
 }

@@ -1,5 +1,5 @@
 // The page's half: it registers the worker, tells it whose page this is, and connects the panels.
-import { USER_TAG } from "../forms/html.js";
+import { USER_TAG } from "../http/credentials.js";
 import { pageUser } from "../forms/page-user.js";
 import { withoutHash } from "../http/target.js";
 import type { OfflineFetch } from "../types/fetch.js";

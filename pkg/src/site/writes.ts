@@ -9,8 +9,9 @@ import { type Submission, submissionOf } from "../forms/submission.js";
 import { hasToken, renewTokens } from "../forms/tokens.js";
 import { visitedPage } from "../forms/worker-notes.js";
 import { isAnnounced } from "../http/own-attempts.js";
+import { hasPassword } from "../http/passwords.js";
 import { isQueued } from "../http/queued.js";
-import { toStoredRequest, withoutBody } from "../http/to-stored-request.js";
+import { withBodyOf, withoutBody } from "../http/to-stored-request.js";
 import type { OfflineFetch } from "../types/fetch.js";
 import type { StoredRequest } from "../types/http.js";
 import { BrokerError } from "../util/errors.js";
@@ -31,7 +32,6 @@ import { isOwn, type SiteSettings } from "./settings.js";
 import { loadOf, noteLoad, noteUser, submitterOf, tabOf } from "./tabs.js";
 
 const SIGN_OUT = /[/=]((log|sign)[-_]?out|log[-_]?off|session)(\.\w+)?\/?([;?&#]|$)/i;
-const PASSWORD = /pass(word|wd|phrase)(\d|_?confirm\w*)?\]?$/i;
 
 interface Source {
   readonly client: string;
@@ -64,8 +64,11 @@ const isMatched = ({ ofFetch }: SiteSettings, request: Request): boolean =>
 const changesSession = ({ ofForms }: SiteSettings, { url }: Request): boolean =>
   isSignIn(ofForms, url, url) || SIGN_OUT.test(url);
 
-const hasPassword = ({ fields }: Submission, { passwords }: Tab): boolean =>
-  fields.some(([name, value]) => value !== "" && (PASSWORD.test(name) || passwords?.includes(name)));
+/** The site has no option `headers` to put a credential back. Its page knows the passwords whose names do not tell. */
+const hasSecret = async ({ request, fields }: Submission, { passwords }: Tab): Promise<boolean> =>
+  request.omitted !== undefined ||
+  fields.some(([name, value]) => value !== "" && passwords?.includes(name)) ||
+  hasPassword(request);
 
 /** Outside `match`, only a write that may have a token or change the session needs the worker. */
 export function needsWorker(settings: SiteSettings, { request, clientId }: FetchEvent): boolean {
@@ -117,11 +120,11 @@ async function submit(settings: SiteSettings, event: FetchEvent, source: Source)
   // A body that can't be copied, as on a full disk, may still be sent.
   const sent =
     mayQueue || write.doubt
-      ? await toStoredRequest(request)
+      ? await withBodyOf(request, head)
           .then(submissionOf)
           .catch(() => undefined)
       : undefined;
-  const isQueueable = mayQueue && sent && !hasPassword(sent, tab);
+  const isQueueable = mayQueue && sent && !(await hasSecret(sent, tab));
   const response = await (isQueueable ? sendOrQueue(settings, write, sent) : sendOnly(settings, write, sent));
   // A slow answer must not bring back a user who has signed out meanwhile.
   if (!isUsable(response) || isQueued(response) || memory.userSince !== userSince) return response;

@@ -6,13 +6,15 @@ import type { Key, PendingFilter, PendingMessage } from "./pending.js";
 /**
  * Options of `createOfflineFetch`. `request`, `onResponse` and `maxServerFailures` apply only to queued requests, and the others to every attempt.
  *
- * A matching call with an `Authorization` header rejects with InvalidArgument unless you set `headers`. If that returns no such header, the console warns.
+ * A credential header, such as `Authorization`, `X-Auth-Token` or `X-Api-Key`, is never stored. A matching call with one rejects with InvalidArgument unless
+ * you set `headers`. If that returns no such header, the console warns. `headers` also runs when a call has no JWT of its own, to learn its user.
+ * The origin of a string `match` counts as one of `origins`.
  * The option `fetch` is called with `(url, init)`.
  */
 export interface OfflineFetchOptions
   extends Pick<
     ReplayOptions,
-    "headers" | "request" | "onResponse" | "idempotencyKey" | "timeout" | "maxServerFailures" | "fetch"
+    "headers" | "origins" | "request" | "onResponse" | "idempotencyKey" | "timeout" | "maxServerFailures" | "fetch"
   > {
   /**
    * The writes that may be queued: the start of their URL, such as "/api/notes", or a function that tests a request.
@@ -20,7 +22,10 @@ export interface OfflineFetchOptions
    * Leave out sign-ins, searches and any request that `headers` makes.
    */
   match: string | ((request: Request) => boolean);
-  /** Requests with the same key are sent in call order, and others concurrently. It can't be async. Default: all have the same key. */
+  /**
+   * Requests with the same key are sent in call order, and others concurrently. It can't be async. Default: all have the same key.
+   * While a key has another user's requests, new ones get the key with "@" and their own user appended, so that they do not wait.
+   */
   key?(request: Request): Key;
   /**
    * A call without an answer after so many milliseconds resolves as queued, and its attempt goes on until `timeout`.
@@ -34,6 +39,12 @@ export interface OfflineFetchOptions
   queuedResponse?(request: Request, messageId: string): Response | Promise<Response>;
   /** An abort rejects the call, but the request stays stored and is sent. Default: false. */
   keepAborted?: boolean;
+  /**
+   * Stores and queues a write although a field of its JSON or form body has a password. Default: false, and such a write is sent at once,
+   * even ahead of queued ones, or rejects as with plain `fetch`. A field counts if it has a value, and a name that ends in "password", "passwd",
+   * "passphrase" or "pwd", which a digit or "confirm…" may follow.
+   */
+  storePasswords?: boolean;
   /** The URL of the engine's .wasm file. Default: the package's own copy. If you set it, also call `init(url)` before `deleteBroker`. */
   wasm?: string | URL;
 }
@@ -48,7 +59,7 @@ export interface OfflineFetch {
    *
    * | Case | Difference |
    * |---|---|
-   * | Headers | `Idempotency-Key` is added, and `Authorization` is not stored. A service worker sends no client hints |
+   * | Headers | `Idempotency-Key` is added, and credentials are not stored. A service worker sends no client hints |
    * | A redirect to a site without CORS | The call resolves as queued, and the request fails later |
    * | `mode: "no-cors"` | There is no idempotency key, and any answer from another origin counts as saved |
    * | `keepalive`, `signal` | They apply only to the attempt that the call itself makes |
@@ -61,7 +72,9 @@ export interface OfflineFetch {
    *
    * A page that is closing stores a `keepalive` write without sending it if the write has no idempotency key, if an earlier request of
    * its key is unanswered, or if `headers` has to wait for something. A write that it can't store at once, such as one with a file, is sent
-   * instead, unless its key has queued requests.
+   * instead, unless its key has queued requests. It stores in localStorage, which holds about 5 MB.
+   *
+   * After `deleteBroker`, this is plain `fetch` until any tab calls `createOfflineFetch` with the name again.
    *
    * Errors: those of `fetch`, InvalidArgument, Closed, VersionTooNew; a storage error if earlier requests of its key are unsent.
    */
@@ -73,6 +86,7 @@ export interface OfflineFetch {
   unsent: Live<PendingMessage<StoredRequest>[]>;
   /**
    * Sends failed and retrying requests now, and resolves with their number. A failed one goes before the waiting requests of its key.
+   * One that is superseded is not sent or counted.
    *
    * Errors: InvalidArgument, LoadFailed, Closed, storage errors.
    */

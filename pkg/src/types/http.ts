@@ -9,7 +9,7 @@ export type Verdict = "done" | "retry" | "fail";
 export interface HttpOptions {
   /**
    * Headers of every request, such as a token, or a function that returns them before each attempt. The function gets the request without its body,
-   * and may return `undefined` as the value of a header to leave out. If it throws, the request is retried.
+   * and may return `undefined` as the value of a header to leave out. If it throws, the request is retried. Throw `SignInRequired` to make it wait for its user.
    */
   headers?: HeadersInit | ((request: Request) => HeadersInit | Record<string, string | undefined> | Promise<HeadersInit | Record<string, string | undefined>>);
   /**
@@ -25,6 +25,11 @@ export interface HttpOptions {
 
 /** Options of `replay`. */
 export interface ReplayOptions extends HttpOptions {
+  /**
+   * The origins, other than the page's, that get the credentials from `headers`, such as `["https://api.example.com"]`. Default: none.
+   * A request to any other origin goes without them. If it was made with a credential, or gets a 401, it waits, and its `lastError` names this option.
+   */
+  origins?: readonly (string | URL)[];
   /**
    * The request fails once so many of its attempts have got a 5xx or no answer. Those made offline and answers with `Retry-After` are not counted,
    * and `retryNow` starts the count again. Default: Infinity.
@@ -104,6 +109,14 @@ export interface StoredRequest {
   method: string;
   /** By lower-case names. */
   headers: Record<string, string>;
+  /** The names of the credential headers that were left out. Absent if there were none. */
+  omitted?: string[];
+  /** The user whom the request's JWT named. The request waits while the option `headers` gives another user's JWT, or no credential. */
+  subject?: string;
+  /** The user whom the page named in `<meta name="pocket-broker-user">`. The request waits while the site names another. */
+  user?: string;
+  /** A later PUT or DELETE to its URL has succeeded, so it is never sent. */
+  superseded?: true;
   /** Text as a string; other bytes as an ArrayBuffer, or as a Blob from 1 MiB on. Absent when there is none. */
   body?: Blob | ArrayBuffer | string;
   /** As in `fetch`. Absent for the default, "same-origin". */

@@ -52,13 +52,14 @@ export interface Reason {
    * |---|---|
    * | `"unanswered"` | The network failed, the time ran out, or the response broke off |
    * | `"answered"` | The response calls for a retry, as a 401 or a 500 does |
-   * | `"portal"` | A web page came instead of JSON, as from a captive portal |
+   * | `"portal"` | A web page or a challenge came instead of the API's answer, as from a captive portal or a firewall |
    * | `"signIn"` | The request waits for its user to sign in |
    * | `"paused"` | The request's server has asked for a pause |
    * | `"outage"` | Other requests to the same server are failing |
    * | `"failing"` | The request has failed with a 5xx, or it waits because the server can't deliver its form's page |
    * | `"refused"` | The request has failed, because the server refused the last attempt |
    * | `"unsure"` | The request has failed without showing whether it was applied |
+   * | `"superseded"` | The request has failed, and a later PUT or DELETE to its URL has succeeded. No retry sends it |
    * | `"dependencyCancelled"` | A message that it waited for with `after` was cancelled |
    * | `"waiting"` | It has not failed, and waits for something else, such as a free connection or its queue |
    * | `"thrown"` | A callback of `replay` has thrown, or the request could not be made |
@@ -73,6 +74,7 @@ export interface Reason {
     | "outage"
     | "refused"
     | "unsure"
+    | "superseded"
     | "dependencyCancelled"
     | "waiting"
     | "thrown";

@@ -1,5 +1,6 @@
 /** The states of an unsent row of `<pocket-unsent>`. "behind" is any other wait, as for an earlier change. */
-export type UnsentState = "offline" | "behind" | "sending" | "signIn" | "forbidden" | "failing" | "refused" | "unsure";
+export type UnsentState =
+  "offline" | "behind" | "sending" | "signIn" | "forbidden" | "failing" | "refused" | "unsure" | "superseded";
 
 /**
  * The texts of `<pocket-unsent>`. The names from `offline` to `sent` are the states of a row.
@@ -14,6 +15,7 @@ export type UnsentState = "offline" | "behind" | "sending" | "signIn" | "forbidd
  * | `failing` | The server keeps failing. |
  * | `refused` | This change was refused. |
  * | `unsure` | It may have been saved. Check before you retry. |
+ * | `superseded` | A newer change has replaced this one. |
  * | `sent` | Sent. |
  * | `earlier` | An earlier try may have been saved. |
  * | `heading`, `deletion` | Unsent changes, Delete |
@@ -30,15 +32,24 @@ export type UnsentState = "offline" | "behind" | "sending" | "signIn" | "forbidd
  * | `engine` | This site's offline support can't start. |
  * | `error` | That did not work. Try again. |
  *
- * To show `signIn` yourself, throw an error with the words "sign in" from your `headers` function. If a change may have been applied, the element adds `earlier`
+ * To show `signIn` yourself, throw `SignInRequired` from your `headers` function. If a change may have been applied, the element adds `earlier`
  * to its refused row and to the question `confirm`, because discarding undoes nothing on the server.
  */
 export type UnsentTexts = Record<
-  UnsentState | "heading" | "earlier" | "deletion" | "fix" | "retry" | "discard" | "confirm" | "error",
+  | Exclude<UnsentState, "superseded">
+  | "heading"
+  | "earlier"
+  | "deletion"
+  | "fix"
+  | "retry"
+  | "discard"
+  | "confirm"
+  | "error",
   string
 > &
   Partial<
     Record<
+      | "superseded"
       | "sent"
       | "sentHeading"
       | "reopen"

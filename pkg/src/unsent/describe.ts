@@ -30,6 +30,7 @@ export const withStoredReason = (row: Row): Row => ({
 /** `ahead`: the state of the row that it waits for. `outages`: from `outageStates`. */
 export function stateOf(row: Row, ahead: string | undefined, outages: Map<string, UnsentState>): UnsentState {
   const kind = row.reason?.kind;
+  if (kind === "superseded") return kind;
   if (row.state === "failed") {
     if (!row.mayBeApplied || kind === "refused") return "refused";
     return kind === "failing" ? kind : "unsure";

@@ -21,9 +21,12 @@ export function drawRow(item: HTMLElement, entry: Entry, state: UnsentState | "s
   const { messageId } = row;
   const label = context.label(entry);
   const isRefused = state === "refused";
+  const isSuperseded = state === "superseded";
   const isFailed = row.state === "failed";
   const doubt =
-    isFailed && row.mayBeApplied && state !== "unsure" ? ` ${isRefused ? texts.earlier : texts.unsure}` : "";
+    isFailed && row.mayBeApplied && state !== "unsure" && !isSuperseded
+      ? ` ${isRefused ? texts.earlier : texts.unsure}`
+      : "";
   const hasReason = isRefused || (state === "unsure" && row.headers["HttpBody"]);
   const notify = (text: string): unknown => part(item, "p", "notice", text);
   item.setAttribute("part", `row ${state}`);
@@ -31,7 +34,8 @@ export function drawRow(item: HTMLElement, entry: Entry, state: UnsentState | "s
   // Each retry changes the words of a row that waits.
   part(item, "p", "status", texts[state] + doubt).setAttribute("aria-live", isFailed ? "polite" : "off");
   drawQuote(item, hasReason ? reasonOf(row) : (receipt?.said ?? ""), texts.more);
-  drawValues(item, texts.left, leftOf(entry));
+  // No retry brings these values back, so the user gets to read them.
+  drawValues(item, isSuperseded ? "" : texts.left, isSuperseded ? entry.fields : leftOf(entry));
   if (item.dataset["state"] !== state) notify("");
   item.dataset["state"] = state;
 
@@ -47,7 +51,8 @@ export function drawRow(item: HTMLElement, entry: Entry, state: UnsentState | "s
     button("dismiss", texts.dismiss, async () => offline[FORMS]?.receipts.dismiss([messageId]));
     return;
   }
-  button("retry", texts.retry, async () => offline.retry({ messageId: row.blockedBy ?? messageId }));
+  if (isSuperseded) item.querySelector("[part=retry]")?.remove();
+  else button("retry", texts.retry, async () => offline.retry({ messageId: row.blockedBy ?? messageId }));
   button("discard", texts.discard, async () => {
     if (!confirm(`${texts.confirm}\n${label}${row.mayBeApplied ? `\n${texts.earlier}` : ""}`)) return;
     // On a link that stalls, the call may wait for the engine's download.

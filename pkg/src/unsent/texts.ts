@@ -11,6 +11,7 @@ export const TEXTS: Required<UnsentTexts> = {
   failing: "The server keeps failing.",
   refused: "This change was refused.",
   unsure: "It may have been saved. Check before you retry.",
+  superseded: "A newer change has replaced this one.",
   earlier: "An earlier try may have been saved.",
   deletion: "Delete",
   fix: "Fix",

@@ -96,7 +96,7 @@ export interface AttemptContext {
   /** The calls of `fetchBatch` that have not ended. */
   openBatches?: number;
   /** `run` for one request that carries all the messages. Only a pause holds it back. */
-  runBatch?<T>(destination: string, send: () => Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
+  runBatch?<T>(destination: string, send: (past: Past) => Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
   /** Whether the last request that was sent for a message ran out of time, in any tab. */
   hasTimedOut(messageId: string): boolean;
   /** The result of an earlier attempt that was not stored. If there is one, the request must not be sent again. */
@@ -105,6 +105,11 @@ export interface AttemptContext {
   readonly replayed?: Map<string, unknown> | undefined;
   /** A server has just asked for a pause of `ms` milliseconds. It holds whatever the result of the attempt is. */
   pause?(destination: string, ms: number): void;
+  /** Only in an activation: the failed messages of its queue, and `retryWith` for them. */
+  failures?: {
+    list(): Promise<Message[]>;
+    retryWith(messageId: string, body: unknown): Promise<boolean>;
+  };
   /** The call may take so many milliseconds from now. */
   extend?(ms: number): void;
 }

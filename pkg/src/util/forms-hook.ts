@@ -70,6 +70,8 @@ export interface Press {
 /** What `forms` does for one call. */
 export interface FormCall extends Press {
   readonly endOfWait: AbortSignal | undefined;
+  /** Whose form it is, unless this page's meta tag decides that. */
+  readonly user: string | Promise<string> | undefined;
   /** Only for a stale form: its direct attempt with a current token. Rejects if it must not be sent now. */
   renew?(
     request: StoredRequest,

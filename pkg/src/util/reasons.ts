@@ -1,15 +1,12 @@
-// The `Reason` of a failure that was thrown or stored. No other code may look at the words of a failure.
+// The `Reason` of a failure that was thrown or stored. Words count only for a stored failure that has no reason.
 import type { Reason } from "../types/pending.js";
-import { safely, shown } from "./errors.js";
+import { safely } from "./errors.js";
 
 /** The key of the reason on an error of the package's. Entries that are bundled apart share it. */
 const REASON: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.reason");
 
 /** What the engine stores if a handler gives no reason: `Reason::ERROR`. It tells such a record from an older one. */
 const UNSTATED: string = "error";
-
-/** With these words, an application's error asks for a sign-in. They do not count within a word, a host or a path. */
-const SIGN_IN = /(^|[^a-z\d./-])sign[ _-]in(to)?(?![a-z]|[\w-]*\.\w)/i;
 
 /** The sentences of versions up to 0.3.0, which stored no reason. Do not update them when today's sentences change. */
 const RELEASED: [Reason["kind"], RegExp][] = [
@@ -19,7 +16,7 @@ const RELEASED: [Reason["kind"], RegExp][] = [
   ["outage", /^Not sent yet: other requests to /],
   ["failing", /the form's page answered \d/],
   ["unanswered", /can't be reached|the device is offline|longer than `timeout`|^The answer broke off/],
-  ["signIn", SIGN_IN],
+  ["signIn", /(^|[^a-z\d./-])sign[ _-]in(to)?(?![a-z]|[\w-]*\.\w)/i],
 ];
 
 /** So many characters show that one of those sentences quotes an answer. */
@@ -28,10 +25,14 @@ const QUOTED = 50;
 /** Gives an error the reason that is stored if it ends an attempt. */
 export const withReason = (kind: Reason["kind"], error: Error): Error => Object.assign(error, { [REASON]: kind });
 
+/** A RetryLater, which the engine knows by its name. Its class would bring the main entry into the others. */
+export const notYet = (kind: Reason["kind"], why: string, after?: number): Error =>
+  withReason(kind, Object.assign(new Error(`Not sent yet: ${why}.`), { name: "RetryLater", after }));
+
 /** For what has kept a request from being sent, such as an error of `headers`. */
 export function thrownReason(error: unknown): Reason {
   const kind = safely(() => (error as { [REASON]?: Reason["kind"] })[REASON]);
-  return { kind: kind ?? (SIGN_IN.test(shown(error).message) ? "signIn" : "thrown") };
+  return { kind: kind ?? "thrown" };
 }
 
 /** Whether an error says that its request may have been applied, and must not be repeated. */

@@ -47,7 +47,8 @@ test("the repeats stop when `headers` finds another user", async (t) => {
   await page.evaluate(async () => {
     const { createOfflineFetch } = await import("/pkg/dist/fetch.js");
     let calls = 0;
-    const headers = () => (++calls > 2 ? Promise.reject(new DOMException("Another user", "RetryLater")) : {});
+    // The first call is for the write's user.
+    const headers = () => (++calls > 3 ? Promise.reject(new DOMException("Another user", "RetryLater")) : {});
     createOfflineFetch("notes", { match: "/api/", headers });
   });
   await post(page, "a", {}, api(303, { Location: site.forbidding + api(200) }));

@@ -244,7 +244,7 @@ check("a token that `headers` would not replace is logged while the write still 
   const logs = f.logs();
   const { post } = f.open({ headers: () => {}, fetch: async () => new Response() });
   h.equal((await post("milk", { headers: { Authorization: "mine" } })).status, 200);
-  h.match(logs[0], /`headers` has no Authorization/);
+  h.match(logs[0], /authorization.*`headers`/);
 });
 
 check("an abort removes a request that is being stored, waiting or being sent, but not a queued one", async (h, f) => {
@@ -353,7 +353,7 @@ check("a body that can't be read, or whose record is deleted during the attempt,
 
 check("a database of a newer format is refused", async (h, f) => {
   const name = h.name();
-  (await h.raw(`pocket-broker:fetch:${name}`, 4)).close();
+  (await h.raw(`pocket-broker:fetch:${name}`, 5)).close();
   const { offline, post, requests } = f.open({ name });
   for (const call of [() => post("milk"), offline.flush]) h.equal((await f.failure(call)).code, "VersionTooNew");
   h.equal([offline.unsent.getSnapshot(), offline.unsent.error.code, requests], [undefined, "VersionTooNew", []]);

@@ -4,7 +4,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { inPage, withPages } from "../fixtures/harness.mjs";
 import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
 
-const FORMAT = 3;
+const FORMAT = 4;
 
 const save = withFetch(async (h, f, pb) => {
   const { dump } = await import("/fixtures/database.mjs");
@@ -136,6 +136,47 @@ inPage(
     for (const status of [201, 201, 201]) (await next()).answer(status);
     h.equal([await offline.flush(), requests.map(({ body }) => body)], [0, ["a", "b", "c"]]);
   }),
+);
+
+const saveOwned = withFetch(async (_, f, pb) => {
+  const { dump } = await import("/fixtures/database.mjs");
+  const headers = () => ({ Authorization: f.jwt({ sub: "ann" }) });
+  const { offline, direct, post, next, shows } = f.open({ name: "saved", ...f.NO_ENGINE, headers });
+  await direct("superseded", 429, {}, { method: "PUT" });
+  (await next()).answer(422);
+  await shows(([row]) => row.state === "failed");
+  await direct("newer", 200, {}, { method: "PUT" });
+  await direct("queued", 429, { "Retry-After": "1" }, { headers: headers() });
+  dispatchEvent(new Event("pagehide"));
+  post(new TextEncoder().encode("journal"), { keepalive: true, headers: headers() });
+  const journal = Object.entries(localStorage).filter(([key]) => key.startsWith("pocket-broker:fetch:"));
+  await offline.close();
+  return JSON.stringify(await pb.encodeBody([await dump("pocket-broker:fetch:saved"), Object.fromEntries(journal)]));
+});
+
+withPages("in format 4 and its journal, requests wait for their user, and a superseded one stays", 1, async ([page]) =>
+  page.run(
+    withFetch(async (h, f, pb, saved) => {
+      const { restore } = await import("/fixtures/database.mjs");
+      const [entry, journal] = await pb.decodeBody(JSON.parse(saved));
+      for (const [, { request }] of entry.stores.requests.records) h.equal(request.subject, "ann");
+      await restore(entry, "pocket-broker:fetch:saved");
+      Object.assign(localStorage, journal);
+      const sent = [];
+      let sub = "bob";
+      const { offline } = f.open({
+        name: "saved",
+        origins: [entry.stores.requests.records[0][1].request.url],
+        headers: () => ({ Authorization: f.jwt({ sub }) }),
+        fetch: async (...call) => new Response(sent.push(await new Request(...call).text())),
+      });
+      h.equal([await offline.flush(), sent], [3, []]);
+      sub = "ann";
+      await offline.retry();
+      h.equal([await offline.flush(), sent], [1, ["queued", "journal"]]);
+    }),
+    await fixtureOf(page, "fetch-4-owners", saveOwned),
+  ),
 );
 
 withPages(

@@ -1,7 +1,7 @@
 // A write that is made as its page is left arrives or is stored, and passes no backlog. fetch-parity has the single write to a healthy server.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { origins, settle, start } from "../fixtures/fetch-origins.mjs";
+import { api, origins, settle, start } from "../fixtures/fetch-origins.mjs";
 
 const WAYS = {
   navigates: (page, site) => page.goto(`${site.own}/fixtures/empty.html`),
@@ -50,6 +50,15 @@ for (const [way, leave] of Object.entries(WAYS)) {
     assert.equal(await (await site.open(NO_ENGINE)).evaluate("offline.flush()"), 1);
   });
 
+  test(`the page ${way}: writes that are too large for keepalive are stored`, async (t) => {
+    const site = await origins(t);
+    const page = await site.open();
+    await onPageHide(page, 'post("a".repeat(2 ** 20), init); post(new Uint8Array(1_500_000).fill(200), init)');
+    await leave(page, site);
+    await settle(await site.open());
+    assert.ok(site.bodies().join() === ["a".repeat(2 ** 20), "\xc8".repeat(1_500_000)].join());
+  });
+
   for (const [kind, code] of Object.entries({
     text: 'post("b", init)',
     bytes: 'post(new TextEncoder().encode("b"), init)',
@@ -83,6 +92,28 @@ test("a page that returns from the back/forward cache sends its write, and then 
     ],
     [201, ["a", "b"], []],
   );
+});
+
+test("a page that is left stores a write with its user, and sends one with a password without storing it", async (t) => {
+  const site = await origins(t);
+  const page = await site.open();
+  const stored = await page.evaluate(async (url) => {
+    const { createOfflineFetch } = await import("/pkg/dist/fetch.js");
+    const headers = () => ({ Authorization: `Bearer e30.${btoa('{"sub":"ann"}')}.x` });
+    const offline = createOfflineFetch("notes", { match: "/api/", headers, idempotencyKey: false });
+    addEventListener("pagehide", () => {
+      for (const body of ['{"password":"hunter2"}', "a"]) offline.fetch(url, { method: "POST", body, keepalive: true });
+    });
+    dispatchEvent(new Event("pagehide"));
+    for (let turns = 0; turns < 100; turns += 1) await undefined;
+    return Object.values(localStorage).filter((item) => item.includes("/api/"));
+  }, api());
+  assert.deepEqual(
+    stored.map((item) => JSON.parse(item)[0].request).map(({ body, subject }) => [body, subject]),
+    [["a", "ann"]],
+  );
+  await site.until(() => site.received[0]);
+  assert.deepEqual(site.bodies(), ['{"password":"hunter2"}']);
 });
 
 test("tabs that stay open send the writes of one that is left, once", async (t) => {

@@ -134,7 +134,8 @@ parity("queued, and sent from another address", {}, (site, page) =>
     if (isHidden(call, plain, site)) return assertHidden(site, page, plain);
     const failed = await settle(page);
     const { status, redirected, type } = plain.saw;
-    const isSaved = type === "opaque" || [201, 204].includes(status) || (status === 200 && !redirected);
+    const isProof = status === 201 || (status === 204 && call.init.method !== "POST");
+    const isSaved = type === "opaque" || isProof || ([200, 204].includes(status) && !redirected);
     assert.deepEqual([saw, take(site), failed.length], ["queued", plain.got, isSaved ? 0 : 1]);
   }),
 );

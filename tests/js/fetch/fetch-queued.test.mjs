@@ -286,18 +286,28 @@ check(
   },
 );
 
-check("deleteBroker deletes the stored requests, and a later call starts afresh", async (h, f, pb) => {
-  const { name, offline, direct, next, shows } = f.open();
+check("after deleteBroker, a call is plain fetch until the next createOfflineFetch", async (h, f, pb) => {
+  const { name, settings, offline, direct, next, shows } = f.open();
+  const databases = async () => (await indexedDB.databases()).filter((database) => database.name.includes(name));
   await direct("a");
   await next();
   await pb.deleteBroker(name);
   await shows((rows) => rows.length === 0);
-  h.equal(
-    [await offline.flush(), (await indexedDB.databases()).filter((database) => database.name.includes(name))],
-    [0, []],
-  );
-  await direct("b");
-  h.equal((await next()).body, "b");
+  h.equal([(await direct("b", 503)).status, (await f.failure(() => direct("c"))).name], [503, "TypeError"]);
+  h.equal([await offline.flush(), await databases()], [0, []]);
+  f.createOfflineFetch(name, settings);
+  h.ok(f.isQueued(await direct("d")));
+  h.equal((await next()).body, "d");
+});
+
+check("a page that was frozen during deleteBroker does not create the database again", async (h, f, pb) => {
+  const { name, offline, direct, shows } = f.open();
+  await shows(() => true);
+  document.dispatchEvent(new Event("freeze"));
+  await pb.deleteBroker(name);
+  document.dispatchEvent(new Event("resume"));
+  h.equal([(await direct("a", 503)).status, await offline.flush()], [503, 0]);
+  h.equal(await h.until(async () => !(await indexedDB.databases()).some((each) => each.name.includes(name))), true);
 });
 
 withPages(
@@ -398,24 +408,4 @@ check("with keepAborted, an abort rejects the call, and its request is sent once
   (await next()).answer(201);
   await shows((rows) => rows.length === 1 && rows[0].state === "failed");
   h.equal([await offline.flush(), requests.map(({ body }) => body)], [1, ["running", "unstored"]]);
-});
-
-check("a queued form that gets its own form back is done, and one warning names forms", async (h, f) => {
-  const warnings = [];
-  h.patch(console, "warn", () => (text) => warnings.push(/`forms`/.test(text)));
-  let page;
-  const { offline, post } = f.open({
-    fetch: async () =>
-      Object.defineProperty(new Response(page, { status: page ? 200 : 503 }), "redirected", { value: false }),
-  });
-  const warningsAfter = async (field) => {
-    page = undefined;
-    await post(new URLSearchParams("_token=1&note[title]=a"));
-    page = `<form><input name="_token"><input name="${field}"></form>`;
-    while ((await offline.flush()) > 0);
-    return warnings.splice(0);
-  };
-  h.equal([await warningsAfter("search"), await warningsAfter("note[title]")], [[], [true]]);
-  await offline.broker();
-  h.equal(await warningsAfter("note[title]"), []);
 });

@@ -39,32 +39,29 @@ check("a request that a released build has stored without a reason is shown by i
   );
 });
 
-check(
-  'only the words "sign in" in an error of `headers` ask for a sign-in, with and without the engine',
-  async (h, f) => {
-    f.logs();
-    for (const hasEngine of [false, true]) {
-      for (const [text, expected] of [
-        ["Sign in to send your notes.", "signIn"],
-        ["It waits for a sign-in.", "signIn"],
-        ["No token from api.acme-design.info", "behind"],
-        ["No token from sign-in.example.com/sign-in", "behind"],
-        ["The limit was reached, so we pause.", "behind"],
-      ]) {
-        const app = f.open({ headers: () => Promise.reject(new Error(text)) });
-        if (hasEngine) await app.offline.broker();
-        await app.post("a");
-        await app.shows(([row]) => row?.state === (hasEngine ? "retrying" : "ready"));
-        h.equal(await f.drawn(app.offline), [expected], text);
-        await app.offline.close();
-      }
+check("only SignInRequired from `headers` asks for a sign-in, with and without the engine", async (h, f) => {
+  const { SignInRequired } = await import("pocket-broker/fetch");
+  f.logs();
+  for (const hasEngine of [false, true]) {
+    for (const [error, expected] of [
+      [new SignInRequired(), "signIn"],
+      [new SignInRequired("Bitte anmelden."), "signIn"],
+      [new Error("Sign in to send your notes."), "behind"],
+    ]) {
+      const app = f.open({ headers: () => Promise.reject(error) });
+      if (hasEngine) await app.offline.broker();
+      await app.post("a");
+      await app.shows(([row]) => row?.state === (hasEngine ? "retrying" : "ready"));
+      h.equal(await f.drawn(app.offline), [expected], error.message);
+      await app.offline.close();
     }
-  },
-);
+  }
+});
 
 check("an error of `headers` that asks for a sign-in is not logged as a mistake", async (h, f) => {
   const logged = f.logs();
-  const app = f.open({ headers: () => Promise.reject(new Error("Please sign in.")) });
+  const { SignInRequired } = await import("pocket-broker/fetch");
+  const app = f.open({ headers: () => Promise.reject(new SignInRequired()) });
   await app.offline.broker();
   await app.post("a");
   await app.shows(([row]) => row?.state === "retrying");

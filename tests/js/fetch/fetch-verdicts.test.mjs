@@ -22,6 +22,7 @@ check(
       ["unsure", 200, { "HX-Redirect": "/login" }],
       ["failing", 503, {}, "Down", { maxServerFailures: 1 }],
       ["portal", 200, page, "<p>Log in to the Wi-Fi"],
+      ["portal", 202, { "x-amzn-waf-action": "challenge" }, ""],
       ["answered", 409, {}, "The request is in progress"],
       ["answered", 202, { "Pocket-Broker-Queued": "1" }],
       ...[401, 403, 419, 423, 425, 500].map((status) => ["answered", status]),
@@ -72,6 +73,24 @@ check(
     }
   },
   { skip: onlyInTestAll },
+);
+
+check(
+  "a call is queued after a challenge that looks like a success, and after a refusal that is temporary",
+  async (h, f) => {
+    for (const [status, headers, isQueued] of [
+      [202, { "x-amzn-waf-action": "challenge" }, true],
+      [413, { "Retry-After": "60" }, true],
+      [413, {}, false],
+      [409, { Link: '<https://api.example/idempotency>; rel="describedby"' }, true],
+      [409, { Link: '<https://site.example/wp-json/>; rel="https://api.w.org/"' }, false],
+    ])
+      h.equal(
+        f.isQueued(await f.open(f.NO_ENGINE).direct("a", status, headers)),
+        isQueued,
+        `${status} ${headers.Link}`,
+      );
+  },
 );
 
 check("a failed request can be discarded and retried, with a new key only after a sure refusal", async (h, f) => {

@@ -70,7 +70,9 @@ test("the answer to a queued form", async (t) => {
     ["a page that breaks off", { isCut: true }, "in doubt"],
     ["JSON", json({ id: 5 }), "done"],
     ["SvelteKit's failure", json({ type: "failure", status: 400, data: '[{},"Milk","Taken"]' }), "refused: Taken"],
-    ["500", { status: 500 }, "retried"],
+    ["500", { status: 500 }, "in doubt"],
+    ["a firewall's challenge", { status: 202, headers: { "x-amzn-waf-action": "challenge" } }, "retried"],
+    ["a 301 to a GET that answers 204", redirect("/v2", 301), "in doubt", { "GET /v2": { status: 204 } }],
   ]) {
     await t.test(`${name}: ${expected}`, async () => {
       assert.equal(await resultWith(site, { "POST /save": answer, ...routes }), expected);
@@ -91,10 +93,32 @@ test("the answer to a queued form", async (t) => {
     assert.equal(resultOf(await site.flush()), "in doubt");
   });
 
+  await t.test("a write with JSON and its idempotency key, after a 500 or a whole page: retried", async () => {
+    for (const answer of [{ status: 500 }, SIGN_IN]) {
+      await site.page.evaluate("offline.cancel({})");
+      site.routes = { "POST /save": answer };
+      await site.queue('{ body: "{}", headers: { "Content-Type": "application/json" } }');
+      assert.equal(resultOf(await site.flush()), "retried");
+    }
+  });
+
+  await t.test("a redirect to a home page with the sign-in form: done if it names the user", async () => {
+    const home = (user) => layout("<form method=post><input name=p type=password></form>", user);
+    for (const signIn of ['"/"', "undefined"]) {
+      const options = `{ match: "/save", ...PocketBroker.forms({ signIn: ${signIn} }) }`;
+      await site.page.evaluate(`void PocketBroker.createOfflineFetch("site", ${options})`);
+      assert.equal(await resultWith(site, { "POST /save": redirect("/"), "GET /": home("ann") }), "done");
+      assert.equal(await resultWith(site, { "POST /save": redirect("/"), "GET /": home("") }), "in doubt");
+      const denied = await resultWith(site, { "POST /save": redirect("/?next=/save"), "GET /": home("ann") });
+      assert.match(denied, signIn === "undefined" ? /in doubt/ : /^refused/);
+    }
+  });
+
   await t.test("without signIn, a redirect to what looks like one: in doubt", async () => {
     await site.page.evaluate('void PocketBroker.createOfflineFetch("site", { match: "/", ...PocketBroker.forms() })');
+    const nobodys = SIGN_IN.replace('content="ann"', 'content=""');
     for (const to of ["/users/sign_in", "/gate"])
-      assert.equal(await resultWith(site, { "POST /save": redirect(to), "GET /gate": SIGN_IN }), "in doubt");
+      assert.equal(await resultWith(site, { "POST /save": redirect(to), "GET /gate": nobodys }), "in doubt");
   });
 });
 
@@ -154,6 +178,25 @@ test("the form's page before an attempt", async (t) => {
       assert.deepEqual(await site.page.evaluate(call), ["InvalidArgument", name]);
     }
   });
+});
+
+test("without the option user, a form waits for the user of its page, and holds up no other user's", async (t) => {
+  const site = await formSite(t, {}, { user: null });
+  const signIn = async (user) => {
+    site.routes = { "GET /new": layout(form(), user), "GET /": layout("", user) };
+    await site.navigate("location.reload()");
+  };
+  const titles = () => site.writes.map(({ body }) => new URLSearchParams(body).get("title"));
+  site.routes = { "GET /new": { status: 503 } };
+  await site.queue();
+  await signIn("bob");
+  assert.equal(resultOf(await site.flush()), "waits for its user");
+  await site.page.evaluate(
+    'offline.fetch("/save", { method: "POST", body: new URLSearchParams("title=Tea") }).then(() => {})',
+  );
+  assert.deepEqual(titles(), ["Tea"]);
+  await signIn("ann");
+  assert.deepEqual([await site.flush(), titles(), (await site.receipts()).length], [[], ["Tea", "Milk"], 1]);
 });
 
 test("a run of forms loads its page again only if a token or the user may have changed", async (t) => {

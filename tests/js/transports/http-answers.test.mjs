@@ -167,7 +167,7 @@ forEachSender(
     ])
       h.match(await waits(accept, page), /captive portal/);
     for (const accept of ["*/*", "text/html", "application/json, text/html"])
-      h.equal(await waits(accept, page), undefined, accept);
+      h.equal(await waits(accept, [200, html, "<li>Milk</li>"]), undefined, accept);
     for (const answer of [
       [200, html, "OK"],
       [201, html, '{"note":"<b>"}'],

@@ -108,7 +108,8 @@ forBothSenders(
 forBothSenders(
   "a fetch that rewrites the URL and returns the browser's Response may get a web page",
   async (h, _, t) => {
-    const sender = await t.open({ fetch: () => fetch("/fixtures/blank.html") });
+    const page = URL.createObjectURL(new Blob(["<p>Saved"], { type: "text/html" }));
+    const sender = await t.open({ fetch: () => fetch(page) });
     await sender.add("a");
     await sender.start();
     h.equal([await sender.failed(), await sender.waiting()], [[], []]);

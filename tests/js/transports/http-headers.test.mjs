@@ -9,6 +9,7 @@ forReplay("a header that request has removed is not sent, and one that it has on
       fetch: server.fetch,
       request,
       headers: { Authorization: "token", Accept: "text/plain" },
+      origins: ["https://bucket.invalid"],
     });
     await sender.add("a");
     await sender.start();

@@ -66,7 +66,7 @@ after(async () => {
 });
 
 forBothSenders(
-  "a redirect is followed; 201, 202 and 204 after it mean done, and a 200 goes to the error queue once, with its key",
+  "a redirect is followed; 201 after it means done, and a 200 goes to the error queue once, with its key",
   async (h, _, t) => {
     const send = async (status, final, options = {}) => {
       const mark = crypto.randomUUID();
@@ -82,10 +82,9 @@ forBothSenders(
       const requests = async () => (await fetch(`${t.data.origin}/seen?mark=${mark}`)).json();
       return { sender, requests, lines: (await requests()).map(({ line }) => line), failed: await sender.failed() };
     };
-    for (const final of [201, 202, 204]) {
-      const { lines, failed } = await send(308, final);
-      h.equal([lines, failed], [["POST /redirect 3", "POST /final 3", "POST /redirect 5", "POST /final 5"], []]);
-    }
+    const created = await send(308, 201);
+    h.equal(created.lines, ["POST /redirect 3", "POST /final 3", "POST /redirect 5", "POST /final 5"]);
+    h.equal([created.failed, (await send(301, 204)).failed.length], [[], 2]);
     const { sender, requests, lines, failed } = await send(303, 200);
     h.equal([lines, failed.length], [["POST /redirect 3", "GET /final 0", "POST /redirect 5", "GET /final 0"], 2]);
     h.match(failed[0].exceptionMessage, /redirected the request to http:\S+\/final\?.*`onResponse`/);

@@ -69,7 +69,7 @@ inPage("replay waits for headers that are a promise, and leaves out a header wit
       return new Response(null, { status: 204 });
     };
     await broker.enqueue("requests", { url: "http://127.0.0.1/", method: "GET", headers: {} });
-    await broker.drain("requests", t.replay({ headers, fetch }));
+    await broker.drain("requests", t.replay({ headers, fetch, origins: ["http://127.0.0.1"] }));
     h.equal(Object.keys(values).map((name) => sent.get(name)), ["token", null, null]);
   }
 });
@@ -104,7 +104,7 @@ inPage("a stored request arrives as it was, with the message's id as its key, in
   const requests = [await t.post(url, '{"n":1}', { "Content-Type": "application/json", "X-Trace": "t1" }), await t.post(url, bytes), await t.post(url, form), await t.post(url, new Uint8Array(1_500_000).fill(5)),
     await t.toStoredRequest(new Request(url, { method: "DELETE" })), await t.toStoredRequest(new Request(url)), await t.post(url, "x", { "Idempotency-Key": "own", Authorization: "stale" })];
   const ids = await broker.enqueueMany("requests", requests);
-  h.equal(await broker.drain("requests", t.replay({ headers: () => ({ Authorization: "fresh" }) })), { handled: 7, failed: 0, remaining: 0 });
+  h.equal(await broker.drain("requests", t.replay({ headers: () => ({ Authorization: "fresh" }), origins: [url] })), { handled: 7, failed: 0, remaining: 0 });
   const seen = await t.seen(mark);
   h.equal(seen.map(({ method }) => method), ["POST", "POST", "POST", "POST", "DELETE", "GET", "POST"]);
   h.equal(seen.map(({ headers }) => headers["idempotency-key"]), [...ids.slice(0, 6), "own"]);

@@ -159,7 +159,7 @@ is<Mutual<typeof H.toStoredRequest, typeof C.toStoredRequest>>();
 is<Mutual<Parameters<typeof H.replay>, Parameters<typeof C.replay>>>();
 is<Mutual<Parameters<typeof H.fetchBatch>[2], Parameters<typeof C.fetchBatch>[2]>>();
 is<Equal<H.Verdict, C.Verdict>>();
-is<Equal<Exclude<keyof H.ReplayOptions, keyof C.HttpOptions>, "request" | "onResponse" | "maxServerFailures" | "progress">>();
+is<Equal<Exclude<keyof H.ReplayOptions, keyof C.HttpOptions>, "request" | "onResponse" | "maxServerFailures" | "progress" | "origins">>();
 is<Equal<Parameters<NonNullable<H.ReplayOptions["onResponse"]>>, [Response, P.Message<H.StoredRequest>, P.Transaction]>>();
 is<Equal<Parameters<NonNullable<H.ReplayOptions["request"]>>, [Request, P.Message<H.StoredRequest>, P.Transaction]>>();
 is<Equal<ReturnType<typeof H.replay>, P.Handler<H.StoredRequest>>>();

@@ -173,7 +173,7 @@ export interface Transaction extends Verbs, Views {
 }
 
 export interface Reason {
-  kind: "unanswered" | "answered" | "portal" | "signIn" | "failing" | "paused" | "outage" | "refused" | "unsure" | "dependencyCancelled" | "waiting" | "thrown";
+  kind: "unanswered" | "answered" | "portal" | "signIn" | "failing" | "paused" | "outage" | "refused" | "unsure" | "superseded" | "dependencyCancelled" | "waiting" | "thrown";
   status?: number; isPage?: boolean;
 }
 export interface Progress { loaded: number; total: number | null }
@@ -373,6 +373,7 @@ export interface StoredRequest {
   url: string; method: string; headers: Record<string, string>; body?: Blob | ArrayBuffer | string;
   credentials?: RequestCredentials; redirect?: RequestRedirect; referrerPolicy?: ReferrerPolicy; cache?: RequestCache;
   mode?: RequestMode; referrer?: string; integrity?: string; priority?: "high" | "low" | "auto";
+  omitted?: string[]; subject?: string; user?: string; superseded?: true;
 }
 
 export function natsTransport(options: { connection: unknown; stream: string; subjectPrefix?: string }): Transport;

@@ -6,4 +6,4 @@ type Others = "heading" | "earlier" | "deletion" | "fix" | "retry" | "discard" |
 declare const released: Record<States | Others, string>;
 
 export const texts: UnsentTexts = released;
-export const states: Record<UnsentState, string> = released;
+export const states: Record<Exclude<UnsentState, "superseded">, string> = released;

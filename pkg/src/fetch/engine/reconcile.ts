@@ -1,6 +1,5 @@
 // Copies to the records what has become of their messages, so that pages without the engine know it too.
 import { resultOf } from "../../util/indexed-db.js";
-import { recordWith } from "../database.js";
 import type { Row } from "../host.js";
 import { isFailed, isRelayed, type Listed, type RequestRecord, retried } from "../record.js";
 import type { RequestStore } from "../store.js";
@@ -33,17 +32,8 @@ export const failed = ({ headers, lastError, reason, mayBeApplied }: Row): Parti
 });
 
 /** Changes records by id. The broker has the truth, so a power failure may undo this. */
-export async function change(store: RequestStore, changes: Map<string, Partial<RequestRecord>>): Promise<void> {
-  if (changes.size === 0) return;
-  await store.write("relaxed", [...changes.keys()], (stores) =>
-    Promise.all(
-      [...changes].map(async ([id, fields]): Promise<void> => {
-        const record = await recordWith(stores, id);
-        if (record !== undefined) stores.requests.put({ ...record, ...fields });
-      }),
-    ),
-  );
-}
+export const change = (store: RequestStore, changes: Map<string, Partial<RequestRecord>>): Promise<void> =>
+  store.amend("relaxed", [...changes.keys()], ({ id }) => changes.get(id));
 
 async function remove(store: RequestStore, records: Listed[]): Promise<void> {
   if (records.length === 0) return;

@@ -4,13 +4,15 @@ import { RetryLater } from "../../index.js";
 import type { Handler } from "../../types/activation.js";
 import type { Broker } from "../../types/broker.js";
 import type { StoredRequest } from "../../types/http.js";
+import type { Message } from "../../types/messages.js";
 import { shown } from "../../util/errors.js";
 import { IS_CURRENT } from "../../util/fetch-hooks.js";
 import { SIGNED_OUT } from "../../util/forms-hook.js";
-import { withReason } from "../../util/reasons.js";
+import { notYet, withReason } from "../../util/reasons.js";
 import { POLL } from "../cache.js";
 import type { Host, Row } from "../host.js";
 import { isFailed, isLeased, retried } from "../record.js";
+import { supersede } from "../supersede.js";
 import type { HandOver } from "./hand-over.js";
 import { change } from "./reconcile.js";
 
@@ -27,7 +29,7 @@ export function sender(
 
   const checkUser = async (): Promise<void> => {
     if ((await store.isSignedOut()) || (await Reflect.get(broker, IS_CURRENT)?.()) === false)
-      throw withReason("signIn", new RetryLater(POLL, `Not sent yet: ${SIGNED_OUT}.`));
+      throw notYet("signIn", SIGNED_OUT, POLL);
   };
 
   /** Why a message must not be sent now, if so. Usually that needs no read. */
@@ -53,17 +55,21 @@ export function sender(
     onAttempt(id);
     const obstacle = await obstacleTo(id).catch((error: unknown) => shown(error).message);
     if (obstacle !== undefined) throw withReason("waiting", new RetryLater(POLL, obstacle));
-    const { answer, isDone, serverFailures: earlierFailures } = store.cache.get(id) ?? {};
+    const { answer, isDone, serverFailures: earlierFailures, request: known } = store.cache.get(id) ?? {};
     // The user's retry of a failed request has to reach the server.
-    if (answer === undefined || judged.has(id) || ("HttpStatus" in headers && !isDone)) return { earlierFailures };
+    if (answer === undefined || judged.has(id) || ("HttpStatus" in headers && !isDone))
+      return { earlierFailures, known };
     // `onResponse` may act as the user.
     await checkUser();
     const discard = (): void => {
       judged.add(id);
       change(store, new Map([[id, { answer: undefined, lease: undefined }]])).catch(() => {});
     };
-    return { earlier: { answer, discard }, earlierFailures };
+    return { earlier: { answer, discard }, earlierFailures, known };
   };
 
-  return replayWith(() => ({ ...host.settings, checkUser }), beforeAttempt);
+  const onReplace = ({ messageId, key, body }: Message<StoredRequest>): Promise<void> =>
+    supersede(host, store.cache.get(messageId) ?? { order: Infinity, key, request: body });
+
+  return replayWith(() => ({ ...host.settings, checkUser }), beforeAttempt, onReplace);
 }

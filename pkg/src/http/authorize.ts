@@ -1,0 +1,60 @@
+// Decides whether a stored request may go with the credentials that the option `headers` has given.
+import type { StoredRequest } from "../types/http.js";
+import { SIGNED_OUT } from "../util/forms-hook.js";
+import { notYet } from "../util/reasons.js";
+import { report } from "../util/unheard.js";
+import { credentialsIn, subjectOf, taggedUser } from "./credentials.js";
+import { KEY_HEADER } from "./key.js";
+import type { ReplaySettings } from "./settings.js";
+import { isCrossOrigin } from "./target.js";
+
+/** Milliseconds between the checks of a request that waits for its user. With a wait of its own, it slows no other user's requests. */
+const RECHECK = 5_000;
+/** The option may have a secret under a name that `credentialsIn` does not know. */
+const MAY_BE_SECRET = /token|key|session|[cx]srf/;
+
+/** Whose request it is, if that is known. */
+export const ownerOf = ({ subject, user }: StoredRequest): string | undefined => subject ?? user;
+
+/** Deletes the secrets from `given` unless the application has named the URL's origin. If it has deleted any, it returns what to do about that. */
+export function withhold(given: Headers, url: string, { origins }: ReplaySettings): string | undefined {
+  const { origin } = new URL(url);
+  if (!isCrossOrigin(url) || origins.includes(origin)) return undefined;
+  const others = [...given.keys()].filter((name) => name !== KEY_HEADER && MAY_BE_SECRET.test(name));
+  const secrets = [...credentialsIn(given), ...others];
+  for (const name of secrets) given.delete(name);
+  return (
+    secrets[0] && `\`headers\` gives no token to ${origin}. If it needs one, add "${origin}" to the option \`origins\`.`
+  );
+}
+
+function checkOwner(given: Headers, { subject, user }: StoredRequest, settings: ReplaySettings): void {
+  const current = subjectOf(given);
+  // A token that is no JWT does not tell its user.
+  const isOther = current === undefined ? credentialsIn(given).length === 0 : current !== subject;
+  const lacksToken = subject !== undefined && settings.hasHeaders && isOther;
+  const isOthersPage = user !== undefined && !settings.asksServerForUser && user !== (taggedUser() ?? user);
+  if (lacksToken || isOthersPage) throw notYet("signIn", SIGNED_OUT, RECHECK);
+}
+
+/**
+ * Changes `given`, and throws if the request has to wait. Returns what to say if the server then asks for a credential.
+ * `own`: the names of the credentials that the attempt has from its caller.
+ */
+export function authorize(
+  given: Headers,
+  stored: StoredRequest,
+  settings: ReplaySettings,
+  own: string[] = [],
+): string | undefined {
+  const { url, omitted = [] } = stored;
+  if (own.length === 0) checkOwner(given, stored, settings);
+  const missing = omitted.filter((name) => !given.has(name)).join(", ");
+  const withheld = withhold(given, url, settings);
+  const hint = missing && `The request's header ${missing} is never stored. Return it from the option \`headers\`.`;
+  if (hint) report("A queued request lacks a credential", url, hint);
+  for (const name of own) given.delete(name);
+  if (own.length > 0) return undefined;
+  if (withheld && omitted.length > 0) throw notYet("thrown", withheld.slice(0, -1));
+  return withheld || hint || undefined;
+}
