@@ -2,7 +2,7 @@ import { createOfflineFetch } from "pocket-broker/fetch";
 import { forms } from "pocket-broker/forms";
 import "pocket-broker/unsent";
 
-const offline = createOfflineFetch("feedback", { match: "/api/feedback", ...forms({ retryServerErrors: false }) });
+const offline = createOfflineFetch("feedback", { match: "/api/feedback", ...forms() });
 document.querySelector("pocket-unsent")!.offline = offline;
 
 addEventListener("submit", async (event) => {

@@ -28,7 +28,8 @@ export function createRest({ collections, user, headers }: Options) {
   const name = `rest-${owner}`;
   const routes = collections.map((url) => new RegExp(`^${normalizeUrl(url).replace(/\/:\w+/g, "/[^/]+")}$`));
   const match = (request: Request): boolean => request.headers.has(PLACEHOLDER_HEADER);
-  const offline = createOfflineFetch(name, { match, headers, fetch: send, queuedResponse });
+  const origins = collections.map(normalizeUrl);
+  const offline = createOfflineFetch(name, { match, headers, origins, fetch: send, queuedResponse });
   const database = openDB(`${name}-answers`, 1, { upgrade: (db) => db.createObjectStore("answers") });
   const answers = new Map<string, Answer>();
   const listeners = new Set<(saved?: Write) => void>();
