@@ -12,7 +12,7 @@ const OFFER_AGAIN = 6 * 3_600_000;
  * that was taken, and have lost its acknowledgement.
  */
 const OFFER_SOON = 150_000;
-/** Of the header with the id, and to spare. */
+/** Of the headers without the stream's name, and to spare. */
 const HEADER = 256;
 
 const BEHIND: SendResult = { status: "retry", reason: "Waits for the message before it." };
@@ -70,7 +70,7 @@ async function sendOne(server: Server, envelope: MessageEnvelope, payload: strin
   try {
     const link = await server.link();
     if (link.isConnecting) return { status: "retry", reason: "there is no connection to the NATS server" };
-    const most = (link.connection.info?.max_payload ?? Infinity) - HEADER;
+    const most = (link.connection.info?.max_payload ?? Infinity) - HEADER - names.stream.length;
     // The far side waits for this number and gets no further: a message of its own must tell it.
     if (size > most)
       return refused(

@@ -1,5 +1,5 @@
 // The server's side: streams and consumers that are made when they are absent, publishing, claims.
-import { jetstream, jetstreamManager, type Consumer, type ConsumerConfig, type JetStreamClient, type JetStreamManager, type JsMsg, type StreamConfig } from "@nats-io/jetstream";
+import { jetstream, jetstreamManager, type Consumer, type ConsumerConfig, type JetStreamClient, type JetStreamManager, type JetStreamPublishOptions, type JsMsg, type PubAck, type StreamConfig } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/nats-core";
 import { isBroken, Link, TIMEOUT } from "./link.js";
 import type { Names, Queue } from "./names.js";
@@ -12,7 +12,10 @@ const NANOS = 1_000_000;
 const KEPT = 30 * 86_400_000 * NANOS;
 /** Whoever has fetched a message and says nothing for so long is taken for dead. */
 const ACK_WAIT = 30_000 * NANOS;
-/** The stream may be missing, and then the claim of somebody else may just expire. */
+/** A stream that another client is creating is listed shortly before it takes messages. So many attempts allow for that, so many milliseconds apart. */
+const PUBLICATIONS = 4;
+const STREAM_START = 125;
+/** A cluster may still be storing the claim of somebody else, and that may just expire. */
 const CLAIMS = 3;
 /** How long a cluster gets to store a competing claim before it is read, in milliseconds per attempt. */
 const REPLICATION = 100;
@@ -27,6 +30,7 @@ const MESSAGE_TOO_LARGE = 10054;
 const NO_MESSAGE = 10037;
 const STREAM_NOT_FOUND = 10059;
 const STREAM_EXISTS = 10058;
+const WRONG_STREAM = 10060;
 const STORE_FAILED = 10077;
 /** The storage limit of the account, and that of the server. */
 const OUT_OF_STORAGE = [10002, 10023];
@@ -41,10 +45,13 @@ function numberOf(error: unknown): number | undefined {
   return typeof code === "number" ? code : undefined;
 }
 
-/** No stream takes the subject, or JetStream is off: by name, since there may be two copies of the client. */
+/** No stream takes the subject, or JetStream is off. By name, since there may be two copies of nats-core: jetstream then passes on the other copy's error. */
 function nobodyAnswered(error: unknown): boolean {
-  return (error as Error | undefined)?.name === "JetStreamNotEnabled";
+  const { name, cause } = Object(error) as { name?: string; cause?: Partial<Error> };
+  return name === "JetStreamNotEnabled" || cause?.name === "NoResponders";
 }
+
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Whether the account or the server has reached its storage limit, which all streams share. */
 export function isOutOfStorage(error: unknown): boolean {
@@ -67,7 +74,7 @@ export const CLOSED = "the NATS connection is closed: give the route a transport
 /** What failed, in words for the application. */
 export function wordsFor(error: unknown): string {
   const { name, message } = error instanceof Error ? error : { name: "", message: String(error) };
-  if (nobodyAnswered(error)) return "no stream takes the message: JetStream is off at the NATS server, or the stream is missing and may not be made with these permissions";
+  if (nobodyAnswered(error)) return "no stream takes the message: JetStream is off at the NATS server, the stream lacks the subjects of this subjectPrefix, or it is missing and may not be made with these permissions";
   if (numberOf(error) === CONSUMER_LIMIT) return "the NATS server has reached its limit on consumers, and every broker needs one: raise max_consumers of the stream or the account (from nats-server 2.15 the default is 1000)";
   if (name === "TimeoutError") return `the NATS server did not answer within ${TIMEOUT / 1_000} s`;
   if (isBroken(error)) return "the connection to the NATS server broke before it answered";
@@ -100,29 +107,32 @@ export class Server {
     const { watchdog, connection } = await this.link();
     const server = connection.info?.server_id;
     const isLarge = payload.length > SMALLEST;
-    const publishing = this.#publish(subject, payload, msgID);
+    const publishing = this.#store(this.names.stream, subject, payload, msgID === undefined ? {} : { msgID });
     try {
-      const wasThere = await (isLarge ? watchdog.expectLarge(publishing) : publishing);
+      const { duplicate } = await (isLarge ? watchdog.expectLarge(publishing) : publishing);
       if (isLarge) watchdog.largeArrived();
       const isExpected = this.#interrupted.get(msgID) === server;
       this.#interrupted.delete(msgID);
-      return wasThere && !isExpected;
+      return duplicate && !isExpected;
     } catch (error) {
       if (isBroken(error)) this.#interrupted.set(msgID, server);
       throw error;
     }
   }
 
-  async #publish(subject: string, payload: string, msgID?: string): Promise<boolean> {
+  /** Publishes into this stream and no other. The streams are made if they are missing. */
+  async #store(stream: string, subject: string, payload: string, options: Partial<JetStreamPublishOptions>): Promise<PubAck> {
     const { js } = await this.#clients();
-    const options = msgID === undefined ? {} : { msgID };
-    try {
-      return (await this.#answer(js.publish(subject, payload, options))).duplicate;
-    } catch (error) {
-      if (!nobodyAnswered(error)) throw error;
-      await this.#makeStreams();
-      // A stream that another client is creating is listed shortly before it takes messages.
-      return (await this.#answer(js.publish(subject, payload, { ...options, retries: 3 }))).duplicate;
+    const expect = { ...options.expect, streamName: stream };
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return await this.#answer(js.publish(subject, payload, { ...options, expect }));
+      } catch (error) {
+        if (numberOf(error) === WRONG_STREAM) throw new Error(`the subject ${subject} belongs to another stream than ${stream}: take it out of that stream's subjects, or choose another subjectPrefix`, { cause: error });
+        if (!nobodyAnswered(error) || attempt === PUBLICATIONS) throw error;
+      }
+      if (attempt === 1) await this.#makeStreams();
+      else await pause(STREAM_START);
     }
   }
 
@@ -133,15 +143,13 @@ export class Server {
 
   /** Claims a conversation for a broker, and gives the one who has it: the first who claimed it. */
   async claim(conversationId: string, broker: string): Promise<string> {
-    const { js } = await this.#clients();
     for (let attempt = 1; ; attempt += 1) {
       try {
-        await this.#answer(js.publish(this.names.claim(conversationId), broker, { expect: { lastSubjectSequence: 0 } }));
+        await this.#store(this.names.claims, this.names.claim(conversationId), broker, { expect: { lastSubjectSequence: 0 } });
         return broker;
       } catch (error) {
         if (attempt === CLAIMS) throw error;
-        if (nobodyAnswered(error)) await this.#makeStreams();
-        else if (numberOf(error) === WRITE_IN_FLIGHT) await new Promise((resolve) => setTimeout(resolve, attempt * REPLICATION));
+        if (numberOf(error) === WRITE_IN_FLIGHT) await pause(attempt * REPLICATION);
         else if (numberOf(error) !== WRONG_LAST_SEQUENCE) throw error;
       }
       // Also where the answer to an earlier try was lost: then the claim is ours. One that expired meanwhile is claimed again.

@@ -195,6 +195,7 @@ const SLOW = [
   "nats-limits",
   "nats-link",
   "nats-server",
+  "nats-streams",
   "outbox",
   "docs-tus",
   "zones",
@@ -330,6 +331,7 @@ const WITH_NATS = [
   "nats-limits",
   "nats-link",
   "nats-server",
+  "nats-streams",
   "zones",
 ];
 

@@ -299,22 +299,6 @@ inPage("a queue that is deleted at the server is made again, and so is a stream"
   await h.until(() => customer.acknowledgements.length === 3, "the third", 60_000);
 }, { timeout: 180_000 });
 
-inPage("a message is accepted while another client creates the stream", async (h) => {
-  const n = await import("/fixtures/nats.mjs");
-  const { names, connection } = await n.server();
-  const overlap = { error: { code: 400, err_code: 10065, description: "subjects overlap with an existing stream" } };
-  let publications = 0;
-  const request = async (subject, ...more) => {
-    // The first has no stream yet, and the second has one that does not listen yet.
-    if (subject.startsWith(`${names.subjectPrefix}.any.`) && ++publications <= 2) return connection.request("nobody", ...more);
-    const answer = await connection.request(subject, ...more);
-    return subject.includes("STREAM.CREATE") ? { data: new TextEncoder().encode(JSON.stringify(overlap)) } : answer;
-  };
-  const customer = new n.Peer(Object.create(connection, { request: { value: request } }), names);
-  const [{ status, reason }] = await customer.send(customer.first("Kitchen"));
-  h.equal([status, reason, publications], ["accepted", undefined, 3]);
-});
-
 inPage("what can't be sent says why", async (h) => {
   const n = await import("/fixtures/nats.mjs");
   const { url, names, connection } = await n.server();
