@@ -28,7 +28,7 @@ export interface NatsOptions {
   connection: NatsConnection | PromiseLike<NatsConnection>;
   /** The name of the JetStream stream that holds what is under way. The claims of conversations are in a second one, of this name and "-claims". What is missing is made. */
   stream: string;
-  /** What all subjects begin with. Default "pocket-broker". */
+  /** What all subjects begin with. Default "pocket-broker". Each prefix needs a `stream` of its own. */
   subjectPrefix?: string;
   /** Is told what keeps it from listening or answering: a missing permission, for example. It goes on trying by itself. Default: nobody is told. */
   onError?: (error: Error) => void;

@@ -169,7 +169,7 @@ export class Server {
     }
   }
 
-  /** The consumer of a queue. It is made if it is missing. */
+  /** The consumer of a queue. It is made if it is missing, and refused if it has other messages. */
   async consumer(queue: Queue): Promise<Consumer> {
     const { js, manager } = await this.#clients();
     const { stream } = this.names;
@@ -182,6 +182,9 @@ export class Server {
         throw second;
       });
     });
+    // A consumer's name does not have the prefix, because users' permissions name it.
+    const filter = info.config.filter_subjects?.join(", ") ?? info.config.filter_subject ?? ">";
+    if (filter !== queue.filter) throw new Error(`its consumer in the stream ${stream} has the filter ${filter}, not ${queue.filter}: give each subjectPrefix a stream of its own, or delete that consumer if nobody uses it`);
     return js.consumers.getConsumerFromInfo(info);
   }
 

@@ -77,6 +77,35 @@ for (const [age, core] of Object.entries(CORES)) {
 describe("beside another application", () => {
   before(async () => scripts.set("/nats-client.js", await natsClient()));
 
+  inFreshPage("a consumer with another filter is refused by name, and its messages are left alone", async (h) => {
+    const n = await import("/fixtures/nats.mjs");
+    const { names, connection } = await n.server();
+    const others = { ...n.freshNames(), stream: names.stream };
+    const subjects = [names, others].flatMap(({ subjectPrefix }) => [
+      `${subjectPrefix}.any.*.*`,
+      `${subjectPrefix}.to.>`,
+    ]);
+    await n.limitedStream(connection, names, { subjects });
+    const { consumers } = await n.manager(connection);
+    const queue = `svc-${n.token("Kitchen")}`;
+    const shop = new n.Peer(connection, names).listen("Kitchen");
+    await h.until(() => consumers.info(names.stream, queue).catch(() => false), "the first application's consumer");
+    shop.stop();
+    await h.until(() => shop.ends.length === 1, "its end");
+    const customer = new n.Peer(connection, names);
+    const order = customer.first("Kitchen");
+    await customer.send(order);
+
+    const second = new n.Peer(connection, others).listen("Kitchen");
+    await h.until(() => second.errors.length > 0, "a refusal");
+    for (const part of [queue, `${names.subjectPrefix}.any.`, `${others.subjectPrefix}.any.`, "subjectPrefix"])
+      h.ok(second.errors[0].includes(part), `${part} in: ${second.errors[0]}`);
+    h.equal((await consumers.info(names.stream, queue)).delivered.consumer_seq, 0);
+    shop.listen("Kitchen");
+    await h.until(() => shop.messages.length === 1, "the order");
+    h.equal([shop.messages, second.got], [[order], []]);
+  });
+
   inFreshPage("a message whose subject another stream captures waits, and says why", async (h) => {
     const n = await import("/fixtures/nats.mjs");
     const { names, connection } = await n.server();
