@@ -26,7 +26,7 @@ export interface Pull {
   take(message: JsMsg): void;
 }
 
-/** Resolves with whether the next message did not fit. Rejects if the consumer is gone or the connection breaks. */
+/** Resolves with whether the next message did not fit. Rejects if the pull is refused or the connection breaks. */
 export async function pull(consumer: Consumer, link: Link, { limit, signal, take }: Pull): Promise<boolean> {
   const isByBytes = "max_bytes" in limit;
   const messages: Messages = await consumer.fetch({ ...limit, expires: EXPIRES });
@@ -35,7 +35,7 @@ export async function pull(consumer: Consumer, link: Link, { limit, signal, take
   const stop = (): void => void drain(messages);
   signal.addEventListener("abort", stop);
   if (signal.aborted) stop();
-  const isDeleted = hearsOfDeletion(messages);
+  const conflict = conflictOf(messages);
   let count = 0;
   const reading = async (): Promise<void> => {
     for await (const message of messages) {
@@ -49,18 +49,24 @@ export async function pull(consumer: Consumer, link: Link, { limit, signal, take
     await link.answer(reading(), EXPIRES + TIMEOUT);
     return false;
   } catch (error) {
-    const isFull = isByBytes && (error as { code?: unknown }).code === CONFLICT && !(await isDeleted);
-    if (!isFull) throw error;
-    return true;
+    if ((error as { code?: unknown }).code !== CONFLICT) throw error;
+    const type = await conflict;
+    // A limit on bytes may be what the server objects to. The next pull has none.
+    if (isByBytes && type !== "consumer_deleted") return true;
+    if (type !== "exceeded_limits") throw error;
+    const advice = "create the consumer with a higher limit, such as max_waiting, or have fewer readers";
+    throw new Error(`the NATS server refuses the pull (${(error as Error).message}): ${advice}`, { cause: error });
   } finally {
     signal.removeEventListener("abort", stop);
     void messages.close();
   }
 }
 
-async function hearsOfDeletion(messages: Messages): Promise<boolean> {
-  for await (const { type } of messages.status()) if (type === "consumer_deleted") return true;
-  return false;
+/** Conflicts share their status. The client's events tell these two apart. */
+async function conflictOf(messages: Messages): Promise<"consumer_deleted" | "exceeded_limits" | undefined> {
+  for await (const { type } of messages.status())
+    if (type === "consumer_deleted" || type === "exceeded_limits") return type;
+  return undefined;
 }
 
 /** Asks for no more. What the server has sent meanwhile still comes: otherwise it would wait for the server's ack timeout. */

@@ -27,11 +27,12 @@ export interface Reading {
 
 /** Resolves when the signal has aborted and what is in hand has been dealt with. Rejects when there is no point in going on. */
 export async function readOn(reading: Reading, signal: AbortSignal): Promise<void> {
-  for (let failures = 0; !signal.aborted;) {
+  let failures = 0;
+  // That the consumer opens shows nothing: the server may still refuse every pull.
+  const served = (): void => { failures = 0; };
+  while (!signal.aborted) {
     try {
-      const consumer = await reading.open();
-      failures = 0;
-      await inBatches(consumer, reading, signal);
+      await inBatches(await reading.open(), reading, signal, served);
     } catch (error) {
       if (signal.aborted) return;
       reading.check();
@@ -46,8 +47,8 @@ export async function readOn(reading: Reading, signal: AbortSignal): Promise<voi
   }
 }
 
-/** Pulls the next messages while the last are handled. */
-async function inBatches(consumer: Consumer, { link, handle, check }: Reading, signal: AbortSignal): Promise<void> {
+/** Pulls the next messages while the last are handled. Calls `served` when a message comes, or a pull has run its time. */
+async function inBatches(consumer: Consumer, { link, handle, check }: Reading, signal: AbortSignal, served: () => void): Promise<void> {
   const size = new PullSize((await consumer.info(true)).num_ack_pending > 0);
   let waiting: JsMsg[] = [];
   let inHand: JsMsg[] = [];
@@ -63,6 +64,7 @@ async function inBatches(consumer: Consumer, { link, handle, check }: Reading, s
     inHand = [];
   };
   const take = (message: JsMsg): void => {
+    served();
     size.received(message.data.length);
     if (message.data.length > SMALLEST) link.watchdog.largeArrived();
     if (waiting.push(message) > 1) return;
@@ -76,7 +78,9 @@ async function inBatches(consumer: Consumer, { link, handle, check }: Reading, s
     while (!signal.aborted) {
       const began = performance.now();
       const pulling = pull(consumer, link, { limit: size.next(), signal, take });
-      size.ended(await (size.expectsLarge ? link.watchdog.expectLarge(pulling) : pulling));
+      const isFull = await (size.expectsLarge ? link.watchdog.expectLarge(pulling) : pulling);
+      size.ended(isFull);
+      if (!isFull) served();
       if (!signal.aborted) check();
       // A message that took long may be due for redelivery, unless it is acknowledged before the next pull.
       if (performance.now() - began > 2 * SIGN_OF_LIFE) await handled;

@@ -101,6 +101,53 @@ inPage("a broker that gets no consumer reports max_consumers, and listens as soo
   await h.until(() => shop.messages.length === 1, "the message", 40_000);
 });
 
+inPage("pulls past max_waiting back off, and the waits are short again once a message has come", async (h) => {
+  const n = await import("/fixtures/nats.mjs");
+  const { url, names, connection } = await n.server();
+  await n.limitedStream(connection, names, {});
+  const shop = new n.Peer(await n.connect(url), names);
+  const queue = `to-${shop.id}`;
+  const { consumers } = await n.manager(connection);
+  await consumers.add(names.stream, {
+    durable_name: queue,
+    filter_subject: `${names.subjectPrefix}.to.${shop.id}.>`,
+    ack_policy: "explicit",
+    max_waiting: 1,
+  });
+  const rival = connection.subscribe(`_INBOX.${shop.id}`);
+  connection.publish(`$JS.API.CONSUMER.MSG.NEXT.${names.stream}.${queue}`, "1", { reply: rival.getSubject() });
+  const waiting = async () => (await consumers.info(names.stream, queue)).num_waiting;
+  await h.until(waiting, "the rival's pull");
+
+  const timers = h.stopTimers();
+  const asksAgainAfter = async (ms) => {
+    const sent = () => shop.connection.stats().outMsgs;
+    const before = sent();
+    await timers.advance(ms - 1);
+    h.equal(sent(), before, `nothing is sent for ${ms} ms`);
+    await timers.advance(1);
+    h.ok(sent() > before, `it asks after ${ms} ms`);
+  };
+  shop.listen();
+  for (const [index, wait] of [1_000, 2_000, 4_000, 8_000, 16_000, 30_000].entries()) {
+    await h.until(() => shop.errors.length > index, "a refusal");
+    await asksAgainAfter(wait);
+  }
+  await h.until(() => shop.errors.length === 7, "the last refusal");
+  h.match(shop.errors[0], /refuses the pull.*maxwaiting.*max_waiting/);
+
+  rival.unsubscribe();
+  await h.until(async () => (await waiting()) === 0, "room for a pull");
+  await asksAgainAfter(30_000);
+  const customer = new n.Peer(connection, names).listen();
+  await customer.send(customer.first("Kitchen", { toBroker: shop.id }));
+  await h.until(() => customer.acknowledgements.length === 1, "the acknowledgement");
+  await n.empty(connection, names.stream);
+  await consumers.delete(names.stream, queue);
+  await h.until(() => shop.errors.length === 8, "the next failure");
+  await asksAgainAfter(1_000);
+});
+
 inPage("the transport sets max_consumers on its stream, unless the account has a lower limit", async (h) => {
   const n = await import("/fixtures/nats.mjs");
   for (const [user, expected] of [
