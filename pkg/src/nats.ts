@@ -9,6 +9,7 @@ import { checked } from "./checked.js";
 import { invalid, type BrokerError } from "./util/errors.js";
 import { denialReporter } from "./nats/denials.js";
 import { asError, Desk } from "./nats/listen.js";
+import { Losses } from "./nats/losses.js";
 import { Names } from "./nats/names.js";
 import { Outbox } from "./nats/outbox.js";
 import { readOn } from "./nats/reader.js";
@@ -55,34 +56,35 @@ export function natsTransport(options: NatsOptions): Transport {
   });
   // It outlives a call of `listen`, which the broker repeats whenever its services change.
   const outbox = new Outbox((error) => report(asError(error, "Acknowledgements or other answers are waiting for room in the stream")));
+  let latest: Losses | undefined;
   const transport: Transport = {
     send: (envelopes, context) => outsideAngular(() => {
       // From then on the transport has time limits of its own, which allow for a slow link.
       void server.link().then(() => contextOf(context)?.extend?.(Infinity), () => {});
-      return until(context.signal, sendAll(server, envelopes, context.signal));
+      return until(context.signal, sendAll(server, envelopes, context.signal, latest?.receipts()));
     }),
     /** Rejects when the connection is closed: nobody listens any more then. */
     listen: (deliver, context) => outsideAngular(async () => {
-      const { services, instanceId, signal, offerAgain } = context;
+      const { services, instanceId, signal } = context;
+      const losses = new Losses(server, context);
+      latest = losses;
       const link = await until(signal, server.link()).catch((error: unknown) => { if (!signal.aborted) throw error; });
       if (link === undefined) return;
       const desk = new Desk(server, outbox, deliver, instanceId, report);
       const queues = [server.names.brokerQueue(instanceId), ...services.map((service) => server.names.serviceQueue(service))];
-      // What has failed for lack of a connection need not wait for its back-off.
-      const resume = (): void => (context as { [RESUME]?: () => void })[RESUME]?.();
-      resume();
       // A closed connection can't be watched, and the readers say so.
       void link.watch(signal, {
-        reconnected: (isNewServer) => {
-          if (isNewServer) offerAgain();
-          resume();
+        connected: (serverId) => {
+          losses.connected(serverId);
+          // What has failed for lack of a connection need not wait for its back-off.
+          (context as { [RESUME]?: () => void })[RESUME]?.();
         },
         failed: denialReporter(stream, queues, report),
         cut: (silence) => report(new Error(`Nothing has come from the NATS server for ${silence / 1_000} s, so the transport connects again.`)),
       }).catch(() => {});
       await outbox.retryDuring(Promise.all(queues.map((queue) => readOn({
         link,
-        open: () => server.consumer(queue),
+        open: () => queue.kind === "to" ? losses.open(queue) : server.consumer(queue),
         handle: (messages) => desk.handle(messages, queue),
         report: (error) => report(asError(error, `The queue ${queue.durable} can't be read, which is tried again`)),
         check: () => { if (link.connection.isClosed()) throw new Error(CLOSED); },

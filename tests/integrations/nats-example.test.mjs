@@ -152,6 +152,22 @@ test("the pages replace their route after a closed connection, and a restart kee
   await (await device(t, `${url}kitchen.html?account=kitchen-2`)).orders("kitchen");
 });
 
+test("an open page resends its orders to a server whose data folder was replaced", LIMIT, async (t) => {
+  const PORT = await freePorts();
+  const first = await startExample(t, { PORT, DATA: await newData() });
+  const customer = await device(t, first.url);
+  await customer.order("soup, tea");
+  await customer.orders("server", "server");
+
+  await first.stop();
+  // The new folder has new keys, so the server refuses the old credentials.
+  const renewed = customer.getsCredentials();
+  const { url } = await startExample(t, { PORT, DATA: await newData() });
+  await renewed;
+  await (await device(t, `${url}kitchen.html`)).orders("kitchen", "kitchen");
+  await customer.orders("kitchen", "kitchen");
+});
+
 test("an instance id stays with the account that registered it, and only kitchens may serve", LIMIT, async (t) => {
   const variables = { PORT: 0, DATA: await newData() };
   const [customerId, kitchenId] = [randomUUID(), randomUUID()];

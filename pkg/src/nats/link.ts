@@ -16,8 +16,8 @@ const broken = (): Error => named(BROKEN, "the connection broke");
 export const isBroken = (error: unknown): boolean => (error as Error | undefined)?.name === BROKEN;
 
 export interface LinkEvents {
-  /** `isNewServer`: it is another server, or it has restarted. Only then can it have lost what it had accepted. */
-  reconnected(isNewServer: boolean): void;
+  /** The connection is up: at the start, and after each outage. */
+  connected(serverId: string | undefined): void;
   /** The server has sent an error. */
   failed(error: Error): void;
   /** The link was dropped after so many milliseconds of silence. */
@@ -65,14 +65,13 @@ export class Link {
   }
 
   /** Follows the connection until the signal aborts. */
-  async watch(signal: AbortSignal, { reconnected, failed, cut }: LinkEvents): Promise<void> {
+  async watch(signal: AbortSignal, { connected, failed, cut }: LinkEvents): Promise<void> {
     if (signal.aborted) return;
     const events = this.connection.status() as ReturnType<NatsConnection["status"]> & { stop?(): void };
     // A `return` of the iterator would wait for the next event; this is how the client ends them itself.
     const stop = (): void => events.stop?.();
     signal.addEventListener("abort", stop);
-    // A server gets a new id whenever it starts.
-    const servers = new Set([this.connection.info?.server_id]);
+    connected(this.connection.info?.server_id);
     this.watchdog.start(() => !this.isConnecting, cut);
     try {
       for await (const event of events) {
@@ -82,9 +81,7 @@ export class Link {
           for (const fail of [...this.#waiting]) fail(broken());
         } else if (event.type === "reconnect") {
           this.#endOutage();
-          const id = this.connection.info?.server_id;
-          reconnected(!servers.has(id));
-          servers.add(id);
+          connected(this.connection.info?.server_id);
         } else if (event.type === "error") failed(event.error);
       }
     } finally {

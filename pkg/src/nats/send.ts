@@ -1,6 +1,7 @@
 // Publishes a broker's messages, as fast as the link carries them.
 import type { MessageEnvelope, SendResult } from "../types/transmission.js";
 import { aged } from "../util/lifetime.js";
+import type { Receipts } from "./losses.js";
 import { isId } from "./names.js";
 import { isTooLarge, type Server, wordsFor } from "./server.js";
 import { encode, idOf } from "./wire.js";
@@ -30,6 +31,7 @@ export async function sendAll(
   server: Server,
   envelopes: readonly MessageEnvelope[],
   signal: AbortSignal,
+  receipts: Receipts | undefined,
 ): Promise<SendResult[]> {
   const began = Date.now();
   // A failed connection is each message's result.
@@ -41,6 +43,11 @@ export async function sendAll(
   let hasFailed = false;
   for (const [index, { envelope, payload }] of messages.entries()) {
     if (hasFailed || signal.aborted) break;
+    const known = receipts?.take(idOf(envelope));
+    if (known !== undefined) {
+      results[index] = known;
+      continue;
+    }
     // One message at a time waits for its turn, so that conversations take turns.
     await new Promise<void>((begun) => {
       const upload = async (): Promise<boolean> => {
@@ -49,6 +56,7 @@ export async function sendAll(
         const current = aged(envelope, Date.now() - began);
         const result = await sendOne(server, envelope, current === envelope ? payload : encode(current));
         results[index] = result;
+        receipts?.keep(idOf(envelope), result);
         hasFailed ||= result.status !== "accepted";
         return result.status === "accepted";
       };

@@ -88,6 +88,8 @@ export class Server {
   readonly #connection: NatsConnection | PromiseLike<NatsConnection>;
   /** The ids of the messages that were on their way when the link dropped, each with the id of its server. */
   readonly #interrupted = new Map<string | undefined, string | undefined>();
+  /** The names of the consumers that were found missing. */
+  readonly #missing = new Set<string>();
   #client: Promise<Client> | undefined;
 
   constructor(connection: NatsConnection | PromiseLike<NatsConnection>, names: Names) {
@@ -177,6 +179,7 @@ export class Server {
     const info = await look().catch(async (error: unknown) => {
       if (numberOf(error) === STREAM_NOT_FOUND) await this.#makeStreams();
       else if (numberOf(error) !== CONSUMER_NOT_FOUND) throw error;
+      this.#missing.add(queue.durable);
       return this.#answer(manager.consumers.add(stream, consumerConfig(queue))).catch((second: unknown) => {
         if (CONSUMER_EXISTS.includes(numberOf(second) ?? 0)) return look(); // Somebody else was faster.
         throw second;
@@ -187,6 +190,9 @@ export class Server {
     if (filter !== queue.filter) throw new Error(`its consumer in the stream ${stream} has the filter ${filter}, not ${queue.filter}: give each subjectPrefix a stream of its own, or delete that consumer if nobody uses it`);
     return js.consumers.getConsumerFromInfo(info);
   }
+
+  /** Whether the consumer of a queue was missing since the last call, even if the attempt that made it got no answer. */
+  takeMissing(queue: Queue): boolean { return this.#missing.delete(queue.durable); }
 
   /** The time by the server's clock, in epoch milliseconds. nats-server 2.9 tells only when the queue last delivered a message. */
   async now(queue: Queue): Promise<number> {

@@ -51,6 +51,9 @@ withServer("a server that is killed and started again loses nothing and delivers
     })();
     Object.assign(h.state, { n, shop, customer, reasons, sent, go, sending });
     await h.until(() => shop.messages.length > 50, "a beginning");
+    await h.until(() => customer.acknowledgements.length > 0, "a customer that listens");
+    // Each has offered once already, when it made its queue.
+    for (const peer of [shop, customer]) peer.offers = 0;
   }, server.url);
   await server.kill();
   await page.step(async (h) => {
