@@ -119,6 +119,13 @@ inPage("pulls past max_waiting back off, and the waits are short again once a me
   const waiting = async () => (await consumers.info(names.stream, queue)).num_waiting;
   await h.until(waiting, "the rival's pull");
 
+  // Newer servers send no refusal to a pull that asks for heartbeats. It times out instead.
+  const { publish } = shop.connection;
+  shop.connection.publish = (subject, data, options) => {
+    const isPull = subject.includes("MSG.NEXT");
+    const payload = isPull ? JSON.stringify({ ...JSON.parse(data), idle_heartbeat: 0 }) : data;
+    publish.call(shop.connection, subject, payload, options);
+  };
   const timers = h.stopTimers();
   const asksAgainAfter = async (ms) => {
     const sent = () => shop.connection.stats().outMsgs;
