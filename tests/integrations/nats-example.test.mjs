@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdtemp } from "node:fs/promises";
+import { mkdtemp, readFile, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -166,6 +166,22 @@ test("an open page resends its orders to a server whose data folder was replaced
   await renewed;
   await (await device(t, `${url}kitchen.html`)).orders("kitchen", "kitchen");
   await customer.orders("kitchen", "kitchen");
+});
+
+test("a kitchen whose account may serve twelve services with long names gets its orders", LIMIT, async (t) => {
+  const others = Array.from({ length: 11 }, (_, index) => String(index).padStart(128, "Station"));
+  const file = join(folder, "server/credentials.js");
+  const source = await readFile(file, "utf8");
+  const edited = source.replace('["Kitchen"]', JSON.stringify([...others, "Kitchen"]));
+  assert.notEqual(edited, source);
+  await writeFile(file, edited);
+  t.after(() => writeFile(file, source));
+
+  const { url } = await startExample(t, { PORT: 0, DATA: await newData() });
+  const kitchen = await device(t, `${url}kitchen.html`);
+  await kitchen.connection("connected");
+  await (await device(t, url)).order("soup");
+  await kitchen.orders("kitchen");
 });
 
 test("an instance id stays with the account that registered it, and only kitchens may serve", LIMIT, async (t) => {
