@@ -412,6 +412,13 @@ test("a site that leaves the copied worker keeps its waiting forms, and loses th
   assert.deepEqual(site.notes, ["ann: milk"]);
 });
 
+test("Turbo 7, whose requests look like a script's, follows a queued form to afterQueued", async (t) => {
+  const site = await signedIn(t, { script: "turbo7/dist/turbo.es2017-umd.js" });
+  site.network.cut();
+  await site.openForm();
+  await site.queue("milk");
+});
+
 test("Turbo: a queued form leaves its frame as it is, and arrives", async (t) => {
   const site = await signedIn(t, CLIENTS.Turbo);
   await site.openForm();

@@ -78,6 +78,24 @@ test("a sign-out and a password are not queued, although they match", SLOW, asyn
   await site.unsent(1);
 });
 
+test("a script's queued form gets 202, although it has some of Turbo's headers", SLOW, async (t) => {
+  const site = await offlineSite(t);
+  const stream = { Accept: "text/vnd.turbo-stream.html, text/html, application/xhtml+xml" };
+  const id = { "X-Turbo-Request-Id": "1" };
+  const post = (headers, n) =>
+    fetch("/save", { method: "POST", headers, body: new URLSearchParams({ n }) }).then(({ status }) => status, String);
+  site.network.cut();
+  for (const [n, headers] of [
+    { Accept: "text/vnd.turbo-stream.html, text/html" },
+    stream,
+    // `Turbo.fetch`, and @rails/request.js, which calls it.
+    { ...id, Accept: "application/json" },
+    { ...id, ...stream, "X-Requested-With": "XMLHttpRequest" },
+  ].entries())
+    assert.equal(await site.page.evaluate(post, headers, n), 202, JSON.stringify(headers));
+  await site.unsent(4);
+});
+
 test("a form that takes over a minute shows the server's own answer", SLOW, async (t) => {
   const site = await offlineSite(t);
   const probe = (resolve, end) => (response) => {
