@@ -1,4 +1,4 @@
-// No rule can know that a form was saved, so its input and the server's words are kept until its user dismisses them.
+// No rule can know that a form was saved, so its input and the server's words are kept until its user dismisses them or signs out.
 import type { StoredRequest } from "../types/http.js";
 import { broadcast } from "../util/broadcast.js";
 import { BrokerError } from "../util/errors.js";
@@ -16,8 +16,12 @@ const STORE = "receipts";
 const KEPT = 500;
 /** In milliseconds. */
 const KEEP_FILES = 86_400_000;
+/** The `user` of a record that has only a receipt's id. No user has a number for an id, so no build lists it. */
+const NOBODY = 0;
 
 interface Stored extends Receipt {
+  /** The key, which the store adds. */
+  order?: number;
   user: string;
   /** Only while it has files. */
   filesUntil: number | undefined;
@@ -79,20 +83,28 @@ async function transact<T>(name: string, work: (store: IDBObjectStore) => Promis
   }
 }
 
-const keysOf = (store: IDBObjectStore, index: "id" | "user", value: string): Promise<IDBValidKey[]> =>
+const keysOf = (store: IDBObjectStore, index: "id" | "user", value: IDBValidKey): Promise<IDBValidKey[]> =>
   resultOf(store.index(index).getAllKeys(value));
 
-/** In every queue. The words to a visitor who was not signed in are not private. */
+async function dropOldest(store: IDBObjectStore, user: IDBValidKey): Promise<void> {
+  for (const key of (await keysOf(store, "user", user)).slice(0, -KEPT)) store.delete(key);
+}
+
+/** In every queue. Those of a visitor who was not signed in are not private. */
 export async function dropOthersQuotes(user: string): Promise<void> {
-  const drop = async (store: IDBObjectStore): Promise<void> => {
-    for (const range of [IDBKeyRange.upperBound(user, true), IDBKeyRange.lowerBound(user, true)])
-      for (const other of await resultOf<Stored[]>(store.index("user").getAll(range)))
-        if (other.user && other.said) store.put({ ...other, said: "" });
+  const drop = async (store: IDBObjectStore): Promise<number> => {
+    const signedIn = await resultOf<Stored[]>(store.index("user").getAll(IDBKeyRange.lowerBound("", true)));
+    const others = signedIn.filter((stored) => stored.user !== user);
+    // A form may still be in its queue, and only the id keeps it from being sent again.
+    for (const { order, id } of others) store.put({ order, id, user: NOBODY });
+    await dropOldest(store, NOBODY);
+    return others.length;
+  };
+  const dropIn = async (name: string): Promise<void> => {
+    if ((await transact(name, drop)) > 0) broadcast(name, 0);
   };
   const names = (await indexedDB.databases()).map(({ name = "" }) => name);
-  await Promise.allSettled(
-    names.filter((name) => name.startsWith(receiptDatabase(""))).map((name) => transact(name, drop)),
-  );
+  await Promise.allSettled(names.filter((name) => name.startsWith(receiptDatabase(""))).map(dropIn));
 }
 
 export function receiptStore(queue: string, user = ""): ReceiptStore {
@@ -104,7 +116,7 @@ export function receiptStore(queue: string, user = ""): ReceiptStore {
   const add = (stored: Stored): Promise<void> =>
     change(async (store): Promise<void> => {
       if ((await keysOf(store, "id", stored.id)).length === 0) store.add(stored);
-      for (const key of (await keysOf(store, "user", user)).slice(0, -KEPT)) store.delete(key);
+      await dropOldest(store, user);
     });
   return {
     add(receipt): Promise<void> {

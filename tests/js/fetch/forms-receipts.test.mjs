@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { form, formSite, layout, RECEIPTS, redirect } from "../fixtures/form-site.mjs";
+import { shows } from "../support/on-page.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
 
 const typed = (type, body) => ({ headers: { "Content-Type": type }, body });
@@ -140,14 +141,6 @@ test("a receipt", async (t) => {
     assert.deepEqual((await site.receipts())[1].fields, [["title", "Да"]]);
   });
 
-  await t.test("is hidden from another user", async () => {
-    await page.evaluate(
-      'void PocketBroker.createOfflineFetch("site", { match: "/", ...PocketBroker.forms({ user: "bob" }) })',
-    );
-    assert.deepEqual(await site.receipts(), []);
-    await page.reload();
-  });
-
   await t.test("goes once there are 500 newer ones", { skip: onlyInTestAll }, async () => {
     await page.evaluate(`document.querySelector("pocket-unsent").remove();
       ${RECEIPTS}.list().then(async ([{ order, ...first }]) => {
@@ -157,6 +150,17 @@ test("a receipt", async (t) => {
       (await site.receipts()).map(({ id }) => Number(id)),
       [...Array(500).keys()],
     );
+  });
+
+  await t.test("is hidden from another user, whose page leaves only the id that prevents a repeat", async () => {
+    const ids = (await site.receipts()).map(({ id }) => id);
+    await page.evaluate(
+      'void PocketBroker.createOfflineFetch("site", { match: "/", ...PocketBroker.forms({ user: "bob" }) })',
+    );
+    assert.deepEqual(await site.receipts(), []);
+    await shows(async () => /Milk|Да/.test(JSON.stringify(await page.evaluate(records, DATABASE, 1))), false);
+    await page.reload();
+    assert.deepEqual([await site.receipts(), await page.evaluate(`${RECEIPTS}.has("${ids[0]}")`)], [[], true]);
   });
 
   await t.test("of a newer format is refused, and a form that can't get one stays", async () => {
