@@ -3,6 +3,7 @@ import { Database } from "../fetch/database.js";
 import { QUEUE } from "../fetch/host.js";
 import { KEEP_OUTCOMES } from "../fetch/record.js";
 import { openBroker } from "../index.js";
+import { coalesced } from "../util/coalesce.js";
 import { fetchDatabase } from "../util/fetch-hooks.js";
 import { deleteCopy, listCopies } from "./copies.js";
 import { loadEngine } from "./engine.js";
@@ -18,7 +19,7 @@ export async function deleteOldCopies(ahead: string[]): Promise<void> {
 }
 
 /** An outcome had the page that followed its form, and it expires only while its user's broker is open. */
-export async function deleteOthersOutcomes(): Promise<void> {
+export const deleteOthersOutcomes: () => Promise<void> = /* @__PURE__ */ coalesced(async (): Promise<void> => {
   const { user, userSince, cleanedFor } = memory;
   if (cleanedFor === userSince) return;
   const databases = ((await indexedDB.databases?.()) ?? []).map(({ name = "" }) => name);
@@ -30,7 +31,7 @@ export async function deleteOthersOutcomes(): Promise<void> {
     if (databases.includes(name)) await deleteOutcomes(name);
   }
   memory.cleanedFor = userSince;
-}
+});
 
 async function deleteOutcomes(name: string): Promise<void> {
   await loadEngine(memory.wasm);

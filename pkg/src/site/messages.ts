@@ -20,6 +20,8 @@ export type News =
   | Shown
   | { kind: "here" }
   | { kind: "submits" }
+  /** The user is leaving for a sign-out on another origin. */
+  | { kind: "signsOut" }
   /** `forms` has loaded a page for a queued form. */
   | { kind: "visited" }
   | { kind: "sent"; receipts: Receipt[] }

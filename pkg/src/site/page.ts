@@ -13,6 +13,7 @@ import { loadEngine } from "./engine.js";
 import { type FromPage, type FromWorker, type News, SITE } from "./messages.js";
 import { openQueue } from "./queue.js";
 import type { SiteSettings } from "./settings.js";
+import { onSignOutElsewhere } from "./sign-outs.js";
 
 /** Turbo and htmx run the scripts of a body again after each visit. */
 const STARTED = /* @__PURE__ */ Symbol.for(SITE);
@@ -60,6 +61,7 @@ class Page {
     for (const name of ["pageshow", "turbo:load"]) addEventListener(name, this.#announce);
     // `form.submit()` fires only the second.
     for (const name of ["submit", "formdata"]) addEventListener(name, () => this.#tell({ kind: "submits" }), true);
+    onSignOutElsewhere(() => this.#tell({ kind: "signsOut" }));
     workers.addEventListener("controllerchange", this.#announce);
     workers.addEventListener("message", ({ data }) => this.#hear(data?.[SITE]));
     setInterval((): void => {

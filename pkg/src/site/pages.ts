@@ -11,7 +11,8 @@ import { fetchUnlessSilent, inBackground, isGone, isUsable, untilCopied } from "
 import { allowsWasm, policyOf } from "./policy.js";
 import { type FetchEvent, scope, tell } from "./scope.js";
 import { isOwn } from "./settings.js";
-import { loadOf, noteLoad, noteUser, tabOf } from "./tabs.js";
+import { isSignOutUrl } from "./sign-outs.js";
+import { loadOf, noteLoad, noteSignOut, noteUser, tabOf } from "./tabs.js";
 
 /** With these, one URL has a page and several fragments, whether or not the server says so in `Vary`. */
 const FRAGMENT_HEADERS = ["accept", "hx-request", "hx-target", "turbo-frame", "x-requested-with"];
@@ -38,6 +39,11 @@ function wantsPage(request: Request): boolean {
   );
 }
 
+const isPrefetch = ({ headers }: Request): boolean => [...headers.keys()].some((name) => name.endsWith("purpose"));
+
+const namesUser = async (response: Response): Promise<boolean> =>
+  isHtml(response) && Boolean(readHtml((await (await readBody(response.clone()))?.text()) ?? "").user);
+
 const fragmentKey = ({ url, headers }: Request): string =>
   keyFor("fragment", [withoutHash(url), ...FRAGMENT_HEADERS.map((name) => headers.get(name))].join(" "));
 
@@ -46,14 +52,18 @@ export async function answerPage(event: FetchEvent): Promise<Response> {
   const at = now();
   const finding = copyFor(request);
   const isHopeless = (await isStillSilent()) && (await finding);
-  const response = isHopeless ? Response.error() : await fetchUnlessSilent(request, finding);
+  const maySignOut = isSignOutUrl(request.url) && wantsPage(request) && !isPrefetch(request);
+  const response = isHopeless ? Response.error() : await fetchUnlessSilent(request, maySignOut || finding);
   if (isUsable(response)) {
+    // A page that only asks "Are you sure?" still names its user.
+    if (maySignOut && !(await namesUser(response))) await noteSignOut(event);
     notePage(event, response, at);
     return response;
   }
   await untilCopied();
   // The user may have changed during the wait.
   const copy = await copyFor(request);
+  if (!copy && maySignOut) await noteSignOut(event);
   if (!copy) return response;
   const tab = tabFor(event);
   if (!wantsPage(request))

@@ -20,8 +20,8 @@ export type { OfflineSiteOptions } from "../types/site.js";
  * **Forms that are never queued.** Whatever `match` says, these go straight to the server, and fail offline as they do without the package:
  *
  * - A form that is sent to `signIn`. Without that option, one that is sent to a usual sign-in path, such as `/login`, `/sign_in` or `/session/new`.
- * - One whose last path segment, or a value in its query, is `logout`, `logoff`, `signout` or `session`, also spelt as in `sign_out` or `log-out`. Leave a
- *   longer name, such as `/user-logout`, out of `match`.
+ * - One whose last path segment, or a value in its query, is `logout`, `logoff`, `signout`, `endsession` or `session`, also spelt as in `sign_out` or
+ *   `log-out`. Leave a longer name, such as `/user-logout`, out of `match`.
  * - One with a value in an `<input type="password">`, or in a field with a name such as `new_password1`.
  *
  * **When a copy is shown.** The worker shows a copy if the network fails, the status is 429 or at least 502, or the site has answered no request for five
@@ -46,8 +46,11 @@ export type { OfflineSiteOptions } from "../types/site.js";
  * | An image from another origin, without `crossorigin` | Not copied, unless a copied style sheet names it |
  *
  * **When copies are deleted.** At the limit, the worker deletes images first, then the files that count as 15 MiB, then the oldest copies. A copy is deleted once
- * its URL redirects, or answers 403, 404 or 410. All copies, and the quotes in `<pocket-unsent>`, are deleted once the server has answered a sign-out, and when
- * the meta tag of a new page names another user or is empty.
+ * its URL redirects, or answers 403, 404 or 410. All copies, receipts and quotes are deleted at a sign-out, even one that fails, and when the meta tag of a
+ * new page names another user or is empty. Unsent forms stay.
+ *
+ * A sign-out is a link, form or navigation to any origin whose URL has one of the names above, as its last path segment or as the parameter `action`, `do`,
+ * `op`, `page` or `task`. `session` counts only if the form deletes it, or the server accepts the form. A page of this site that still names its user does not count.
  *
  * **Requests that your server will see.**
  *

@@ -3,9 +3,10 @@ import { deleteOthersQuotes } from "../forms/quotes.js";
 import { withoutHash } from "../http/target.js";
 import { sleep } from "../util/waiting.js";
 import { deleteCopies } from "./copies.js";
-import { type Load, memory, remember, type Tab } from "./memory.js";
+import { deleteOthersOutcomes } from "./leftovers.js";
+import { type Load, memory, now, remember, type Tab } from "./memory.js";
 import type { FromPage } from "./messages.js";
-import { type FetchEvent, scope, tell } from "./scope.js";
+import { type FetchEvent, scope, tell, type WorkerEvent } from "./scope.js";
 
 const LOADS_PER_TAB = 20;
 /** They may be loading, or return from the back/forward cache. */
@@ -33,11 +34,21 @@ export function noteLoad(tab: Tab, load: Load): void {
 
 /** The server has named this user in a page that was requested at `at`. */
 export async function noteUser(user: string, at: number): Promise<void> {
-  if (user === memory.user || at <= memory.userSince) return;
+  if (user !== memory.user && at > memory.userSince) await beginSession(user, at);
+}
+
+async function beginSession(user: string, at: number): Promise<void> {
   Object.assign(memory, { user, userSince: at, signedAt: at, wanted: [], receiptsUntil: 0 });
   for (const tab of Object.values(memory.tabs)) tab.loads = tab.loads.filter((load) => load.at >= at);
   await Promise.all([deleteCopies(), deleteOthersQuotes(user)]);
   await remember();
+}
+
+/** The next page may be on another site, or never arrive. If the session has survived, that page will name its user again. */
+export async function noteSignOut(event: WorkerEvent): Promise<void> {
+  await beginSession("", now());
+  // If this fails, it is tried again after the next page.
+  event.waitUntil(deleteOthersOutcomes().catch(() => {}));
 }
 
 export async function noteMessage(id: string, { kind, user, url, openedAt, passwords }: FromPage): Promise<void> {

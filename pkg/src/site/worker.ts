@@ -14,7 +14,7 @@ import { readPolicy } from "./policy.js";
 import { refreshPages } from "./refresh.js";
 import { type FetchEvent, scope } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
-import { loadOf, noteMessage, tabOf } from "./tabs.js";
+import { loadOf, noteMessage, noteSignOut, tabOf } from "./tabs.js";
 import { answerWrite, needsWorker, noteUnseenWrite, queueOf } from "./writes.js";
 
 export function startWorker(settings: SiteSettings): void {
@@ -39,7 +39,8 @@ export function startWorker(settings: SiteSettings): void {
   });
   scope.addEventListener("message", (event): void => {
     const message: FromPage | undefined = event.data?.[SITE];
-    if (message) event.waitUntil(inbox.hear(event.source.id, message, event.ports[0]).finally(remember));
+    if (message?.kind === "signsOut") event.waitUntil(recall().then(() => noteSignOut(event)));
+    else if (message) event.waitUntil(inbox.hear(event.source.id, message, event.ports[0]).finally(remember));
   });
   handleSync(() => recall().then(() => queueOf(settings, memory.user).broker()));
 }
@@ -63,7 +64,6 @@ function handlerFor(settings: SiteSettings, event: FetchEvent): ((event: FetchEv
 
 class Inbox {
   readonly #keepEngine = engineKeeper(() => memory.wasm);
-  readonly #deleteOutcomes = coalesced(deleteOthersOutcomes);
   readonly #refresh: () => Promise<void>;
 
   constructor(settings: SiteSettings) {
@@ -91,7 +91,7 @@ class Inbox {
     // A hard reload leaves a page without its worker. This fails while the worker is not active yet.
     if (load?.from === "unseen") await scope.clients.claim().catch(() => {});
     // What fails is tried again after the next page.
-    await Promise.allSettled([remember(), this.#keepEngine().finally(this.#deleteOutcomes), this.#copy(page, load)]);
+    await Promise.allSettled([remember(), this.#keepEngine().finally(deleteOthersOutcomes), this.#copy(page, load)]);
   }
 
   async #copy(

@@ -29,9 +29,8 @@ import { openQueue } from "./queue.js";
 import { visitPage, withoutRefreshes } from "./refresh.js";
 import type { FetchEvent } from "./scope.js";
 import { isOwn, type SiteSettings } from "./settings.js";
-import { loadOf, noteLoad, noteUser, submitterOf, tabOf } from "./tabs.js";
-
-const SIGN_OUT = /[/=]((log|sign)[-_]?out|log[-_]?off|session)(\.\w+)?\/?([;?&#]|$)/i;
+import { endsSession, isSignOutUrl, mayEndSession } from "./sign-outs.js";
+import { loadOf, noteLoad, noteSignOut, noteUser, submitterOf, tabOf } from "./tabs.js";
 
 interface Source {
   readonly client: string;
@@ -62,7 +61,7 @@ const isMatched = ({ ofFetch }: SiteSettings, request: Request): boolean =>
   matcherOf(ofFetch.match)(request.url, () => request.clone());
 
 const changesSession = ({ ofForms }: SiteSettings, { url }: Request): boolean =>
-  isSignIn(ofForms, url, url) || SIGN_OUT.test(url);
+  isSignIn(ofForms, url, url) || mayEndSession(url);
 
 /** The site has no option `headers` to put a credential back. Its page knows the passwords whose names do not tell. */
 const hasSecret = async ({ request, fields }: Submission, { passwords }: Tab): Promise<boolean> =>
@@ -87,9 +86,11 @@ export function needsWorker(settings: SiteSettings, { request, clientId }: Fetch
 }
 
 /** Notes a form that is left to the browser, so that the worker neither takes its flash message nor GETs its action. */
-export async function noteUnseenWrite({ request, resultingClientId = "" }: FetchEvent): Promise<void> {
-  if (!isOwn(request.url) || request.mode === "no-cors" || !isForm(withoutBody(request))) return;
+export async function noteUnseenWrite(event: FetchEvent): Promise<void> {
+  const { request, resultingClientId = "" } = event;
   await recall();
+  if (isSignOutUrl(request.url)) await noteSignOut(event);
+  if (!isOwn(request.url) || request.mode === "no-cors" || !isForm(withoutBody(request))) return;
   memory.mayHaveFlash = true;
   noteLoad(tabOf(resultingClientId), { url: request.url, at: now(), from: "form" });
   await remember();
@@ -112,25 +113,27 @@ export async function answerWrite(settings: SiteSettings, event: FetchEvent): Pr
 
 async function submit(settings: SiteSettings, event: FetchEvent, source: Source): Promise<Response> {
   const { request } = event;
-  const { userSince } = memory;
   const head = withoutBody(request);
   const tab = tabOf(source.client);
   const write: Write = { ...source, request, doubt: await doubtAbout(tab, head) };
   const mayQueue = isMatched(settings, request) && !changesSession(settings, request);
   // A body that can't be copied, as on a full disk, may still be sent.
   const sent =
-    mayQueue || write.doubt
+    mayQueue || write.doubt || mayEndSession(request.url)
       ? await withBodyOf(request, head)
           .then(submissionOf)
           .catch(() => undefined)
       : undefined;
+  // Not after the answer, because there may be none.
+  if (endsSession(request, sent?.fields)) await noteSignOut(event);
+  const { userSince } = memory;
   const isQueueable = mayQueue && sent && !(await hasSecret(sent, tab));
   const response = await (isQueueable ? sendOrQueue(settings, write, sent) : sendOnly(settings, write, sent));
   // A slow answer must not bring back a user who has signed out meanwhile.
   if (!isUsable(response) || isQueued(response) || memory.userSince !== userSince) return response;
   if (mayQueue || isForm(head)) memory.mayHaveFlash = true;
-  // The next page may be on another site, or never arrive.
-  if (SIGN_OUT.test(request.url) && response.status < 400) await noteUser("", now());
+  // It may have been a sign-out too, and the next page may be on another site.
+  if (mayEndSession(request.url) && response.status < 400) await noteUser("", now());
   notePage(event, response, now());
   return response;
 }

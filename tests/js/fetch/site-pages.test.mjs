@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { browserName } from "../fixtures/fetch-origins.mjs";
 import { stopWorker } from "../fixtures/fetch-site.mjs";
-import { file, offlineSite } from "../fixtures/offline-site.mjs";
+import { file, isOnDisk, offlineSite } from "../fixtures/offline-site.mjs";
 import { shows, until } from "../support/on-page.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
 import { serve } from "../support/server.mjs";
@@ -217,63 +217,6 @@ test("200 foreign images and 30 foreign scripts cost no page, and leave room for
   await site.unsent(1);
 });
 
-/** In the page: whether any cache or database has this text. */
-async function isOnDisk(text) {
-  const resultOf = (request) =>
-    new Promise((resolve) => request.addEventListener("success", () => resolve(request.result)));
-  const found = [];
-  for (const name of await caches.keys()) {
-    for (const copy of await (await caches.open(name)).matchAll()) found.push(await copy.text());
-  }
-  for (const { name } of await indexedDB.databases()) {
-    const database = await resultOf(indexedDB.open(name));
-    for (const store of database.objectStoreNames)
-      found.push(await resultOf(database.transaction(store).objectStore(store).getAll()));
-    database.close();
-  }
-  return JSON.stringify(found).includes(text);
-}
-
-test("after a sign-out, no page is left in a cache or in an outcome of 0.3.0", SLOW, async (t) => {
-  const site = await offlineSite(t, { markup: { "/edit": "Ann's diary" } });
-  await site.page.$eval("pocket-unsent", async ({ offline }) => {
-    const hook = (await offline.broker())[Symbol.for("pocket-broker.fetch")];
-    const record = () =>
-      hook.recordOutcome("requests", { id: crypto.randomUUID(), key: null, result: { body: "Ann's outcome" } });
-    await Promise.all(Array.from({ length: 300 }, record));
-  });
-  const found = () => Promise.all(["Ann's diary", "Ann's outcome"].map((text) => site.page.evaluate(isOnDisk, text)));
-  await shows(found, [true, true]);
-  await site.submit("logout");
-  await site.at("/login");
-  await shows(found, [false, false]);
-});
-
-test("a sign-out deletes the quotes of sent and failed forms, and keeps their input", SLOW, async (t) => {
-  const site = await offlineSite(t, { markup: { "/list": "Ann's list" } });
-  const refusals = [
-    (response) => response.writeHead(422, { "Content-Type": "text/html" }).end("<p>Ann's page"),
-    (response) => response.writeHead(409, { "Content-Type": "text/plain" }).end("Ann's text"),
-  ];
-  site.network.cut();
-  await site.go("/edit");
-  for (const text of ["milk", "tea", "rice"]) await site.post("save", text);
-  site.routes["POST /save"] = (response) => refusals.shift()?.(response);
-  await site.network.restore();
-  const quotes = async () => (await site.parts("reason")).map((words) => /Ann's \w+/.exec(words)?.[0] ?? "");
-  await shows(quotes, ["Ann's page", "Ann's text", "Ann's list"]);
-  site.routes["GET /list"] = file("text/html", "");
-  await site.submit("logout");
-  await site.at("/login");
-  await shows(() => site.page.evaluate(isOnDisk, "Ann's"), false);
-  site.user = "ann";
-  await site.go("/edit");
-  await shows(
-    async () => (await site.parts("label")).map((label) => /milk|tea|rice/.exec(label)?.[0]),
-    ["milk", "tea", "rice"],
-  );
-});
-
 test("the cached engine of another version is replaced, and never loaded", SLOW, async (t) => {
   const site = await offlineSite(t);
   await site.page.evaluate(async () => {
@@ -299,13 +242,6 @@ test("the module entry works as the page's script and as the worker", IN_CHROMIU
   await site.network.restore();
   await site.flush();
   assert.deepEqual(site.saved, ["ann: milk"]);
-});
-
-test("a sign-out deletes the copies although the next page lacks the tags", SLOW, async (t) => {
-  const site = await offlineSite(t, { routes: { "GET /login": file("text/html", '<p id="said">Bye</p>') } });
-  await site.submit("logout");
-  await site.at("/login", "Bye");
-  assert.equal(await site.page.evaluate(isOnDisk, "<h1>"), false);
 });
 
 test("the editor of a deleted record loses its copy, and its warning gets into no other", SLOW, async (t) => {
