@@ -14,10 +14,10 @@ const PRECACHED = 2 * 1024 * 1024;
 
 const pkg = resolve(fileURLToPath(import.meta.url), "../../pkg");
 
-/** The file that an export names for a browser's import. */
+/** The file that an export names where no bundler chooses another. */
 function entry(name) {
   let target = JSON.parse(readFileSync(join(pkg, "package.json"), "utf8")).exports?.[name];
-  while (target !== null && typeof target === "object") target = target.browser ?? target.import ?? target.default;
+  while (target !== null && typeof target === "object") target = target.default;
   if (typeof target !== "string") throw new Error(`pkg/package.json exports no "${name}"`);
   return join(pkg, target);
 }

@@ -71,7 +71,8 @@ const ENTRIES = {
   index: { entryPoints: ["src/entries/file.ts"], external: ["./shared.js"], minify: false },
   vite: { entryPoints: ["src/entries/vite.ts"], external: ["./shared.js", "*?url"], minify: false },
   inline: { entryPoints: ["src/entries/inline.ts"], external: ["./shared.js"], minify: false, define: { WASM_GZIP_BASE64: `"${wasm}"` } },
-  classic: { format: "iife", globalName: "PocketBroker", define: wasmHash, logOverride: { "empty-import-meta": "silent" } },
+  classic: { format: "iife", define: wasmHash, logOverride: { "empty-import-meta": "silent" } },
+  "classic-inline": { entryPoints: ["src/entries/classic-inline.ts"], define: wasmHash, plugins: [apiFrom("./inline.js")] },
   fetch: fetchEntry("fetch-lazy"),
   "fetch-vite": fetchEntry("fetch-vite"),
   "fetch-static": fetchEntry("fetch-static", "./index.js"),
@@ -89,6 +90,7 @@ const ENTRIES = {
   react: beside("react"),
   "service-worker": beside(),
   site: { entryPoints: ["src/site/site.ts"], define: wasmHash, ...beside() },
+  "site-inline": { entryPoints: ["src/entries/site-inline.ts"], define: wasmHash, plugins: [apiFrom("./inline.js")] },
   testing: beside(),
   unsent: { entryPoints: ["src/unsent/unsent.ts"], inject: [] },
 };
@@ -126,7 +128,7 @@ for (const [prefix, main] of [["", "index"], ["fetch-", "fetch"]]) {
   writeFileSync(`dist/${prefix}production.js`, `export * from "./${prefix}by-bundler";\n`);
 }
 
-// index.d.ts and fetch.d.ts describe these entries.
+// These are variants, and the declarations of their entries describe them.
 rmSync("dist/entries", { recursive: true, force: true });
 // Internal, and they import the types of libraries that users don't install.
 rmSync("dist/inspector", { recursive: true, force: true });

@@ -4,21 +4,22 @@
  * `pocket-broker/site`. In a page, it also defines `<pocket-unsent>`.
  *
  * A page that loads it as `…/dist/classic.js` finds the .wasm file in the package. Otherwise the file is expected beside the page or the
- * worker's own script, unless `init` or `openBroker` is given its URL.
+ * worker's own script, unless `init` or `openBroker` is given its URL. In a bundle, `import "pocket-broker/classic"` defines the same
+ * global, with the wasm embedded.
  *
  * @packageDocumentation
  */
+import * as api from "./classic/api.js";
+import type * as site from "./site/site.js";
 import { start } from "./site/start.js";
 import type { OfflineSiteOptions } from "./types/site.js";
 import { defineElement } from "./unsent/element.js";
 import { wasmIsAt } from "./wasm/load.js";
 
-export * from "./index.js";
-export { createOfflineFetch, isQueued } from "./fetch.js";
-export { forms, pageUser } from "./forms/forms.js";
-export * from "./http.js";
-export { openOutbox, stage, stageCancel } from "./outbox.js";
-export * from "./service-worker.js";
+declare global {
+  /** What `pocket-broker/classic` defines. */
+  var PocketBroker: typeof api & typeof site;
+}
 
 // Its class is not exported, because a worker's types have no HTMLElement.
 defineElement();
@@ -32,7 +33,9 @@ const wasmBeside = (file: string): URL => script?.includes("/dist/classic.js")
 
 wasmIsAt(() => wasmBeside(globalThis.location.href));
 
-/** `offlineSite` of `pocket-broker/site`. Outside the package's layout, it expects the .wasm file beside this script. */
-export function offlineSite(options: OfflineSiteOptions): void {
+/** Outside the package's layout, it expects the .wasm file beside this script. */
+function offlineSite(options: OfflineSiteOptions): void {
   start(options, "classic", () => wasmBeside(script || location.origin));
 }
+
+globalThis.PocketBroker = { ...api, offlineSite };

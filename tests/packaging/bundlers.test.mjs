@@ -1,4 +1,4 @@
-// Each row of the table in docs/bundlers.md, except Next.js.
+// Each row of the table in docs/bundlers.md, except Next.js and Metro.
 import assert from "node:assert/strict";
 import { appendFile, copyFile, readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -43,11 +43,15 @@ for (const [name, entry, command, expected] of [
   ["Vite 8, in a worker", "with-worker.js", vite(8), FILE],
   ["Vite 8, ./inline", "inline.js", vite(8), EMBEDDED],
   ["Vite 8, ./inline with ./react", "with-react.js", vite(8), EMBEDDED],
+  ["Vite 8, ./classic", "with-classic.js", vite(8), EMBEDDED],
   ["webpack", "main.js", webpack, FILE],
   ["webpack, ./inline", "inline.js", webpack, EMBEDDED],
+  ["webpack, ./classic", "with-classic.js", webpack, EMBEDDED],
   ["esbuild", "main.js", esbuild(), EMBEDDED],
   ["esbuild, file loader", "with-url.js", esbuild("--format=esm --conditions=module,wasm-file --loader:.wasm=file"), FILE],
+  ["esbuild, ./classic", "with-classic.js", esbuild(), EMBEDDED],
   ["Rollup", "main.js", rollup(), EMBEDDED],
+  ["Rollup, ./classic", "with-classic.js", rollup(), EMBEDDED],
   ["Rollup, asset plugin", "main.js", () => "rollup --config", FILE],
 ]) {
   test(`${name}: the build runs, with the wasm ${expected.file ? "as a file" : "embedded"}`, async (t) => {

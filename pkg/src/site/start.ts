@@ -6,9 +6,10 @@ import { startPage } from "./page.js";
 import { readSiteSettings } from "./settings.js";
 import { startWorker } from "./worker.js";
 
-/** `findWasm` is called only in a page, because a worker does not know the URLs of the scripts that it imports. */
-export function start(options: unknown, type: WorkerType, findWasm: () => URL): void {
+/** `findWasm` is called only in a page, because a worker does not know the URLs of the scripts that it imports. The embedded wasm needs none. */
+export function start(options: unknown, type: WorkerType, findWasm?: () => URL): void {
   const settings = checked(() => readSiteSettings(options));
   if (isServiceWorker()) startWorker(settings);
-  else if (globalThis.document) startPage({ ...settings, wasm: settings.wasm ?? safely(findWasm)?.href }, type);
+  else if (globalThis.document)
+    startPage({ ...settings, wasm: settings.wasm ?? safely(() => findWasm?.().href) }, type);
 }

@@ -181,7 +181,9 @@ is<Same<W.HandleSyncOptions, NonNullable<Parameters<typeof C.handleSync>[1]>>>()
 is<Mutual<ReturnType<typeof W.handleSync>, ReturnType<typeof C.handleSync>>>();
 is<Mutual<Parameters<typeof W.registerBackgroundSync>[2], Parameters<typeof C.registerBackgroundSync>[2]>>();
 is<Mutual<ReturnType<typeof W.registerBackgroundSync>, ReturnType<typeof C.registerBackgroundSync>>>();
-is<Equal<keyof typeof X, keyof typeof P | keyof typeof F | keyof typeof Forms | keyof typeof H | keyof typeof O | keyof typeof Site | keyof typeof W>>();
+is<Equal<keyof typeof X, never>>();
+is<Equal<typeof PocketBroker.openBroker, typeof P.openBroker>>();
+is<Equal<keyof typeof globalThis.PocketBroker, keyof typeof P | keyof typeof F | keyof typeof Forms | keyof typeof H | keyof typeof O | keyof typeof Site | keyof typeof W>>();
 
 // ── functions and constants ──
 
