@@ -5,6 +5,7 @@ import { file, isOnDisk, offlineSite } from "../fixtures/offline-site.mjs";
 import { shows } from "../support/on-page.mjs";
 import { serve } from "../support/server.mjs";
 
+const NO_NAVIGATION_API = "<script>navigation = undefined</script>";
 const redirect = (Location) => (response) => response.writeHead(302, { Location }).end();
 const html = (body) => file("text/html", `<link rel="icon" href="data:,">${body}`);
 const click = (site, selector) => site.page.$eval(selector, (element) => element.click());
@@ -37,6 +38,7 @@ for (const [way, network, markup] of [
   ["a link to another origin", "online", (other) => link(`${other}v2/logout?client_id=1`)],
   ["a link to another origin, in a new tab", "online", (other) => link(`${other}connect/endsession`, "target=_blank")],
   ["a form to another origin", "online", (other) => form(`${other}logout`)],
+  ["a form to another origin, in an older browser", "online", (other) => NO_NAVIGATION_API + form(`${other}logout`)],
   ["a script that leaves for another origin", "online", (other) => button(`location = '${other}logout'`)],
   ["a script's POST to another origin", "online", (other) => button(`navigator.sendBeacon('${other}logout')`)],
   ["a link that redirects to another origin", "online", () => link("/logout")],
