@@ -9,7 +9,7 @@ import type { FormHandling, FormsOptions } from "../types/forms.js";
 import { FORMS } from "../util/forms-hook.js";
 import { attemptOf, judge, prepare } from "./attempt.js";
 import { announceQueued } from "./notes.js";
-import { answerQueued, followCachedRedirect } from "./queued.js";
+import { answerQueued, followWithTurbo } from "./queued.js";
 import { adapterFor } from "./settings.js";
 import { readSite } from "./site.js";
 
@@ -66,7 +66,7 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  * new, it quotes the page's main text. A failed row of `offline.unsent` has the quote in `headers.HttpBody`. A form that was sent leaves a receipt, which has
  * the quote and the form's fields, without passwords and tokens. Each user keeps the newest 500 receipts, and their files for a day.
  *
- * A page that creates its offline fetch with another `user`, or with `""`, deletes the quotes of all other users. The input of their receipts and unsent forms
+ * A page that creates its offline fetch with another `user`, or with `""`, deletes the quotes and receipts of all other users. The input of their unsent forms
  * stays on disk. With the option `user` or `signIn`, the outcome of a form has no HTML page.
  *
  * **Without the engine.** If the engine is slow to download, or a Content Security Policy forbids it, queued forms are sent by the same rules while a page is
@@ -78,7 +78,7 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  */
 export function forms(options?: FormsOptions): FormHandling {
   const site = readSite(options);
-  globalThis.document?.addEventListener("turbo:before-fetch-response", followCachedRedirect);
+  globalThis.document?.addEventListener("turbo:before-fetch-response", followWithTurbo);
   const handling: FormHandling = {
     keepAborted: true,
     async queuedResponse(request, messageId) {

@@ -37,7 +37,7 @@ export function answerQueued({ afterQueued = "" }: Site, request: Request, messa
 }
 
 /** Makes the visit that Turbo would make if it saw a redirect. */
-export function followCachedRedirect(event: Event): void {
+export function followWithTurbo(event: Event): void {
   const response: Response = (event as CustomEvent).detail.fetchResponse.response;
   const { status, redirected, url, headers } = response;
   const next = headers.get(NEXT_HEADER);

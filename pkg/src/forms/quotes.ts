@@ -1,6 +1,6 @@
 // The server's words may be private, and a broker can't edit a message. So those of a user's failed forms are stored here.
 import type { Row } from "../fetch/host.js";
-import { dropOthersQuotes } from "./receipts.js";
+import { dropOthersReceipts } from "./receipts.js";
 import type { Site } from "./site.js";
 import { type Notes, notesIn } from "./worker-notes.js";
 
@@ -33,5 +33,5 @@ export async function readQuotes(site: Site, ids: string[]): Promise<(row: Row) 
 export async function deleteOthersQuotes(user: string): Promise<void> {
   const names = (await globalThis.caches?.keys().catch(() => [])) ?? [];
   const others = names.filter((name) => name.startsWith(CACHE) && name !== CACHE + user);
-  await Promise.allSettled([dropOthersQuotes(user), ...others.map((name) => caches.delete(name))]);
+  await Promise.allSettled([dropOthersReceipts(user), ...others.map((name) => caches.delete(name))]);
 }

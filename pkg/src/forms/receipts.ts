@@ -91,7 +91,7 @@ async function dropOldest(store: IDBObjectStore, user: IDBValidKey): Promise<voi
 }
 
 /** In every queue. Those of a visitor who was not signed in are not private. */
-export async function dropOthersQuotes(user: string): Promise<void> {
+export async function dropOthersReceipts(user: string): Promise<void> {
   const drop = async (store: IDBObjectStore): Promise<number> => {
     const signedIn = await resultOf<Stored[]>(store.index("user").getAll(IDBKeyRange.lowerBound("", true)));
     const others = signedIn.filter((stored) => stored.user !== user);
