@@ -24,4 +24,4 @@ export const USER_TAG = "pocket-broker-user";
 
 /** The user whom this page's meta tag names: "" for nobody, and undefined without the tag. */
 export const taggedUser = (): string | undefined =>
-  globalThis.document?.querySelector<HTMLMetaElement>(`meta[name=${USER_TAG}]`)?.content;
+  globalThis.document?.querySelector?.<HTMLMetaElement>(`meta[name=${USER_TAG}]`)?.content;
