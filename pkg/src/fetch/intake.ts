@@ -139,7 +139,7 @@ export class Intake {
     if (credential && !settings.hasHeaders) {
       throw invalid(
         "headers",
-        `is missing. The request's header ${credential} is never stored, so pass createOfflineFetch a function that returns the current one`,
+        `is missing. The request's header ${credential} is never stored, so pass createOfflineFetch a function that returns that header`,
       );
     }
     this.#unsettled.set(id, write);

@@ -1,8 +1,9 @@
 // Browsers drop some or all IndexedDB commits of a page that is being left. Its last requests go to localStorage, which is synchronous,
 // and the next page moves them into the database. The storage promise covers these items.
-import { decodeBytes, encodeBytes } from "../util/base64.js";
+import { encodeBytes } from "../util/base64.js";
 import { journalPrefix } from "../util/fetch-hooks.js";
 import { itemsWith, removeItem, withStorage } from "../util/local-storage.js";
+import { isText } from "../util/rules.js";
 import type { NewRecord } from "./record.js";
 
 export class Journal {
@@ -31,7 +32,8 @@ export class Journal {
     const read = (item: string): NewRecord & { order: number } => {
       const [record, bytes] = JSON.parse(item);
       // Up to format 3, the bytes are an array of numbers.
-      if (bytes) record.request.body = Array.isArray(bytes) ? new Uint8Array(bytes).buffer : decodeBytes(bytes);
+      const numbers = isText(bytes) ? Array.from(atob(bytes), (byte) => byte.charCodeAt(0)) : bytes;
+      if (numbers) record.request.body = new Uint8Array(numbers).buffer;
       return record;
     };
     return itemsWith(this.#prefix)

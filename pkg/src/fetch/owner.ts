@@ -8,7 +8,7 @@ import type { Host } from "./host.js";
 import { laneOf } from "./record.js";
 
 /** A write waits at most so many milliseconds to learn whether another user's requests are ahead of it. */
-const PATIENCE = 500;
+const PATIENCE = 2_000;
 
 /** Fills in `write.owner`. Resolves when that is complete, and never rejects. Gives undefined if there is nobody to ask. */
 export function learnOwner(write: Write): Promise<unknown> | undefined {

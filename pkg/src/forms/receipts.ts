@@ -126,7 +126,11 @@ export function receiptStore(queue: string, user = ""): ReceiptStore {
       return add(stored).catch(() => add(withoutFiles(stored)));
     },
     has: (id): Promise<boolean> => transact(name, async (store) => (await keysOf(store, "id", id)).length > 0),
-    list: (): Promise<Receipt[]> => transact(name, (store) => resultOf(store.index("user").getAll(user))),
+    async list(): Promise<Receipt[]> {
+      // A page that stays open must not create the database again after `deleteBroker`.
+      const isMissing = (await indexedDB.databases?.())?.every((database) => database.name !== name);
+      return isMissing ? [] : transact(name, (store) => resultOf(store.index("user").getAll(user)));
+    },
     dismiss: (ids): Promise<void> =>
       change(async (store): Promise<void> => {
         for (const key of (await Promise.all(ids.map((id) => keysOf(store, "id", id)))).flat()) store.delete(key);

@@ -28,8 +28,9 @@ export function withhold(given: Headers, url: string, { origins }: ReplaySetting
   );
 }
 
-function checkOwner(given: Headers, { subject, user }: StoredRequest, settings: ReplaySettings): void {
-  const current = subjectOf(given);
+function checkOwner(given: Headers, { subject, user, headers }: StoredRequest, settings: ReplaySettings): void {
+  // A JWT that is no credential, such as a CSRF token, is stored.
+  const current = subjectOf(given) ?? subjectOf(new Headers(headers));
   // A token that is no JWT does not tell its user.
   const isOther = current === undefined ? credentialsIn(given).length === 0 : current !== subject;
   const lacksToken = subject !== undefined && settings.hasHeaders && isOther;

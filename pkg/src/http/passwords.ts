@@ -2,7 +2,7 @@
 import type { StoredRequest } from "../types/http.js";
 
 /** How the name of such a field ends. */
-const NAME = "(pass(word|wd|phrase)|pwd)(\\d|_?confirm\\w*)?(]|%5D)?";
+const NAME = "(pass(word|wd|phrase)|pwd)(\\d|(_|]\\[|%5D%5B)?(confirm\\w*|new|old|first|repeat))?(]|%5D)?";
 /** A large body is searched in parts of so many bytes, which overlap by more than a field's name. */
 const PART = 1_048_576;
 const OVERLAP = 256;
@@ -12,7 +12,7 @@ function patternOf(type: string, start: string): RegExp | undefined {
   if (/urlencoded/i.test(type)) return new RegExp(`${NAME}=[^&]`, "i");
   if (/form-data/i.test(type)) return new RegExp(`${NAME}"\r\n\r\n[^\r]`, "i");
   // A string without a Content-Type is sent as text/plain, also if it is JSON.
-  return /^\s*[{[]/.test(start) ? new RegExp(`${NAME}"\\s*:\\s*("[^"]|\\d)`, "i") : undefined;
+  return /^\s*[{[]/.test(start) ? new RegExp(`${NAME}"\\s*:\\s*("[^"]|[\\d{])`, "i") : undefined;
 }
 
 /** For a request whose body is not a Blob. */

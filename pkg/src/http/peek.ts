@@ -5,7 +5,8 @@ import { type Content, readUpTo, text } from "./answer.js";
 export const SNIFFED = 1_024;
 /** A page may begin with long comments, or with a server's warnings. */
 const PAGE_START = 16_384;
-const OF_A_PAGE = /<(!doctype\s+html|html|head|body)[\s>]/i;
+/** A captive portal may send only the tag that leads to its sign-in. */
+const OF_A_PAGE = /<(!doctype\s+html|html|head|body)[\s>]|^<(meta|title|script)/i;
 const OF_JSON = /^[{["]/;
 
 /** `readUpTo` on a copy. */

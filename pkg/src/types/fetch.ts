@@ -7,7 +7,11 @@ import type { Key, PendingFilter, PendingMessage } from "./pending.js";
  * Options of `createOfflineFetch`. `request`, `onResponse` and `maxServerFailures` apply only to queued requests, and the others to every attempt.
  *
  * A credential header, such as `Authorization`, `X-Auth-Token` or `X-Api-Key`, is never stored. A matching call with one rejects with InvalidArgument unless
- * you set `headers`. If that returns no such header, the console warns. `headers` also runs when a call has no JWT of its own, to learn its user.
+ * you set `headers`. If that returns no such header, the console warns.
+ *
+ * A queued write waits for the user in its JWT's claim `sub`, `user_id`, `userId` or `id`. If the call has no JWT, `headers` is asked for one at the call.
+ * If that throws, or has not answered when the page closes, the write's user stays unknown.
+ *
  * The origin of a string `match` counts as one of `origins`.
  * The option `fetch` is called with `(url, init)`.
  */
@@ -41,8 +45,8 @@ export interface OfflineFetchOptions
   keepAborted?: boolean;
   /**
    * Stores and queues a write although a field of its JSON or form body has a password. Default: false, and such a write is sent at once,
-   * even ahead of queued ones, or rejects as with plain `fetch`. A field counts if it has a value, and a name that ends in "password", "passwd",
-   * "passphrase" or "pwd", which a digit or "confirm…" may follow.
+   * even ahead of queued ones, which it may supersede, or rejects as with plain `fetch`. A field counts if it has a value, and a name that ends in "password", "passwd",
+   * "passphrase" or "pwd", which a digit, "new", "old", "first", "repeat" or "confirm…" may follow.
    */
   storePasswords?: boolean;
   /** The URL of the engine's .wasm file. Default: the package's own copy. If you set it, also call `init(url)` before `deleteBroker`. */
@@ -72,7 +76,7 @@ export interface OfflineFetch {
    *
    * A page that is closing stores a `keepalive` write without sending it if the write has no idempotency key, if an earlier request of
    * its key is unanswered, or if `headers` has to wait for something. A write that it can't store at once, such as one with a file, is sent
-   * instead, unless its key has queued requests. It stores in localStorage, which holds about 5 MB.
+   * instead, unless its key has queued requests. It stores in localStorage, and a slow device may end the page before it has stored megabytes.
    *
    * After `deleteBroker`, this is plain `fetch` until any tab calls `createOfflineFetch` with the name again.
    *

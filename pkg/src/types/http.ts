@@ -113,7 +113,7 @@ export interface StoredRequest {
   omitted?: string[];
   /** The user whom the request's JWT named. The request waits while the option `headers` gives another user's JWT, or no credential. */
   subject?: string;
-  /** The user whom the page named in `<meta name="pocket-broker-user">`. The request waits while the site names another. */
+  /** The user whom the page named in `<meta name="pocket-broker-user">`. With `forms`, the request waits while the site names another. Otherwise only a page that names another does not send it. */
   user?: string;
   /** A later PUT or DELETE to its URL has succeeded, so it is never sent. */
   superseded?: true;

@@ -178,5 +178,7 @@ test("a receipt", async (t) => {
     const keys = await page.evaluate("Object.keys(localStorage)");
     assert.deepEqual([keys.includes(own), keys.includes(other)], [false, true]);
     assert.deepEqual(await site.receipts(), []);
+    const names = (await page.evaluate("indexedDB.databases()")).map(({ name }) => name);
+    assert.ok(!names.includes("pocket-broker:receipts:site"));
   });
 });

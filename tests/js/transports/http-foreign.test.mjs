@@ -10,6 +10,8 @@ forBothSenders("a write is done only if its endpoint has accepted it", async (h,
   for (const [expected, init, answer, options] of [
     ["waits", json, page],
     ["waits", json, [200, {}, new TextEncoder().encode("<html lang=en>")]],
+    ["waits", json, [200, html, '<meta http-equiv="refresh" content="0;url=/login">']],
+    ["waits", json, [200, html, '<script>location = "/login"</script>']],
     ["unsure", json, page, { idempotencyKey: false }],
     ["unsure", form, page],
     ["unsure", { method: "PUT" }, [200, html, "<body class=portal>"]],

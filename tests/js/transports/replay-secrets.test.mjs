@@ -29,7 +29,16 @@ forReplay("toStoredRequest refuses a password field, but not text that mentions 
   };
   const kinds = [JSON.stringify, (fields) => new URLSearchParams(fields), formOf];
   for (const encode of kinds) {
-    for (const name of ["password", "newPassword", "user[password]", "password1", "password_confirmation", "pwd"])
+    for (const name of [
+      "password",
+      "newPassword",
+      "user[password]",
+      "password1",
+      "password_confirmation",
+      "pwd",
+      "passwordRepeat",
+      "user[plainPassword][first]",
+    ])
       await h.rejects(store(encode({ a: "1", [name]: "hunter2" })), { code: "InvalidArgument" });
     await h.rejects(store(encode({ a: "x".repeat(2_500_000), password: "1" })), { code: "InvalidArgument" });
     for (const fields of [
@@ -40,7 +49,8 @@ forReplay("toStoredRequest refuses a password field, but not text that mentions 
       h.ok((await store(encode(fields))).body);
     h.ok((await store(encode({ password: "1" }), { storePasswords: true })).body);
   }
-  await h.rejects(store('[{"user":{"password":1234}}]'), { code: "InvalidArgument" });
+  for (const json of ['[{"user":{"password":1234}}]', '{"password":{"first":"1"}}'])
+    await h.rejects(store(json), { code: "InvalidArgument" });
   for (const body of ["password=1", 'Set "password": "1"', '{"hasPassword":true}'])
     h.equal((await store(body)).body, body);
 });

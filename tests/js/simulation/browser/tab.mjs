@@ -57,9 +57,13 @@ export class Tab {
     const globals = this.#globals();
     this.window = extend(globalThis, globals);
     for (const alias of ["globalThis", "self", "window", "global"]) globals[alias] = this.window;
-    evaluate ??= compileFunction(`${readFileSync(BUNDLE, "utf8")}\nreturn globalThis.PocketBroker;`, Object.keys(globals), {
-      filename: BUNDLE,
-    });
+    evaluate ??= compileFunction(
+      `${readFileSync(BUNDLE, "utf8")}\nreturn globalThis.PocketBroker;`,
+      Object.keys(globals),
+      {
+        filename: BUNDLE,
+      },
+    );
     this.api = evaluate(...Object.values(globals));
   }
 
