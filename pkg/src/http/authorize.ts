@@ -19,7 +19,8 @@ export const ownerOf = ({ subject, user }: StoredRequest): string | undefined =>
 /** Deletes the secrets from `given` unless the application has named the URL's origin. If it has deleted any, it returns what to do about that. */
 export function withhold(given: Headers, url: string, { origins }: ReplaySettings): string | undefined {
   const { origin } = new URL(url);
-  if (!isCrossOrigin(url) || origins.includes(origin)) return undefined;
+  // A test under Node.js has no page, and so no origin of its own.
+  if (!globalThis.location || !isCrossOrigin(url) || origins.includes(origin)) return undefined;
   const others = [...given.keys()].filter((name) => name !== KEY_HEADER && MAY_BE_SECRET.test(name));
   const secrets = [...credentialsIn(given), ...others];
   for (const name of secrets) given.delete(name);

@@ -28,6 +28,7 @@ export interface ReplayOptions extends HttpOptions {
   /**
    * The origins, other than the page's, that get the credentials from `headers`, such as `["https://api.example.com"]`. Default: none.
    * A request to any other origin goes without them. If it was made with a credential, or gets a 401, it waits, and its `lastError` names this option.
+   * Without a `location`, as under Node.js, every origin gets them.
    */
   origins?: readonly (string | URL)[];
   /**
