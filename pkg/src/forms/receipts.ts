@@ -4,12 +4,13 @@ import { broadcast } from "../util/broadcast.js";
 import { BrokerError } from "../util/errors.js";
 import { type Receipt, type Receipts, receiptDatabase } from "../util/forms-hook.js";
 import { completion, resultOf } from "../util/indexed-db.js";
+import { openExisting } from "../util/open-existing.js";
 import { openDatabase } from "../util/opening.js";
 import { recount } from "../util/recount.js";
 import { fieldsOf, isSecret, isToken, pageOf, typeOf } from "./fields.js";
 import type { Html } from "./html.js";
 
-/** The database's version. A build refuses a higher one. */
+/** The database's version, which a new database has. A build refuses a higher one. */
 const FORMAT = 1;
 const STORE = "receipts";
 /** For each user. */
@@ -61,12 +62,12 @@ function upgrade({ result }: IDBOpenDBRequest): void {
   for (const index of ["id", "user", "filesUntil"]) store.createIndex(index, index);
 }
 
-/** Resolves after the commit. Each transaction first drops the files that are too old. */
-async function transact<T>(name: string, work: (store: IDBObjectStore) => Promise<T>): Promise<T> {
-  const database = await openDatabase(name, upgrade, FORMAT).catch((cause: Error) => {
-    if (cause.name !== "VersionError") throw cause;
+/** Resolves after the commit. Each transaction first drops the files that are too old. It closes the database. */
+async function transact<T>(database: IDBDatabase, work: (store: IDBObjectStore) => Promise<T>): Promise<T> {
+  if (database.version > FORMAT) {
+    database.close();
     throw new BrokerError("VersionTooNew", "The receipts belong to a newer version of pocket-broker. Reload the page.");
-  });
+  }
   const store = database.transaction(STORE, "readwrite", { durability: "strict" }).objectStore(STORE);
   const run = async (): Promise<T> => {
     for (const old of await resultOf(store.index("filesUntil").getAll(IDBKeyRange.upperBound(Date.now()))))
@@ -81,6 +82,12 @@ async function transact<T>(name: string, work: (store: IDBObjectStore) => Promis
   } finally {
     database.close();
   }
+}
+
+/** Gives undefined if there is no such database. A page that stays open must not create it again after `deleteBroker`. */
+async function transactIfAny<T>(name: string, work: (store: IDBObjectStore) => Promise<T>): Promise<T | undefined> {
+  const database = await openExisting(name);
+  return database && transact(database, work);
 }
 
 const keysOf = (store: IDBObjectStore, index: "id" | "user", value: IDBValidKey): Promise<IDBValidKey[]> =>
@@ -101,7 +108,7 @@ export async function dropOthersReceipts(user: string): Promise<void> {
     return others.length;
   };
   const dropIn = async (name: string): Promise<void> => {
-    if ((await transact(name, drop)) > 0) broadcast(name, 0);
+    if (await transactIfAny(name, drop)) broadcast(name, 0);
   };
   const names = (await indexedDB.databases()).map(({ name = "" }) => name);
   await Promise.allSettled(names.filter((name) => name.startsWith(receiptDatabase(""))).map(dropIn));
@@ -110,7 +117,7 @@ export async function dropOthersReceipts(user: string): Promise<void> {
 export function receiptStore(queue: string, user = ""): ReceiptStore {
   const name = receiptDatabase(queue);
   const change = async (work: (store: IDBObjectStore) => Promise<void>): Promise<void> => {
-    await transact(name, work);
+    await transact(await openDatabase(name, upgrade), work);
     broadcast(name, 0);
   };
   const add = (stored: Stored): Promise<void> =>
@@ -125,12 +132,10 @@ export function receiptStore(queue: string, user = ""): ReceiptStore {
       // There may be no room for a second copy of a file, and Safari's private windows store none.
       return add(stored).catch(() => add(withoutFiles(stored)));
     },
-    has: (id): Promise<boolean> => transact(name, async (store) => (await keysOf(store, "id", id)).length > 0),
-    async list(): Promise<Receipt[]> {
-      // A page that stays open must not create the database again after `deleteBroker`.
-      const isMissing = (await indexedDB.databases?.())?.every((database) => database.name !== name);
-      return isMissing ? [] : transact(name, (store) => resultOf(store.index("user").getAll(user)));
-    },
+    has: async (id): Promise<boolean> =>
+      Boolean((await transactIfAny(name, (store) => keysOf(store, "id", id)))?.length),
+    list: async (): Promise<Receipt[]> =>
+      (await transactIfAny(name, (store) => resultOf(store.index("user").getAll(user)))) ?? [],
     dismiss: (ids): Promise<void> =>
       change(async (store): Promise<void> => {
         for (const key of (await Promise.all(ids.map((id) => keysOf(store, "id", id)))).flat()) store.delete(key);

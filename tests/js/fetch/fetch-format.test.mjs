@@ -164,12 +164,13 @@ withPages("in format 4 and its journal, requests wait for their user, and a supe
       Object.assign(localStorage, journal);
       const sent = [];
       let sub = "bob";
-      const { offline } = f.open({
+      const { offline, shows } = f.open({
         name: "saved",
         origins: [entry.stores.requests.records[0][1].request.url],
         headers: () => ({ Authorization: f.jwt({ sub }) }),
         fetch: async (...call) => new Response(sent.push(await new Request(...call).text())),
       });
+      await shows(([row]) => row.reason.kind === "superseded");
       h.equal([await offline.flush(), sent], [3, []]);
       sub = "ann";
       await offline.retry();
