@@ -4,7 +4,7 @@ import type { StoredRequest } from "../types/http.js";
 /** How the name of such a field ends. */
 const NAME = "(pass(word|wd|phrase)|pwd)(\\d|(_|]\\[|%5D%5B)?(confirm\\w*|new|old|first|repeat))?(]|%5D)?";
 /** A large body is searched in parts of so many bytes, which overlap by more than a field's name. */
-const PART = 1_048_576;
+const PART = 262_144;
 const OVERLAP = 256;
 
 /** What a field with a value looks like. Inside a JSON string, the quotes would be escaped. */

@@ -113,7 +113,7 @@ test("a list of validation errors shows each field and its message, also if it i
 });
 
 test("only passwords, tokens and card numbers are secret", async (t) => {
-  const site = await panelSite(t);
+  const site = await panelSite(t, { storePasswords: true });
   const plain =
     "card[title] passenger session[topic] keyword monkey author token[name] key session compass shipping".split(" ");
   const secret =
