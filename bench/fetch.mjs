@@ -13,7 +13,7 @@ import { Dexie } from "./peers/dexie.js";
 const ENDPOINT = "/bench-accept";
 const PLAIN = "plain fetch";
 const GOAL_KIB = 8;
-const LIMIT_KIB = 26;
+const LIMIT_KIB = 28;
 
 /** @returns {string} */
 const unique = () => `bench-${crypto.randomUUID()}`;

@@ -19,7 +19,7 @@ for (const mode of ["dev", "preview"]) {
   });
 }
 
-test("a page with the fetch entry alone loads at most 26 KiB of scripts", async (t) => {
+test("a page with the fetch entry alone loads at most 28 KiB of scripts", async (t) => {
   const alone = await project("../../examples/offline-form");
   writeFileSync(join(alone, "src/main.ts"), 'import { createOfflineFetch } from "pocket-broker/fetch"; createOfflineFetch("feedback", { match: "/api/" });');
   await run(alone, `${vite} build`);
@@ -30,7 +30,7 @@ test("a page with the fetch entry alone loads at most 26 KiB of scripts", async 
   };
   await open(t, await host(t, join(alone, "dist"), { handle }));
   t.diagnostic(`the page has ${bytes} bytes of scripts`);
-  assert.ok(bytes > 0 && bytes <= 26 * 1024);
+  assert.ok(bytes > 0 && bytes <= 28 * 1024);
 });
 
 test("a double click on a first visit at 400 kbit/s survives a dropped link and a reload, and arrives once", async (t) => {

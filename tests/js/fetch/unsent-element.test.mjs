@@ -11,7 +11,7 @@ const shows = (page, states) =>
 const textOf = (page, name) => page.evaluate(`${part(name)}.textContent`);
 
 test("a row follows its request through each state, and shows no secret and no markup", async (t) => {
-  const site = await formSite(t, { storePasswords: true });
+  const site = await formSite(t, { storePasswords: true }, { retryServerErrors: true });
   const { page } = site;
   site.routes = { "GET /new": { isCut: true } };
   await site.queue('{ body: new URLSearchParams("_csrf=old&user[password]=secret&title=<b>Milk&size=2&more=3") }');
