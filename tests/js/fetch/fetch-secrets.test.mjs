@@ -1,10 +1,10 @@
 // What `offline.fetch` keeps off the disk, and as whom it sends. replay-secrets has the tables of names.
-import { inPage } from "../fixtures/harness.mjs";
+import { withPages } from "../fixtures/harness.mjs";
 import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
 
-const check = (title, body) => inPage(title, withFetch(body));
+/** A page keeps its engine, or a load that is under way, so each test has its own. */
+const check = (title, body, argument) => withPages(title, 1, ([page]) => page.run(withFetch(body), argument));
 
-// The first ones run without the engine, because a page keeps it once it has loaded.
 check("a credential header needs the option headers, is not stored, and is sent directly as it is", async (h, f) => {
   const init = { headers: { "X-Api-Key": "old-secret", "If-Match": '"1"', "X-CSRF-Token": "csrf" } };
   h.equal((await f.failure(() => f.open().post("a", init))).details.argument, "headers");
@@ -26,7 +26,7 @@ check("a write with a password goes at once and whole, or rejects, unless storeP
   h.equal((await direct(body, 503)).status, 503);
   h.equal([requests[1].body, requests[1].request.headers.get("Authorization")], [body, "token"]);
   const form = new FormData();
-  form.set("photo", new Blob([new Uint8Array(2_000_000)]));
+  form.set("text", "x".repeat(2_000_000));
   form.set("password", "hunter2");
   for (const secret of [body, form]) h.equal((await f.failure(() => direct(secret))).name, "TypeError");
   h.equal([offline.unsent.getSnapshot().length, (await f.onDisk(name)).includes("hunter2")], [1, false]);
@@ -64,33 +64,36 @@ check("a write that is first in line asks the option headers once for its token"
   h.equal(calls, 1);
 });
 
-check("a write waits for the user of its JWT, and another user's writes pass it", async (h, f) => {
-  for (const [hasEngine, hasOwnToken] of [
-    [false, true],
-    [false, false],
-    [true, false],
-  ]) {
-    let claims = { sub: "ann?>", iat: 1 };
-    let status = 429;
-    const sent = [];
-    const headers = async () => ({ Authorization: claims && f.jwt(claims) });
-    const fetch = async (_, { body, headers }) => {
-      if (status === 201) sent.push([body, headers.get("Authorization")]);
-      return new Response(null, { status });
-    };
-    const { offline, post, shows } = f.open({ headers, fetch, ...(!hasEngine && f.NO_ENGINE) });
-    if (hasEngine) await offline.broker();
-    for (const body of "ab") await post(body, hasOwnToken ? { headers: await headers() } : {});
-    for (claims of [undefined, { sub: "bob" }]) {
-      status = 201;
-      h.equal([await offline.flush(), sent], [2, []]);
-    }
-    await shows(([row]) => row.reason?.kind === "signIn");
-    h.equal((await post("c")).status, 201);
-    claims = { sub: "ann?>", iat: 2 };
-    h.equal([await offline.flush(), sent.map(([body]) => body).join(""), sent[2][1]], [0, "cab", f.jwt(claims)]);
-  }
-});
+for (const [way, given] of Object.entries({
+  "in the request": [false, true],
+  "from headers": [false, false],
+  "from headers, with the engine": [true, false],
+}))
+  check(
+    `a write waits for the user of its JWT, and another user's writes pass it: ${way}`,
+    async (h, f, _, [hasEngine, hasOwnToken]) => {
+      let claims = { sub: "ann?>", iat: 1 };
+      let status = 429;
+      const sent = [];
+      const headers = async () => ({ Authorization: claims && f.jwt(claims) });
+      const fetch = async (_, { body, headers }) => {
+        if (status === 201) sent.push([body, headers.get("Authorization")]);
+        return new Response(null, { status });
+      };
+      const { offline, post, shows } = f.open({ headers, fetch, ...(!hasEngine && f.NO_ENGINE) });
+      if (hasEngine) await offline.broker();
+      for (const body of "ab") await post(body, hasOwnToken ? { headers: await headers() } : {});
+      for (claims of [undefined, { sub: "bob" }]) {
+        status = 201;
+        h.equal([await offline.flush(), sent], [2, []]);
+      }
+      await shows(([row]) => row.reason?.kind === "signIn");
+      h.equal((await post("c")).status, 201);
+      claims = { sub: "ann?>", iat: 2 };
+      h.equal([await offline.flush(), sent.map(([body]) => body).join(""), sent[2][1]], [0, "cab", f.jwt(claims)]);
+    },
+    given,
+  );
 
 check("a write is stored before a slow option headers has named its user, and then waits for them", async (h, f) => {
   const slow = Promise.withResolvers();
