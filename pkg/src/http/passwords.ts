@@ -22,8 +22,9 @@ export function showsPassword({ headers, body = "" }: StoredRequest): boolean {
 }
 
 export async function hasPassword(request: StoredRequest): Promise<boolean> {
-  const { headers, body } = request;
-  if (!(body instanceof Blob)) return showsPassword(request);
+  const { headers, body = "" } = request;
+  // Under jsdom and happy-dom, neither `instanceof` nor the tag tells every Blob.
+  if (typeof body === "string" || !("size" in body)) return showsPassword(request);
   const pattern = patternOf(`${headers["content-type"]}`, await body.slice(0, OVERLAP).text());
   for (let at = 0; pattern && at < body.size; at += PART)
     if (pattern.test(await body.slice(at, at + PART + OVERLAP).text())) return true;
