@@ -111,7 +111,7 @@ pub use self::{
     model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown},
     model::history::{Assessment, History, Outage, Pause, Precedents, Report},
     model::message::OutgoingMessage,
-    model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind},
+    model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind, Subjects},
     model::outcome::{MessageOutcome, OutcomeState},
     model::pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState},
     model::reason::Reason,

@@ -14,7 +14,7 @@ import { logWarning, warnOfLimits } from "./client/warnings.js";
 import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading, safely } from "./util/errors.js";
 import { onResume } from "./util/resume.js";
-import { announce, fire, fireCritical } from "./client/events.js";
+import { announce, fire, fireCritical, particulars } from "./client/events.js";
 import { noting } from "./client/failure-events.js";
 import { swapInstanceId } from "./util/eviction.js";
 import { cancelFilter, discardFilter, redriveFilter, retryFilter } from "./client/filters.js";
@@ -40,6 +40,7 @@ import { retryWith } from "./client/retry-with.js";
 import { watched } from "./features/watched.js";
 import { cancelTime } from "./util/staged.js";
 import { SYNC, type SyncHook } from "./util/sync-hook.js";
+import { WATCH, type WatchHook } from "./util/watch-hook.js";
 import { transact, type UnitOfWork } from "./client/transaction.js";
 import { onTrap, terminated } from "./wasm/trap.js";
 import { allMade, nextTurn } from "./util/turns.js";
@@ -99,7 +100,7 @@ export class PocketBroker extends Target implements Broker {
     const core: Core = {
       name, raw, ...settings, line: this.#line, incoming: new Line(),
       hints: new Hints(this, {
-        changed: (queue) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue] }); },
+        changed: (queue, subjects = null) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue], subjects, failures: subjects === null }); },
         progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
         cancelled: () => queueMicrotask(() => { for (const unit of this.#open) unit.checkReceived(); }),
         staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
@@ -311,6 +312,14 @@ export class PocketBroker extends Target implements Broker {
   watched(): Watched { return watched(this.#owner, this.#routes); }
 
   /** For the entry for service workers. */
+  get [WATCH](): WatchHook {
+    const core = this.#core;
+    return {
+      particulars: (detail) => particulars.get(detail),
+      rest: (cost, isOutdated) => (core.closed === undefined ? core.raw.rest(cost, isOutdated) : undefined),
+    };
+  }
+
   get [SYNC](): SyncHook {
     const core = this.#core;
     return {

@@ -323,7 +323,7 @@ impl Broker {
             .await
         };
         let answer = match verb.wait() {
-            Some(wait) => wait_for(&self.core, call, &wait, cancelled.as_ref(), attempt).await,
+            Some(wait) => wait_for(&self.core, call, &wait, cancelled.as_ref(), None, attempt).await,
             None => attempt().await,
         };
         drop(locking);

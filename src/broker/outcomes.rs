@@ -78,9 +78,9 @@ impl Broker {
     pub async fn outcome(&self, queue: &str, message_id: &str, timeout: Option<f64>) -> Result<MessageOutcome> {
         check_timeout(timeout)?;
         let filter = PendingFilter { key: None, message_id: Some(message_id.into()) };
-        let wait = Wait { queue: queue.into(), timeout: timeout.unwrap_or(f64::INFINITY) };
+        let wait = Wait::new(queue.into(), Some(message_id), timeout.unwrap_or(f64::INFINITY));
         let look = async || Ok(self.outcomes(queue, &filter, None, Extent::All).await?.rows.pop());
-        wait_for(&self.core, self.core.unique(), &wait, None, look).await?.ok_or_else(|| {
+        wait_for(&self.core, self.core.unique(), &wait, None, None, look).await?.ok_or_else(|| {
             Error::new(ErrorCode::Timeout, format!("The message {message_id} had no outcome within the timeout."))
         })
     }

@@ -8,18 +8,17 @@ use crate::model::{ElectionMessage, Thrown};
 impl Broker {
     /// Reports that another context committed changes to these queues.
     pub fn on_commit(&self, queues: &[Rc<str>]) {
-        self.core.wake.notify(queues);
+        self.core.on_commit(queues, None);
     }
 
     /// Reports that another context released a group.
     pub fn on_release(&self) {
         self.core.locks.wake();
-        self.core.wake.notify_all();
     }
 
     /// Wakes waiting calls, so that they check whether they were cancelled.
     pub fn nudge(&self) {
-        self.core.wake.notify_all();
+        self.core.wake.notify_cancelled();
     }
 
     /// Reports that the connection is lost or no longer needed. Every broker on it refuses calls from now on.

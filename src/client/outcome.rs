@@ -68,7 +68,7 @@ pub(super) async fn wait<R: DeserializeOwned>(
     id: MessageId,
 ) -> Result<Outcome<R>> {
     loop {
-        let changed = connection.signals.changes.listen(queue);
+        let changed = connection.signals.changes.listen(queue, Some(id.to_string().into()), None);
         if let Some(outcome) = list(connection, queue, id.into()).await?.pop() {
             return Ok(outcome);
         }

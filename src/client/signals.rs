@@ -55,9 +55,13 @@ impl Signals {
         Self { changes: QueueNotifier::default(), closed: Latch::default(), on_error: Box::new(on_error) }
     }
 
-    /// A commit has changed these queues. It does not say which queue a changed delayed message is for.
-    pub(super) fn changed(&self, queues: &[Rc<str>], has_delayed: bool) {
-        if has_delayed { self.changes.notify_all() } else { self.changes.notify(queues) }
+    /// A commit has changed these queues. Its subjects include the queues of its delayed messages.
+    pub(super) fn changed(&self, queues: &[Rc<str>], subjects: Option<&[Rc<str>]>, has_delayed: bool) {
+        match subjects {
+            None if has_delayed => self.changes.notify_all(),
+            Some(names) if has_delayed => self.changes.notify(&[queues, names].concat(), subjects),
+            _ => self.changes.notify(queues, subjects),
+        }
     }
 
     pub(super) fn critical(&self, source: &str, code: Option<&str>, message: &str) {

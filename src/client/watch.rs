@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use futures_util::future::{LocalBoxFuture, select};
+use futures_util::future::{LocalBoxFuture, join, select};
 use futures_util::stream::{self, Fuse, FusedStream, LocalBoxStream, Next};
 use futures_util::{FutureExt, Stream, StreamExt};
 use serde::de::DeserializeOwned;
@@ -83,14 +83,17 @@ impl LiveList {
             if let Some(outdated) = self.outdated.take() {
                 outdated.await;
             }
-            let touched = self.connection.signals.changes.listen(&self.queue);
+            let core = Rc::clone(&self.connection.core);
+            let touched = self.connection.signals.changes.listen(&self.queue, self.filter.messages.key.clone(), None);
+            let (touched, began) = (touched.shared(), core.host.pulse.clock.now());
             let read = self.read().await;
             if self.connection.is_closed() {
                 return None;
             }
             let is_uncertain = read.is_err() || self.rows.iter().any(model::PendingMessage::is_running);
             let recheck = self.connection.sleep(if is_uncertain { SOON } else { RECHECK });
-            self.outdated = Some(select(touched, recheck).map(drop).boxed_local());
+            let rest = core.rest(core.host.pulse.clock.now() - began, touched.clone().now_or_never().is_some());
+            self.outdated = Some(join(rest, select(touched, recheck)).map(drop).boxed_local());
 
             let current = read
                 .is_ok()

@@ -12,11 +12,18 @@ use crate::model::failure::{Recovered, Thrown};
 /// The most states that are published in one task. Each becomes an event, and `cancel` may end thousands of lanes.
 pub(crate) const STATES: usize = 1_024;
 
+/// The most subjects of a notification. With more, it concerns everything in its queues.
+const SUBJECTS: usize = 512;
+
 /// What a commit changed. Every open broker of the origin receives it once.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Notification {
     /// The queues whose rows or options changed.
     pub queues: Vec<Rc<str>>,
+    /// Which of their messages have changed.
+    pub subjects: Subjects,
+    /// The failed messages may have changed.
+    pub failures: bool,
     /// The queues in which something became ready.
     pub enqueued: Vec<Rc<str>>,
     /// Some conversation changed.
@@ -53,16 +60,50 @@ pub struct Notification {
     pub released: bool,
 }
 
+/// The keys, handles and groups that a commit has changed, the ids of its outcomes and the queues of its delayed messages.
+/// A call or a watch that concerns one of these sleeps through the commits that do not name it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Subjects {
+    /// With repeats.
+    names: Vec<Rc<str>>,
+    is_incomplete: bool,
+}
+
+impl Subjects {
+    pub(crate) fn add(&mut self, name: &Rc<str>) {
+        self.is_incomplete |= self.names.len() >= SUBJECTS;
+        if !self.is_incomplete && !self.names.iter().rev().take(8).any(|other| other == name) {
+            self.names.push(Rc::clone(name));
+        }
+    }
+
+    /// Whether it takes more names.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.is_incomplete
+    }
+
+    /// Notes a change that has no name.
+    pub(crate) fn add_all(&mut self) {
+        self.is_incomplete = true;
+    }
+
+    /// `None`: any may have changed.
+    pub fn names(&self) -> Option<&[Rc<str>]> {
+        (!self.is_incomplete && !self.names.is_empty()).then_some(&self.names)
+    }
+}
+
 impl Notification {
     pub(crate) fn checkpoint(&self) -> Checkpoint {
         let (queues, enqueued) = (self.queues.len(), self.enqueued.len());
         let (transmitted, unsent) = (self.transmitted.len(), self.unsent.len());
-        let critical = self.critical.len();
+        let (critical, subjects) = (self.critical.len(), self.subjects.names.len());
         let (states, dropped) = (self.states.len(), self.dropped.len());
         let (disabled, failed) = (self.disabled.len(), self.failed.len());
         Checkpoint {
             lengths: [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical],
             flags: [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop],
+            subjects: (subjects, self.subjects.is_incomplete, self.failures),
             due: self.due,
         }
     }
@@ -80,6 +121,8 @@ impl Notification {
         self.unsent.truncate(unsent);
         self.critical.truncate(critical);
         [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop] = checkpoint.flags;
+        self.subjects.names.truncate(checkpoint.subjects.0);
+        (_, self.subjects.is_incomplete, self.failures) = checkpoint.subjects;
         self.due = checkpoint.due;
     }
 
@@ -96,6 +139,14 @@ impl Notification {
         rest.chunks(STATES).map(|states| Self { states: states.to_vec(), ..Self::default() }).collect()
     }
 
+    /// Reports a change that may concern any message of a queue.
+    pub(crate) fn touch_all(&mut self, queue: &Rc<str>) {
+        self.touch(queue);
+        self.subjects.add_all();
+        self.failures = true;
+    }
+
+    /// Reports a change of a queue whose subjects the flush or the caller names.
     pub(crate) fn touch(&mut self, queue: &Rc<str>) {
         if !self.queues.contains(queue) {
             self.queues.push(Rc::clone(queue));
@@ -115,6 +166,12 @@ impl Notification {
 
     /// Adds the notification of another commit.
     pub fn merge(&mut self, other: &Self) {
+        for name in &other.subjects.names {
+            self.subjects.add(name);
+        }
+        let has_changes = !other.queues.is_empty() || other.delayed || other.conversations;
+        self.subjects.is_incomplete |= has_changes && other.subjects.names().is_none();
+        self.failures |= other.failures;
         for queue in &other.queues {
             self.touch(queue);
         }
@@ -150,6 +207,7 @@ impl Notification {
 pub(crate) struct Checkpoint {
     lengths: [usize; 9],
     flags: [bool; 6],
+    subjects: (usize, bool, bool),
     due: Option<Instant>,
 }
 

@@ -36,7 +36,10 @@ pub(crate) fn note(work: &mut Work<'_>, queue: &Rc<str>, changed: Changed) {
 
 /// For a message that enters or leaves the built-in delayed store.
 pub(crate) fn note_delayed(work: &mut Work<'_>, delayed: &Delayed) {
-    if let Some((queue, _)) = delayed.to.queue_and_key() {
+    if let Some((queue, key)) = delayed.to.queue_and_key() {
+        for subject in key.into_iter().chain([queue]) {
+            work.changes.notification.subjects.add(subject);
+        }
         note(work, queue, Changed::Delayed(delayed.place));
     }
 }

@@ -207,7 +207,7 @@ fn move_retry(work: &mut Work<'_>, due: &Due, at: Instant) -> VerbResult<()> {
     let (queue, until) = (work.queue_of(service)?, (at, begin(work)?));
     retry.until = Some(until);
     work.put_due(&Due::retry(id, until), retry_record(id, work.now));
-    work.changes.notification.touch(&queue.name);
+    work.changes.notification.touch_all(&queue.name);
     work.save(conversation);
     Ok(())
 }

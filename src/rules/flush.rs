@@ -7,7 +7,7 @@ use crate::model::record::float;
 use crate::model::{Class, Lane, message};
 use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::remote::name::flush_names;
-use crate::rules::{change_log, index_entries, lane, outcomes};
+use crate::rules::{change_log, index_entries, lane, outcomes, subjects};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Pending, VerbResult, Work, for_all};
 
@@ -19,6 +19,7 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     work.claim_orders()?;
     let arrivals = flush_rows(work)?;
     flush_conversations(work, &arrivals)?;
+    subjects::flush(work);
     write_members(work);
     write_queues(work);
     write_dropped_rows(work);

@@ -62,6 +62,7 @@ pub(crate) mod retry_state;
 pub(crate) mod reuse;
 pub(crate) mod run_reader;
 pub(crate) mod send;
+mod subjects;
 pub(crate) mod sweep;
 pub(crate) mod turn;
 pub(crate) mod upgrade;

@@ -24,7 +24,7 @@ impl BeginPause {
             Err(_) => work.look_up(|catalog| catalog.queue(&self.queue))?,
         };
         store(work, queue.number, self.pause.clone())?;
-        work.changes.notification.touch(&queue.name);
+        work.changes.notification.touch_all(&queue.name);
         Ok(())
     }
 }

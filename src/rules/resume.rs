@@ -34,7 +34,7 @@ impl Resume {
             }
             Self::Destination { queue, destination } => {
                 let number = work.look_up(|catalog| catalog.queue(queue))?.number;
-                work.changes.notification.touch(queue);
+                work.changes.notification.touch_all(queue);
                 return end_outage(work, number, destination);
             }
             Self::Conversations(handles) => {

@@ -2,8 +2,7 @@
 
 use std::rc::Rc;
 
-use futures_util::FutureExt;
-use futures_util::future::select_all;
+use futures_util::future::{Either, select};
 
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Result};
@@ -55,7 +54,6 @@ pub(crate) async fn with_groups<T>(
     core.locks.ask_all(predicted.into_iter().map(|group| (group, call)).collect()).await;
     let (mut deadline, mut repaired) = (None, None);
     loop {
-        let releases = core.locks.releases();
         let interrupt = match attempt().await {
             Ok(answer) => {
                 core.repair_skipped();
@@ -85,23 +83,10 @@ pub(crate) async fn with_groups<T>(
             Interrupt::GroupHeld(_) => {}
             _ => return Err(interrupt.into()),
         }
-        let elsewhere = core.locks.passed_elsewhere(call);
         core.watch_holders(call);
-        // A waiting call keeps no groups except those of its transaction.
-        core.locks.finish(call);
+        let released = core.locks.released(call);
         let deadline = deadline.get_or_insert_with(|| core.host.timer.sleep(timeout));
-        // After a release during the attempt there is nothing to wait for, but the deadline still applies.
-        let is_over = if core.locks.releases() == releases {
-            let released = core.locks.released().map(|_| false).boxed_local();
-            let mut wakers = vec![deadline.map(|()| true).boxed_local(), released];
-            if let Some(group) = &elsewhere {
-                wakers.push(core.locks.wait(group, call).map(|()| false).boxed_local());
-            }
-            select_all(wakers).await.0
-        } else {
-            deadline.now_or_never().is_some()
-        };
-        if is_over {
+        if let Either::Left(_) = select(deadline, released).await {
             return Err(interrupt.into());
         }
     }

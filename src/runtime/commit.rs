@@ -43,6 +43,10 @@ pub(crate) struct GroupCommit {
 }
 
 impl GroupCommit {
+    pub(crate) fn is_running(&self) -> bool {
+        self.running.get()
+    }
+
     /// Takes the commands for the next storage transaction. A command that exceeds [`BYTES`] goes alone.
     fn next_batch(&self) -> Option<Vec<Command>> {
         let mut waiting = self.waiting.borrow_mut();

@@ -40,6 +40,8 @@ pub(crate) struct Core {
     /// Cancels the timer of the next heartbeat when the core is dropped.
     pub(crate) next_heartbeat: Cell<Option<futures_channel::oneshot::Sender<()>>>,
     pub(crate) wake: QueueNotifier,
+    /// For how many milliseconds live values have been read since one of them found the broker idle.
+    pub(super) watched_for: Cell<f64>,
     pub(crate) commits: GroupCommit,
     pub(super) leaving: Leaving,
     pub(super) reserve: Reserve,
@@ -91,6 +93,7 @@ impl Core {
             has_heartbeat: Cell::new(false),
             next_heartbeat: Cell::new(None),
             wake: QueueNotifier::default(),
+            watched_for: Cell::new(0.0),
             commits: GroupCommit::default(),
             leaving: Leaving::default(),
             reserve: Reserve::default(),
@@ -207,10 +210,15 @@ impl Core {
         self.listeners.borrow_mut().retain(|(other, _)| *other != number);
     }
 
+    /// Wakes the calls that a commit concerns.
+    pub(crate) fn on_commit(&self, queues: &[Rc<str>], subjects: Option<&[Rc<str>]>) {
+        self.wake.notify(queues, subjects);
+    }
+
     /// Delivers a notification to this context's waiting readers and listeners.
     pub(crate) fn publish_locally(&self, notification: &Notification) {
         self.speculation.forget();
-        self.wake.notify(&notification.queues);
+        self.on_commit(&notification.queues, notification.subjects.names());
         // A copy: a listener may open or close brokers.
         let listeners = self.listeners.borrow().clone();
         for (_, listener) in &listeners {

@@ -72,7 +72,7 @@ impl Core {
         self.after(duration, move |core| {
             core.leaving.paused.borrow_mut().retain(|other| *other != queue);
             let mut notification = Notification::default();
-            notification.touch(&queue);
+            notification.touch_all(&queue);
             notification.enqueue(&queue);
             core.publish_locally(&notification);
         });

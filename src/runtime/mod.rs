@@ -30,6 +30,7 @@ pub(crate) mod poller;
 mod range_deletes;
 pub(crate) mod repair;
 mod reserve;
+mod rest;
 mod speculation;
 pub(crate) mod store_poller;
 pub(crate) mod suspend;

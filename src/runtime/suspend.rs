@@ -32,6 +32,14 @@ impl Core {
     pub(crate) fn anything_changed(&self) -> Notification {
         let queues = self.catalog().queues.keys().cloned().collect();
         let (conversations, delayed, transmission, archive) = (true, true, true, true);
-        Notification { queues, conversations, delayed, transmission, archive, ..Notification::default() }
+        Notification {
+            queues,
+            conversations,
+            delayed,
+            transmission,
+            archive,
+            failures: true,
+            ..Notification::default()
+        }
     }
 }

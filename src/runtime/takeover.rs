@@ -55,7 +55,6 @@ impl Core {
             core.locks.takeovers.cancel(&group);
             if was_stolen {
                 core.locks.wake();
-                core.wake.notify_all();
             }
         };
         (self.host.spawn)(watch.boxed_local());

@@ -40,7 +40,7 @@ pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOption
     }
     // An alter that changes nothing is not published, unless it switches the queue on.
     if before != after || options.status == Some(Status::On) {
-        work.changes.notification.touch(&before.name);
+        work.changes.notification.touch_all(&before.name);
     }
     Ok(())
 }

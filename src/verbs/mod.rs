@@ -315,12 +315,14 @@ impl Verb {
 
     /// The queue and timeout of a verb that can wait for messages.
     pub(crate) fn wait(&self) -> Option<Wait> {
-        let (queue, timeout) = match self {
-            Self::Receive(queue, options, _) => (queue, options.timeout),
-            Self::GetConversationGroup(queue, timeout) => (queue, *timeout),
+        let (queue, id, timeout) = match self {
+            Self::Receive(queue, options, _) => {
+                (queue, options.conversation.as_deref().or(options.group.as_deref()), options.timeout)
+            }
+            Self::GetConversationGroup(queue, timeout) => (queue, None, *timeout),
             _ => return None,
         };
-        Some(Wait { queue: Rc::clone(queue), timeout: timeout.unwrap_or(0.0) })
+        Some(Wait::new(Rc::clone(queue), id, timeout.unwrap_or(0.0)))
     }
 
     /// Whether it is a RECEIVE from one given conversation or group.

@@ -8,8 +8,16 @@ use crate::verbs::Answer;
 #[derive(Clone, Debug)]
 pub(crate) struct Wait {
     pub(crate) queue: Rc<str>,
+    /// The handle, group or message id that it is limited to.
+    pub(crate) subject: Option<Rc<str>>,
     /// In milliseconds.
     pub(crate) timeout: f64,
+}
+
+impl Wait {
+    pub(crate) fn new(queue: Rc<str>, id: Option<&str>, timeout: f64) -> Self {
+        Self { queue, subject: id.map(|id| id.to_ascii_lowercase().into()), timeout }
+    }
 }
 
 /// A result that may be empty, in which case a long poll keeps waiting.

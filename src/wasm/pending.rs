@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::FutureExt;
 use js_sys::{Array, Float64Array, Promise};
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
@@ -70,6 +71,12 @@ impl RawBroker {
     pub fn is_busy(&self, queue: String, or_ready: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move { Ok(busy::is_busy(&member.core, &queue, or_ready).await?.into()) })
+    }
+
+    /// Resolves when a live value whose read has just taken `cost` milliseconds may be read again.
+    pub fn rest(&self, cost: f64, is_outdated: bool) -> Promise {
+        let rest = self.member.core.rest(cost, is_outdated);
+        promise(rest.map(|()| Ok(JsValue::UNDEFINED)))
     }
 
     /// Resolves to the key and the message type of a failed message, or to null.

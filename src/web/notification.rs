@@ -18,6 +18,7 @@ use crate::model::{Critical, Dropped, Failed, Notification, RoleKind, Thrown};
 #[serde(default)]
 pub(crate) struct Received {
     pub(crate) queues: Vec<Rc<str>>,
+    pub(crate) subjects: Option<Vec<Rc<str>>>,
     pub(crate) outgoing: bool,
     pub(crate) due: Option<f64>,
     pub(crate) hop: bool,
@@ -43,6 +44,8 @@ pub(crate) fn to_js(notification: &Notification) -> JsValue {
 fn message(notification: &Notification, resumed: bool) -> JsValue {
     let raw = RawNotification {
         queues: &notification.queues,
+        subjects: notification.subjects.names(),
+        failures: notification.failures,
         enqueued: &notification.enqueued,
         conversations: notification.conversations,
         delayed: notification.delayed,
@@ -69,6 +72,8 @@ fn message(notification: &Notification, resumed: bool) -> JsValue {
 #[derive(Serialize)]
 struct RawNotification<'a> {
     queues: &'a [Rc<str>],
+    subjects: Option<&'a [Rc<str>]>,
+    failures: bool,
     enqueued: &'a [Rc<str>],
     conversations: bool,
     delayed: bool,

@@ -1,17 +1,25 @@
 import { errorKind } from "../util/retry-later.js";
 import { counting, reportUnlessHeard, type Source } from "./failure-events.js";
+import type { Particulars } from "../util/watch-hook.js";
 import type { Notice, RawThrown } from "../wasm/raw.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Message } from "../types/messages.js";
 
 const ON_HOLD = "It is on hold, and the later messages of its key or conversation wait until you call `returnToSource` or `discardFailed`. ";
 
+/** By the detail of a `changed` event. */
+export const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();
+
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */
 export function announce(target: Source, notice: Notice): void {
   const originals = notice.failed.length > 0 ? new Map(counting) : counting;
   queueMicrotask(() => {
     const { queues, conversations, delayed, transmission, archive } = notice;
-    if (queues.length > 0 || conversations || delayed || transmission || archive) fire(target, "changed", { queues, conversations, delayed, transmission, archive });
+    if (queues.length > 0 || conversations || delayed || transmission || archive) {
+      const detail = { queues, conversations, delayed, transmission, archive };
+      particulars.set(detail, notice);
+      fire(target, "changed", detail);
+    }
     for (const queue of notice.enqueued) fire(target, "message-enqueued", { queue });
     for (const [handle, state] of notice.states) fire(target, "conversation-changed", { handle, state });
     for (const { cause, reason, message, envelope } of notice.dropped) {

@@ -1,4 +1,5 @@
 // Changes of `pending` that no commit announces. This file connects a broker to the kinds of hint in ./hints.
+import type { Message } from "../types/messages.js";
 import type { PendingMessage, Progress } from "../types/pending.js";
 import type { Hint, Notice } from "../wasm/raw.js";
 import { announceCancel, onCancel } from "./hints/cancels.js";
@@ -10,7 +11,7 @@ export { EMPTY_NOTICE } from "./hints/channel.js";
 
 /** What a broker does about hints, its own included. */
 export interface HintListener {
-  readonly changed: (queue: string) => void;
+  readonly changed: (queue: string, subjects?: string[]) => void;
   readonly progress: (report: Report) => void;
   readonly cancelled: () => void;
   /** Another page has staged a message while it was being left. */
@@ -28,7 +29,7 @@ export class Hints {
     this.stalls = new Stalls(this.#channel, changed);
     onCancel(this.#channel, cancelled);
     this.#channel.listen((news) => {
-      if (news.kind === undefined && news.storage === undefined) changed(news.queue);
+      if (news.kind === undefined && news.storage === undefined) changed(news.queue, news.subjects);
       if (news.kind === "staged") staged();
     });
   }
@@ -37,9 +38,10 @@ export class Hints {
     this.#channel.receive(hint);
   }
 
-  /** A message has begun or ceased to run. */
-  running(queue: string): void {
-    this.#channel.send({ queue });
+  /** These messages have begun or ceased to run. */
+  running(queue: string, rows: readonly Message[]): void {
+    const names = rows.flatMap((row) => [row.key ?? [], row.conversationHandle, row.conversationGroupId].flat());
+    this.#channel.send({ queue, subjects: [...new Set(names)] });
   }
 
   cancelled(): void {

@@ -120,7 +120,7 @@ export class UnitOfWork {
     this.#raw.progress(progress.loaded);
     const { hints } = this.#core;
     // An activation announces its running messages itself.
-    if (this.#progress === undefined && this.attempt === undefined) for (const { queue } of this.received) hints.running(queue);
+    if (this.#progress === undefined && this.attempt === undefined) for (const { queue, rows } of this.received) hints.running(queue, rows);
     this.#progress ??= new ProgressThrottle(hints, this.#raw.reader);
     const only = this.attempt?.sending;
     for (const { queue, rows } of this.received) {

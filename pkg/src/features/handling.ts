@@ -127,7 +127,7 @@ export class Handling {
     } catch (error) {
       if (!unit.isLost) return resultOfThrown(error);
       this.#remember(unit);
-      core.hints.running(queue);
+      core.hints.running(queue, rows);
       return { kind: "uncounted" };
     }
   }
@@ -185,7 +185,7 @@ export class Handling {
     const refusal = refusalOf(core, rows);
     if (refusal !== undefined) return resultOfThrown(refusal);
     if (this.attemptsLeft(unit) === 0) return resultOfThrown(new UnrecoverableError(UNFINISHED));
-    const timers = isAnnounced ? [] : [setTimeout(() => core.hints.running(queue), NOTICEABLE)];
+    const timers = isAnnounced ? [] : [setTimeout(() => core.hints.running(queue, rows), NOTICEABLE)];
     const contenders = [unit.stopped, work.run([...rows], unit.facade, attempt, results)];
     if (handlerTimeout !== undefined) {
       contenders.push(

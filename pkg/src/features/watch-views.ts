@@ -1,32 +1,52 @@
 // Views that note what they are asked for, so that `watch` knows which commits concern it.
+import { conversationHandle } from "../client/refs.js";
 import type { Views } from "../types/broker.js";
 import type { DelayedFilter } from "../types/delayed.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Rows } from "../types/messages.js";
 import type { PendingMessage, Progress } from "../types/pending.js";
 import { trackedRead } from "../util/direct-reads.js";
+import { safely } from "../util/errors.js";
+import type { Particulars } from "../util/watch-hook.js";
 
 export type Changed = BrokerEvents["changed"];
-type Topic = Exclude<keyof Changed, "queues"> | "everything";
+type Topic = Exclude<keyof Changed, "queues"> | "failures" | "everything";
+
+/** What one call of a view depends on: its queue, a topic or both. A subject limits that to the commits that name it. */
+interface Interest { queue?: string; topic?: Topic; subject?: string | undefined }
+
+/** The key, handle, group or id that a filter is limited to. The view itself refuses a wrong filter. */
+function subjectOf(filter: unknown, ...ids: ("conversation" | "group" | "messageId")[]): string | undefined {
+  return safely(() => {
+    const given = filter as Record<string, unknown>;
+    if (given["key"] != null) return String(given["key"]);
+    const id = ids.map((name) => given[name]).find((value) => value != null);
+    return id === undefined ? undefined : conversationHandle(id).toLowerCase();
+  });
+}
 
 /** The latest progress events, by queue and message id. */
 export type Reported = Map<string, Map<string, Progress>>;
 
 /** What one read has looked at. */
 export class Footprint {
-  readonly queues = new Set<string>();
-  readonly topics = new Set<Topic>();
+  readonly interests: Interest[] = [];
   /** The pending messages that were running, each with the progress event that it showed. */
   readonly running: { queue: string; key: string | null; messageId: string; shown: Progress | undefined }[] = [];
   /** The calls of views whose rows were not read, such as `pending("changes")`. */
   readonly unread = new Map<Rows<unknown>, string>();
 
   isEmpty(): boolean {
-    return this.queues.size === 0 && this.topics.size === 0;
+    return this.interests.length === 0;
   }
 
-  isTouchedBy(changed: Changed): boolean {
-    return changed.queues.some((queue) => this.queues.has(queue)) || [...this.topics].some((topic) => topic === "everything" || changed[topic]);
+  isTouchedBy(changed: Changed, { subjects, failures }: Particulars = { subjects: null, failures: true }): boolean {
+    const names = (subject: string | undefined): boolean => subject === undefined || (subjects?.includes(subject) ?? true);
+    return this.interests.some(({ queue, topic, subject }) => {
+      if (topic === "failures") return failures && names(subject);
+      const hasTopic = topic === "everything" || (topic !== undefined && changed[topic] && names(queue));
+      return (hasTopic || (queue !== undefined && changed.queues.includes(queue))) && names(subject);
+    });
   }
 
   hasProgressed(reported: Reported): boolean {
@@ -41,21 +61,25 @@ export class Footprint {
 }
 
 /** The same views. Each leaves its mark before it reads, so a commit during the read is not missed. */
-export function tracked(views: Views, { queues, topics, running, unread }: Footprint, reported: Reported): Views {
-  const ofQueue = (queue: string): Views => (queues.add(queue), views);
-  const of = (topic: Topic): Views => (topics.add(topic), views);
+export function tracked(views: Views, { interests, running, unread }: Footprint, reported: Reported): Views {
+  const ofQueue = (queue: string, subject: string | undefined): Views => (interests.push({ queue, subject }), views);
+  const of = (topic: Topic, subject?: string): Views => (interests.push({ topic, subject }), views);
   const noted = <R>(view: string, rows: Rows<R>, queue?: string): Rows<R> => {
     unread.set(rows, `${view}(${typeof queue === "string" ? JSON.stringify(queue) : ""})`);
     const read = (): Rows<R> => (unread.delete(rows), rows);
     return { toArray: () => read().toArray(), first: () => read().first(), [Symbol.asyncIterator]: () => read()[Symbol.asyncIterator]() };
   };
   return {
-    select: (queue, filter) => noted("select", ofQueue(queue).select(queue, filter), queue),
-    count: (queue, filter) => ofQueue(queue).count(queue, filter),
+    select: (queue, filter) => noted("select", ofQueue(queue, subjectOf(filter, "conversation", "group")).select(queue, filter), queue),
+    count: (queue, filter) => ofQueue(queue, subjectOf(filter, "conversation", "group")).count(queue, filter),
     pending: (queue, filter) => {
-      topics.add("delayed");
-      const all = ofQueue(queue).pending(queue, filter);
+      const [state, messageId] = safely(() => [filter?.state, filter?.messageId]) ?? [];
+      const interest: Interest = { queue, topic: state === "failed" ? "failures" : "delayed", subject: subjectOf(filter) };
+      interests.push(interest);
+      const all = views.pending(queue, filter);
       const rows = observed(all, (row: PendingMessage) => {
+        // A message keeps its key.
+        if (messageId != null) interest.subject ??= row.key ?? undefined;
         if (!row.running) return;
         const shown = reported.get(queue)?.get(row.messageId);
         if (shown !== undefined) row.progress = { ...shown };
@@ -67,9 +91,9 @@ export function tracked(views: Views, { queues, topics, running, unread }: Footp
       };
       return { ...noted("pending", rows, queue), count };
     },
-    outcomes: (queue, filter) => noted("outcomes", ofQueue(queue).outcomes(queue, filter), queue),
-    conversation: (conversation) => of("conversations").conversation(conversation),
-    conversations: (filter) => noted("conversations", of("conversations").conversations(filter)),
+    outcomes: (queue, filter) => noted("outcomes", ofQueue(queue, subjectOf(filter, "messageId")).outcomes(queue, filter), queue),
+    conversation: (conversation) => of("conversations", subjectOf({ conversation }, "conversation")).conversation(conversation),
+    conversations: (filter) => noted("conversations", of("conversations", subjectOf(filter, "group")).conversations(filter)),
     transmissionQueue: (filter) => noted("transmissionQueue", of("transmission").transmissionQueue(filter)),
     archive: (filter) => noted("archive", of("archive").archive(filter)),
     get delayed() {
@@ -78,8 +102,7 @@ export function tracked(views: Views, { queues, topics, running, unread }: Footp
     },
     queues: () => of("everything").queues(),
     groups: (filter) => noted("groups", of("everything").groups(filter)),
-    // Any queue may be the error queue of some context.
-    failed: (filter) => noted("failed", of("everything").failed(filter)),
+    failed: (filter) => noted("failed", of("failures", subjectOf(filter)).failed(filter)),
     stats: () => of("everything").stats(),
   };
 }

@@ -4,6 +4,7 @@ import { directReads } from "../util/direct-reads.js";
 import { invalid, isBrokerError, reading, safely } from "../util/errors.js";
 import { waitsForChange } from "../util/listener.js";
 import { report } from "../util/unheard.js";
+import { WATCH, type WatchHook } from "../util/watch-hook.js";
 import { keepZone, outsideAngular } from "../util/zones.js";
 import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
@@ -17,7 +18,8 @@ const RECHECK = 3_000;
 
 /**
  * A live value: runs `read`, and runs it again after each commit of any tab that touches what it read through `views`. Commits that come
- * during a read cause one more read, however many they are. It also runs again when a pending message that it read reports progress. It is a Svelte store, and fits React's `useSyncExternalStore`.
+ * during a read cause one more read, however many they are. While the broker is busy, it rests 15 times as long as its last read took.
+ * It also runs again when a pending message that it read reports progress. It is a Svelte store, and fits React's `useSyncExternalStore`.
  *
  * A `read` that uses the broker itself, or nothing of `views`, runs again after every commit. It does not follow progress.
  *
@@ -57,6 +59,7 @@ class Watch<T> implements Live<T> {
   readonly #broker: Broker;
   readonly #read: (views: Views) => Promise<T>;
   readonly #heard: Heard;
+  readonly #hook: WatchHook | undefined;
   readonly #subscribers = new Set<{ listener: () => void; schedule: (task: () => void) => void }>();
   #footprint = new Footprint();
   /** Those of the last read. */
@@ -64,6 +67,8 @@ class Watch<T> implements Live<T> {
   /** How many commits the running or last read accounts for; undefined when another read is due. */
   #asOf: number | undefined;
   #reading: Promise<void> | undefined;
+  /** The next read waits for it. */
+  #rest: Promise<void> | undefined;
   #recheck: ReturnType<typeof setTimeout> | undefined;
   #snapshot: { value: T } | undefined;
   #failure: { error: unknown; isThrown?: true } | undefined;
@@ -74,6 +79,7 @@ class Watch<T> implements Live<T> {
 
   constructor(broker: Broker, read: (views: Views) => Promise<T>) {
     this.#broker = broker;
+    this.#hook = (broker as { [WATCH]?: WatchHook })[WATCH];
     this.#read = keepZone(read);
     this.#heard = heardOf.get(broker) ?? outsideAngular(() => listenTo(broker));
     bindMembers(this);
@@ -158,7 +164,8 @@ class Watch<T> implements Live<T> {
 
   readonly #changed = (event: Event): void => {
     const isCurrent = this.#asOf === this.#heard.commits - 1 && this.#failure === undefined;
-    if (isCurrent && !this.#footprint.isTouchedBy((event as CustomEvent<Changed>).detail)) this.#asOf = this.#heard.commits;
+    const { detail } = event as CustomEvent<Changed>;
+    if (isCurrent && !this.#footprint.isTouchedBy(detail, this.#hook?.particulars(detail))) this.#asOf = this.#heard.commits;
     this.#catchUp();
   };
 
@@ -172,7 +179,10 @@ class Watch<T> implements Live<T> {
     const { commits, reported } = this.#heard;
     if (this.#reading !== undefined || (this.#asOf === commits && !this.#footprint.hasProgressed(reported))) return;
     // In a microtask: `read` is the application's, and must not run inside of its render.
-    this.#reading = Promise.resolve().then(() => this.#readOnce()).then((isNews) => {
+    this.#reading = Promise.resolve(this.#rest).then(async () => {
+      const began = Date.now();
+      const isNews = await this.#readOnce();
+      this.#rest = outsideAngular(() => this.#hook?.rest(Date.now() - began, this.#asOf !== this.#heard.commits));
       this.#reading = undefined;
       this.#recheckLater();
       if (isNews) this.#tell();
@@ -211,7 +221,7 @@ class Watch<T> implements Live<T> {
 
   /** The query may have read past its argument, so any commit may concern it, even one since `commits`, when the read began. */
   #followEverything(commits: number): void {
-    this.#footprint.topics.add("everything");
+    this.#footprint.interests.push({ topic: "everything" });
     if (this.#heard.commits !== commits) this.#asOf = undefined;
   }
 

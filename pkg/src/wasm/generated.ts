@@ -110,11 +110,11 @@ export type RawGivenDelayed = { messageId: string; destination: string; time: nu
 export type RawGivenEnvelope = { fields: Opaque; verdict: Verdict; size?: number | undefined; problem?: string };
 export type RawGroupState = { value: Opaque; packing: number };
 export type RawHistory = { sent: number; refusedSince: number | null; pauses: [string, number, number][] };
-export type RawNotification = { queues: string[]; enqueued: string[]; conversations: boolean; delayed: boolean;
-  transmission: boolean; outgoing: boolean; archive: boolean; states: [string, string][]; dropped: RawDropped[];
-  disabled: RawDisabled[]; failed: RawFailed[]; critical: Critical[]; transmitted: [string, string][];
-  unsent: [string, string][]; due: number | null; hop: boolean; role: [string, RoleKind] | null; released: boolean;
-  resumed: boolean };
+export type RawNotification = { queues: string[]; subjects: string[] | null; failures: boolean; enqueued: string[];
+  conversations: boolean; delayed: boolean; transmission: boolean; outgoing: boolean; archive: boolean;
+  states: [string, string][]; dropped: RawDropped[]; disabled: RawDisabled[]; failed: RawFailed[];
+  critical: Critical[]; transmitted: [string, string][]; unsent: [string, string][]; due: number | null; hop: boolean;
+  role: [string, RoleKind] | null; released: boolean; resumed: boolean };
 export type RawObstacles = { isOff: boolean; isActivationOff: boolean; isLeased: boolean; awaitsTurn: boolean;
   paused: string[]; outages: Outage[] };
 export type RawOutcome = { messageId: string; key: string | null; at: number; state: string; detail: Opaque;
@@ -150,8 +150,9 @@ export type RawWhen = { delay?: number | undefined; deliverAt?: number | undefin
 export type Reason = { kind: string; status?: number | undefined; isPage?: boolean | undefined };
 export type ReceiveOptions = { top?: number | undefined; conversation?: string | undefined; group?: string | undefined;
   timeout?: number | undefined; activated?: boolean };
-export type Received = { queues?: string[]; outgoing?: boolean; due?: number | undefined; hop?: boolean;
-  role?: [string, RoleKind] | undefined; released?: boolean; resumed?: boolean };
+export type Received = { queues?: string[]; subjects?: string[] | undefined; outgoing?: boolean;
+  due?: number | undefined; hop?: boolean; role?: [string, RoleKind] | undefined; released?: boolean;
+  resumed?: boolean };
 export type Rejection = { message?: string; unrecoverable?: boolean; cause?: Opaque };
 export type RoleKind = "hidden" | "wanted" | "ping" | "pong";
 export type RowFilter = { status?: number[] | undefined; conversation?: string | undefined; group?: string | undefined;

@@ -150,7 +150,7 @@ export interface Notice extends Narrow<Omit<Rust.RawNotification, "hop" | "role"
 export type Hint = News & { sender: number; instanceId: string; to?: number };
 export type News =
   /** Without `storage`, only `running` has changed. An `error` of null means that the storage works again. */
-  | { kind?: undefined; queue: string; storage?: { messageIds: string[]; error: string | null } }
+  | { kind?: undefined; queue: string; subjects?: string[]; storage?: { messageIds: string[]; error: string | null } }
   /** Without `reports`, the transaction is over. */
   | { kind: "progress"; reader: number; reports?: BrokerEvents["progress"][] }
   | { kind: "cancelled" | "opened" | "staged" };
@@ -329,6 +329,8 @@ export interface RawBroker extends RawVerbs {
   isTransmittable(): Promise<boolean>;
   /** Whether a reader in any context has messages of the queue, or with `orReady` could get some. */
   isBusy(queue: string, orReady: boolean): Promise<boolean>;
+  /** Resolves when a live value whose read has just taken `cost` milliseconds may be read again. */
+  rest(cost: number, isOutdated: boolean): Promise<void>;
   /** Something goes wrong that is no message's fault: every open broker of the origin hears of it. */
   warn(source: BrokerEvents["critical-error"]["source"], name: string, message: string, code: string | undefined): void;
   onWarning(log: (text: string) => void): void;

@@ -60,8 +60,9 @@ fn on_notification(signals: &Signals, notification: &Value) {
     // With a hint, the npm package says that one of its handlers has begun: see pkg/src/client/hints.ts.
     let hint = notification.field("hint");
     queues.extend((!hint.is_undefined()).then(|| hint.field("queue")));
-    let queues: Vec<Rc<str>> = queues.iter().filter_map(Value::text).map(Rc::from).collect();
-    signals.changed(&queues, notification.field("delayed").boolean() == Some(true));
+    let texts = |items: &[Value]| items.iter().filter_map(Value::text).map(Rc::from).collect::<Vec<Rc<str>>>();
+    let subjects = Some(notification.field("subjects")).filter(Value::is_list).map(|names| texts(&names.items()));
+    signals.changed(&texts(&queues), subjects.as_deref(), notification.field("delayed").boolean() == Some(true));
     for critical in notification.field("critical").items() {
         let source = critical.field("source").text().unwrap_or_default();
         let error = critical.field("error");

@@ -51,7 +51,7 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
     };
     let (broker, signals) = (Broker::open(host).await?.with_lock_timeout(settings.lock_timeout), Rc::clone(signals));
     broker.listen(Rc::new(move |notification| {
-        signals.changed(&notification.queues, notification.delayed);
+        signals.changed(&notification.queues, notification.subjects.names(), notification.delayed);
         for critical in &notification.critical {
             signals.critical(&critical.source, critical.error.code.as_deref(), &critical.error.message);
         }

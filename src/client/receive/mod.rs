@@ -3,7 +3,6 @@
 mod buffer;
 
 use std::rc::Rc;
-use std::slice;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -189,7 +188,7 @@ impl<T> Drop for RunningRead<'_, T> {
     fn drop(&mut self) {
         if self.task.clone().now_or_never().is_none() {
             self.cancelled.set();
-            self.queue.connection.core.wake.notify(slice::from_ref(&self.queue.name));
+            self.queue.connection.core.wake.notify_cancelled();
             self.buffer.note_cancelled(&self.task);
         }
     }

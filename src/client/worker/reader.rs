@@ -152,7 +152,7 @@ impl Readers {
     async fn next(&self) -> Option<Taken> {
         loop {
             let tx = self.begin()?;
-            let altered = self.connection.signals.changes.listen(&self.queue);
+            let altered = self.connection.signals.changes.listen(&self.queue, None, None);
             match self.receive(&tx).await? {
                 Ok(rows) if !rows.is_empty() => return Taken::new(tx, &rows, false),
                 Err(error) if error.code() == ErrorCode::QueueDisabled => {

@@ -13,14 +13,16 @@ pub(crate) mod origin;
 mod reservation;
 mod succession;
 pub(crate) mod takeovers;
+mod waiting;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use crate::base::{Instant, Map, Notifier};
+use crate::base::{Instant, Map};
 use crate::context::group_locks::takeovers::Takeovers;
+use crate::context::group_locks::waiting::{Contention, Waiter};
 use crate::context::lease::Leases;
 use crate::context::locks::{Guard, Sharing};
 
@@ -61,15 +63,6 @@ struct Holders {
     successors: u32,
 }
 
-/// The groups that one call found held.
-#[derive(Debug, Default)]
-struct Contention {
-    /// Groups that other contexts hold.
-    elsewhere: Vec<Rc<str>>,
-    /// The first group that the call could not get.
-    passed: Option<Rc<str>>,
-}
-
 /// A group and the call that claimed it before its lock was requested.
 pub(crate) type Assumed = (Rc<str>, u64);
 
@@ -87,10 +80,8 @@ pub(crate) struct GroupLocks {
     assumed: RefCell<Option<Vec<Assumed>>>,
     /// The transactions whose commits have succeeded in the running storage transaction.
     committing: RefCell<Vec<u64>>,
-    waiting: Notifier,
+    waiting: RefCell<Vec<Waiter>>,
     pub(crate) takeovers: Takeovers,
-    /// Counts the calls of [`GroupLocks::wake`].
-    releases: Cell<u64>,
     holdings: Cell<u64>,
 }
 
@@ -218,19 +209,6 @@ impl GroupLocks {
         self.calls.borrow().get(&call).is_some_and(|contention| contention.elsewhere.contains(group))
     }
 
-    fn pass(&self, group: &Rc<str>, call: u64) {
-        self.calls
-            .borrow_mut()
-            .change(call, |contention| _ = contention.passed.get_or_insert_with(|| Rc::clone(group)));
-    }
-
-    /// The first group that a call could not get, if another context holds it.
-    pub(crate) fn passed_elsewhere(&self, call: u64) -> Option<Rc<str>> {
-        let calls = self.calls.borrow();
-        let contention = calls.get(&call)?;
-        contention.passed.clone().filter(|group| contention.elsewhere.contains(group))
-    }
-
     /// The groups that a call found held by other contexts.
     pub(crate) fn elsewhere(&self, call: u64) -> Vec<Rc<str>> {
         self.calls.borrow().get(&call).map(|contention| contention.elsewhere.clone()).unwrap_or_default()
@@ -265,15 +243,17 @@ impl GroupLocks {
                 holders.transaction = holders.predecessor.take();
             }
         });
-        self.wake();
     }
 
     fn release_where(&self, change: &dyn Fn(&mut Holders)) {
         let (mut free, mut leased, mut is_waited_for) = (Vec::new(), Vec::new(), false);
-        let mut groups = self.groups.borrow_mut();
+        let (mut groups, mut released) = (self.groups.borrow_mut(), Vec::new());
         groups.retain(|group, holders| {
             let had = holders.transaction.is_some();
             change(holders);
+            if had && holders.transaction.is_none() {
+                released.push(Rc::clone(group));
+            }
             let is_held = holders.transaction.is_some() || !holders.calls.is_empty();
             if !is_held {
                 free.push(holders.guard.take());
@@ -285,6 +265,9 @@ impl GroupLocks {
         drop(groups);
         // After the borrow has ended: dropping a guard may run other code.
         drop(free);
+        if !released.is_empty() {
+            self.wake_for(&released);
+        }
         if let Some(leases) = self.leases.as_ref().filter(|_| !leased.is_empty()) {
             leases.give_back(leased, is_waited_for);
         }
@@ -297,22 +280,6 @@ impl GroupLocks {
             holders.calls.clear();
         });
         self.wake();
-    }
-
-    /// Makes every waiter check again.
-    pub(crate) fn wake(&self) {
-        self.releases.set(self.releases.get() + 1);
-        self.waiting.notify();
-    }
-
-    /// A counter that changes whenever the waiters are woken.
-    pub(crate) fn releases(&self) -> u64 {
-        self.releases.get()
-    }
-
-    /// Resolves at the next release of any group.
-    pub(crate) fn released(&self) -> oneshot::Receiver<()> {
-        self.waiting.listen()
     }
 }
 

@@ -264,13 +264,13 @@ impl Defining {
         }
         for queue in &self.dropped_queues {
             work.changes.remove_queue(queue.number);
-            work.changes.notification.touch(&queue.name);
+            work.changes.notification.touch_all(&queue.name);
         }
         for change in self.changes {
             work.write(change);
         }
         for name in self.catalog.queues.keys() {
-            work.changes.notification.touch(name);
+            work.changes.notification.touch_all(name);
         }
         work.catalog = Rc::new(self.catalog);
         Ok(())

@@ -71,7 +71,7 @@ pub(super) fn announce_blocker(work: &mut Work<'_>, key: &Dependency, rank: u64)
         work.catalog.queues.keys().cloned().collect()
     };
     for queue in &queues {
-        work.changes.notification.touch(queue);
+        work.changes.notification.touch_all(queue);
     }
     if waits.is_empty() || !work.numbers()?.has_logs {
         return Ok(());
@@ -93,7 +93,7 @@ pub(super) fn announce_blocker(work: &mut Work<'_>, key: &Dependency, rank: u64)
 
 /// Tells live lists that a message's dependencies have changed.
 fn announce(work: &mut Work<'_>, node: &Node) -> VerbResult<()> {
-    work.changes.notification.touch(&node.message.queue);
+    work.changes.notification.touch_all(&node.message.queue);
     if let Some((id, _)) = node.row() {
         change_log::note(work, &node.message.queue, Changed::conversation(id.conversation));
     } else if node.location == Location::Delayed && work.numbers()?.has_logs {

@@ -58,7 +58,6 @@ fn walk(work: &mut Work<'_>, queue: &QueueDefinition, list: Option<&Rc<str>>, mu
     for_all(page.extract_if(.., |entry| entry.since + keep <= now), &mut |entry| {
         if !is_needed(work, queue, entry.key.as_ref())? {
             delete(work, queue, &entry);
-            work.changes.notification.touch(&queue.name);
         }
         Ok(())
     })?;

@@ -34,10 +34,17 @@ pub(crate) fn set(work: &mut Work<'_>, message: &MessageRef, state: Option<Outco
     if are_kept(work, &message.queue) && !work.is_dry_run() {
         let is_final = !matches!(state, None | Some(OutcomeState::Failed { .. }));
         work.changes.note_outcome(OutcomeChange::Set(message.clone(), state));
-        work.changes.notification.touch(&message.queue);
+        announce(work, &message.queue, message.key.as_ref(), &text(message.id));
         if let Some(key) = &message.dependency().filter(|_| is_final) {
             unused(work, key);
         }
+    }
+}
+
+fn announce(work: &mut Work<'_>, queue: &Rc<str>, key: Option<&Rc<str>>, id: &Rc<str>) {
+    work.changes.notification.touch(queue);
+    for subject in key.into_iter().chain([id]) {
+        work.changes.notification.subjects.add(subject);
     }
 }
 
@@ -128,6 +135,7 @@ fn write(
 fn delete(work: &mut Work<'_>, queue: &QueueDefinition, entry: &Entry) {
     let keys = OutcomeKeys(queue.number);
     change_log::note(work, &queue.name, Changed::Outcome(entry.stamp));
+    announce(work, &queue.name, entry.key.as_ref(), &entry.id);
     work.set_member(keys.outcome(&entry.id), None);
     for key in keys.entries(entry) {
         work.set_member(key, None);

@@ -216,6 +216,6 @@ pub(crate) fn repair_queue(work: &mut Work<'_>, key: &Key) -> VerbResult<bool> {
         ..Queue::new(number, catalog.stamp)
     };
     work.write(Change::Put(StoreName::Queues, key.clone(), queue.record()));
-    work.changes.notification.touch(&definition.name);
+    work.changes.notification.touch_all(&definition.name);
     Ok(true)
 }

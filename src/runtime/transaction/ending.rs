@@ -233,7 +233,7 @@ impl Transaction {
 
     /// Wakes waiting calls, so that they check whether they were cancelled.
     pub fn nudge(&self) {
-        self.core.wake.notify_all();
+        self.core.wake.notify_cancelled();
     }
 
     /// Rolls back because the broker is closing. Later calls fail with `Closed`.
@@ -296,7 +296,7 @@ impl Transaction {
         }
         self.attempts.withdraw(&self.core, Attempt::Withdrawn);
         self.core.locks.release(self.number);
-        self.core.wake.notify_all();
+        self.ended.notify();
         for waiter in self.waiting.take() {
             _ = waiter.send(());
         }

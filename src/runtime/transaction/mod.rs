@@ -31,7 +31,7 @@ use uuid::Uuid;
 use self::circumstances::Circumstances;
 pub(crate) use self::preview::{Preview, Replay};
 use self::verdicts::FirstReceive;
-use crate::base::{Body, EndpointId, Error, ErrorCode, Result};
+use crate::base::{Body, EndpointId, Error, ErrorCode, Notifier, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Class, Loss, Tally};
 use crate::rules::consume::Consume;
@@ -78,6 +78,7 @@ pub struct Transaction {
     /// Taken by the running call. Later calls queue in `waiting`.
     state: RefCell<Option<State>>,
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
+    ended: Notifier,
     attempts: Attempts,
     circumstances: OnceCell<Circumstances>,
     results: Results,
@@ -131,6 +132,7 @@ impl Transaction {
             phase: Cell::new(Phase::Open),
             state: RefCell::new(Some(State::default())),
             waiting: RefCell::default(),
+            ended: Notifier::default(),
             circumstances: OnceCell::new(),
             results: Results::default(),
             first: RefCell::default(),
@@ -264,7 +266,7 @@ impl Transaction {
                 if verb.names_a_group() && !self.awaits_own_group.get() && self.core.locks.holds_any(self.number) {
                     wait.timeout = wait.timeout.min(self.lock_timeout);
                 }
-                wait_for(&self.core, call, &wait, cancelled.as_ref(), attempt).await
+                wait_for(&self.core, call, &wait, cancelled.as_ref(), Some(&self.ended), attempt).await
             }
             None => attempt().await,
         };

@@ -38,7 +38,7 @@ pub(super) fn end_pauses(work: &mut Work<'_>, scope: &Scope<'_>) -> VerbResult<(
     let record = work.queue(queue)?;
     if !record.pauses.is_empty() || !record.outages.is_empty() {
         work.change_queue(queue, |queue| (queue.pauses, queue.outages) = Default::default());
-        work.changes.notification.touch(scope.queue);
+        work.changes.notification.touch_all(scope.queue);
     }
     Ok(())
 }

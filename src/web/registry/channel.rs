@@ -27,7 +27,7 @@ fn on_message(name: &str, message: &JsValue) {
     if let Some((role, kind)) = received.role {
         return root.on_election_message(&ElectionMessage { role, kind });
     }
-    root.on_commit(&received.queues);
+    root.core.on_commit(&received.queues, received.subjects.as_deref());
     if let Some(at) = received.due {
         root.on_due(at);
     }

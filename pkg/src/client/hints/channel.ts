@@ -5,6 +5,8 @@ import type { Hint, News, Notice } from "../../wasm/raw.js";
 /** A complete notice that says nothing, so that a build which does not know an added field ignores it. */
 export const EMPTY_NOTICE: Notice = {
   queues: [],
+  subjects: null,
+  failures: false,
   enqueued: [],
   states: [],
   dropped: [],
