@@ -16,6 +16,7 @@ use crate::runtime::commit::GroupCommit;
 use crate::runtime::leaving::Leaving;
 use crate::runtime::poller::{Poller, first_due};
 use crate::runtime::reserve::Reserve;
+use crate::runtime::right_of_way::Ways;
 use crate::runtime::speculation::Speculation;
 use crate::runtime::store_poller::StorePoller;
 use crate::runtime::transaction::Transaction;
@@ -44,6 +45,7 @@ pub(crate) struct Core {
     pub(super) watched_for: Cell<f64>,
     pub(crate) commits: GroupCommit,
     pub(super) leaving: Leaving,
+    pub(super) ways: Ways,
     pub(super) reserve: Reserve,
     pub(crate) speculation: Speculation,
     pub(crate) poller: Poller,
@@ -96,6 +98,7 @@ impl Core {
             watched_for: Cell::new(0.0),
             commits: GroupCommit::default(),
             leaving: Leaving::default(),
+            ways: Ways::default(),
             reserve: Reserve::default(),
             speculation: Speculation::default(),
             poller: Poller::default(),
@@ -210,15 +213,16 @@ impl Core {
         self.listeners.borrow_mut().retain(|(other, _)| *other != number);
     }
 
-    /// Wakes the calls that a commit concerns.
+    /// Wakes the calls that another context's commit concerns.
     pub(crate) fn on_commit(&self, queues: &[Rc<str>], subjects: Option<&[Rc<str>]>) {
+        self.note_other_context(queues);
         self.wake.notify(queues, subjects);
     }
 
     /// Delivers a notification to this context's waiting readers and listeners.
     pub(crate) fn publish_locally(&self, notification: &Notification) {
         self.speculation.forget();
-        self.on_commit(&notification.queues, notification.subjects.names());
+        self.wake.notify(&notification.queues, notification.subjects.names());
         // A copy: a listener may open or close brokers.
         let listeners = self.listeners.borrow().clone();
         for (_, listener) in &listeners {

@@ -31,6 +31,7 @@ mod range_deletes;
 pub(crate) mod repair;
 mod reserve;
 mod rest;
+mod right_of_way;
 mod speculation;
 pub(crate) mod store_poller;
 pub(crate) mod suspend;

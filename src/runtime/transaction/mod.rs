@@ -31,7 +31,7 @@ use uuid::Uuid;
 use self::circumstances::Circumstances;
 pub(crate) use self::preview::{Preview, Replay};
 use self::verdicts::FirstReceive;
-use crate::base::{Body, EndpointId, Error, ErrorCode, Notifier, Result};
+use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, Notifier, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Class, Loss, Tally};
 use crate::rules::consume::Consume;
@@ -45,7 +45,8 @@ use crate::runtime::wait_for::wait_for;
 use crate::store::{Mode, StoreName, transact};
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
-use crate::verbs::{Answer, Results, StateRead, Verb};
+use crate::verbs::receive::Span;
+use crate::verbs::{Answer, ReceiveOptions, Results, StateRead, Verb};
 use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +94,8 @@ pub struct Transaction {
     next_locks: Cell<Option<oneshot::Sender<()>>>,
     /// It has received messages that no handler has had before. Only a successor knows.
     is_first_attempt: Cell<bool>,
+    /// When a successor got its messages, in real time.
+    received_at: Cell<Option<Instant>>,
     stays_open_when_full: Cell<bool>,
     /// It holds only the group whose messages it waits for, so that wait can't deadlock.
     awaits_own_group: Cell<bool>,
@@ -141,6 +144,7 @@ impl Transaction {
             batch: RefCell::default(),
             next_locks: Cell::default(),
             is_first_attempt: Cell::new(false),
+            received_at: Cell::new(None),
             stays_open_when_full: Cell::new(false),
             awaits_own_group: Cell::new(false),
             on_lost: RefCell::default(),
@@ -242,6 +246,11 @@ impl Transaction {
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
+            if let Verb::Receive(queue, ReceiveOptions { activated: true, .. }, Span::Group) = &*verb
+                && !verb.names_a_group()
+            {
+                self.core.give_way(queue, &self.ended).await;
+            }
             if self.must_wait(&verb) {
                 return self.check_open().map(|()| Answer::Received(Vec::new(), Vec::new()));
             }

@@ -10,7 +10,7 @@ use crate::runtime::batch::Cancelled;
 use crate::runtime::call::Call;
 use crate::verbs::receive::note_received;
 use crate::verbs::receive_next::ReceiveNext;
-use crate::verbs::{Answer, ReceiveOptions, Verb};
+use crate::verbs::{Answer, MaybeNothing, ReceiveOptions, Verb};
 use crate::work::{ChangeSet, Interrupt, Purpose, VerbResult};
 
 impl Transaction {
@@ -22,10 +22,21 @@ impl Transaction {
         if self.is_open() && self.state.borrow().as_ref().is_none_or(|state| !state.done.is_empty()) {
             return Err(Error::invalid_argument("previous", "can be followed only by a transaction's first call"));
         }
+        if self.core.is_yielding(queue) {
+            return self.check_open().map(|()| Answer::Received(Vec::new(), Vec::new()));
+        }
         let (after, reader) = (Cell::new(Some(previous.number)), self.attempts.reader);
         let next = Verb::ReceiveNext(ReceiveNext { queue: queue.into(), options, after, reader });
         let this = Rc::clone(self);
-        self.call(Call::Verb(next), Some(Rc::new(move || !this.is_open()))).await
+        let began = self.core.host.pulse.clock.now();
+        let answer = self.call(Call::Verb(next), Some(Rc::new(move || !this.is_open()))).await;
+        let now = self.core.host.pulse.clock.now();
+        self.received_at.set(Some(now));
+        if let Some(received_at) = previous.received_at.get() {
+            let has_next = answer.as_ref().is_ok_and(|answer| !answer.is_nothing());
+            self.core.note_handled(queue, began - received_at, now - began, has_next);
+        }
+        answer
     }
 
     pub(super) async fn attempt_next(
