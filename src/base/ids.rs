@@ -31,8 +31,9 @@ pub trait Ids {
 const BITS_MASK: u128 = (1 << 74) - 1;
 const HALF: u32 = 37;
 const HALF_MASK: u128 = (1 << HALF) - 1;
-/// Conversation numbers have 46 bits.
+/// Conversation numbers have 45 bits. The next bit tells a conversation id from a handle.
 const NUMBER_MASK: u128 = (1 << 46) - 1;
+const IS_CONVERSATION_ID: u64 = 1 << 45;
 
 /// The 74 random bits in a conversation's handles and default group ids.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -130,6 +131,10 @@ pub struct Decoded {
 impl Decoded {
     /// Reads a handle or group id; `None` when it is neither.
     pub fn parse(text: &str) -> Option<Self> {
+        Self::read(text).filter(|decoded| decoded.side.conversation < IS_CONVERSATION_ID)
+    }
+
+    fn read(text: &str) -> Option<Self> {
         let id = Uuid::try_parse(text).ok().filter(|id| text.len() == 36 && id.get_version_num() == 8)?.as_u128();
         let head = id >> 80;
         let side = EndpointId {
@@ -155,6 +160,18 @@ impl Decoded {
     }
 }
 
+/// The id of a conversation that is begun here. It leads to the record as a handle does, but has random bits of its own,
+/// because other brokers see it.
+pub(crate) fn conversation_id(ids: &dyn Ids, conversation: u64) -> Rc<str> {
+    let side = EndpointId { conversation: conversation | IS_CONVERSATION_ID, role: Role::Initiator };
+    Decoded { side, is_group: false, bits: ids.bits() }.text()
+}
+
+/// The conversation number in a handle, a default group id or a conversation id. It may be another broker's.
+pub(crate) fn conversation_of(text: &str) -> Option<u64> {
+    Decoded::read(text).map(|decoded| decoded.side.conversation % IS_CONVERSATION_ID)
+}
+
 /// Whether a text is a UUID, written with hyphens.
 pub(crate) fn is_id(text: &str) -> bool {
     text.len() == 36 && Uuid::try_parse(text).is_ok()
@@ -175,7 +192,7 @@ mod tests {
         for (conversation, role, is_group) in [
             (0, Role::Initiator, false),
             (1, Role::Target, false),
-            ((1 << 46) - 1, Role::Target, true),
+            ((1 << 45) - 1, Role::Target, true),
             (77, Role::Initiator, true),
         ] {
             let made = Decoded { side: EndpointId { conversation, role }, is_group, bits: Bits(BITS_MASK / 3) };

@@ -221,7 +221,7 @@ impl Broker {
         self.retry_matching(queue, filter, body).await
     }
 
-    /// [`retry_with`](Self::retry_with). If the filter has the message's key too, the search does not read the whole queue.
+    /// [`retry_with`](Self::retry_with). The filter may have the message's key too.
     pub(crate) async fn retry_matching(&self, queue: &str, filter: PendingFilter, body: Body) -> Result<bool> {
         let mut tried = None;
         while let Some(found) = self.find_failed(queue, &filter).await?
@@ -251,7 +251,7 @@ impl Broker {
     pub(crate) async fn find_failed(&self, queue: &str, filter: &PendingFilter) -> Result<Option<PendingMessage>> {
         filter.check()?;
         let is_of_conversation = Decoded::parse(queue).is_some();
-        let query = PendingQuery { is_of_conversation, ..PendingQuery::new(queue, filter, None) };
+        let query = PendingQuery { is_of_conversation, wants_failures: true, ..PendingQuery::new(queue, filter, None) };
         let found = self.query_pending(query, None, Extent::All).await?.rows.pop();
         let Some(found) = found else { return Ok(None) };
         match &found.failed {
@@ -280,7 +280,8 @@ impl Broker {
         // The message may move between the view and the commit. Look again until it stays where it was.
         let mut tried = None;
         loop {
-            let query = PendingQuery::new(queue, filter, state);
+            let query =
+                PendingQuery { wants_failures: action == Action::Retry, ..PendingQuery::new(queue, filter, state) };
             let found = self.query_pending(query, None, Extent::All).await?.rows.pop().map(|message| message.address);
             if tried.replace(found).is_some_and(|before| before == found || found.is_none()) {
                 return Ok(0);

@@ -12,6 +12,7 @@ use crate::features::views::transmission::TransmissionRow;
 use crate::features::views::{Extent, Page, QueryResult, View, query};
 use crate::model::{DelayedFilter, DelayedMessage, RowFilter, RowQuery, Rows};
 use crate::runtime::breakers::Operation;
+use crate::verbs::FailedFilter;
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.
@@ -57,7 +58,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        let result = self.see(&View::SelectFailed(filter.into()), position, extent).await?;
+        let result = self.see(&View::SelectFailed(filter.into(), FailedFilter::default()), position, extent).await?;
         extract!(result, QueryResult::Rows(page) => page)
     }
 

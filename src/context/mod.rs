@@ -8,6 +8,7 @@ pub(crate) mod group_locks;
 pub(crate) mod host;
 pub(crate) mod lease;
 pub(crate) mod locks;
+mod places;
 pub(crate) mod route;
 pub(crate) mod route_claims;
 pub(crate) mod stamp_ages;
@@ -25,6 +26,7 @@ use crate::context::group_locks::{GroupLocks, Locking};
 use crate::context::host::Host;
 use crate::context::lease::Leases;
 use crate::context::locks::Sharing;
+use crate::context::places::Places;
 use crate::context::route::Transmission;
 use crate::context::stamp_ages::StampAges;
 use crate::context::warnings::Warnings;
@@ -44,6 +46,7 @@ pub(crate) struct Context {
     pub(crate) parts: Parts,
     pub(crate) endpoint_queues: EndpointQueues,
     pub(crate) lanes: Lanes,
+    pub(crate) places: Places,
     pub(crate) dead: DeadEntries,
     pub(crate) stamp_ages: StampAges,
     /// The clock that dates staged records, if that is not the host's. It dates cancels too.
@@ -78,6 +81,7 @@ impl Context {
             parts: Parts::default(),
             endpoint_queues: EndpointQueues::default(),
             lanes: Lanes::default(),
+            places: Places::default(),
             dead: DeadEntries::default(),
             stamp_ages: StampAges::default(),
             staging_clock: OnceCell::new(),

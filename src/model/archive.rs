@@ -1,19 +1,24 @@
 //! The records of the object store `archive`. The key is [time, stamp, part, row count], and the records of one stamp
 //! belong to one endpoint.
+//!
+//! Two kinds of lookup with an empty value follow the records. [[name], time, stamp] leads from each [`name`] of the
+//! endpoint to its records, and ["names", time, stamp, name, …] lists those lookups, so that they are deleted with them.
 
 use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::ids::conversation_of;
 use crate::base::{Instant, Value};
 use crate::model::lane::{LaneKey, LaneRecord};
 use crate::model::message::{Run, Status, count};
 use crate::model::record::{self, Fields, Read, float};
 use crate::model::rows::Owner;
-use crate::store::{Key, Range};
+use crate::store::{Bound, Key, Range};
 
 /// The first part of the keys of archived large bodies. Before format 4, they were inside the archive record.
 pub(crate) const BODIES: &str = "archive";
+const NAMES: &str = "names";
 /// Where a key has the part and the row count.
 pub(crate) const PART_IN_KEY: usize = 2;
 pub(crate) const ROW_COUNT_IN_KEY: usize = 3;
@@ -114,6 +119,19 @@ impl Archived {
         at
     }
 
+    /// The lookups of its stamp.
+    pub(crate) fn lookups(&self) -> Vec<Key> {
+        let Origin { queue, owner } = &self.origin;
+        let key = owner.lane.as_ref().and_then(LaneRecord::enqueue_key);
+        let mut names = Vec::new();
+        for text in [queue, &owner.handle, &owner.group_id, &owner.conversation_id].into_iter().chain(key) {
+            names.extend(Some(name(text)).filter(|name| !names.contains(name)));
+        }
+        let [at, stamp, ..] = self.key;
+        let list = Key::List([vec![NAMES.into(), at.into(), stamp.into()], names].concat());
+        [vec![list.clone()], listed(&list)].concat()
+    }
+
     pub(crate) fn record(&self) -> Value {
         let lane = match &self.origin.owner.lane {
             Some(lane) => lane.enqueue_key().map_or_else(|| lane.key.record(), |key| Value::from(&**key)),
@@ -145,6 +163,35 @@ impl Archived {
         }
         Ok(Self { key, origin, status, run, cause: DropCause::read(&fields.any()) })
     }
+}
+
+/// The keys of all records, without the lookups.
+pub(crate) fn all_records() -> Range {
+    Range { upper: Bound::Excluding(Key::list(["".into()])), ..Range::all() }
+}
+
+/// What a queue, key, handle, group or conversation id is looked up by. The ids that a conversation's number can be read
+/// from share one lookup.
+fn name(text: &str) -> Key {
+    conversation_of(text).map_or_else(|| text.to_ascii_lowercase().as_str().into(), |number| float(number).into())
+}
+
+/// The lookups that lead from a text to its records, and perhaps to others.
+pub(crate) fn lookups_of(text: &str) -> Range {
+    Range::prefix(vec![Key::list([name(text)])])
+}
+
+/// The lists of lookups for the records whose keys begin with something from `from` up to `to`.
+pub(crate) fn lists(from: &[Key], to: &[Key]) -> Range {
+    let key = |parts: &[Key]| Key::List([&[NAMES.into()], parts].concat());
+    Range::up_to(key(from), key(to))
+}
+
+/// The lookups that the key of a list names.
+pub(crate) fn listed(list: &Key) -> Vec<Key> {
+    let Key::List(parts) = list else { return Vec::new() };
+    let [_, at, stamp, names @ ..] = parts.as_slice() else { return Vec::new() };
+    names.iter().map(|name| Key::list([Key::list([name.clone()]), at.clone(), stamp.clone()])).collect()
 }
 
 /// The key of a large body in the archive record with this key.

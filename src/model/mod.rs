@@ -11,6 +11,7 @@
 //!   for a retry, blocked or on hold.
 //! - Exactly one lookup names a lane, and one more if its message has failed. A lane has one endpoint, and holds at least
 //!   one row, a timer or a group state.
+//! - A message in the error queue, on hold or retrying has its two [lookups](failure_lookup).
 //! - Exactly one record refers to each due row, apart from the kinds that [`due`] lists. A timer that fires and a lifetime
 //!   that ends are deleted with their due row.
 //! - A node leads to its message, and a row is blocked exactly while its node says so.
@@ -29,6 +30,7 @@ pub(crate) mod dependency;
 pub(crate) mod due;
 pub(crate) mod expiry;
 pub(crate) mod failure;
+pub(crate) mod failure_lookup;
 pub(crate) mod history;
 pub(crate) mod lane;
 pub mod message;

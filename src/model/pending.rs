@@ -6,7 +6,7 @@
 //! |---|---|
 //! | ["l", service, key, priority] | a lane |
 //! | ["f", key or 0, queue name, conversation number] | the lane of a failed message, in the error queue |
-//! | ["k", key, queue name, time, last stamp, count] | a run of delayed messages |
+//! | ["k", queue name, key or 0, time, last stamp, count] | a run of delayed messages |
 
 use std::rc::Rc;
 
@@ -35,7 +35,8 @@ use crate::store::{Key, Range};
 pub struct PendingFilter {
     /// Those that were enqueued with this key.
     pub key: Option<Rc<str>>,
-    /// The message with this id. Without `key`, finding it reads the whole queue.
+    /// The message with this id. If it is ready, and this context has neither stored nor listed it lately, finding it
+    /// reads the messages of `key`, or else of the queue.
     pub message_id: Option<Rc<str>>,
 }
 
@@ -391,9 +392,8 @@ pub(crate) fn failed_lookups(key: Option<&Rc<str>>) -> Range {
     Range::prefix([Some("f".into()), key.cloned().map(Key::Text)].into_iter().flatten().collect())
 }
 
-/// The lookups of the delayed runs with a key for a queue, or of all.
-pub(crate) fn delayed_lookups(of: Option<(&Rc<str>, &Rc<str>)>) -> Range {
-    let mut parts = vec!["k".into()];
-    parts.extend(of.into_iter().flat_map(|(key, queue)| [key, queue]).cloned().map(Key::Text));
-    Range::prefix(parts)
+/// The lookups of the delayed runs for a queue and one of its keys, for a queue, or of all.
+pub(crate) fn delayed_lookups(queue_and_key: &[&Rc<str>]) -> Range {
+    let parts = queue_and_key.iter().map(|part| Key::Text(Rc::clone(part)));
+    Range::prefix(["k".into()].into_iter().chain(parts).collect())
 }

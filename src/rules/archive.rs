@@ -7,7 +7,9 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{EndpointId, Error, Instant, Role};
-use crate::model::archive::{Archived, BODIES, DropCause, Origin, ROW_COUNT_IN_KEY, body_key, body_keys};
+use crate::model::archive::{
+    Archived, BODIES, DropCause, Origin, ROW_COUNT_IN_KEY, body_key, body_keys, listed, lists,
+};
 use crate::model::columns::Column;
 use crate::model::message::{self, LargeBody, count};
 use crate::model::record::{self, float};
@@ -156,11 +158,15 @@ pub(crate) fn put(work: &mut Work<'_>, origin: &Origin, stretches: &[Stretch], t
             work.put_body(body_key(&key, index - from), &body);
             copy.columns.large.push((index - from, run.size_of(index)));
         }
-        let record = Archived { key, origin: origin.clone(), status: *status, run: copy, cause: *cause }.record();
-        let key = Key::list(key.map(Key::Number));
-        match term {
-            Term::UntilPurged => work.write(Change::Put(StoreName::Archive, key, record)),
-            Term::Limited => work.changes.dropped_rows.push((key, record)),
+        let archived = Archived { key, origin: origin.clone(), status: *status, run: copy, cause: *cause };
+        // The lookups come first, because with a full quota each of these is a commit of its own.
+        let lookups = if part == 0 { archived.lookups() } else { Vec::new() };
+        let lookups = lookups.into_iter().map(|lookup| (lookup, record::empty()));
+        for (key, record) in lookups.chain([(Key::list(key.map(Key::Number)), archived.record())]) {
+            match term {
+                Term::UntilPurged => work.write(Change::Put(StoreName::Archive, key, record)),
+                Term::Limited => work.changes.dropped_rows.push((key, record)),
+            }
         }
         total += count(rows.count);
     }
@@ -223,11 +229,25 @@ pub(crate) fn received(work: &mut Work<'_>, consume: &Consume) -> VerbResult<()>
 }
 
 /// Deletes the rows whose [limited term](Term::Limited) ends with this due row.
-pub(crate) fn expire(work: &mut Work<'_>, due: &Due) {
-    let prefix = vec![Key::Number(due.at - KEPT), Key::Number(float(due.stamp))];
+pub(crate) fn expire(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
+    let [prefix, next] = [due.stamp, due.stamp + 1].map(|stamp| vec![Key::Number(due.at - KEPT), float(stamp).into()]);
+    delete_lookups(work, lists(&prefix, &next))?;
     work.write(Change::DeleteRange(StoreName::Bodies, body_keys(&Key::List(prefix.clone()))));
     work.write(Change::DeleteRange(StoreName::Archive, Range::prefix(prefix)));
     work.changes.notification.archive = true;
+    Ok(())
+}
+
+fn delete_lookups(work: &mut Work<'_>, lists: Range) -> VerbResult<()> {
+    let keys = work.get_keys(StoreName::Archive, lists.clone(), None)?;
+    let lookups: Vec<Key> = keys.iter().filter_map(Key::from_value).flat_map(|list| listed(&list)).collect();
+    for lookup in &lookups {
+        work.write(Change::Delete(StoreName::Archive, lookup.clone()));
+    }
+    if !lookups.is_empty() {
+        work.write(Change::DeleteRange(StoreName::Archive, lists));
+    }
+    Ok(())
 }
 
 /// Deletes what was archived before `before`. Returns the row count, which the keys hold.
@@ -235,6 +255,7 @@ pub(crate) fn purge(work: &mut Work<'_>, before: Instant) -> VerbResult<u64> {
     // Earlier verbs of this storage transaction may have archived rows.
     work.after_others()?;
     let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };
+    delete_lookups(work, lists(&[], &[before.into()]))?;
     let keys = work.get_keys(StoreName::Archive, range.clone(), None)?;
     let purged = keys.iter().filter_map(|key| key.item(ROW_COUNT_IN_KEY).number()?.to_u64()).sum();
     if !keys.is_empty() {

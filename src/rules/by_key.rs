@@ -53,9 +53,14 @@ pub(crate) fn read_all(work: &mut Work<'_>, numbers: &[u64]) -> VerbResult<Vec<C
 
 /// The runs of the built-in delayed store for a key of a queue, in due order.
 pub(crate) fn delayed(work: &mut Work<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Run>> {
-    let lookups = work.get_keys(StoreName::Members, delayed_lookups(Some((key, queue))), None)?.to_vec();
+    let lookups = work.get_keys(StoreName::Members, delayed_lookups(&[queue, key]), None)?.to_vec();
+    runs(work, &mut lookups.iter().filter_map(RunKey::of_lookup))
+}
+
+/// Those of these delayed runs that exist, read in one phase.
+pub(crate) fn runs(work: &mut Work<'_>, keys: &mut dyn Iterator<Item = RunKey>) -> VerbResult<Vec<Run>> {
     let mut runs = Vec::new();
-    for_all(lookups.iter().filter_map(RunKey::of_lookup), &mut |run| {
+    for_all(keys, &mut |run| {
         let record = work.get(StoreName::Delayed, run.key())?;
         // An unreadable run goes to the error queue when it is due.
         runs.extend(record.and_then(|record| Run::read(&run.key().to_value(), &record).ok()));
@@ -106,14 +111,14 @@ pub(crate) fn read_near(reads: &mut ReadSet, service: u32, keys: &[&Rc<str>]) ->
     let Some((first, last)) = keys.iter().min_by_key(order).zip(keys.iter().max_by_key(order)) else { return Ok(()) };
     let names = names_of_key(service, last).ends().map(|(_, end)| end.clone());
     let lanes = names.map(|end| Range { upper: Bound::Including(end), ..names_of_key(service, first) });
-    let ranges = lanes.into_iter().chain([failed_lookups(None), delayed_lookups(None)]);
+    let ranges = lanes.into_iter().chain([failed_lookups(None), delayed_lookups(&[])]);
     for_all(ranges, &mut |range| reads.read_keys(range))
 }
 
 /// Requests the lookups that [`pending`] reads first.
 pub(crate) fn prefetch(reads: &mut ReadSet, service: u32, Dependency { queue, key }: &Dependency) {
     reads.want_range(StoreName::Members, names_of_key(service, key), None);
-    for range in [failed_lookups(Some(key)), delayed_lookups(Some((key, queue)))] {
+    for range in [failed_lookups(Some(key)), delayed_lookups(&[queue, key])] {
         drop(reads.answer(Request::Keys(StoreName::Members, range, None)));
     }
 }

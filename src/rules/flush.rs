@@ -7,7 +7,7 @@ use crate::model::record::float;
 use crate::model::{Class, Lane, message};
 use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::remote::name::flush_names;
-use crate::rules::{change_log, index_entries, lane, outcomes, subjects};
+use crate::rules::{change_log, failures, index_entries, lane, outcomes, subjects};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Pending, VerbResult, Work, for_all};
 
@@ -16,6 +16,7 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     flush_delayed(work)?;
     remove_empty_lanes(work)?;
     change_log::flush(work)?;
+    failures::flush(work)?;
     work.claim_orders()?;
     let arrivals = flush_rows(work)?;
     flush_conversations(work, &arrivals)?;
@@ -102,6 +103,11 @@ fn flush_rows(work: &mut Work<'_>) -> VerbResult<Map<EndpointId, u64>> {
             arrivals.insert(pending.side, order);
         }
         put_runs(work, &pending, order);
+        if matches!(pending.class, Class::System | Class::Received) {
+            for (index, row) in (0..).zip(&pending.rows) {
+                work.context.places.put(row.id, (pending.side, (pending.class, pending.first + index)), order + index);
+            }
+        }
     }
     Ok(arrivals)
 }

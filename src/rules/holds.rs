@@ -5,11 +5,12 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, sort};
-use crate::model::lane::{ROLE, named, names_of_key};
+use crate::base::{EndpointId, Error, Role, sort};
+use crate::model::lane::{named, names_of_key};
 use crate::model::message::count;
 use crate::model::record::{self, float};
-use crate::model::{Class, Due, DueKind, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Thrown, due};
+use crate::model::{Class, Due, DueKind, EndpointRecord, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Thrown, due};
+use crate::rules::failures::{self, Kept};
 use crate::rules::{by_key, discard, finish, removal, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{VerbResult, Work, for_all, pass_over};
@@ -55,16 +56,27 @@ pub(crate) fn any_from(work: &mut Work<'_>, from: u64) -> VerbResult<bool> {
     Ok(!due_rows(work, from, Some(1))?.is_empty())
 }
 
-/// The holds from the stamp `from` on, and the stamp at which the next page begins. With a key, those of its lanes.
-pub(crate) fn page(work: &mut Work<'_>, key: Option<&Rc<str>>, from: u64) -> VerbResult<(Vec<Hold>, Option<u64>)> {
-    let mut rows = due_rows(work, from, Some(if key.is_some() { 1 } else { PAGE + 1 }))?;
-    let mut next = None;
-    match key {
-        _ if rows.is_empty() => return Ok((Vec::new(), None)),
-        Some(key) => rows = due_rows_of_key(work, key, from)?,
-        None if count(rows.len()) > u64::from(PAGE) => next = rows.pop().map(|due| due.stamp),
-        None => {}
+/// The holds from the stamp `from` on, and the stamp at which the next page begins. With a key, those of its lanes. It
+/// may leave out those that lack the `wanted` id or queue.
+pub(crate) fn page(
+    work: &mut Work<'_>,
+    key: Option<&Rc<str>>,
+    wanted: (Option<&Rc<str>>, Option<&Rc<str>>),
+    from: u64,
+) -> VerbResult<(Vec<Hold>, Option<u64>)> {
+    let is_narrow = key.or(wanted.0).or(wanted.1).is_some();
+    if due_rows(work, from, Some(if is_narrow { 1 } else { PAGE + 1 }))?.is_empty() {
+        return Ok((Vec::new(), None));
     }
+    let numbers = match key {
+        Some(key) => Some(lanes_of_key(work, key)?),
+        None => failures::conversations(work, wanted, Kept::InPlace, PAGE)?,
+    };
+    let mut rows = match numbers {
+        Some(numbers) => due_rows_of(work, &numbers, from)?,
+        None => due_rows(work, from, Some(PAGE + 1))?,
+    };
+    let next = if count(rows.len()) > u64::from(PAGE) { rows.pop().map(|due| due.stamp) } else { None };
     let mut holds = Vec::new();
     for_all(rows.iter().filter(|due| due.kind == DueKind::Retry), &mut |due| {
         // An unreadable conversation must not hide the other holds.
@@ -74,7 +86,7 @@ pub(crate) fn page(work: &mut Work<'_>, key: Option<&Rc<str>>, from: u64) -> Ver
     Ok((holds, next))
 }
 
-fn due_rows_of_key(work: &mut Work<'_>, key: &Rc<str>, from: u64) -> VerbResult<Vec<Due>> {
+fn lanes_of_key(work: &mut Work<'_>, key: &Rc<str>) -> VerbResult<Vec<u64>> {
     // Detects a stale catalog, which could lack a queue.
     work.queue(FIRST_QUEUE)?;
     let catalog = Rc::clone(&work.catalog);
@@ -83,11 +95,17 @@ fn due_rows_of_key(work: &mut Work<'_>, key: &Rc<str>, from: u64) -> VerbResult<
         numbers.extend(work.read_range(StoreName::Members, names_of_key(service.number, key), None, named)?);
         Ok(())
     })?;
+    Ok(numbers)
+}
+
+fn due_rows_of(work: &mut Work<'_>, numbers: &[u64], from: u64) -> VerbResult<Vec<Due>> {
     let mut rows = Vec::new();
-    for lane in by_key::read_all(work, &numbers)? {
-        let waits = lane.require_side(ROLE)?.active_retries().filter_map(|retry| retry.until);
-        let holds = waits.filter(|(at, stamp)| *at == NEVER && *stamp >= from);
-        rows.extend(holds.map(|until| Due::retry(lane.id_of(ROLE), until)));
+    for conversation in by_key::read_all(work, numbers)? {
+        for role in [Role::Initiator, Role::Target] {
+            let retries = conversation.side(role).into_iter().flat_map(EndpointRecord::active_retries);
+            let holds = retries.filter_map(|retry| retry.until).filter(|(at, stamp)| *at == NEVER && *stamp >= from);
+            rows.extend(holds.map(|until| Due::retry(conversation.id_of(role), until)));
+        }
     }
     sort::by_key(&mut rows, |due| due.stamp);
     Ok(rows)

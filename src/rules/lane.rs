@@ -6,7 +6,7 @@
 
 use std::rc::Rc;
 
-use crate::base::ids::text;
+use crate::base::ids::conversation_id;
 use crate::base::{Error, Value};
 use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
 use crate::model::{Conversation, DEFAULT, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
@@ -71,7 +71,7 @@ fn begin(
     let conversation = Box::new(Conversation {
         number,
         bits: work.context.host.ids.bits(),
-        id: text(work.context.host.ids.uuid()),
+        id: conversation_id(&*work.context.host.ids, number),
         contract: DEFAULT.into(),
         created_at: work.now,
         lifetime: None,

@@ -33,6 +33,7 @@ pub(crate) mod discard;
 pub(crate) mod dropped;
 pub(crate) mod error_queue;
 pub(crate) mod expiry;
+pub(crate) mod failures;
 pub(crate) mod finish;
 pub(crate) mod flush;
 pub(crate) mod holds;

@@ -224,8 +224,11 @@ fn delete_unneeded_runs(
     from: u64,
     to: u64,
 ) -> VerbResult<()> {
-    let mut start = from.saturating_sub(count(RUN_ROWS));
-    let end = to + count(RUN_ROWS);
+    // A run that reaches beyond the nearest needed rows is needed itself.
+    let (lowest, highest) = (from.saturating_sub(count(RUN_ROWS)), to + count(RUN_ROWS));
+    let is_needed = |number: &u64| side.needs_received(*number, number + 1);
+    let mut start = (lowest..from).rfind(is_needed).unwrap_or(lowest);
+    let end = (to..highest).find(is_needed).unwrap_or(highest);
     if !side.needs_received(start, end + 1) {
         delete(work, StoreName::Messages, (id, side), from, end);
         delete(work, StoreName::Bodies, (id, side), start, end);

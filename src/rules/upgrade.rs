@@ -1,58 +1,80 @@
-//! Upgrades the records of format 1 to format 2, by adding the lookups of [`crate::model::pending`].
-//!
-//! It is one storage transaction that also records the new format, so an upgrade that is cut short starts over at the
-//! next open. Messages are not rewritten. Unreadable records are left to repair.
+//! Upgrades the records of an older format, by adding the lookups that it lacks. Messages are not rewritten, and
+//! unreadable records are left to repair. `runtime::upgrade` runs these steps.
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Result, Value};
+use crate::base::Value;
+use crate::model::archive::Archived;
 use crate::model::delayed::run::Run;
+use crate::model::pending::delayed_lookups;
 use crate::model::{Conversation, record};
 use crate::rules::delayed::handoff;
-use crate::store::{Direction, Key, Range, StoreName, Tx, VERSION};
+use crate::rules::failures;
+use crate::store::{Change, Key, Range, StoreName, VERSION};
+use crate::work::{VerbResult, Work, for_all};
 
-/// The object stores that [`upgrade`] uses.
-pub(crate) const SCOPE: [StoreName; 4] =
-    [StoreName::Meta, StoreName::Conversations, StoreName::Members, StoreName::Delayed];
+/// The object stores whose records have lookups.
+pub(crate) const STORES: [StoreName; 3] = [StoreName::Conversations, StoreName::Delayed, StoreName::Archive];
 
 /// The records read at once.
 const PAGE: u32 = 128;
 
-/// Whether the records have an older format, given the database's birth record. That of format 1 has no number.
+/// Whether the records have an older format, given the database's birth record.
 pub(crate) fn is_needed(birth: &Value) -> bool {
-    birth.item(3).number().is_none()
+    format(birth) < VERSION
 }
 
-pub(crate) async fn upgrade(tx: &Tx) -> Result<()> {
+/// The birth record of format 1 has no number.
+fn format(birth: &Value) -> u32 {
+    birth.item(3).number().and_then(|number| number.to_u32()).unwrap_or(1)
+}
+
+/// Records the new format, and returns the old one. `None`: another context has been first.
+pub(crate) fn begin(work: &mut Work<'_>) -> VerbResult<Option<u32>> {
     let key = Key::from("birth");
-    // Another context may have been first.
-    let Some(birth) = tx.get(StoreName::Meta, &key).await?.filter(is_needed) else { return Ok(()) };
-    for store in [StoreName::Conversations, StoreName::Delayed] {
-        let mut range = Range::all();
-        loop {
-            let keys = tx.get_keys(store, &range, Some(PAGE)).await?;
-            let records = tx.get_range(store, &range, Some(PAGE), Direction::Forward).await?;
-            let lookups = keys.iter().zip(&records).filter_map(|(key, record)| lookup(&key.to_value(), record));
-            for (key, record) in lookups {
-                tx.put(StoreName::Members, key, record);
-            }
-            let Some(last) = keys.last() else { break };
-            range = range.behind(last.clone());
-        }
-    }
-    tx.put(StoreName::Meta, key, Value::list(vec![birth.item(0), birth.item(1), birth.item(2), VERSION.into()]));
-    Ok(())
+    let Some(birth) = work.get(StoreName::Meta, key.clone())?.filter(is_needed) else { return Ok(None) };
+    let record = Value::list(vec![birth.item(0), birth.item(1), birth.item(2), VERSION.into()]);
+    work.write(Change::Put(StoreName::Meta, key, record));
+    // Up to format 5, they begin with the key instead of the queue.
+    work.write(Change::DeleteRange(StoreName::Members, delayed_lookups(&[])));
+    Ok(Some(format(&birth)))
 }
 
-/// The record of `members` that a conversation, a delayed run or a handoff row needs.
-fn lookup(key: &Value, stored: &Value) -> Option<(Key, Value)> {
-    if let Some(number) = key.number().and_then(|number| number.to_u64()) {
-        let lookup = Conversation::from_record(number, stored).ok()?.failed()?.lookup(number);
-        return Some((lookup, record::empty()));
+/// Adds the lookups of the first records in a range. Returns the last key, if there was any.
+pub(crate) fn page(work: &mut Work<'_>, format: u32, store: StoreName, range: &Range) -> VerbResult<Option<Key>> {
+    work.reads.want_range(store, range.clone(), Some(PAGE));
+    let keys = work.get_keys(store, range.clone(), Some(PAGE))?.to_vec();
+    let records = work.get_range(store, range.clone(), Some(PAGE))?.to_vec();
+    for_all(keys.iter().zip(&records), &mut |(key, stored)| {
+        match store {
+            StoreName::Conversations => return of_conversation(work, key, stored),
+            StoreName::Delayed => of_delayed(work, format, key, stored),
+            _ => {
+                for lookup in Archived::read(stored).iter().flat_map(Archived::lookups) {
+                    work.write(Change::Put(store, lookup, record::empty()));
+                }
+            }
+        }
+        Ok(())
+    })?;
+    Ok(keys.last().and_then(Key::from_value))
+}
+
+fn of_conversation(work: &mut Work<'_>, key: &Value, stored: &Value) -> VerbResult<()> {
+    let number = record::whole(key).unwrap_or_default();
+    let Ok(conversation) = Conversation::from_record(number, stored) else { return Ok(()) };
+    if let Some(failed) = conversation.failed() {
+        work.set_member(failed.lookup(number), Some(record::empty()));
     }
-    if let Ok(run) = Run::read(key, stored) {
-        return Some((run.lookup()?, record::empty()));
+    failures::update(work, None, Some(&conversation))
+}
+
+fn of_delayed(work: &mut Work<'_>, format: u32, key: &Value, stored: &Value) {
+    if let Some(lookup) = Run::read(key, stored).ok().and_then(|run| run.lookup()) {
+        work.set_member(lookup, Some(record::empty()));
+    } else if format == 1
+        && let Ok(delayed) = handoff::stamp_of(key).and_then(|stamp| handoff::read(stamp, stored))
+    {
+        work.set_member(handoff::name(delayed.id), Some(handoff::name_record(&delayed, false)));
     }
-    let delayed = handoff::stamp_of(key).and_then(|stamp| handoff::read(stamp, stored)).ok()?;
-    Some((handoff::name(delayed.id), handoff::name_record(&delayed, false)))
 }

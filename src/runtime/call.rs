@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use futures_util::future::{Either, select};
 
-use crate::base::ids::text;
+use crate::base::ids::conversation_id;
 use crate::base::{Error, ErrorCode, Result};
 use crate::model::time_units::check_duration;
 use crate::rules::expiry::Expire;
@@ -31,7 +31,7 @@ impl Call {
                     options,
                     number,
                     bits: core.host.ids.bits(),
-                    id: text(core.host.ids.uuid()),
+                    id: conversation_id(&*core.host.ids, number),
                 }))
             }
             Self::Verb(verb) => {

@@ -86,9 +86,6 @@ impl Core {
                 Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
             })
             .await?;
-        if upgrade::is_needed(&birth) {
-            transact(&*host.store, &upgrade::SCOPE, Mode::ReadWrite, upgrade::upgrade).await?;
-        }
         let core = Self {
             context: Context::new(host, gate, instance_id, catalog),
             codec: birth.item(2),
@@ -112,6 +109,9 @@ impl Core {
             on_lost: RefCell::default(),
             listeners: RefCell::default(),
         };
+        if upgrade::is_needed(&birth) {
+            core.upgrade_records().await?;
+        }
         core.stamp_ages.note(stamp, &*core.host.clock);
         core.poller.observe(core.host.clock.now());
         Ok((Rc::new(core), due))

@@ -43,4 +43,5 @@ mod tests;
 pub(crate) mod transaction;
 pub(crate) mod transmit;
 mod unrouted;
+mod upgrade;
 pub(crate) mod wait_for;

@@ -5,11 +5,9 @@
 
 /// The version that this build writes. IndexedDB's version number is the number of the last step.
 ///
-/// Step 1 creates the object stores. Step 2 changes only records, in `rules::upgrade`; its number keeps older builds out.
-/// So does that of step 3, which adds dependencies and outcomes and changes no stored record,
-/// that of step 4, which adds references to large bodies, and that of step 5, which adds dropped messages in the archive
-/// and dedupe ids that follow their messages.
-pub const VERSION: u32 = 5;
+/// Step 1 creates the object stores. The later steps change only records, and their numbers keep older builds out.
+/// `spec/storage-format.md` says what each adds, and `rules::upgrade` writes the lookups that an older format lacks.
+pub const VERSION: u32 = 6;
 
 /// An object store of the broker's database. `spec/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

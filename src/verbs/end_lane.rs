@@ -3,7 +3,7 @@
 //! Unread messages begin the next lane. It is stored under the same number with new random bits, so no row is touched, but its
 //! handle, conversation id and group are new and a reader of the old lane can't commit. Its rows are shown numbered from 0.
 
-use crate::base::ids::text;
+use crate::base::ids::conversation_id;
 use crate::model::lane::{LaneRecord, ROLE};
 use crate::model::message::{self, count};
 use crate::model::{AttemptCounts, Class, Conversation, Due, EndpointRecord, Retry, System, SystemRow};
@@ -88,7 +88,7 @@ pub(crate) fn end_lane(
     };
     conversation.target = Some(next);
     conversation.bits = work.context.host.ids.bits();
-    conversation.id = text(work.context.host.ids.uuid());
+    conversation.id = conversation_id(&*work.context.host.ids, conversation.number);
     conversation.created_at = work.now;
     if let Some(LaneRecord { base, .. }) = &mut conversation.lane {
         *base = conversation.target.as_ref().map_or(0, |side| side.cursor);

@@ -129,6 +129,7 @@ impl Poll {
         let is_due = |due: &&Due| due.at <= now && left.is_none_or(|left| due.at < left);
         let count = rows.iter().take(self.rows).take_while(is_due).count();
         let next = rows.get(count).map(|due| due.at).or(later.map(|(_, at)| at));
+        let next = next.or(keys.last().and_then(|key| key.item(0).number()).filter(|at| *at > now));
         rows.truncate(count);
         Ok((rows, next))
     }
@@ -168,9 +169,16 @@ impl Poll {
         self.rows.to_u32().unwrap_or(u32::MAX)
     }
 
-    /// Reads one key beyond the limit, which tells when to poll next.
+    /// The keys that are due, and one more, which tells when to poll next.
     fn read_page(&self, work: &mut Work<'_>, range: Range) -> VerbResult<Vec<Value>> {
-        Ok(work.get_keys(StoreName::Due, range, Some(self.limit() + 1))?.to_vec())
+        if range.upper != Bound::Open {
+            return Ok(work.get_keys(StoreName::Due, range, Some(self.limit() + 1))?.to_vec());
+        }
+        let end = Key::list([work.now.into(), Key::List(Vec::new())]);
+        let due = Range { upper: Bound::Excluding(end.clone()), ..range };
+        let due = work.get_keys(StoreName::Due, due, Some(self.limit() + 1)).map(<[Value]>::to_vec);
+        let later = work.get_keys(StoreName::Due, Range::all().behind(end), Some(1))?;
+        Ok(due?.iter().chain(later).take(self.rows + 1).cloned().collect())
     }
 
     /// After a full page of keys: the range that follows it, and the time of its last key.
@@ -208,7 +216,7 @@ fn run_row(work: &mut Work<'_>, due: &Due, body: Option<Body>, polled: &mut Poll
             }
         },
         DueKind::Retry => resume::when_due(work, due)?,
-        DueKind::Archive => archive::expire(work, due),
+        DueKind::Archive => archive::expire(work, due)?,
         DueKind::PutBack | DueKind::Outcomes(_) => {}
         DueKind::Transmit => work.changes.notification.outgoing = true,
         DueKind::Closed => closed::expire(work, due)?,

@@ -17,6 +17,7 @@ use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, mes
 use crate::rules::dedupe::holders;
 use crate::rules::dependencies::{self, nodes};
 use crate::rules::error_queue::Unread;
+use crate::rules::failures::{self, Kept};
 use crate::rules::run_reader::read_id;
 use crate::rules::send::send;
 use crate::rules::{arrival, by_key, error_queue, finish, holds, lane, outcomes, replaced, retention};
@@ -54,6 +55,11 @@ pub struct FailedFilter {
 impl FailedFilter {
     pub(crate) fn limit(&self) -> u64 {
         self.limit.and_then(|limit| limit.to_u64()).unwrap_or(u64::MAX)
+    }
+
+    /// The id and the queue, by which lookups find failed messages.
+    pub(crate) fn wanted(&self) -> (Option<&Rc<str>>, Option<&Rc<str>>) {
+        (self.message_id.as_ref(), self.failed_queue.as_ref())
     }
 
     fn has(&self, failed: &FailedAt) -> bool {
@@ -110,11 +116,13 @@ impl Redrive {
             return self.holds(work, stamp, 0);
         }
         // Requested early, so that it shares a read phase. `holds` meets any error again.
-        drop(holds::page(work, self.key.as_ref(), 0));
+        drop(holds::page(work, self.key.as_ref(), self.filter.wanted(), 0));
         let queues = error_queue::queues(work)?;
-        let (numbers, next) = match &self.key {
-            Some(key) => (by_key::lanes(work, None, key)?.iter().map(|lane| lane.number).collect(), None),
-            None => self.page(work, queues)?,
+        let wanted = if self.from.is_none() && self.key.is_none() { self.filter.wanted() } else { (None, None) };
+        let (numbers, next) = match (&self.key, failures::conversations(work, wanted, Kept::InErrorQueue, PAGE)?) {
+            (Some(key), _) => (by_key::lanes(work, None, key)?.iter().map(|lane| lane.number).collect(), None),
+            (_, Some(numbers)) => (numbers, None),
+            _ => self.page(work, queues)?,
         };
         let mut count = 0;
         for candidate in candidates(work, &numbers, &self.filter, self.discard)? {
@@ -135,7 +143,7 @@ impl Redrive {
 
     /// Retries or deletes a page of the messages on hold. `count`: those of the error queue in this commit.
     fn holds(&self, work: &mut Work<'_>, from: u64, mut count: u64) -> VerbResult<Redriven> {
-        let (holds, next) = holds::page(work, self.key.as_ref(), from)?;
+        let (holds, next) = holds::page(work, self.key.as_ref(), self.filter.wanted(), from)?;
         let mut meant = Vec::new();
         for_all(holds.iter().filter(|hold| self.filter.has(&hold.failed)), &mut |hold| {
             let id = pass_over(read_id(work, hold.id, hold.row), &mut None)?;

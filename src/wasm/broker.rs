@@ -146,7 +146,7 @@ impl RawBroker {
             let query = input::row_query(&filter)?;
             let view = match queue {
                 Some(queue) => View::Select(queue.into(), query),
-                None => View::SelectFailed(query),
+                None => View::SelectFailed(query, read_or_default(&filter, "filter")?),
             };
             Ok(self.see(view, token, all))
         })

@@ -13,6 +13,8 @@ mod support;
 mod behaviours;
 #[cfg(target_arch = "wasm32")]
 mod boundary;
+#[cfg(not(target_arch = "wasm32"))]
+mod cost;
 mod custom_store;
 mod definitions;
 mod delayed;

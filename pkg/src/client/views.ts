@@ -103,7 +103,8 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   failed(filter?: unknown): ReturnType<Views["failed"]> {
     return this.#rows(() => failedFilter(filter), async (raw, given, token, all) => {
       const [inner, left] = (token ?? [null, given.limit ?? Infinity]) as [unknown, number];
-      const page = await raw.select(undefined, given.key === undefined ? {} : { key: given.key }, inner, all);
+      const { limit: _, ...wanted } = given;
+      const page = await raw.select(undefined, wanted, inner, all);
       const rows = (await expandFailed(await this.#decodedBatches(page.rows))).filter((row) => isMeant(row, given)).slice(0, left);
       return { rows, next: page.next == null || rows.length === left ? null : [page.next, left - rows.length] };
     }, (rows) => rows);

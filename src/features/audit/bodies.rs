@@ -30,8 +30,13 @@ impl Audit {
             }
         }
         let mut rows = Vec::new();
+        let archive = keys(tx, StoreName::Archive).await?;
         for (_, record) in records(tx, StoreName::Archive).await? {
-            let Ok(Archived { key, run, .. }) = Archived::read(&record) else { continue };
+            let Ok(archived) = Archived::read(&record) else { continue };
+            if let Some(missing) = archived.lookups().iter().find(|lookup| !archive.contains(lookup)) {
+                self.find("archive lookup", missing, "it is missing");
+            }
+            let Archived { key, run, .. } = archived;
             // A body is archived without a read, so it may have been lost before.
             let bodies = run.large_between(0, run.count).map(|index| body_key(&key, index));
             rows.extend(bodies.filter(|row| !self.lost_bodies.contains(row)));

@@ -1,20 +1,24 @@
 //! What the database knows of delayed messages: which ones wait, and the next due time.
 
+use std::rc::Rc;
+
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use super::{Extent, PAGE_BYTES, PAGE_RECORDS, PAGE_ROWS, Page};
-use crate::base::Instant;
+use crate::base::{Decoded, Instant, Result, sort};
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
 use crate::model::message::count;
+use crate::model::pending::delayed_lookups;
 use crate::model::record::float;
-use crate::model::{Delayed, DelayedFilter, DelayedMessage, NEVER, To};
+use crate::model::{Delayed, DelayedFilter, DelayedMessage, NEVER, RunKey, To};
+use crate::rules::by_key;
 use crate::rules::delayed::dispatch::LONGEST_WAIT as LONGEST;
 use crate::rules::delayed::handoff::whole;
 use crate::rules::delayed::tombstones::recall;
 use crate::runtime::driver::Driver;
-use crate::store::{Bound, Direction, Key, Range, StoreName};
+use crate::store::{Bound, Direction, Key, Range, StoreName, Tx};
 use crate::work::bodies::read_body;
 use crate::work::{VerbResult, Work, for_all};
 
@@ -22,6 +26,8 @@ use crate::work::{VerbResult, Work, for_all};
 /// `RECORDS`.
 const FEW: u32 = 2;
 const RECORDS: u32 = 128;
+/// The most lookups that are read.
+const LOOKUPS: u32 = 1_024;
 /// The most messages whose tombstones are read at once.
 const TOMBSTONES: usize = 256;
 
@@ -54,15 +60,18 @@ pub(crate) async fn select_delayed(
             })
     };
     let (mut looked_at, mut bytes, mut records) = (0, 0.0, FEW);
+    let own = driver.look(|work| runs_for(work, filter.destination.as_ref())).await?;
     while left > 0 {
-        let keys = driver.tx.get_keys(StoreName::Delayed, &range, Some(records)).await?;
-        if keys.is_empty() {
-            break;
-        }
-        let runs = driver.tx.get_range(StoreName::Delayed, &range, Some(records), Direction::Forward).await?;
-        for (key, record) in keys.iter().zip(&runs) {
-            // An unreadable run goes to the error queue when it is due.
-            let Ok(run) = Run::read(&key.to_value(), record) else { continue };
+        let (keys, runs): (Vec<Key>, Vec<Run>) = match &own {
+            Some(own) => {
+                let own = own.iter().filter(|run| range.contains(&run.key())).take(records.to_usize().unwrap_or(1));
+                let runs = driver.look(|work| by_key::runs(work, &mut own.clone().copied())).await?;
+                driver.reads.clear();
+                (own.map(|run| run.key()).collect(), runs)
+            }
+            None => scan(driver.tx, &range, records).await?,
+        };
+        for run in runs {
             for mut delayed in run.messages {
                 let place = delayed.place;
                 if after.is_some_and(|after| place.at == after.at && place.stamp <= after.stamp) {
@@ -96,6 +105,31 @@ pub(crate) async fn select_delayed(
         records = RECORDS.min(records * 4);
     }
     Ok(page)
+}
+
+/// The keys of the runs for a queue or a conversation, in due order. `None`: for any, or they are so many that a scan is better.
+pub(super) fn runs_for(work: &mut Work<'_>, destination: Option<&Rc<str>>) -> VerbResult<Option<Vec<RunKey>>> {
+    let Some(destination) = destination else { return Ok(None) };
+    let lookups = work.get_keys(StoreName::Members, delayed_lookups(&[destination]), Some(LOOKUPS))?;
+    let mut runs: Vec<RunKey> = lookups.iter().filter_map(RunKey::of_lookup).collect();
+    if let Some(handle) = Decoded::parse(destination) {
+        let marks = Range::prefix(vec!["d".into(), float(handle.side.number()).into()]);
+        let marks = work.get_keys(StoreName::Members, marks, Some(LOOKUPS))?;
+        runs.extend(marks.iter().filter_map(|mark| RunKey::of_mark(mark).ok()));
+    }
+    sort::by(&mut runs, RunKey::order);
+    Ok((count(runs.len()) < u64::from(LOOKUPS)).then_some(runs))
+}
+
+/// The first keys of a range, and their readable runs. An unreadable run goes to the error queue when it is due.
+async fn scan(tx: &Tx, range: &Range, limit: u32) -> Result<(Vec<Key>, Vec<Run>)> {
+    let keys = tx.get_keys(StoreName::Delayed, range, Some(limit)).await?;
+    if keys.is_empty() {
+        return Ok((keys, Vec::new()));
+    }
+    let records = tx.get_range(StoreName::Delayed, range, Some(limit), Direction::Forward).await?;
+    let runs = keys.iter().zip(&records).filter_map(|(key, record)| Run::read(&key.to_value(), record).ok()).collect();
+    Ok((keys, runs))
 }
 
 /// The wanted messages without a tombstone. A custom store lists dispatched and cancelled ones until it has removed

@@ -6,12 +6,14 @@ use num_traits::ToPrimitive;
 use serde::{Deserialize, Serialize};
 
 use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page};
-use crate::base::{Instant, Role};
+use crate::base::ids::conversation_of;
+use crate::base::{EndpointId, Instant, Role, sort};
 use crate::context::Context;
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::{Conversation, State};
 use crate::rules::membership;
+use crate::rules::remote::name;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::{Interrupt, VerbResult, Work, pass_over};
@@ -128,8 +130,12 @@ pub(crate) async fn conversations(
     extent: Extent,
 ) -> VerbResult<Page<Endpoint>> {
     let mut page = Page { rows: Vec::new(), next: None };
-    if let Some(group) = &filter.group {
-        let endpoints = driver.look(|work| of_group(work, group)).await?;
+    let found = driver.look(|work| match (&filter.group, &filter.conversation_id) {
+        (Some(group), _) => of_group(work, group).and_then(|sides| read(work, sides)).map(Some),
+        (_, Some(id)) => of_id(work, &id.to_ascii_lowercase()),
+        _ => Ok(None),
+    });
+    if let Some(endpoints) = found.await? {
         page.rows.extend(endpoints.into_iter().filter(|endpoint| filter.wants(endpoint)));
         return Ok(page);
     }
@@ -174,12 +180,25 @@ pub(crate) async fn conversations(
     }
 }
 
-fn of_group(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<Endpoint>> {
+pub(super) fn of_group(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
     let group = group.to_ascii_lowercase();
     let mut sides = membership::members(work, &group)?;
     if sides.is_empty() {
         sides.extend(membership::any_member(work, &group)?.map(|(conversation, role)| conversation.id_of(role)));
     }
+    Ok(sides)
+}
+
+/// The endpoints that may have a conversation id. `None`: an older build may have made it, so that it leads nowhere.
+fn of_id(work: &mut Work<'_>, id: &str) -> VerbResult<Option<Vec<Endpoint>>> {
+    let Some(own) = conversation_of(id) else { return Ok(None) };
+    let incoming = pass_over(name::find(work, id, Role::Target), &mut None)?.flatten();
+    let numbers = sort::distinct(incoming.iter().map(|found| found.number).chain([own]).collect());
+    let both = |conversation| [Role::Initiator, Role::Target].map(|role| EndpointId { conversation, role });
+    read(work, numbers.into_iter().flat_map(both).collect()).map(Some)
+}
+
+fn read(work: &mut Work<'_>, sides: Vec<EndpointId>) -> VerbResult<Vec<Endpoint>> {
     work.need(sides.iter().map(|side| side.conversation), [])?;
     let mut endpoints = Vec::new();
     for side in sides {

@@ -1,29 +1,42 @@
 //! `failed`: the rows of the error queues, and then the messages on hold.
 
+use std::rc::Rc;
+
 use num_traits::ToPrimitive;
 
 use super::select::{Selection, select};
 use super::{Extent, PAGE_BYTES, Page};
+use crate::model::change_log::Changed;
+use crate::model::message::ABOVE_ALL_ROWS;
 use crate::model::record::float;
-use crate::model::{Owner, RowQuery, Rows, Status};
+use crate::model::{Interval, Owner, RowQuery, Rows, Status};
+use crate::rules::failures::{self, Kept};
 use crate::rules::holds::{self, Hold};
 use crate::rules::message_reader::put_large_bodies;
 use crate::rules::run_reader::find_row;
 use crate::runtime::driver::Driver;
+use crate::verbs::FailedFilter;
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// Begins a position among the holds, before the stamp to go on from. No position of `select` begins with it.
 const HOLDS: f64 = -1.0;
+/// The most conversations that are read one by one. Merging more of them costs as much as a scan.
+const MOST: u32 = 1_024;
 
 pub(super) async fn failed(
     driver: &mut Driver<'_>,
-    filter: &RowQuery,
+    (filter, wanted): (&RowQuery, &FailedFilter),
     position: Option<&[f64]>,
     extent: Extent,
 ) -> VerbResult<Page<Rows>> {
     let (mut page, mut from) = match position {
         Some([HOLDS, stamp]) => (Page { rows: Vec::new(), next: None }, stamp.to_u64()),
-        _ => (select(driver, Selection::of(None), filter, position, extent).await?, Some(0)),
+        _ => {
+            let wanted = if filter.key.is_none() { wanted.wanted() } else { (None, None) };
+            let only = driver.look(|work| heads(work, wanted, Kept::InErrorQueue, extent)).await?;
+            let selection = Selection { only: only.as_deref(), ..Selection::of(None) };
+            (select(driver, selection, filter, position, extent).await?, Some(0))
+        }
     };
     let omits_unreadable = driver.omits_unreadable;
     while let Some(stamp) = from.filter(|_| page.next.is_none()) {
@@ -33,16 +46,34 @@ pub(super) async fn failed(
             page.next = has_more.then(|| vec![HOLDS, float(stamp)]);
             break;
         }
-        let (mut rows, next) = driver.look(|work| on_hold(work, filter, stamp, omits_unreadable)).await?;
+        let (mut rows, next) = driver.look(|work| on_hold(work, (filter, wanted), stamp, omits_unreadable)).await?;
         page.rows.append(&mut rows);
         from = next;
     }
     Ok(page)
 }
 
+/// The first rows of the conversations that [`failures::conversations`] finds.
+pub(super) fn heads(
+    work: &mut Work<'_>,
+    wanted: (Option<&Rc<str>>, Option<&Rc<str>>),
+    kept: Kept,
+    extent: Extent,
+) -> VerbResult<Option<Vec<Changed>>> {
+    let most = if extent == Extent::Page { failures::PAGE } else { MOST };
+    let numbers = failures::conversations(work, wanted, kept, most)?;
+    let head = |number| Changed::Conversation(number, Interval { from: 0, to: ABOVE_ALL_ROWS });
+    Ok(numbers.map(|numbers| numbers.into_iter().map(head).collect()))
+}
+
 /// A page of the messages on hold, and the stamp at which the next one begins.
-fn on_hold(work: &mut Work<'_>, filter: &RowQuery, from: u64, omits: bool) -> VerbResult<(Vec<Rows>, Option<u64>)> {
-    let (holds, next) = holds::page(work, filter.key.as_ref(), from)?;
+fn on_hold(
+    work: &mut Work<'_>,
+    (filter, wanted): (&RowQuery, &FailedFilter),
+    from: u64,
+    omits: bool,
+) -> VerbResult<(Vec<Rows>, Option<u64>)> {
+    let (holds, next) = holds::page(work, filter.key.as_ref(), wanted.wanted(), from)?;
     let (mut rows, mut bytes, mut first_left) = (Vec::new(), 0.0, None);
     for_all(holds.iter(), &mut |hold| {
         if bytes >= PAGE_BYTES {

@@ -51,6 +51,7 @@ use crate::model::{
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
+use crate::verbs::FailedFilter;
 use crate::work::{ChangeSet, Interrupt, ReadSet, VerbResult, Work};
 
 /// How much of a view is wanted at once.
@@ -81,8 +82,8 @@ pub struct Page<T> {
 #[derive(Clone, Debug)]
 pub(crate) enum View {
     Select(Rc<str>, RowQuery),
-    /// The rows of all error queues, and the messages on hold.
-    SelectFailed(RowQuery),
+    /// The rows of all error queues, and the messages on hold. It may leave out those that the second filter does not select.
+    SelectFailed(RowQuery, FailedFilter),
     Count(Rc<str>, RowQuery),
     Pending(PendingQuery),
     /// Its position is the version of the earlier list.
@@ -174,7 +175,8 @@ async fn query_once(
     extent: Extent,
     omits_unreadable: bool,
 ) -> Result<QueryResult> {
-    if let View::Select(_, filter) | View::SelectFailed(filter) | View::Count(_, filter) | View::Archive(filter) = view
+    if let View::Select(_, filter) | View::SelectFailed(filter, _) | View::Count(_, filter) | View::Archive(filter) =
+        view
     {
         filter.check()?;
     }
@@ -187,12 +189,14 @@ async fn query_once(
     }
     let scope: &[StoreName] = match view {
         View::Archive(_) => &[StoreName::Meta, StoreName::Archive, StoreName::Bodies],
-        View::Delayed(..) => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies, StoreName::Seen],
+        View::Delayed(..) => {
+            &[StoreName::Meta, StoreName::Members, StoreName::Delayed, StoreName::Bodies, StoreName::Seen]
+        }
         View::NextDelayed => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies],
         View::NextDue => &[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns],
         View::Pending(_) | View::PendingChanges(_) => &StoreName::ALL,
         // The due rows show whether an endpoint is waiting for a retry.
-        View::Select(..) | View::SelectFailed(_) | View::Count(..) | View::Stats => {
+        View::Select(..) | View::SelectFailed(..) | View::Count(..) | View::Stats => {
             &[&SCOPE[..], &[StoreName::Due]].concat()
         }
         _ => &SCOPE,
@@ -231,7 +235,9 @@ async fn answer(
         View::Select(queue, filter) => {
             select(driver, Selection::of(Some(queue)), filter, position, extent).await.map(QueryResult::Rows)
         }
-        View::SelectFailed(filter) => failed::failed(driver, filter, position, extent).await.map(QueryResult::Rows),
+        View::SelectFailed(filter, wanted) => {
+            failed::failed(driver, (filter, wanted), position, extent).await.map(QueryResult::Rows)
+        }
         View::Pending(query) => pending(driver, query, position, extent).await.map(QueryResult::Pending),
         View::PendingChanges(query) => {
             changes(driver, query, position.unwrap_or_default()).await.map(QueryResult::PendingChanges)

@@ -1,18 +1,21 @@
 //! The streams of runs that `select` merges, and where each continues on the next page.
 
 use std::collections::VecDeque;
+use std::rc::Rc;
 
 use futures_util::future::join;
 use num_traits::ToPrimitive;
 
 use super::PAGE_BYTES;
+use super::endpoints::of_group;
 use super::select::Selection;
-use crate::base::{EndpointId, Error, Result, Role, Value};
+use crate::base::{EndpointId, Error, Result, Role, Value, sort};
 use crate::model::change_log::Changed;
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
 use crate::model::record::float;
-use crate::model::{Class, Conversation, Due, EndpointRecord, RUN_ROWS, ReadyEntry, RowQuery, Run, Unreadable};
+use crate::model::{Class, Conversation, EndpointRecord, RUN_ROWS, ReadyEntry, RowAddress, RowQuery, Run, Unreadable};
+use crate::rules::failures::{self, Kept};
 use crate::rules::repair::place_of;
 use crate::rules::{by_key, error_queue};
 use crate::runtime::driver::Driver;
@@ -43,6 +46,8 @@ const FIRST_RUNS: u32 = 4;
 const RUNS: u32 = 32;
 /// The runs in one read, if they are small and all are wanted.
 const SMALL_RUNS: u32 = 256;
+/// The most members of a group that get streams of their own. A larger group's rows are found by a scan.
+const MEMBERS: usize = 256;
 
 impl Stream {
     fn new(source: Source, id: Option<f64>, range: Range) -> Self {
@@ -178,12 +183,18 @@ pub(super) fn streams(
     if let Some(number) = number {
         _ = work.need([], [number]);
     }
+    let members = filter.group.as_ref().filter(|_| number.is_some()).map(|group| of_group(work, group)).transpose()?;
+    let members = members.filter(|members| members.len() <= MEMBERS);
     let endpoints = match (&filter.conversation, &filter.key) {
         (Some(handle), _) if number.is_some() => {
             work.find(handle)?.map(|(conversation, role)| (*conversation, role)).into_iter().collect()
         }
         _ if selection.only.is_some() => changed_endpoints(work, selection)?,
         (_, Some(key)) => by_key::lanes(work, service, key)?.into_iter().map(|lane| (lane, ROLE)).collect::<Vec<_>>(),
+        _ if members.is_some() => {
+            let numbers = members.iter().flatten().map(|side| side.conversation).collect();
+            both_ends(by_key::read_all(work, &sort::distinct(numbers))?)
+        }
         _ => {
             // Orders are unique over all queues, too.
             let mut streams = Vec::new();
@@ -212,7 +223,11 @@ fn changed_endpoints(work: &mut Work<'_>, selection: Selection<'_>) -> VerbResul
     let numbers: Vec<u64> = selection.only.unwrap_or_default().iter().filter_map(number).collect();
     let mut found = by_key::read_all(work, &numbers)?;
     found.retain(|conversation| selection.queue.is_some() || conversation.has_failed());
-    Ok(found.into_iter().flat_map(|one| [(one.clone(), Role::Initiator), (one, Role::Target)]).collect())
+    Ok(both_ends(found))
+}
+
+fn both_ends(conversations: Vec<Conversation>) -> Vec<(Conversation, Role)> {
+    conversations.into_iter().flat_map(|one| [(one.clone(), Role::Initiator), (one, Role::Target)]).collect()
 }
 
 /// For each stream of an endpoint, its id and the row number at which the next page continues.
@@ -223,6 +238,15 @@ pub(super) fn places(streams: &[Stream], filter: &RowQuery) -> Vec<f64> {
         .filter_map(|stream| Some([stream.id?, stream.runs.front().map_or(NOTHING_LEFT, place)]))
         .flatten()
         .collect()
+}
+
+/// The position from which one row is read.
+pub(super) fn position_of((id, (class, number)): RowAddress, order: u64) -> Vec<f64> {
+    vec![float(order) - 1.0, 1.0, stream_name(id, class), float(number)]
+}
+
+fn stream_name(id: EndpointId, class: Class) -> f64 {
+    float(id.number() * 4 + u64::from(class.number()))
 }
 
 /// In a position: a stream has no more rows.
@@ -270,7 +294,8 @@ fn queue_streams(
 /// A lower bound for the order of a queue's ready rows, to skip the retained ones before them.
 fn oldest_ready(work: &mut Work<'_>, queue: u32) -> VerbResult<u64> {
     // An endpoint that waits for a retry has ready rows, but no ready-index entry.
-    if work.get_keys(StoreName::Due, Range::all(), None)?.iter().any(|key| Due::waiting(key).is_some()) {
+    let name = work.catalog.queue_by_number(queue).map(|queue| Rc::clone(&queue.name));
+    if failures::conversations(work, (None, name.as_ref()), Kept::InPlace, 0)?.is_none() {
         return Ok(0);
     }
     let mut orders = Vec::new();
@@ -300,7 +325,7 @@ fn side_streams(
     };
     let mut streams = Vec::new();
     for class in Class::ALL.into_iter().filter(is_wanted) {
-        let name = float(id.number() * 4 + u64::from(class.number()));
+        let name = stream_name(id, class);
         let place = places.chunks(2).find(|pair| pair.first() == Some(&name)).and_then(|pair| pair.last()).copied();
         let mut range = Range::prefix(vec![float(id.number()).into(), class.number().into()]);
         if class == Class::Received && !shows_kept {

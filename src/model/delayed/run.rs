@@ -7,6 +7,7 @@
 //!
 //! Cancelling or rescheduling a message rewrites its run without it. An empty run is deleted.
 
+use std::cmp::Ordering;
 use std::rc::Rc;
 
 use uuid::Uuid;
@@ -45,6 +46,11 @@ impl RunKey {
         Key::List(parts)
     }
 
+    /// As their keys sort.
+    pub(crate) fn order(&self, other: &Self) -> Ordering {
+        self.at.total_cmp(&other.at).then(self.last.cmp(&other.last))
+    }
+
     pub(crate) fn read(key: &Value) -> Read<Self> {
         let mut parts = Fields::part(key)?;
         let key = Self {
@@ -64,11 +70,11 @@ impl RunKey {
         Some(Key::List(parts))
     }
 
-    /// The key of the run's lookup, if its messages have a key.
+    /// The key of the run's lookup, if its messages were enqueued.
     pub(crate) fn lookup(self, to: &To) -> Option<Key> {
         let (queue, key) = to.queue_and_key()?;
-        let (queue, key) = (Key::Text(Rc::clone(queue)), Key::Text(Rc::clone(key?)));
-        Some(Key::list(["k".into(), key, queue, self.at.into(), float(self.last).into(), float(self.count).into()]))
+        let (queue, key) = (Key::Text(Rc::clone(queue)), Key::text_or_zero(key));
+        Some(Key::list(["k".into(), queue, key, self.at.into(), float(self.last).into(), float(self.count).into()]))
     }
 
     pub(crate) fn of_lookup(lookup: &Value) -> Option<Self> {
@@ -150,7 +156,7 @@ impl Run {
         Ok(Self { key, messages: stamps.into_iter().zip(columns.rows(time)).map(message).collect() })
     }
 
-    /// The key of its lookup, if its messages have a key.
+    /// The key of its lookup, if its messages were enqueued.
     pub(crate) fn lookup(&self) -> Option<Key> {
         self.key.lookup(&self.messages.first()?.to)
     }

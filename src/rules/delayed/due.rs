@@ -123,7 +123,7 @@ impl Remains {
         }
         if run.side.is_none() {
             // Only the unreadable record says which key the run has.
-            let lookups = work.get_keys(StoreName::Members, delayed_lookups(None), None)?;
+            let lookups = work.get_keys(StoreName::Members, delayed_lookups(&[]), None)?;
             self.lookup =
                 lookups.iter().find(|lookup| RunKey::of_lookup(lookup) == Some(run)).and_then(Key::from_value);
         }

@@ -9,7 +9,7 @@ use crate::base::{Decoded, EndpointId, Role, Value};
 use crate::model::delayed::marks_of;
 use crate::model::delayed::run::count_marked;
 use crate::model::message::count;
-use crate::model::{Conversation, Due, DueKind, State, ready_index};
+use crate::model::{Conversation, Due, DueKind, State, failure_lookup, ready_index};
 use crate::rules::delayed::handoff;
 use crate::rules::membership::{all_members, read_member};
 use crate::rules::remote::failing::fail_salvaged;
@@ -116,7 +116,8 @@ fn expunge(work: &mut Work<'_>, number: u64) -> VerbResult<Vec<Value>> {
     };
     let mut gone = Vec::new();
     // Records of delayed messages stay: those messages are sent or dead-lettered when they are due.
-    let names = ["g", "l", "r", "s", "c", "f"].map(|kind| (StoreName::Members, Range::prefix(vec![kind.into()])));
+    let names =
+        ["g", "l", "r", "s", "c", "f", "e", "m"].map(|kind| (StoreName::Members, Range::prefix(vec![kind.into()])));
     let others = [StoreName::Turns, StoreName::Due].map(|store| (store, Range::all()));
     for (store, range) in names.into_iter().chain(others) {
         let records = work.get_range(store, range.clone(), None)?.to_vec();
@@ -157,6 +158,9 @@ fn is_member(key: &Key, record: &Value, number: u64, was_last: &dyn Fn(&Rc<str>)
         [Key::Text(kind), Key::Text(group)] if &**kind == "s" => was_last(group),
         [Key::Text(kind), ..] if &**kind == "c" => read_side(record).is_ok_and(|side| side.conversation == number),
         [Key::Text(kind), ..] if &**kind == "f" => by_key::failed_lane(&key.to_value()) == Some(number),
+        [Key::Text(kind), ..] if matches!(&**kind, "e" | "m") => {
+            failure_lookup::conversation(&key.to_value()) == Some(number)
+        }
         _ => named(record).is_ok_and(|named| named == number),
     }
 }

@@ -6,12 +6,11 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::{PAGE, Part, Scope, after_key, page};
-use crate::base::Value;
 use crate::base::ids::text;
-use crate::model::delayed::all_messages;
 use crate::model::delayed::run::Run;
 use crate::model::lane::ROLE;
-use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, ready_index};
+use crate::model::pending::delayed_lookups;
+use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, RunKey, ready_index};
 use crate::rules::dedupe::holders;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
@@ -223,15 +222,9 @@ fn all_delayed(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> V
     if !scope.has(PendingState::Delayed) {
         return Ok((0, None));
     }
-    let range = after_key(all_messages(), after);
-    let records = work.get_range(StoreName::Delayed, range.clone(), Some(RUNS)).map(<[Value]>::to_vec);
-    let (keys, last) = page(work, StoreName::Delayed, &range, RUNS)?;
-    // An unreadable run goes to the error queue when it is due.
-    let found = keys.iter().zip(records?).filter_map(|(key, record)| Run::read(key, &record).ok());
-    let is_own = |run: &Run| {
-        run.messages.first().and_then(|first| first.to.queue_and_key()).is_some_and(|(queue, _)| queue == scope.queue)
-    };
-    Ok((delayed_runs(work, &found.filter(is_own).collect::<Vec<_>>())?, last))
+    let (lookups, last) = page(work, StoreName::Members, &after_key(delayed_lookups(&[scope.queue]), after), RUNS)?;
+    let found = by_key::runs(work, &mut lookups.iter().filter_map(RunKey::of_lookup))?;
+    Ok((delayed_runs(work, &found)?, last))
 }
 
 fn all_custom(work: &mut Work<'_>, scope: &Scope<'_>, _: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
@@ -253,7 +246,13 @@ fn all_ready(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Ver
 }
 
 fn all_lanes(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
-    let (found, last) = scope.lanes(work, after)?;
+    let (found, last) = match scope.waiting(work, after)? {
+        _ if scope.state == Some(PendingState::Delayed) => return Ok((0, None)),
+        Some(numbers) => (by_key::read_all(work, &numbers)?, None),
+        None => scope.lanes(work, after)?,
+    };
+    let found: Vec<_> =
+        found.into_iter().filter(|lane| lane.side(ROLE).is_some_and(|side| side.service == scope.service)).collect();
     Ok((cancel_lanes(work, scope, &found)?, last))
 }
 

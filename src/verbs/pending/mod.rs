@@ -16,9 +16,9 @@ use uuid::Uuid;
 
 use crate::base::{Instant, Value};
 use crate::model::lane::{named, names_of};
-use crate::model::pending::failed_lookups;
-use crate::model::{Class, Conversation, PendingFilter, PendingState, Retry, RowAddress};
+use crate::model::{Class, Conversation, PendingFilter, PendingState, Retry, RowAddress, failure_lookup};
 use crate::rules::dependencies::cancel_calls;
+use crate::rules::failures::{self, Kept};
 use crate::rules::{by_key, removal};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::SizeLimit;
@@ -109,11 +109,19 @@ impl<'a> Scope<'a> {
         Ok((by_key::read_all(work, &numbers?)?, last))
     }
 
+    /// On the first page: the conversations with a message in the scope's state, if lookups lead to all of them.
+    fn waiting(&self, work: &mut Work<'_>, after: Option<&Key>) -> VerbResult<Option<Vec<u64>>> {
+        if after.is_some() || !failures::cover(work, self.queue, self.state)? {
+            return Ok(None);
+        }
+        failures::conversations(work, (None, Some(self.queue)), Kept::InPlace, failures::PAGE)
+    }
+
     /// A page of the lanes in the error queue that hold this queue's messages.
     fn failed(&self, work: &mut Work<'_>, after: Option<&Key>) -> VerbResult<(Vec<Conversation>, Option<Key>)> {
-        let (keys, last) = page(work, StoreName::Members, &after_key(failed_lookups(None), after), PAGE)?;
-        let own = keys.iter().filter(|key| key.item(2).text().as_deref() == Some(self.queue));
-        let numbers: Vec<u64> = own.filter_map(by_key::failed_lane).collect();
+        let own = failure_lookup::of_source(Key::Text(Rc::clone(self.queue)));
+        let (keys, last) = page(work, StoreName::Members, &after_key(own, after), PAGE)?;
+        let numbers: Vec<u64> = keys.iter().filter_map(failure_lookup::conversation).collect();
         Ok((by_key::read_all(work, &numbers)?, last))
     }
 }

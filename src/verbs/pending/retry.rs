@@ -4,10 +4,11 @@
 use std::rc::Rc;
 
 use super::{PAGE, Part, Scope, after_key, page};
-use crate::base::EndpointId;
+use crate::base::{EndpointId, Role};
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Due, PendingState, Retry, RowAddress};
 use crate::rules::dependencies::release;
+use crate::rules::failures::{self, Kept};
 use crate::rules::{by_key, lane_rows, removal, resume};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::{self, FailedFilter};
@@ -85,7 +86,16 @@ fn all_failed(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Ve
 }
 
 fn all_waiting(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
-    let (keys, last) = page(work, StoreName::Due, &after_key(Range::all(), after), PAGE)?;
-    let sides: Vec<EndpointId> = keys.iter().filter_map(Due::waiting).collect();
+    let own = failures::conversations(work, (None, after.is_none().then_some(scope.queue)), Kept::InPlace, PAGE)?;
+    let (sides, last): (Vec<EndpointId>, _) = match own {
+        Some(numbers) => {
+            let both = |conversation| [Role::Initiator, Role::Target].map(|role| EndpointId { conversation, role });
+            (numbers.into_iter().flat_map(both).collect(), None)
+        }
+        None => {
+            let (keys, last) = page(work, StoreName::Due, &after_key(Range::all(), after), PAGE)?;
+            (keys.iter().filter_map(Due::waiting).collect(), last)
+        }
+    };
     Ok((resume::retry_now(work, &sides, &|retry, queue| scope.has_waiting(retry, queue))?, last))
 }

@@ -101,7 +101,7 @@ async fn l01_enqueue_later_delivers_the_message_when_it_is_due(shop: &Shop) {
     let id = enqueue_later(shop, "kitchen", "m1", Delay::After(1_000.0)).await;
     assert_eq!((shop.rows("kitchen").await.len(), count(shop).await), (0, 1));
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0, "there is no lane yet");
-    assert_eq!(shop.records_in(StoreName::Members).await, 0, "its id says where it is");
+    assert_eq!(shop.records_in(StoreName::Members).await, 1, "the lookup by queue: its id says where it is");
     assert_eq!((shop.pass(999.0).await, shop.pass(1.0).await), (0, 1));
     assert_eq!(shop.messages("kitchen", RowFilter::default()).await.remove(0).message_id, id);
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m1"]);

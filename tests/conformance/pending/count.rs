@@ -66,5 +66,5 @@ async fn it_makes_the_same_requests_however_many_messages_there_are(shop: &Shop)
     try_join_all(others).await.expect("they can be enqueued");
     shop.pass(0.0).await;
     assert_eq!(count(&shop.broker, &all()).await, 904);
-    assert_eq!([among_few, cost(shop, count(&shop.broker, &all())).await], [(1, 6, 0); 2]);
+    assert_eq!([among_few, cost(shop, count(&shop.broker, &all())).await], [(1, 3, 0); 2]);
 }

@@ -52,5 +52,5 @@ async fn a_batch_of_eight_keys_shares_its_reads_and_deletes(shop: &Shop) {
 async fn a_whole_list_is_read_in_few_round_trips(shop: &Shop) {
     fill_keys(shop, 500).await;
     let listed = async { assert_eq!(list(&shop.broker, &all()).await.len(), 500) };
-    assert_eq!(round_trips(shop, listed).await, (6, 12));
+    assert_eq!(round_trips(shop, listed).await, (5, 10));
 }

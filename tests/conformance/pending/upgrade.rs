@@ -13,7 +13,7 @@ async fn downgrade(shop: &Shop) {
     let done = transact(&*shop.store, &StoreName::ALL, Mode::ReadWrite, async |tx| {
         let birth = tx.get(StoreName::Meta, &Key::from("birth")).await?.expect("it is there");
         tx.put(StoreName::Meta, "birth".into(), Value::list(birth.items()[..3].to_vec()));
-        for kind in ["f", "k"] {
+        for kind in ["f", "k", "e", "m"] {
             tx.delete_range(StoreName::Members, Range::prefix(vec![kind.into()]));
         }
         Ok(())

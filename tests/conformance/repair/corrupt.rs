@@ -167,8 +167,8 @@ async fn d37_group_state_is_quarantined_with_the_last_conversation_of_its_group(
     let rows = failed(shop).await;
     assert_eq!(
         (rows.len(), shop.records_in(StoreName::Members).await),
-        (2, 4),
-        "each of them is a lane with two lookups, and no more"
+        (2, 8),
+        "each of them is a lane with four lookups, and no more"
     );
     assert_eq!(rows[1].body.field("bodies").len(), 2, "the member and the state");
 }

@@ -1,0 +1,3 @@
+//! A call costs what it touches, by counts of storage transactions, requests and records read.
+
+mod unrelated;
