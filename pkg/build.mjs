@@ -113,12 +113,13 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   plugins: [trapGuard, optionalWellFormed, ...options.plugins ?? []],
 })));
 
-// Terser inlines the functions that are called once, which saves these entries 4 % after gzip. Every page loads them at its start.
-// `unsafe_arrows` would break only a function expression that is called with `new`, and the sources have none.
-const compress = { passes: 3, hoist_funs: true, lhs_constants: false, unsafe_arrows: true };
-for (const file of ["dist/fetch-core.js", "dist/outbox.js"]) {
-  const { code } = await minify(readFileSync(file, "utf8"), { module: true, ecma: 2020, compress });
-  writeFileSync(file, code);
+// Terser inlines the functions that are called once, which saves these files 3 to 4 % after gzip.
+const ONE_PASS = { hoist_funs: true, lhs_constants: false };
+// `unsafe_arrows` would break only a function expression that is called with `new`, and the sources of these two entries have none.
+const THOROUGH = { ...ONE_PASS, passes: 3, unsafe_arrows: true };
+for (const [name, compress] of Object.entries({ "fetch-core": THOROUGH, outbox: THOROUGH, shared: ONE_PASS })) {
+  const { code } = await minify(readFileSync(`dist/${name}.js`, "utf8"), { module: true, ecma: 2020, compress });
+  writeFileSync(`dist/${name}.js`, code);
 }
 
 // No export condition is Vite's alone, but only Vite reads the field `jsnext` of a folder's package.json.
