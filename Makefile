@@ -257,11 +257,11 @@ bench-uploads: build ## the peak memory of staging, relaying and sending files o
 	node bench/upload-memory.mjs
 
 .PHONY: bench-rust
-bench-rust: build ## a Rust handler beside a JavaScript one
+bench-rust: build ## a Rust handler beside a JavaScript one, and a Rust app beside one with Dexie
 	@.ci/tools npm-js wasm-target bindgen chromium firefox
 	cargo build --locked --package bench-rust --profile npm --target $(WASM32)
 	$(BINDGEN) $(TARGET)/$(WASM32)/npm/bench_rust.wasm bench/rust/dist
-	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8)
+	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8 app)
 
 GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
 bench-growth: build ## the lines about growth with 1 000 000 of each kind, in 15 minutes or more

@@ -1,11 +1,13 @@
 /** Runs in the page: the lines that are asked for. A line below its floor is run once more, and the second run decides. */
 import { init } from "pocket-broker";
 import { LINES as AFTER } from "./after.mjs";
+import { LINES as APP, RUST_LINES as RUST_APP } from "./app.mjs";
 import { LARGE_LINES as LARGE_BACKLOG, LINES as DAYS_BACKLOG } from "./backlog.mjs";
 import { LINES as BATCHES } from "./batches.mjs";
 import { LINES as BESIDE } from "./beside.mjs";
 import { LINES as BLOCKING } from "./blocking.mjs";
 import { GROWTH_LINES as MANY_DELAYED, LINES as DELAYED } from "./delayed.mjs";
+import { LINES as DIALOGS } from "./dialogs.mjs";
 import { LINES as FETCH } from "./fetch.mjs";
 import { LINES as FETCH_BACKLOG } from "./fetch-backlog.mjs";
 import { LINES as FETCH_LINK } from "./fetch-link.mjs";
@@ -23,8 +25,8 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 const ROUNDS = 9;
 const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
-const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...RUST, ...NATS];
-const ALL = [...FETCH, ...FETCH_LINK, ...FETCH_BACKLOG, ...HANDLERS, ...GUARANTEES, ...BATCHES, ...DAYS_BACKLOG, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
+const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...RUST, ...RUST_APP, ...NATS];
+const ALL = [...FETCH, ...FETCH_LINK, ...FETCH_BACKLOG, ...APP, ...HANDLERS, ...GUARANTEES, ...BATCHES, ...DIALOGS, ...DAYS_BACKLOG, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
 const here = (ratio) => ratio?.[BROWSER] ?? ratio ?? null;
 /**
  * What applications do most comes first. Lines about growth run only on request.

@@ -3,13 +3,15 @@ import { deleteBroker, openBroker } from "pocket-broker";
 import { body } from "./lines.mjs";
 import { check, race } from "./measure.mjs";
 
-async function openRust(name) {
-  const { default: init, App } = await import("./rust/dist/bench_rust.js").catch((cause) => {
+export async function loadRust() {
+  const rust = await import("./rust/dist/bench_rust.js").catch((cause) => {
     throw new Error("this line needs bench/rust/dist: run `make bench-rust`", { cause });
   });
-  await init();
-  return App.open(name);
+  await rust.default();
+  return rust;
 }
+
+const openRust = async (name) => (await loadRust()).App.open(name);
 
 /** The same methods as `App` in bench/rust. */
 async function openJavaScript(name) {

@@ -1,14 +1,11 @@
-/** One of several tabs: bench/tabs.mjs opens it and tells it what to do. */
-import { openBroker } from "pocket-broker";
-
-const TOP = 10;
-const { id, number, database } = Object.fromEntries(new URLSearchParams(location.search));
+/** One of several tabs: bench/tabs.mjs opens it, and calls the exports of a module in it. */
+const { id, number, module } = Object.fromEntries(new URLSearchParams(location.search));
 const channel = new BroadcastChannel(id);
-const tell = (work) => work.then((handled) => channel.postMessage({ handled }), (error) => channel.postMessage({ error: String(error) }));
+const tell = (work) => work.then((value) => channel.postMessage({ value }), (error) => channel.postMessage({ error: String(error) }));
 
-const opening = openBroker(database);
-channel.onmessage = ({ data: { close, taking, queue } }) => {
+const loading = import(module);
+channel.onmessage = ({ data: { close, taking, name, argument } }) => {
   if (close) globalThis.close();
-  else if (Number(number) < taking) tell(opening.then((broker) => broker.drain(queue, () => {}, { top: TOP })).then(({ handled }) => handled));
+  else if (Number(number) < taking) tell(loading.then((exports) => exports[name](argument)));
 };
-tell(opening.then(() => 0));
+tell(loading.then(() => {}));

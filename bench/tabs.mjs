@@ -1,23 +1,21 @@
-/** Other tabs of this origin, which empty a queue when they are told to. */
+/** Other tabs of this origin, which call the exports of a module when they are told to. */
 
 /** A tab that is not there by then was not let in: pop-ups are blocked. */
 const LIMIT = 30_000;
 
 /**
  * Opens tabs that share nothing with this one but the origin.
- * @returns {Promise<{drain: (count: number, queue: string) => Promise<number[]>, close: () => void}>} `drain`: so many of them empty the queue
- *   together; gives how many messages each has handled
+ * @returns {Promise<{call: (name: string, argument?: unknown, taking?: number) => Promise<any[]>, close: () => void}>} `call`: so many of them,
+ *   by default all, call that export at the same time; gives their results
  */
-export async function openTabs(count, database) {
+export async function openTabs(count, module) {
   const id = crypto.randomUUID();
   const channel = new BroadcastChannel(id);
   const answers = (expected) => new Promise((resolve, reject) => {
-    const handled = [];
+    const values = [];
     channel.onmessage = ({ data }) => {
       if (data.error !== undefined) reject(new Error(`a tab failed: ${data.error}`));
-      if (data.handled === undefined) return;
-      handled.push(data.handled);
-      if (handled.length === expected) resolve(handled);
+      else if (values.push(data.value) === expected) resolve(values);
     };
   });
   const close = () => {
@@ -25,7 +23,9 @@ export async function openTabs(count, database) {
     channel.close();
   };
   const ready = answers(count);
-  for (let number = 0; number < count; number += 1) window.open(`/bench/tab.html?${new URLSearchParams({ id, number, database })}`, "_blank", "noopener");
+  // The tabs need this page's query to find the other build.
+  const query = Object.fromEntries(new URLSearchParams(location.search));
+  for (let number = 0; number < count; number += 1) window.open(`/bench/tab.html?${new URLSearchParams({ ...query, id, number, module })}`, "_blank", "noopener");
   let timer;
   const late = new Promise((_, reject) => { timer = setTimeout(() => reject(new Error("the tabs did not open: this line needs pop-ups to be allowed")), LIMIT); });
   try {
@@ -36,10 +36,10 @@ export async function openTabs(count, database) {
   } finally {
     clearTimeout(timer);
   }
-  const drain = (taking, queue) => {
+  const call = (name, argument, taking = count) => {
     const done = answers(taking);
-    channel.postMessage({ taking, queue });
+    channel.postMessage({ taking, name, argument });
     return done;
   };
-  return { drain, close };
+  return { call, close };
 }

@@ -2,6 +2,8 @@
 
 #![cfg(target_arch = "wasm32")]
 
+mod live_app;
+
 use futures_channel::mpsc;
 use futures_util::StreamExt;
 use pocket_broker::prelude::*;
