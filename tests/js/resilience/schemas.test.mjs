@@ -29,6 +29,13 @@ for (const file of readdirSync(folder).filter((name) => /^\d+\.json\.gz$/.test(n
     const copy = pb.decodeBody(encoded);
     const broker = await openAt(2, await restore(copy));
     h.equal(broker.instanceId, new Map(copy.stores.meta.records).get("birth")[1]);
+    const ids = async (rows) => (await rows.toArray()).map(({ messageId }) => messageId);
+    for (const { messageId, conversationId } of await broker.archive().toArray())
+      h.equal((await ids(broker.archive({ conversationId }))).includes(messageId), true, "the archive's lookups");
+    for (const { messageId } of await broker.failed().toArray())
+      h.equal(await ids(broker.failed({ messageId })), [messageId], "the lookups of failed messages");
+    for (const { messageId, destination } of await broker.delayed.select().toArray())
+      h.equal((await ids(broker.delayed.select({ destination }))).includes(messageId), true, "those of delayed messages");
     h.equal([await finish(broker), await broker.failed().toArray()], [everythingIn(copy.version), []]);
     const layout = async ({ name }) => Object.entries((await dump(name)).stores).map(([store, { records, ...rest }]) => [store, rest]);
     h.equal(await layout(broker), await layout(await h.open()), "the same stores and indexes as a new database");
