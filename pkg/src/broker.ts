@@ -100,7 +100,7 @@ export class PocketBroker extends Target implements Broker {
     const core: Core = {
       name, raw, ...settings, line: this.#line, incoming: new Line(),
       hints: new Hints(this, {
-        changed: (queue, subjects = null) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue], subjects, failures: subjects === null }); },
+        changed: (queue, subjects) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue], subjects: subjects ?? null, failures: subjects === undefined }); },
         progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
         cancelled: () => queueMicrotask(() => { for (const unit of this.#open) unit.checkReceived(); }),
         staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
