@@ -97,8 +97,8 @@ impl<'a> Driver<'a> {
         }
         // One instant for all runs, so that a read that depends on the time is the same request each time.
         let now = self.core.host.clock.now();
+        let mark = self.changes.mark();
         loop {
-            let mark = self.changes.mark();
             let catalog = Rc::clone(&self.catalog);
             let mut work = Work {
                 context: self.core,
@@ -114,7 +114,9 @@ impl<'a> Driver<'a> {
             let catalog = work.catalog;
             match result {
                 Err(Interrupt::NeedsRead) => {
-                    self.changes.back_to(&mark);
+                    let progress = self.changes.progress.take();
+                    self.changes.back_to(progress.as_ref().map_or(&mark, |(_, savepoint)| savepoint));
+                    self.changes.progress = progress;
                     self.reads.fetch(self.tx, self.changes).await?;
                 }
                 Err(interrupt) if interrupt.is_undone() => {

@@ -188,12 +188,18 @@ impl Verb {
                     // The page was suspended and released the groups, so other readers may have held them since.
                     return work.reject(Loss::Suspended.error());
                 }
-                if work.changes.effects > 0 && verbs.iter().any(|verb| verb.reads_lookups()) {
-                    return Err(Interrupt::NeedsFlush);
+                let done = work.changes.progress.as_ref().map_or(0, |(done, _)| *done);
+                if done == 0 {
+                    if work.changes.effects > 0 && verbs.iter().any(|verb| verb.reads_lookups()) {
+                        return Err(Interrupt::NeedsFlush);
+                    }
+                    work.check_leases()?;
+                    link::read_ahead(work, &verbs.iter().flat_map(|verb| verb.after()).collect::<Vec<_>>())?;
                 }
-                work.check_leases()?;
-                link::read_ahead(work, &verbs.iter().flat_map(|verb| verb.after()).collect::<Vec<_>>())?;
-                for verb in verbs {
+                for (index, verb) in verbs.iter().enumerate().skip(done) {
+                    if index > done {
+                        work.changes.progress = Some((index, work.changes.savepoint()));
+                    }
                     verb.run_one(work)?;
                 }
                 Ok(Answer::Done)

@@ -109,6 +109,8 @@ pub(crate) struct ChangeSet {
     pub(crate) counts: Counts,
     /// The number of effects since the last flush.
     pub(crate) effects: u64,
+    /// How many of a transaction's verbs have run, and the savepoint after them. A missing record undoes only the rest.
+    pub(crate) progress: Option<(usize, Mark)>,
     pub(super) undo: Vec<Undo>,
     /// The queues that `undo` has since the latest savepoint.
     saved_queues: Vec<u32>,
@@ -209,6 +211,7 @@ impl ChangeSet {
     /// Sets the first savepoint of a verb. Earlier ones become invalid.
     pub(crate) fn mark(&mut self) -> Mark {
         self.undo.clear();
+        self.progress = None;
         self.savepoint()
     }
 
