@@ -8,13 +8,24 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Body, Decoded, EndpointId, Error, ErrorCode, Result, Role, Value};
+use crate::model::message::count;
 use crate::model::record::{float, value};
 use crate::model::{Conversation, Fields, Read};
-use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{VerbResult, Work, pass_over};
+use crate::store::{Bound, Change, Key, Range, StoreName};
+use crate::work::{ReadSet, Request, VerbResult, Work, pass_over};
+
+/// The member records per read.
+const PAGE: u32 = 16;
+/// No endpoint sorts before it.
+const FIRST: EndpointId = EndpointId { conversation: 0, role: Role::Initiator };
 
 pub(crate) fn member_key(group: &str, side: EndpointId) -> Key {
     Key::list(["g".into(), group.into(), float(side.number()).into()])
+}
+
+/// The member records of a group, from an endpoint on.
+fn members_from(group: &str, first: EndpointId) -> Range {
+    Range { lower: Bound::Including(member_key(group, first)), ..Range::prefix(vec!["g".into(), group.into()]) }
 }
 
 /// The range of all stored member records.
@@ -37,7 +48,7 @@ pub(crate) fn state_key(group: &str) -> Key {
 
 pub(crate) fn join(work: &mut Work<'_>, group: &str, side: EndpointId) {
     let number = Value::from(float(side.number()));
-    work.write(Change::Put(StoreName::Members, member_key(group, side), Value::list(vec![Value::from(1u32), number])));
+    work.set_member(member_key(group, side), Some(Value::list(vec![Value::from(1u32), number])));
 }
 
 /// Prepares an endpoint's group for more members: an endpoint still alone in its own group gets a member record.
@@ -57,9 +68,9 @@ pub(crate) fn open(
     Ok(())
 }
 
-/// Reads what [`leave`] needs for a group with member records.
-pub(crate) fn read_ahead(work: &mut Work<'_>, group: &str) -> VerbResult<()> {
-    some_members(work, group).map(drop)
+/// Requests what [`leave`] and [`any_member`] read first of a group with member records.
+pub(crate) fn want(reads: &mut ReadSet, group: &str) {
+    drop(reads.answer(Request::Keys(StoreName::Members, members_from(group, FIRST), Some(PAGE))));
 }
 
 /// Removes an endpoint from its group when it ends or moves. The last member to leave deletes the group's state.
@@ -70,9 +81,9 @@ pub(crate) fn leave(work: &mut Work<'_>, conversation: &Conversation, role: Role
         None if side.has_group_state => forget_state(work, &conversation.own_group(role)),
         None => {}
         Some(group) => {
-            let others = some_members(work, group)?;
-            work.write(Change::Delete(StoreName::Members, member_key(group, id)));
-            if others.iter().all(|other| *other == id) {
+            let is_last = some_members(work, group, Some(id))?.is_empty();
+            work.set_member(member_key(group, id), None);
+            if is_last {
                 forget_state(work, group);
             }
         }
@@ -87,31 +98,62 @@ fn forget_state(work: &mut Work<'_>, group: &str) {
 
 /// The endpoints with a member record in the group.
 pub(crate) fn members(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
-    read_members(work, group, None)
+    let range = members_from(group, FIRST);
+    let stored = sides(work.get_keys(StoreName::Members, range.clone(), None)?);
+    Ok(with_changes(work, group, stored, &range, usize::MAX))
 }
 
-/// Some members; none only if the group has none. Reads more than can have left in this unit of work.
-fn some_members(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
-    let known = (work.changes.conversations.len() * 2 + 2).next_power_of_two();
-    read_members(work, group, u32::try_from(known).ok())
-}
-
-fn read_members(work: &mut Work<'_>, group: &str, limit: Option<u32>) -> VerbResult<Vec<EndpointId>> {
-    let range = Range::prefix(vec!["g".into(), group.into()]);
-    let keys = work.get_keys(StoreName::Members, range, limit)?.iter().filter_map(Key::from_value);
-    let mut sides: Vec<_> = keys.filter_map(|key| read_member(&key)).map(|(_, side)| side).collect();
-    // Apply the joins and leaves of this unit of work, which are not stored yet.
-    for (number, cached) in work.changes.conversations.iter() {
-        for role in [Role::Initiator, Role::Target] {
-            let side = EndpointId { conversation: *number, role };
-            sides.retain(|other| *other != side);
-            let member = cached.current.as_ref().and_then(|conversation| conversation.side(role));
-            if member.is_some_and(|member| member.group.as_deref() == Some(group)) {
-                sides.push(side);
+/// Some members other than `except`; none only if the group has none. It continues at the page where it last found some,
+/// so that ending all members does not pass the ended ones again and again.
+fn some_members(work: &mut Work<'_>, group: &Rc<str>, except: Option<EndpointId>) -> VerbResult<Vec<EndpointId>> {
+    loop {
+        let first = work.changes.member_pages.get(group).copied().unwrap_or(FIRST);
+        let range = members_from(group, first);
+        let stored = sides(work.get_keys(StoreName::Members, range.clone(), Some(PAGE))?);
+        let next = stored.last().copied().filter(|_| count(stored.len()) == u64::from(PAGE));
+        let upper = next.map_or(range.upper, |next| Bound::Including(member_key(group, next)));
+        let mut found = with_changes(work, group, stored, &Range { upper, lower: range.lower }, 2);
+        found.retain(|side| Some(*side) != except);
+        match next {
+            Some(next) if found.is_empty() => _ = work.changes.member_pages.insert(Rc::clone(group), next),
+            // An undo or another commit may have added members to the earlier pages.
+            None if found.is_empty() && first != FIRST => {
+                found = members(work, group)?;
+                found.retain(|side| Some(*side) != except);
+                work.changes.member_pages.remove(group);
+                return Ok(found);
             }
+            _ => return Ok(found),
         }
     }
-    Ok(sides)
+}
+
+fn sides(keys: &[Value]) -> Vec<EndpointId> {
+    keys.iter().filter_map(|key| Some(read_member(&Key::from_value(key)?)?.1)).collect()
+}
+
+/// Applies the leaves of this unit of work to stored members, and adds up to `most` of its joins.
+fn with_changes(
+    work: &Work<'_>,
+    group: &str,
+    mut found: Vec<EndpointId>,
+    range: &Range,
+    most: usize,
+) -> Vec<EndpointId> {
+    found.retain(|side| !has_changed(work, group, *side));
+    let joined = work.changed_members(range).filter(|(_, record)| record.is_some());
+    found.extend(joined.filter_map(|(key, _)| Some(read_member(key)?.1)).take(most));
+    found
+}
+
+/// Whether an endpoint has joined or left the group in this unit of work.
+pub(crate) fn has_changed(work: &Work<'_>, group: &str, side: EndpointId) -> bool {
+    work.changes.members.contains_key(&member_key(group, side))
+}
+
+/// The endpoints that have joined the group in this unit of work.
+pub(crate) fn joined(work: &Work<'_>, group: &str) -> Vec<EndpointId> {
+    with_changes(work, group, Vec::new(), &members_from(group, FIRST), usize::MAX)
 }
 
 /// The endpoint that is stored as alone in this group. Ignores members that the transaction has added.
@@ -135,7 +177,7 @@ pub(crate) fn any_member(work: &mut Work<'_>, group: &str) -> VerbResult<Option<
             return Ok(Some((conversation, own.side.role)));
         }
     }
-    for side in some_members(work, group)? {
+    for side in some_members(work, &group.into(), None)? {
         if let Some(conversation) = pass_over(work.conversation(side.conversation), &mut problem)?.flatten()
             && conversation.side(side.role).is_some()
         {

@@ -5,7 +5,7 @@
 
 use crate::base::Value;
 use crate::model::{Conversation, Fields, Read, record};
-use crate::store::{Change, Key, StoreName};
+use crate::store::{Key, StoreName};
 use crate::work::{VerbResult, Work};
 
 /// What identifies a reusable dialog.
@@ -33,26 +33,15 @@ impl<'a> Reuse<'a> {
 
     /// The conversation registered under this key, in any state.
     pub(crate) fn find(&self, work: &mut Work<'_>) -> VerbResult<Option<Box<Conversation>>> {
-        let is_named = |conversation: &Conversation| Reuse::of(conversation) == Some(*self);
-        // One begun in this unit of work is not stored yet.
-        let known = work
-            .changes
-            .conversations
-            .values()
-            .filter_map(|cached| cached.current.as_ref())
-            .find(|known| is_named(known));
-        if let Some(known) = known {
-            return Ok(Some(known.boxed()));
-        }
-        let Some(record) = work.get(StoreName::Members, self.key())? else { return Ok(None) };
+        let Some(record) = work.member(self.key())? else { return Ok(None) };
         let number = named(&record).map_err(|problem| problem.at(StoreName::Members, &self.key()))?;
-        Ok(work.conversation(number)?.filter(|conversation| is_named(conversation)))
+        Ok(work.conversation(number)?.filter(|conversation| Reuse::of(conversation) == Some(*self)))
     }
 
     /// Registers a conversation under this key, replacing any other.
     pub(crate) fn name(&self, work: &mut Work<'_>, number: u64) {
         let record = Value::list(vec![Value::from(1u32), record::value(number)]);
-        work.write(Change::Put(StoreName::Members, self.key(), record));
+        work.set_member(self.key(), Some(record));
     }
 }
 
@@ -64,7 +53,7 @@ pub(crate) fn named(record: &Value) -> Read<u64> {
 /// Unregisters a dialog when its initiator ENDs.
 pub(crate) fn forget(work: &mut Work<'_>, conversation: &mut Conversation) {
     if let Some(key) = Reuse::of(conversation).map(|reuse| reuse.key()) {
-        work.write(Change::Delete(StoreName::Members, key));
+        work.set_member(key, None);
         conversation.reuse = None;
     }
 }

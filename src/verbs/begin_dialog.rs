@@ -10,8 +10,9 @@ use crate::model::definitions::check_name;
 use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, MAX_NAME, Number, State, due};
 use crate::rules::membership;
 use crate::rules::reuse::Reuse;
+use crate::store::StoreName;
 use crate::verbs::{Answer, errors};
-use crate::work::{Purpose, VerbResult, Work};
+use crate::work::{Purpose, ReadSet, VerbResult, Work};
 
 /// The longest lifetime, in milliseconds: 2^31 − 1 seconds.
 const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
@@ -157,6 +158,20 @@ impl Begun {
         Ok(Answer::Conversation(info))
     }
 
+    /// Requests what it reads in a transaction's commit.
+    pub(super) fn prefetch(&self, reads: &mut ReadSet) {
+        reads.want_conversation(self.number);
+        if let Some(related) = self.options.related_conversation.as_deref().and_then(Decoded::parse) {
+            reads.want_conversation(related.side.conversation);
+        }
+        if let Some(reuse) = self.options.reused() {
+            reads.want(StoreName::Members, reuse.key());
+        }
+        for role in [Role::Initiator, Role::Target] {
+            membership::want(reads, &self.group_of(role));
+        }
+    }
+
     fn new_conversation(&self, work: &mut Work<'_>, service: u32, group: Option<Rc<str>>) -> VerbResult<Conversation> {
         let options = &self.options;
         let lifetime = match options.lifetime {
@@ -199,16 +214,17 @@ impl Begun {
 
     /// The explicit group that the conversation joins, if any.
     fn group(&self, work: &mut Work<'_>, service: u32) -> VerbResult<Option<Rc<str>>> {
-        let group: Rc<str> = if let Some(related) = &self.options.related_conversation {
+        let (group, member) = if let Some(related) = &self.options.related_conversation {
             let (conversation, role) = work.endpoint(related)?;
-            conversation.group(role)
+            (conversation.group(role), Some((conversation, role)))
         } else if let Some(group) = &self.options.related_group {
-            group.to_ascii_lowercase().into()
+            let group: Rc<str> = group.to_ascii_lowercase().into();
+            let member = membership::any_member(work, &group)?;
+            (group, member)
         } else {
             return self.own_group(work, service);
         };
-        // The member is the endpoint whose implicit group this is, or any endpoint of an explicit group.
-        match membership::any_member(work, &group)? {
+        match member {
             Some(member) => self.join(work, &group, member, service)?,
             None => membership::check_new(work, &group)?,
         }
@@ -223,9 +239,7 @@ impl Begun {
             return Ok(None);
         }
         let group = self.group_of(Role::Initiator);
-        let read = membership::read_ahead(work, &group);
         self.target_group(work)?;
-        read?;
         let Some(member) = membership::any_member(work, &group)? else { return Ok(None) };
         self.join(work, &group, member, service)?;
         Ok(Some(group))

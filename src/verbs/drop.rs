@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Result, sort};
+use crate::base::{EndpointId, Error, Result};
 use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinition, ServiceDefinition, State};
 use crate::rules::dedupe::holders;
 use crate::rules::definitions::define::Defining;
@@ -12,7 +12,7 @@ use crate::rules::leftovers::{Leftovers, Unread};
 use crate::rules::membership;
 use crate::rules::remote::closed;
 use crate::verbs::{End, EndError, EndOptions, errors};
-use crate::work::{Interrupt, VerbResult, Work};
+use crate::work::{VerbResult, Work};
 
 /// The code of the Error that the peers get.
 const SERVICE_DROPPED: f64 = -8_470.0;
@@ -122,15 +122,10 @@ fn sides_to_end(work: &mut Work<'_>, service: &ServiceDefinition) -> VerbResult<
         leftovers.want(work, *id, conversation.require_side(id.role)?);
         dropped::want_unsent(work, conversation);
     }
-    let mut is_missing = false;
-    for group in &sort::distinct(groups) {
-        match membership::read_ahead(work, group) {
-            // Keep going, so that all missing records are read in one phase.
-            Err(Interrupt::NeedsRead) => is_missing = true,
-            read => read?,
-        }
+    for group in &groups {
+        membership::want(work.reads, group);
     }
-    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(sides) }
+    work.need([], []).map(|()| sides)
 }
 
 /// END WITH ERROR. An endpoint that has already ended is left to finish notifying its peer.

@@ -46,7 +46,9 @@ impl GroupState<'_> {
         let (group, mut conversation, role) = self.locked(work)?;
         // A dry run stores nothing, so it needs no revision.
         let revision = if work.is_dry_run() { 0 } else { membership::state_revision(work, &group)? };
-        if state.value.value().is_undefined() && !work.is_dry_run() {
+        // Only a queue's own service has lanes.
+        let may_have_lanes = work.catalog.queues.contains_key(conversation.service(role));
+        if state.value.value().is_undefined() && may_have_lanes && !work.is_dry_run() {
             let_empty_lanes_go(work, &group, &conversation)?;
         }
         if let Some(side) =

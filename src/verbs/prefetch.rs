@@ -105,7 +105,10 @@ impl Verb {
             Self::Deliver(deliver) => deliver.prefetch(&context.catalog(), reads),
             Self::All(verbs, _) => {
                 for verb in verbs {
-                    verb.prefetch(context, reads);
+                    match &**verb {
+                        Self::BeginDialog(begun) => begun.prefetch(reads),
+                        verb => verb.prefetch(context, reads),
+                    }
                 }
             }
             _ => {}

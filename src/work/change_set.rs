@@ -85,6 +85,8 @@ pub(crate) struct ChangeSet {
     pub(crate) delayed: Map<Uuid, Shift>,
     /// The records of [`Work::set_member`](super::Work::set_member). `None`: deleted.
     pub(crate) members: Map<Key, Option<Value>>,
+    /// For each group: the member at which `rules::membership` begins to look. It is only a hint, so it is never undone.
+    pub(crate) member_pages: Map<Rc<str>, EndpointId>,
     pub(crate) finished: Vec<Finished>,
     pub(crate) fates: Vec<(MessageRef, Fate)>,
     pub(crate) outcomes: Vec<OutcomeChange>,

@@ -54,7 +54,8 @@ impl Work<'_> {
         Ok(found)
     }
 
-    fn changed_members(&self, range: &Range) -> impl Iterator<Item = (&Key, &Option<Value>)> {
+    /// The changes in a range, in their order. `None`: deleted.
+    pub(crate) fn changed_members(&self, range: &Range) -> impl Iterator<Item = (&Key, &Option<Value>)> {
         let lower = match &range.lower {
             Bound::Open => std::ops::Bound::Unbounded,
             Bound::Including(key) => std::ops::Bound::Included(key),

@@ -90,9 +90,7 @@ impl Replay<'_> {
             return Ok(Removed::default());
         }
         let core = driver.core;
-        for verb in *verbs {
-            verb.prefetch(core, driver.reads);
-        }
+        Verb::All(verbs.to_vec(), 0).prefetch(core, driver.reads);
         let removed = stages::run(driver, Purpose::CommitOf(*transaction), verbs, core.gate.closings()).await?;
         driver.hand_over().await?;
         Ok(Removed { seen: driver.changes.seen.clone(), ..removed })
