@@ -2,20 +2,23 @@
 //!
 //! The order in a ready-index key is only a lower bound for the oldest unread row. It is corrected when it could change
 //! the choice: by RECEIVE or, in a transaction, by the write that begins its attempt. A corrected entry is compared
-//! with all entries that may now precede it, including those on unread pages.
+//! with all entries that may now precede it, including those on unread pages. The conversations of a group
+//! come in the order of their keys, without corrections.
+//!
+//! A transaction consumes nothing before its commit, so the entries of what it has received stay at the front. It keeps
+//! its [`Walk`] while the queue is unchanged, and does not pass them again.
 
-use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Error};
 use crate::context::cache::{Expected, HEAD, Head};
 use crate::model::ReadyEntry;
 use crate::model::message::count;
-use crate::model::ready_index::Place;
-use crate::rules::message_reader::{first_order, readable, ready_count};
+use crate::rules::membership;
+use crate::rules::message_reader::{ROWS, first_order, readable, ready_count};
 use crate::rules::reading_order::Reader;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{VerbResult, Work, pass_over};
+use crate::work::{Interrupt, VerbResult, Walk, Work, for_all, pass_over};
 
 /// Ready-index entries per page.
 const PAGE: u32 = 16;
@@ -26,41 +29,52 @@ const LONG_PAGE: u32 = 64;
 /// one held would cost a storage transaction.
 const HELD: usize = 8;
 
-/// Endpoints whose rows are received together, and the first error of any that were skipped as unreadable.
-#[derive(Debug, Default)]
-pub(crate) struct Sides {
-    pub(crate) sides: Vec<EndpointId>,
-    pub(crate) problem: Option<Error>,
+/// Endpoints whose rows are received together.
+pub(crate) enum Sides {
+    One(Option<EndpointId>),
+    Group(Box<ReceiveOrder>),
 }
 
-impl From<EndpointId> for Sides {
-    fn from(side: EndpointId) -> Self {
-        Self { sides: vec![side], problem: None }
+impl Sides {
+    /// The members of a group that have rows to receive, highest priority first. The reader wants `top` rows.
+    pub(crate) fn of_group(
+        work: &mut Work<'_>,
+        (queue, group): (u32, &Rc<str>),
+        reader: Reader,
+        top: Option<u64>,
+    ) -> VerbResult<Self> {
+        let ahead = top.unwrap_or(ROWS).min(ROWS).saturating_sub(1);
+        let order = ReceiveOrder { group: Some(Rc::clone(group)), ahead, ..ReceiveOrder::for_reader(queue, reader) };
+        Ok(Self::Group(Box::new(order.resume(work)?)))
     }
-}
 
-/// The members of a group that have rows to receive, highest priority first.
-pub(crate) fn ready_members(work: &mut Work<'_>, queue: u32, group: &str) -> VerbResult<Sides> {
-    let Page { entries, mut problem, .. } = read_entries(work, ReadyEntry::of_group(queue, group), None)?;
-    let mut entries = VecDeque::from(entries);
-    // Endpoints that this transaction has moved are still stored under their old group.
-    let moved = if work.is_dry_run() { work.changes.moved() } else { Vec::new() };
-    for id in moved {
-        entries.retain(|entry| entry.side != id);
-        let conversation = pass_over(work.stored(id.conversation), &mut problem)?.flatten();
-        let entry = conversation.and_then(|conversation| ReadyEntry::of(&conversation, id, queue));
-        if let Some(entry) = entry.filter(|entry| *entry.group == *group) {
-            put(&mut entries, entry);
+    /// Those that are received with an entry of the queue.
+    pub(crate) fn of(work: &mut Work<'_>, entry: &ReadyEntry, reader: Reader, top: Option<u64>) -> VerbResult<Self> {
+        if entry.is_shared {
+            Self::of_group(work, (entry.queue, &entry.group), reader, top)
+        } else {
+            Ok(Self::One(Some(entry.side)))
         }
     }
-    work.need(entries.iter().map(|entry| entry.side.conversation), [])?;
-    Ok(Sides { sides: entries.iter().map(|entry| entry.side).collect(), problem })
+
+    pub(crate) fn next(&mut self, work: &mut Work<'_>) -> VerbResult<Option<EndpointId>> {
+        match self {
+            Self::One(side) => Ok(side.take()),
+            Self::Group(order) => Ok(order.next(work)?.map(|entry| entry.side)),
+        }
+    }
+
+    /// Keeps the walk, and returns the first error of the endpoints that were skipped as unreadable.
+    pub(crate) fn finish(self, work: &mut Work<'_>) -> Option<Error> {
+        let Self::Group(order) = self else { return None };
+        order.keep(work);
+        order.problem
+    }
 }
 
-/// Inserts an entry in sort order.
-fn put(entries: &mut VecDeque<ReadyEntry>, entry: ReadyEntry) {
-    let position = entries.partition_point(|other| other.place() <= entry.place());
-    entries.insert(position, entry);
+/// Makes a transaction's next receive from a group begin anew, because an endpoint has moved into it.
+pub(crate) fn forget_walk(work: &mut Work<'_>, group: &Rc<str>) {
+    work.changes.walks.remove(&Key::Text(Rc::clone(group)));
 }
 
 /// Sets the order of an endpoint's entry to `order`, that of its oldest unread row.
@@ -75,15 +89,16 @@ pub(crate) fn correct(work: &mut Work<'_>, id: EndpointId, order: u64) -> VerbRe
 }
 
 /// Iterates over a queue's ready-index entries, page by page, skipping unreadable ones.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ReceiveOrder {
     queue: u32,
-    entries: VecDeque<ReadyEntry>,
-    /// The key of the last entry read.
-    last: Option<Key>,
-    is_complete: bool,
-    /// The place of the last entry read. No unread entry precedes it.
-    end: Option<Place>,
+    /// Only the entries of this group.
+    group: Option<Rc<str>>,
+    walk: Walk,
+    /// The entries that were passed or returned, and that the next receive must look at again.
+    open: Vec<ReadyEntry>,
+    /// How many further endpoints will probably be needed, and are read together with a missing one.
+    ahead: u64,
     /// Skip groups that the transaction already holds.
     only_new: bool,
     reader: Reader,
@@ -95,17 +110,7 @@ pub(crate) struct ReceiveOrder {
 
 impl ReceiveOrder {
     pub(crate) fn of(queue: u32) -> Self {
-        Self {
-            queue,
-            entries: VecDeque::new(),
-            last: None,
-            is_complete: false,
-            end: None,
-            only_new: false,
-            reader: Reader::default(),
-            held: Vec::new(),
-            problem: None,
-        }
+        Self { queue, ..Self::default() }
     }
 
     pub(crate) fn for_reader(queue: u32, reader: Reader) -> Self {
@@ -117,18 +122,64 @@ impl ReceiveOrder {
         self
     }
 
+    fn name(&self) -> Key {
+        self.group.clone().map_or(Key::from(2 * self.queue + u32::from(self.only_new)), Key::Text)
+    }
+
+    /// Continues where the transaction's last receive has stopped, unless the queue has changed since.
+    pub(crate) fn resume(mut self, work: &mut Work<'_>) -> VerbResult<Self> {
+        let queue = work.queue(self.queue)?;
+        let stamp = (queue.index_version, queue.next_order);
+        if let Some(walk) = work.changes.walks.get(&self.name()).filter(|walk| walk.stamp == stamp) {
+            self.walk = walk.clone();
+        } else if let Some(group) = &self.group {
+            // Endpoints that this transaction has moved here are still stored under their old group.
+            for_all(membership::joined(work, group).into_iter(), &mut |id| {
+                let conversation = pass_over(work.stored(id.conversation), &mut self.problem)?.flatten();
+                if let Some(entry) = conversation.and_then(|moved| ReadyEntry::of(&moved, id, self.queue)) {
+                    self.walk.put(entry);
+                }
+                Ok(())
+            })?;
+        }
+        let used = if work.is_dry_run() { count(work.changes.taken.len() + work.changes.ended.len()) } else { 0 };
+        self.ahead += used.saturating_sub(self.walk.used);
+        (self.walk.stamp, self.walk.used) = (stamp, used);
+        Ok(self)
+    }
+
+    /// Keeps the walk for [`Self::resume`]. Most transactions receive only once, so the first receive does not.
+    pub(crate) fn keep(&self, work: &mut Work<'_>) {
+        if (self.walk.used > 0 || self.only_new) && self.problem.is_none() {
+            let mut walk = self.walk.clone();
+            for entry in self.open.iter().rev() {
+                walk.put(entry.clone());
+            }
+            work.changes.walks.insert(self.name(), walk);
+        }
+    }
+
     /// The next entry whose group is available and whose endpoint has rows to receive.
     pub(crate) fn next(&mut self, work: &mut Work<'_>) -> VerbResult<Option<ReadyEntry>> {
+        let found = self.find(work);
+        if matches!(found, Err(Interrupt::NeedsRead)) {
+            self.prefetch(work, self.ahead);
+        }
+        found
+    }
+
+    fn find(&mut self, work: &mut Work<'_>) -> VerbResult<Option<ReadyEntry>> {
         loop {
             self.read_on(work)?;
-            let Some(entry) = self.entries.pop_front() else { return Ok(None) };
+            let Some(entry) = self.walk.entries.pop_front() else { return Ok(None) };
+            if self.only_new && work.holds(&entry.group) {
+                continue;
+            }
+            self.open.push(entry.clone());
             if !work.is_free(&entry.group) {
                 if self.held.len() < HELD && work.context.locks.are_asked_for_cheaply() {
                     self.held.push(entry.group);
                 }
-                continue;
-            }
-            if self.only_new && work.holds(&entry.group) {
                 continue;
             }
             let conversation = pass_over(work.stored(entry.side.conversation), &mut self.problem)?.flatten();
@@ -137,18 +188,29 @@ impl ReceiveOrder {
             let Some(side) = conversation.side(entry.side.role) else { continue };
             let entry =
                 ReadyEntry { group: conversation.group(entry.side.role), is_shared: side.group.is_some(), ..entry };
-            if readable(work, &conversation, entry.side, self.reader).is_none() {
+            let has_left = self.group.as_ref().is_some_and(|group| *group != entry.group);
+            if has_left || readable(work, &conversation, entry.side, self.reader).is_none() {
+                // Blocked and held rows may become ready without a change of the walk's stamp.
+                let taken = work.changes.taken.get(&entry.side).map_or(0, |taken| taken.rows);
+                if has_left || taken >= side.unread + side.held_count() || work.changes.ended.contains(&entry.side) {
+                    self.open.pop();
+                }
                 continue;
+            }
+            if self.group.is_some() {
+                return Ok(Some(entry));
             }
             self.read_on(work)?;
             // The key's order is a lower bound. The exact order matters only if the next entry has the same priority.
-            let rival = self.entries.front().filter(|rival| rival.priority == entry.priority).map(|rival| rival.order);
+            let rival =
+                self.walk.entries.front().filter(|rival| rival.priority == entry.priority).map(|rival| rival.order);
             // A reader stays with an unordered lane while it may keep the lock. Moving on costs a lock and three writes.
             let stays = conversation.is_unordered() && work.may_inherit(&entry.group);
             if let Some(rival) = rival.filter(|_| !stays) {
                 let order = first_order(work, &conversation, entry.side);
                 let Some(order) = pass_over(order, &mut self.problem)? else { continue };
                 if order > rival {
+                    self.open.pop();
                     self.step_back(work, entry, order)?;
                     continue;
                 }
@@ -164,7 +226,7 @@ impl ReceiveOrder {
         } else if !work.changes.taken.contains_key(&entry.side) {
             work.changes.late.push((entry.side, order));
         }
-        put(&mut self.entries, ReadyEntry { order, ..entry });
+        self.walk.put(ReadyEntry { order, ..entry });
         Ok(())
     }
 
@@ -173,37 +235,39 @@ impl ReceiveOrder {
         if let Some(order) = left {
             // Orders are unique, so a rival with exactly this order comes first.
             let is_before = |rival: &&ReadyEntry| (entry.priority, rival.order) <= (rival.priority, order);
-            self.entries.insert(self.entries.iter().take_while(is_before).count(), ReadyEntry { order, ..entry });
+            self.walk
+                .entries
+                .insert(self.walk.entries.iter().take_while(is_before).count(), ReadyEntry { order, ..entry });
         }
         self.after_all().0
     }
 
     /// The prediction when the lock of `entry` must be acquired first.
     pub(crate) fn before(mut self, entry: ReadyEntry) -> Expected {
-        self.entries.push_front(entry);
+        self.walk.entries.push_front(entry);
         self.after_all().0
     }
 
     /// The prediction from the entries that are left, and the first read error.
     pub(crate) fn after_all(self) -> (Expected, Option<Error>) {
-        (Expected { held: self.held, entries: self.entries, groups: 1 }, self.problem)
+        (Expected { held: self.held, entries: self.walk.entries, groups: 1 }, self.problem)
     }
 
     /// Reads pages until the first entry is certain. A corrected entry may belong after entries not read yet.
     fn read_on(&mut self, work: &mut Work<'_>) -> VerbResult<()> {
-        while !self.is_complete
-            && self.entries.front().is_none_or(|front| self.end.is_none_or(|end| front.place() > end))
+        while !self.walk.is_complete
+            && self.walk.entries.front().is_none_or(|front| self.walk.end.is_none_or(|end| front.place() > end))
         {
-            self.read_page(work, PAGE)?;
+            self.read_page(work, u32::try_from(self.ahead + 1).unwrap_or(PAGE).max(PAGE))?;
         }
         Ok(())
     }
 
     /// Makes sure that the cache has the first `entries` entries.
     pub(crate) fn read_ahead(mut self, work: &mut Work<'_>, entries: usize) -> VerbResult<()> {
-        while !self.is_complete && self.entries.len() <= entries.min(HEAD / 2) {
+        while !self.walk.is_complete && self.walk.entries.len() <= entries.min(HEAD / 2) {
             // If the cache is outdated, another context is changing the index and would outdate a long page too.
-            let limit = if self.last.is_none() { PAGE } else { LONG_PAGE };
+            let limit = if self.walk.last.is_none() { PAGE } else { LONG_PAGE };
             self.read_page(work, limit)?;
         }
         Ok(())
@@ -212,8 +276,8 @@ impl ReceiveOrder {
     /// Reads pages until it has more than `wanted` entries of free groups.
     pub(crate) fn read_free(&mut self, work: &mut Work<'_>, wanted: u64) -> VerbResult<()> {
         loop {
-            let free = count(self.entries.iter().filter(|entry| work.is_free(&entry.group)).count());
-            if self.is_complete || free > wanted {
+            let free = count(self.walk.entries.iter().filter(|entry| work.is_free(&entry.group)).count());
+            if self.walk.is_complete || free > wanted {
                 return Ok(());
             }
             // No more than is missing, so that the cache can hold it all.
@@ -223,7 +287,7 @@ impl ReceiveOrder {
 
     /// Requests what [`Self::next`] needs for the entries that have the next `rows` rows, so that they share read phases.
     pub(crate) fn prefetch(&self, work: &mut Work<'_>, mut rows: u64) {
-        for ReadyEntry { side, group, .. } in &self.entries {
+        for ReadyEntry { side, group, .. } in &self.walk.entries {
             if rows == 0 {
                 break;
             }
@@ -244,37 +308,45 @@ impl ReceiveOrder {
     /// Reads the next page. The first entries are cached while the queue's `index_version` is unchanged.
     fn read_page(&mut self, work: &mut Work<'_>, limit: u32) -> VerbResult<()> {
         let version = work.queue(self.queue)?.index_version;
-        let head = work.context.heads.get(self.queue, version);
-        let is_usable = |head: &&Head| self.last.is_none() && (head.is_complete || !head.entries.is_empty());
-        let entries = match head.as_ref().filter(is_usable) {
+        let head = work.context.heads.get(self.queue, version).filter(|_| self.group.is_none());
+        let is_usable = |head: &&Head| self.walk.last.is_none() && (head.is_complete || !head.entries.is_empty());
+        let mut entries = match head.as_ref().filter(is_usable) {
             Some(head) => {
-                (self.is_complete, self.last) = (head.is_complete, head.entries.last().map(ReadyEntry::key));
+                (self.walk.is_complete, self.walk.last) = (head.is_complete, head.entries.last().map(ReadyEntry::key));
                 head.entries.to_vec()
             }
             None => {
-                let mut range = ReadyEntry::of_queue(self.queue);
-                if let Some(last) = &self.last {
+                let mut range = match &self.group {
+                    Some(group) => ReadyEntry::of_group(self.queue, group),
+                    None => ReadyEntry::of_queue(self.queue),
+                };
+                if let Some(last) = &self.walk.last {
                     range.lower = Bound::Excluding(last.clone());
                 }
                 let page = read_entries(work, range, Some(limit))?;
-                self.is_complete = page.count < u64::from(limit);
+                self.walk.is_complete = page.count < u64::from(limit);
                 let mut entries = head.map(|head| head.entries).unwrap_or_default();
-                let continues = entries.last().map(ReadyEntry::key) == self.last;
+                let continues = self.group.is_none() && entries.last().map(ReadyEntry::key) == self.walk.last;
                 if continues && page.problem.is_none() && entries.len() + page.entries.len() <= HEAD {
                     Rc::make_mut(&mut entries).extend_from_slice(&page.entries);
-                    work.context.heads.put(self.queue, Head { version, entries, is_complete: self.is_complete });
+                    work.context.heads.put(self.queue, Head { version, entries, is_complete: self.walk.is_complete });
                 }
-                self.last = page.last;
+                let key =
+                    |last: &ReadyEntry| last.twin_key().filter(|_| self.group.is_some()).unwrap_or_else(|| last.key());
+                self.walk.last = page.last.or_else(|| page.entries.last().map(key));
                 self.problem = self.problem.take().or(page.problem);
                 page.entries
             }
         };
-        self.end = entries.last().map(ReadyEntry::place).or(self.end);
-        if self.entries.is_empty() {
-            self.entries = entries.into();
+        self.walk.end = entries.last().map(ReadyEntry::place).or(self.walk.end);
+        if let Some(group) = &self.group {
+            entries.retain(|entry| !membership::has_changed(work, group, entry.side));
+        }
+        if self.walk.entries.is_empty() {
+            self.walk.entries = entries.into();
         } else {
             for entry in entries {
-                put(&mut self.entries, entry);
+                self.walk.put(entry);
             }
         }
         Ok(())
@@ -284,8 +356,9 @@ impl ReceiveOrder {
 #[derive(Debug)]
 struct Page {
     entries: Vec<ReadyEntry>,
-    /// The number of records, readable or not, and the key of the last.
+    /// The number of records, readable or not.
     count: u64,
+    /// The key of the last record, if any is unreadable.
     last: Option<Key>,
     /// The error of the first unreadable record.
     problem: Option<Error>,
@@ -307,9 +380,6 @@ fn read_entries(work: &mut Work<'_>, range: Range, limit: Option<u32>) -> VerbRe
                 pass_over::<()>(Err(problem.at(StoreName::Turns, &key).into()), &mut page.problem)?;
             }
         }
-    }
-    if page.problem.is_none() {
-        page.last = page.entries.last().map(ReadyEntry::key);
     }
     Ok(page)
 }

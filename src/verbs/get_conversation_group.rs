@@ -11,9 +11,10 @@ use crate::work::{VerbResult, Work};
 pub(crate) fn get_conversation_group(work: &mut Work<'_>, name: &str) -> VerbResult<Option<Rc<str>>> {
     let queue = work.look_up(|catalog| catalog.queue(name))?;
     receivable(work, &queue)?;
-    let mut order = ReceiveOrder::of(queue.number).of_others();
+    let mut order = ReceiveOrder::of(queue.number).of_others().resume(work)?;
     while let Some(entry) = order.next(work)? {
         if work.try_lock(&entry.group)? {
+            order.keep(work);
             return Ok(Some(entry.group));
         }
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::base::ids::is_id;
 use crate::base::{Error, Result, Role};
 use crate::model::Conversation;
-use crate::rules::membership;
+use crate::rules::{membership, receive_order};
 use crate::verbs::errors;
 use crate::work::{VerbResult, Work};
 
@@ -66,6 +66,7 @@ impl Move {
         // Read again: the steps above may have changed either end of this conversation.
         let mut conversation = work.require_conversation(conversation.number)?;
         membership::join(work, &to, conversation.id_of(role));
+        receive_order::forget_walk(work, &to);
         let side = conversation.require_side_mut(role)?;
         side.group = Some(to);
         side.has_group_state = false;

@@ -10,7 +10,7 @@ use crate::model::{Conversation, EndpointRecord, Owner, QueueDefinition};
 use crate::rules::consume::Consume;
 use crate::rules::message_reader::{Allowance, ROWS, read_rows, ready_count};
 use crate::rules::reading_order::Reader;
-use crate::rules::receive_order::{ReceiveOrder, ready_members};
+use crate::rules::receive_order::{ReceiveOrder, Sides};
 use crate::verbs::receive::Received;
 use crate::verbs::receive_selection::{first_ready, note_passed_over};
 use crate::work::{Interrupt, VerbResult, Work, for_all, pass_over};
@@ -31,7 +31,7 @@ pub(super) fn next(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64
     let mut order = ReceiveOrder::for_reader(queue.number, Reader::HANDLER);
     // Twice as many entries as it needs: the others say which locks to request for the next batch.
     order.read_free(work, 2 * plan.room)?;
-    let chosen = choose(work, queue, &mut order, &mut plan);
+    let chosen = choose(work, &mut order, &mut plan);
     if matches!(chosen, Err(Interrupt::NeedsRead)) {
         order.prefetch(work, plan.room);
     }
@@ -48,16 +48,17 @@ pub(super) fn next(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64
     Ok(received)
 }
 
-fn choose(work: &mut Work<'_>, queue: &QueueDefinition, order: &mut ReceiveOrder, plan: &mut Plan) -> VerbResult<()> {
+fn choose(work: &mut Work<'_>, order: &mut ReceiveOrder, plan: &mut Plan) -> VerbResult<()> {
     while plan.room > 0
         && let Some(entry) = order.next(work)?
     {
         if entry.is_shared && plan.shares.iter().any(|share| share.group == entry.group) {
             continue;
         }
-        let members =
-            if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
-        for id in members.sides {
+        let mut members = Sides::of(work, &entry, Reader::HANDLER, Some(plan.room))?;
+        while plan.room > 0
+            && let Some(id) = members.next(work)?
+        {
             let conversation = pass_over(work.stored(id.conversation), &mut order.problem)?.flatten();
             let Some(conversation) = conversation else { continue };
             if let Some(side) = conversation.side(id.role).filter(|_| plan.shares.is_empty()) {
@@ -69,6 +70,7 @@ fn choose(work: &mut Work<'_>, queue: &QueueDefinition, order: &mut ReceiveOrder
             let rows = ready_count(work, &conversation, id);
             plan.add(conversation, id, rows);
         }
+        order.problem = order.problem.take().or(members.finish(work));
     }
     Ok(())
 }

@@ -3,12 +3,12 @@
 use crate::base::{Error, Role};
 use crate::model::{Conversation, Owner, QueueDefinition};
 use crate::rules::membership;
-use crate::rules::message_reader::{Allowance, read_rows};
+use crate::rules::message_reader::{Allowance, read_rows, ready_count};
 use crate::rules::reading_order::Reader;
-use crate::rules::receive_order::{ReceiveOrder, Sides, ready_members};
+use crate::rules::receive_order::{ReceiveOrder, Sides};
 use crate::verbs::errors;
 use crate::verbs::receive::{ReceiveOptions, Received};
-use crate::work::{VerbResult, Work, pass_over};
+use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
 /// Locks the chosen group and reads its ready rows. The result is empty if another reader holds the named group.
 pub(super) fn select(
@@ -20,7 +20,7 @@ pub(super) fn select(
     let reader = Reader { is_handler: options.activated, is_named: options.conversation.is_some() };
     let sides = match (&options.conversation, &options.group) {
         (Some(handle), _) => one_conversation(work, queue, handle)?,
-        (None, Some(group)) => one_group(work, queue, group)?,
+        (None, Some(group)) => one_group(work, queue, group, reader, top)?,
         (None, None) => return first_ready(work, queue, reader, top),
     };
     read_sides(work, sides, reader, top)
@@ -32,10 +32,16 @@ fn one_conversation(work: &mut Work<'_>, queue: &QueueDefinition, handle: &str) 
         return Err(work.not_found(handle).into());
     }
     let is_free = work.try_lock(&conversation.group(role))?;
-    Ok(if is_free { conversation.id_of(role).into() } else { Sides::default() })
+    Ok(Sides::One(is_free.then(|| conversation.id_of(role))))
 }
 
-fn one_group(work: &mut Work<'_>, queue: &QueueDefinition, id: &str) -> VerbResult<Sides> {
+fn one_group(
+    work: &mut Work<'_>,
+    queue: &QueueDefinition,
+    id: &str,
+    reader: Reader,
+    top: Option<u64>,
+) -> VerbResult<Sides> {
     let id = id.to_ascii_lowercase();
     let member = membership::any_member(work, &id)?;
     let Some((conversation, role)) = member.filter(|(conversation, role)| is_on(work, queue, conversation, *role))
@@ -44,11 +50,11 @@ fn one_group(work: &mut Work<'_>, queue: &QueueDefinition, id: &str) -> VerbResu
     };
     let group = conversation.group(role);
     if !work.try_lock(&group)? {
-        return Ok(Sides::default());
+        return Ok(Sides::One(None));
     }
     match membership::stored_alone(work, &group)? {
-        Some(side) => Ok(side.into()),
-        None => ready_members(work, queue.number, &group),
+        None => Sides::of_group(work, (queue.number, &group), reader, top),
+        alone => Ok(Sides::One(alone)),
     }
 }
 
@@ -60,15 +66,16 @@ pub(super) fn first_ready(
     reader: Reader,
     top: Option<u64>,
 ) -> VerbResult<Received> {
-    let mut order = ReceiveOrder::for_reader(queue.number, reader);
+    let mut order = ReceiveOrder::for_reader(queue.number, reader).resume(work)?;
     while let Some(entry) = order.next(work)? {
-        let sides = if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
+        let sides = Sides::of(work, &entry, reader, top)?;
         let received = pass_over(read_sides(work, sides, reader, top), &mut order.problem)?.unwrap_or_default();
         if received.consumes.is_empty() {
             continue;
         }
         match work.try_lock(&entry.group) {
             Ok(true) => {
+                order.keep(work);
                 note_passed_over(work, order.problem.take());
                 let left = received
                     .consumes
@@ -85,31 +92,36 @@ pub(super) fn first_ready(
             }
         }
     }
+    order.keep(work);
     let (expected, problem) = order.after_all();
     work.context.heads.expect(queue.number, expected);
     problem.map_or_else(|| Ok(Received::default()), |problem| Err(problem.into()))
 }
 
 /// Reads one endpoint after another, up to the allowance. An unreadable one is skipped, unless nothing else was received.
-fn read_sides(
-    work: &mut Work<'_>,
-    Sides { sides, mut problem }: Sides,
-    reader: Reader,
-    top: Option<u64>,
-) -> VerbResult<Received> {
+fn read_sides(work: &mut Work<'_>, mut sides: Sides, reader: Reader, top: Option<u64>) -> VerbResult<Received> {
     let mut allowance = Allowance::new(top);
-    let mut received = Received::default();
-    for side in sides {
-        if allowance.is_used_up() {
-            break;
-        }
+    let (mut received, mut problem, mut is_missing) = (Received::default(), None, false);
+    while !allowance.is_used_up()
+        && let Some(side) = sides.next(work)?
+    {
         let conversation = pass_over(work.stored(side.conversation), &mut problem)?.flatten();
         let Some(conversation) = conversation else { continue };
-        let owner = Owner::of(&conversation, side.role);
-        let consume = read_rows(work, &conversation, (side, reader), &owner, &mut allowance, &mut received.rows);
-        received.consumes.extend(pass_over(consume, &mut problem)?.unwrap_or_default());
+        let (owner, wanted) = (Owner::of(&conversation, side.role), allowance.rows);
+        match read_rows(work, &conversation, (side, reader), &owner, &mut allowance, &mut received.rows) {
+            // It goes on, so that the rows of a group's conversations are read in one phase.
+            Err(Interrupt::NeedsRead) => {
+                is_missing = true;
+                allowance.rows = wanted.saturating_sub(ready_count(work, &conversation, side));
+            }
+            _ if is_missing => {}
+            consumes => received.consumes.extend(pass_over(consumes, &mut problem)?.unwrap_or_default()),
+        }
     }
-    match problem {
+    if is_missing {
+        return Err(Interrupt::NeedsRead);
+    }
+    match sides.finish(work).or(problem) {
         Some(problem) if received.consumes.is_empty() => Err(problem.into()),
         problem => {
             note_passed_over(work, problem);

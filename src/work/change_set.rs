@@ -15,6 +15,7 @@ use crate::model::{
 use crate::store::{Change, Key};
 use crate::work::dedupe::{DedupeRecord, Fate};
 use crate::work::pending::Pending;
+use crate::work::walk::Walk;
 
 /// A record as it is stored, and as it will be.
 #[derive(Clone, Debug)]
@@ -70,6 +71,8 @@ pub(crate) struct ChangeSet {
     pub(crate) numbers: Option<Numbers>,
     pub(crate) pending: Vec<Pending>,
     pub(crate) taken: Map<EndpointId, Taken>,
+    /// Where a transaction's next receive continues, by queue or group.
+    pub(crate) walks: Map<Key, Walk>,
     /// Endpoints that were ended.
     pub(crate) ended: Vec<EndpointId>,
     /// Endpoints whose ready-index entries sort too early, each with the order of its oldest unread row.
@@ -291,21 +294,6 @@ impl ChangeSet {
         self.dropped_rows.truncate(mark.dropped_rows);
         self.notification.back_to(mark.checkpoint);
         self.counts = mark.counts;
-    }
-
-    /// The endpoints that this unit of work has moved to another group.
-    pub(crate) fn moved(&self) -> Vec<EndpointId> {
-        let mut moved = Vec::new();
-        for (number, cached) in self.conversations.iter().filter(|(_, cached)| cached.dirty) {
-            let (Some(stored), Some(current)) = (&cached.stored, &cached.current) else { continue };
-            for role in [Role::Initiator, Role::Target] {
-                let (before, after) = (stored.side(role), current.side(role));
-                if before.is_some_and(|before| after.is_some_and(|after| before.group != after.group)) {
-                    moved.push(EndpointId { conversation: *number, role });
-                }
-            }
-        }
-        moved
     }
 
     /// Applies this unit of work's group moves to a conversation that was just read.

@@ -20,12 +20,14 @@ mod pipeline;
 pub(crate) mod read_set;
 pub(crate) mod sequences;
 mod timers;
+mod walk;
 
 pub(crate) use change_set::{Cached, ChangeSet};
 pub(crate) use interrupt::{Expired, Interrupt, VerbResult, for_all, pass_over};
 pub(crate) use pending::Pending;
 pub(crate) use pipeline::pipeline;
 pub(crate) use read_set::{ReadSet, Request};
+pub(crate) use walk::Walk;
 
 use std::rc::Rc;
 
