@@ -8,7 +8,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Value};
+use crate::base::{EndpointId, Map, Value};
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
 use crate::model::{AttemptCounts, Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, System, SystemRow};
@@ -54,6 +54,24 @@ pub(crate) fn to_mark(consumes: &[Consume]) -> impl Iterator<Item = EndpointId> 
         .enumerate()
         .filter(|(index, consume)| *index == 0 || consume.is_lane)
         .map(|(_, consume)| consume.side)
+}
+
+/// Marks the rows of a receive as in flight, with those that its transaction has received `earlier`.
+pub(crate) fn mark_received(
+    work: &mut Work<'_>,
+    consumes: &[Consume],
+    earlier: &Map<EndpointId, Taken>,
+    reader: u64,
+) -> VerbResult<()> {
+    for (index, own) in consumes.chunk_by(|one, next| one.side == next.side).enumerate() {
+        let Some(first) = own.first().filter(|first| index == 0 || first.is_lane) else { continue };
+        let mut taken = earlier.get(&first.side).cloned().unwrap_or_default();
+        for consume in own {
+            consume.add_to(&mut taken);
+        }
+        mark(work, first.side, &taken, reader)?;
+    }
+    Ok(())
 }
 
 /// Marks what a transaction has received from an endpoint as in flight.

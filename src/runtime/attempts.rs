@@ -138,10 +138,7 @@ impl Attempts {
             }
             let counted = self.count_begin(work, side)?;
             if counted.is_none_or(|counted| !counted.is_poison) {
-                let taken = removal::to_mark(consumes).filter_map(|id| Some((id, reader.changes.taken.get(&id)?)));
-                for (id, taken) in taken {
-                    removal::mark(work, id, taken, self.reader)?;
-                }
+                removal::mark_received(work, consumes, &reader.changes.taken, self.reader)?;
             }
             Ok(counted)
         };

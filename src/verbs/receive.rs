@@ -82,9 +82,6 @@ pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions,
         add_history(work, &queue, &mut received)?;
         add_precedents(work, &queue, &mut received)?;
     }
-    if work.is_dry_run() {
-        note_received(work.changes, &received.consumes);
-    }
     Ok(received)
 }
 

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::base::{EndpointId, sort};
+use crate::base::{EndpointId, Map, sort};
 use crate::context::Context;
 use crate::context::group_locks::Caller;
 use crate::rules::consume::Consume;
@@ -15,7 +15,6 @@ use crate::rules::poison::{self, Attempt, ROLLBACKS};
 use crate::rules::receive_order::ReceiveOrder;
 use crate::rules::{removal, run_reader};
 use crate::verbs::receive::{ReceiveOptions, Received, Span, receive};
-use crate::work::change_set::Taken;
 use crate::work::{ReadSet, VerbResult, Work, pass_over};
 
 /// The first receive of a transaction that follows another.
@@ -44,13 +43,7 @@ impl ReceiveNext {
             return Ok(Received::default());
         }
         poison::count(work, first, Attempt::Begun)?;
-        for side in removal::to_mark(&received.consumes) {
-            let mut taken = Taken::default();
-            for consume in received.consumes.iter().filter(|of| of.side == side) {
-                consume.add_to(&mut taken);
-            }
-            removal::mark(work, side, &taken, self.reader)?;
-        }
+        removal::mark_received(work, &received.consumes, &Map::default(), self.reader)?;
         Ok(received)
     }
 }

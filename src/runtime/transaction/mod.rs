@@ -22,6 +22,7 @@ mod successor;
 mod verdicts;
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
 
@@ -45,7 +46,7 @@ use crate::runtime::wait_for::wait_for;
 use crate::store::{Mode, StoreName, transact};
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
-use crate::verbs::receive::Span;
+use crate::verbs::receive::{Span, note_received};
 use crate::verbs::{Answer, ReceiveOptions, Results, StateRead, Verb};
 use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
 
@@ -78,7 +79,7 @@ pub struct Transaction {
     phase: Cell<Phase>,
     /// Taken by the running call. Later calls queue in `waiting`.
     state: RefCell<Option<State>>,
-    waiting: RefCell<Vec<oneshot::Sender<()>>>,
+    waiting: RefCell<VecDeque<oneshot::Sender<()>>>,
     ended: Notifier,
     attempts: Attempts,
     circumstances: OnceCell<Circumstances>,
@@ -260,7 +261,7 @@ impl Transaction {
                 }
                 self.check_open()?;
                 let outcome = match &*verb {
-                    Verb::ReceiveNext(_) => self.attempt_next(&verb, call, cancelled.clone(), changes).await,
+                    Verb::ReceiveNext(_) => self.attempt_next(&verb, call, cancelled.clone()).await,
                     _ => self.attempt(&verb, call, changes).await,
                 };
                 // Not after the call: it may have locked one group and now wait for another.
@@ -284,6 +285,7 @@ impl Transaction {
             Ok(Answer::Received(_, consumes)) if consumes.is_empty() => {}
             Ok(Answer::Received(rows, consumes)) => {
                 self.begin_attempt(&verb);
+                note_received(&mut state.changes, consumes);
                 self.first_receive.borrow_mut().note(rows, consumes);
                 let first = consumes.first().map(|consume| (consume.side, consume.first()));
                 let mut known = self.first.borrow_mut();
@@ -315,26 +317,19 @@ impl Transaction {
         let is_receive = matches!(**verb, Verb::Receive(..));
         let mut marks = self.attempts.may_begin(&self.core, verb) || (is_receive && self.attempts.has_lanes());
         let mut has_room = true;
-        let taken = changes.taken.clone();
         loop {
             let outcome = self.dry_run(verb, call, changes, marks).await;
             match &outcome {
                 Ok(Answer::Received(_, found)) if !marks && has_room && found.iter().any(|rows| rows.is_lane) => {
                     marks = true
                 }
-                Ok(_) => return outcome,
                 // If the reserve has no room for the attempt's mark, receive without it, since receiving frees space.
                 Err(Interrupt::Failed(error)) if marks && error.code() == ErrorCode::QuotaExceeded => {
                     has_room = self.core.make_room_for_mark().await;
                     marks = has_room;
                 }
-                Err(_) => {
-                    changes.taken = taken;
-                    return outcome;
-                }
+                _ => return outcome,
             }
-            // This run has consumed nothing.
-            changes.taken.clone_from(&taken);
         }
     }
 
@@ -390,7 +385,7 @@ impl Transaction {
                 return Ok(state);
             }
             let (sender, receiver) = oneshot::channel();
-            self.waiting.borrow_mut().push(sender);
+            self.waiting.borrow_mut().push_back(sender);
             // Either outcome means that the previous call is over.
             let _ = receiver.await;
         }
@@ -404,6 +399,6 @@ impl Transaction {
         }
         let mut waiting = self.waiting.borrow_mut();
         // Skips calls that were dropped while they waited.
-        while !waiting.is_empty() && waiting.remove(0).send(()).is_err() {}
+        while waiting.pop_front().is_some_and(|next| next.send(()).is_err()) {}
     }
 }

@@ -8,10 +8,9 @@ use crate::base::{Error, Result};
 use crate::rules::poison::Attempt;
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::Call;
-use crate::verbs::receive::note_received;
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::{Answer, MaybeNothing, ReceiveOptions, Verb};
-use crate::work::{ChangeSet, Interrupt, Purpose, VerbResult};
+use crate::work::{Interrupt, Purpose, VerbResult};
 
 impl Transaction {
     /// See [`Self::receive_after`].
@@ -44,14 +43,12 @@ impl Transaction {
         verb: &Rc<Verb>,
         call: u64,
         cancelled: Option<Cancelled>,
-        changes: &mut ChangeSet,
     ) -> VerbResult<Answer> {
         let result = self.core.commit(Rc::clone(verb), Purpose::Successor(self.number), call, cancelled, None).await;
         let Verb::ReceiveNext(next) = &**verb else { return result };
         match &result {
             Ok(Answer::Received(rows, consumes)) => {
                 let queue = self.core.catalog().queues.get(&next.queue).map_or(0, |queue| queue.number);
-                note_received(changes, consumes);
                 self.attempts.begun_next(queue, consumes);
                 self.is_first_attempt
                     .set(rows.first().is_some_and(|rows| rows.history.as_ref().is_none_or(|past| past.sent == 0)));
