@@ -72,7 +72,7 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
 /// The conversations whose pending messages may have changed, once for each queue that lists them.
 fn changed_conversations(work: &Work<'_>) -> Vec<(Rc<str>, Changed)> {
     let mut found = Vec::new();
-    for (number, cached) in work.changes.conversations.iter().filter(|(_, cached)| cached.dirty) {
+    for (number, cached) in work.changes.changed() {
         for role in [Role::Initiator, Role::Target] {
             let [before, after] = [&cached.stored, &cached.current].map(|one| receiving(one.as_deref(), role));
             let compared =

@@ -91,7 +91,7 @@ pub(crate) fn when_due(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<()> {
 
 /// Whether a lane that this unit of work has changed has messages to expire now.
 pub(crate) fn is_due(work: &Work<'_>) -> bool {
-    let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
+    let changed = work.changes.changed().map(|(_, cached)| cached);
     changed.filter_map(|cached| cached.current.as_ref()?.target.as_ref()?.expiry).any(|expiry| expiry.at <= work.now)
 }
 

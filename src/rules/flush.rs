@@ -38,8 +38,7 @@ fn write_dropped_rows(work: &mut Work<'_>) {
 }
 
 fn flush_conversations(work: &mut Work<'_>, arrivals: &Map<EndpointId, u64>) -> VerbResult<()> {
-    let changed: Vec<u64> =
-        work.changes.conversations.iter().filter(|(_, cached)| cached.dirty).map(|(number, _)| *number).collect();
+    let changed: Vec<u64> = work.changes.changed().map(|(number, _)| *number).collect();
     for number in changed {
         for role in [Role::Initiator, Role::Target] {
             let id = EndpointId { conversation: number, role };
@@ -85,7 +84,7 @@ fn write_queues(work: &mut Work<'_>) {
 
 /// Removes lanes that are now empty and have no state. RECEIVE does not, because a timer or message may follow in the same transaction.
 fn remove_empty_lanes(work: &mut Work<'_>) -> VerbResult<()> {
-    let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
+    let changed = work.changes.changed().map(|(_, cached)| cached);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
     let lanes = lanes.filter(|lane| !work.changes.spared_lanes.contains(&lane.number));
     let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();

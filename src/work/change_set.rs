@@ -65,6 +65,10 @@ type Noted = Option<DedupeRecord>;
 #[derive(Debug, Default)]
 pub(crate) struct ChangeSet {
     pub(crate) conversations: Map<u64, Cached<Rc<Conversation>>>,
+    /// The numbers of those that were read since [`Self::forget_unchanged`], and of those saved since the last flush. With
+    /// them, a call or a flush does not visit the conversations of all others.
+    read: Vec<u64>,
+    saved: Map<u64, ()>,
     /// Conversations whose records can't be read, and why.
     pub(crate) unreadable: Map<u64, Error>,
     pub(crate) queues: LiteMap<u32, Cached<Queue>>,
@@ -168,6 +172,7 @@ pub(crate) struct Mark {
 impl ChangeSet {
     /// Caches a conversation's stored record, or the error if it is unreadable.
     pub(crate) fn read_conversation(&mut self, number: u64, record: Option<&Value>) {
+        self.read.push(number);
         match record.map(|record| Conversation::from_record(number, record)).transpose() {
             Ok(conversation) => _ = self.conversations.insert(number, Cached::read(conversation.map(Rc::from))),
             Err(error) => _ = self.unreadable.insert(number, error),
@@ -184,10 +189,19 @@ impl ChangeSet {
         self.conversations.get(&number).filter(|cached| !cached.dirty)
     }
 
+    /// The conversations that the next flush writes, by ascending number.
+    pub(crate) fn changed(&self) -> impl Iterator<Item = (&u64, &Cached<Rc<Conversation>>)> {
+        self.saved.keys().filter_map(|number| Some((number, self.conversations.get(number).filter(|one| one.dirty)?)))
+    }
+
     /// Forgets records that were only read, because other commits may have changed them since.
     pub(crate) fn forget_unchanged(&mut self) {
         self.unreadable.clear();
-        self.conversations.retain(|_, cached| cached.dirty);
+        while let Some(number) = self.read.pop() {
+            if self.unchanged(number).is_some() {
+                self.conversations.remove(&number);
+            }
+        }
         self.queues.clear();
         self.late.clear();
     }
@@ -200,8 +214,10 @@ impl ChangeSet {
 
     /// Marks all changes as stored, after they were applied to the storage transaction.
     pub(crate) fn handed_over(&mut self) {
-        for cached in self.conversations.values_mut() {
-            cached.handed_over();
+        for number in std::mem::take(&mut self.saved).keys() {
+            if let Some(cached) = self.conversations.get_mut(number) {
+                cached.handed_over();
+            }
         }
         for (_, cached) in self.queues.iter_mut() {
             cached.handed_over();
@@ -309,6 +325,7 @@ impl ChangeSet {
 
     pub(crate) fn set_conversation(&mut self, number: u64, current: Option<Rc<Conversation>>) {
         self.effects += 1;
+        self.saved.insert(number, ());
         match self.conversations.get_mut(&number) {
             Some(cached) => {
                 let current = std::mem::replace(&mut cached.current, current);

@@ -97,7 +97,7 @@ fn note_enqueued(changes: &ChangeSet, enqueued: &mut Vec<(Uuid, RowAddress)>) {
 }
 
 fn changed_lanes(changes: &ChangeSet) -> Vec<EndpointId> {
-    let changed = changes.conversations.values().filter(|cached| cached.dirty);
+    let changed = changes.changed().map(|(_, cached)| cached);
     let lanes = changed.filter_map(|cached| cached.current.as_ref()).filter(|found| found.lane.is_some());
     lanes.map(|lane| lane.id_of(ROLE)).collect()
 }
