@@ -330,7 +330,7 @@ impl Transaction {
     /// # Errors
     /// `InvalidArgument`, also if the queue has no retention; the error that a commit would meet.
     pub async fn retained(&self, filter: &RowFilter) -> Result<Vec<Rows>> {
-        previews::retained(self, filter).await
+        Ok(previews::retained(self, filter, None).await?.rows)
     }
 
     /// `GET CONVERSATION GROUP`: locks the next free group of a queue that has something to receive, until the

@@ -69,8 +69,19 @@ async fn ask(preview: &Preview<'_>, question: Question<'_>) -> Result<Reply> {
     .await
 }
 
-/// A position begins with the number of verbs that the first page has seen. The later pages see the same ones, so a loop
-/// that sends a message for each row ends.
+/// Waits for the transaction's turn. A position begins with the number of verbs that the first read has seen, and later
+/// reads see the same ones. Returns the rest of the position.
+async fn preview_at<'a, 'p>(
+    transaction: &'a Transaction,
+    position: Option<&'p [f64]>,
+) -> Result<(Preview<'a>, Option<&'p [f64]>)> {
+    let mut preview = transaction.preview().await?;
+    let (seen, position) = position.and_then(<[f64]>::split_first).unzip();
+    preview.verbs.truncate(seen.and_then(ToPrimitive::to_usize).unwrap_or(usize::MAX));
+    Ok((preview, position))
+}
+
+/// All pages see the same verbs, so a loop that sends a message for each row ends.
 pub(crate) async fn select(
     transaction: &Transaction,
     queue: &str,
@@ -79,9 +90,7 @@ pub(crate) async fn select(
     extent: Extent,
 ) -> Result<Page<Rows>> {
     filter.check()?;
-    let mut preview = transaction.preview().await?;
-    let (seen, position) = position.and_then(<[f64]>::split_first).unzip();
-    preview.verbs.truncate(seen.and_then(ToPrimitive::to_usize).unwrap_or(usize::MAX));
+    let (preview, position) = preview_at(transaction, position).await?;
     let Reply::Rows(mut page) = ask(&preview, Question::Select(queue, filter, position, extent)).await? else {
         return Err(unexpected());
     };
@@ -127,12 +136,16 @@ pub(crate) async fn count(transaction: &Transaction, queue: &str, filter: &RowQu
 }
 
 /// The filter has a conversation or a group. A group may be given by the handle of an endpoint in it.
-pub(crate) async fn retained(transaction: &Transaction, filter: &RowFilter) -> Result<Vec<Rows>> {
+/// The page has all rows. With its `next` as `position`, another call sees the same verbs.
+pub(crate) async fn retained(
+    transaction: &Transaction,
+    filter: &RowFilter,
+    position: Option<&[f64]>,
+) -> Result<Page<Rows>> {
     check_retained(filter)?;
-    match ask(&transaction.preview().await?, Question::Retained(filter)).await? {
-        Reply::Rows(page) => Ok(page.rows),
-        _ => Err(unexpected()),
-    }
+    let (preview, _) = preview_at(transaction, position).await?;
+    let Reply::Rows(page) = ask(&preview, Question::Retained(filter)).await? else { return Err(unexpected()) };
+    Ok(Page { next: Some(vec![float(message::count(preview.verbs.len()))]), ..page })
 }
 
 fn is_handle(name: &str) -> bool {

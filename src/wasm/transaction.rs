@@ -108,10 +108,14 @@ impl RawTransaction {
         self.call(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout)), signal, JsValue::UNDEFINED)
     }
 
-    /// The retained rows that it would leave.
-    pub fn retained(&self, filter: JsValue) -> Promise {
+    /// The retained rows that it would leave. With the `next` of an earlier result as `token`, it leaves out the calls since.
+    pub fn retained(&self, filter: JsValue, token: JsValue) -> Promise {
         let transaction = Rc::clone(&self.transaction);
-        promise(async move { received(previews::retained(&transaction, &read_or_default(&filter, "filter")?).await?) })
+        promise(async move {
+            let (filter, position) = (read_or_default(&filter, "filter")?, position(&token)?);
+            let page = previews::retained(&transaction, &filter, position.as_deref()).await?;
+            output::result(None, &QueryResult::Rows(page))
+        })
     }
 
     /// The rows of a queue that it would leave.

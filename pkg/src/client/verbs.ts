@@ -10,7 +10,7 @@ import { deleteStagedBodies } from "./placeholders.js";
 import { together, type Line } from "./line.js";
 import { expand, idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
-import type { Batch, RawBroker, RawTransaction, RawVerbs } from "../wasm/raw.js";
+import type { Batch, Page, RawBroker, RawFilter, RawTransaction, RawVerbs } from "../wasm/raw.js";
 import { conversationHandle, groupOrHandle } from "./refs.js";
 import type { Message, Rows } from "../types/messages.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions, Verbs } from "../types/verbs.js";
@@ -164,13 +164,14 @@ export class VerbCalls implements Verbs {
     });
   }
 
-  /** In a transaction only. It is read now, in its place among the calls. */
+  /** In a transaction only. It is read in its place among the calls, but in a later microtask, so that a `first()` can come before. */
   retained<B = any>(filter: unknown): Rows<Message<B>> {
-    const batches = this.#call(() => {
-      const given = retainedFilter(filter);
-      return this.#issue((raw) => (raw as RawTransaction).retained(given)).catch(rethrowOf(this.#route.core));
-    });
-    return this.#route.views.snapshot(batches);
+    let given: RawFilter | undefined;
+    return this.#route.views.snapshot((token, isOne) => this.#call(() => {
+      const all = given ??= retainedFilter(filter);
+      const task = (raw: RawVerbs): Promise<Page<Batch>> => (raw as RawTransaction).retained(isOne() ? { ...all, limit: 1 } : all, token);
+      return this.#route.line().run(this.#route.target(), task, Promise.resolve()).catch(rethrowOf(this.#route.core));
+    }));
   }
 
   /** From the conversation's own queue. */

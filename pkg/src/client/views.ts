@@ -5,7 +5,7 @@ import { reading, refuse, type BrokerError } from "../util/errors.js";
 import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, outcomeFilter, pendingFilter, rowFilter, transmissionFilter } from "./filters.js";
 import { AS_IS } from "../body/blobs.js";
 import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, outcomeRow, pendingMessage, stuck, transmissionRow } from "../body/messages.js";
-import type { Batch, Page, RawBroker, RawFailedFilter, RawOutcome, RawOutcomeFilter, RawPending, RawPendingFilter } from "../wasm/raw.js";
+import type { Batch, Page, RawBroker, RawFailedFilter, RawOutcome, RawOutcomeFilter, RawPending, RawPendingFilter, Token } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 import { applied, currentRow, type PendingList } from "./pending-list.js";
 import { batchesWithStagedBodies, withStagedBodies } from "./placeholders.js";
@@ -60,12 +60,25 @@ export class ViewCalls implements Omit<Views, "delayed"> {
       async (batches) => expand(await this.#decodedBatches(batches)));
   }
 
-  /** Rows that are being read already. Each walk gets bodies of its own. */
-  snapshot(batches: Promise<Batch[]>): Rows<Message> {
+  /**
+   * Rows that are read at once. If nothing but `first()` has been called when `read` asks `isOne`, the other rows are read
+   * only when they are asked for. Each walk gets bodies of its own.
+   */
+  snapshot(read: (token: Token, isOne: () => boolean) => Promise<Page<Batch>>): Rows<Message> {
+    let wantsOne: boolean | undefined;
+    let hasOne = false;
+    let whole: Promise<Page<Batch>> | undefined;
+    const early = read(null, () => {
+      hasOne = wantsOne === true;
+      return hasOne;
+    });
     // An error shows when the rows are asked for.
-    batches.catch(() => {});
-    return new RowPages(async () => {
-      const rows = await expand(await this.#decodedBatches(await batches));
+    early.catch(() => {});
+    return new RowPages(async (_token, _all, one) => {
+      wantsOne = one && wantsOne !== false;
+      const { next } = await early;
+      if (!one) whole ??= hasOne ? read(next, () => false) : early;
+      const rows = await expand(await this.#decodedBatches((await (whole ?? early)).rows));
       return { rows: rows.map((row) => copyAt(row, "body")), next: null };
     });
   }

@@ -170,7 +170,9 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
   /**
    * What a conversation or group has received (status 0) and sent (status 3), in queuing order, as if this transaction had committed at the time of the call.
    * Later calls don't change the result. A row that this transaction has sent gets its final time and numbers in the commit, which also applies the queue's
-   * retention limits. It reads all rows of the conversation or group at once, and takes no lock. A conversation that this side has ended has no rows.
+   * retention limits. It takes no lock. A conversation that this side has ended has no rows.
+   * It reads all rows at once, except that `tx.retained(filter).first()` stops at the first. Other rows of that list are then read when you ask for them,
+   * which needs the open transaction and shows what others have committed meanwhile.
    * Errors: InvalidArgument if the queue has no `retention`; GroupNotFound if `group` is a conversation that has ended; TransactionClosed.
    */
   retained<B = Inferred<D>>(filter: RetainedFilter): Rows<Retained<D, B>>;

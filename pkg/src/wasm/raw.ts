@@ -198,7 +198,8 @@ export interface RawTransaction extends RawVerbs {
   reserve(failed: RawTransaction): void;
   /** The first messages of a reserved batch that are still ready. */
   receivePart(reservation: RawTransaction, queue: string, top: number): Promise<Batch[]>;
-  retained(filter: RawFilter): Promise<Batch[]>;
+  /** All rows. With the `next` of an earlier result as `token`, it leaves out the calls since. */
+  retained(filter: RawFilter, token: Token): Promise<Page<Batch>>;
   /** As those of the broker, with its own changes. */
   select: RawBroker["select"];
   count: RawBroker["count"];

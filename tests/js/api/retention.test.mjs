@@ -94,6 +94,29 @@ inPage("bounds: the oldest retained rows of the queue go, by number and by age",
   await h.rejects(broker.alterQueue("jobs", { retention: { maxRows: -1 } }), { code: "InvalidArgument" });
 });
 
+inPage("the first retained row is read alone, and the rest of its list leaves out later calls", async (h) => {
+  let decoded = 0;
+  const codec = {
+    id: "json",
+    encode: async (body) => new TextEncoder().encode(JSON.stringify(body)),
+    decode: async (bytes) => {
+      decoded += 1;
+      return JSON.parse(new TextDecoder().decode(bytes));
+    },
+  };
+  const broker = await h.openShop({ counter: { retention: true } }, { codec });
+  const conversation = await h.dialog(broker);
+  for (const body of [1, 2, 3]) await conversation.send("Order", body);
+  await broker.transaction(async (tx) => {
+    void tx.send(conversation, "Order", 4);
+    const record = tx.retained({ conversation, reverse: true });
+    const latest = record.first();
+    await tx.send(conversation, "Order", 5);
+    h.equal([(await latest).body, decoded], [4, 1]);
+    h.equal((await record.toArray()).map((row) => row.body), [4, 3, 2, 1]);
+  });
+});
+
 inPage("tx.retained is the record at the time of the call, with bodies of its own", async (h) => {
   const codec = {
     id: "json",
