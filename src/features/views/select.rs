@@ -91,7 +91,7 @@ impl Cursor {
         let (direction, last) = (filter.direction(), *reached);
         let mut page = Page { rows: Vec::new(), next: None };
         let (mut rows, mut bytes) = (0, 0.0);
-        loop {
+        while *left > 0 {
             // Orders are unique and consecutive within a run, so the streams can be merged run by run.
             let mut next: Option<(usize, u64)> = None;
             for (index, stream) in streams.iter_mut().enumerate() {
@@ -141,6 +141,7 @@ impl Cursor {
                 stream.runs.pop_front();
             }
         }
+        Ok(page)
     }
 }
 
