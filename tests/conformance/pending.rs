@@ -16,6 +16,7 @@ mod flat;
 mod hold;
 mod limits;
 mod list;
+mod many_receives;
 mod options;
 mod outcomes;
 mod races;

@@ -9,20 +9,43 @@ use pocket_broker::body::Value;
 use pocket_broker::error::Result;
 use pocket_broker::store::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
 
+use super::host::tick;
+
 pub(crate) struct Counted<T> {
     pub(crate) inner: T,
-    pub(crate) records: Rc<Cell<usize>>,
+    pub(crate) counts: Rc<Counts>,
+}
+
+#[derive(Default)]
+pub(crate) struct Counts {
+    pub(crate) records: Cell<usize>,
+    /// Counted only while it is `Some`. Reads that are made before any of them is answered are one round trip.
+    pub(crate) round_trips: Cell<Option<usize>>,
+    is_waiting: Cell<bool>,
 }
 
 impl<T> Counted<T> {
-    fn add(&self, records: usize) {
-        self.records.set(self.records.get() + records);
+    fn add<'a, R: 'a>(&'a self, read: Read<'a, R>, records: fn(&R) -> usize) -> Read<'a, R> {
+        let Counts { records: all, round_trips, is_waiting } = &*self.counts;
+        is_waiting.set(true);
+        Box::pin(async move {
+            // Or the memory store would answer before the other reads of the phase are made.
+            for _ in 0..round_trips.get().map_or(0, |_| 4) {
+                tick().await;
+            }
+            let found = read.await?;
+            all.update(|before| before + records(&found));
+            round_trips.update(|before| Some(before? + usize::from(is_waiting.take())));
+            Ok(found)
+        })
     }
 }
 
+type Read<'a, R> = LocalBoxFuture<'a, Result<R>>;
+
 impl Store for Counted<Rc<dyn Store>> {
     fn begin<'a>(&'a self, scope: &'a [StoreName], mode: Mode) -> LocalBoxFuture<'a, Result<Box<dyn Session>>> {
-        let counted = |inner| -> Box<dyn Session> { Box::new(Counted { inner, records: Rc::clone(&self.records) }) };
+        let counted = |inner| -> Box<dyn Session> { Box::new(Counted { inner, counts: Rc::clone(&self.counts) }) };
         self.inner.begin(scope, mode).map_ok(counted).boxed_local()
     }
 
@@ -45,7 +68,7 @@ impl Store for Counted<Rc<dyn Store>> {
 
 impl Session for Counted<Box<dyn Session>> {
     fn get<'a>(&'a self, store: StoreName, key: &Key) -> LocalBoxFuture<'a, Result<Option<Value>>> {
-        self.inner.get(store, key).inspect_ok(|found| self.add(found.iter().len())).boxed_local()
+        self.add(self.inner.get(store, key), |found| found.iter().len())
     }
 
     fn get_range<'a>(
@@ -55,7 +78,7 @@ impl Session for Counted<Box<dyn Session>> {
         limit: Option<u32>,
         direction: Direction,
     ) -> LocalBoxFuture<'a, Result<Vec<Value>>> {
-        self.inner.get_range(source, range, limit, direction).inspect_ok(|found| self.add(found.len())).boxed_local()
+        self.add(self.inner.get_range(source, range, limit, direction), Vec::len)
     }
 
     fn get_keys<'a>(
@@ -64,13 +87,12 @@ impl Session for Counted<Box<dyn Session>> {
         range: &Range,
         limit: Option<u32>,
     ) -> LocalBoxFuture<'a, Result<Vec<Key>>> {
-        self.inner.get_keys(source, range, limit).inspect_ok(|found| self.add(found.len())).boxed_local()
+        self.add(self.inner.get_keys(source, range, limit), Vec::len)
     }
 
     /// A count visits each record.
     fn count<'a>(&'a self, source: Source, range: &Range) -> LocalBoxFuture<'a, Result<u64>> {
-        let add = |count: &u64| self.add(usize::try_from(*count).expect("it is small"));
-        self.inner.count(source, range).inspect_ok(add).boxed_local()
+        self.add(self.inner.count(source, range), |count| usize::try_from(*count).expect("it is small"))
     }
 
     fn write(&self, change: Change) -> Result<()> {

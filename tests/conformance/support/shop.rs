@@ -19,7 +19,7 @@ use pocket_broker::{
 
 use uuid::Uuid;
 
-use super::counted::Counted;
+use super::counted::{Counted, Counts};
 use super::custom_store::{Elsewhere, watch};
 use super::host::{ManualClock, ManualTimer, RunningClock, TestHost, host};
 use super::locks::OriginLocks;
@@ -30,7 +30,7 @@ pub(crate) struct Shop {
     pub(crate) broker: Broker,
     pub(crate) store: Rc<dyn Store>,
     pub(crate) faults: Faults,
-    records: Rc<Cell<usize>>,
+    pub(crate) counts: Rc<Counts>,
     bench: Bench,
     host: TestHost,
     tabs: Cell<u64>,
@@ -52,8 +52,8 @@ impl Shop {
     pub(crate) async fn open(bench: Bench) -> Self {
         let bench = bench.with_faults();
         watch(bench.faults());
-        let records = Rc::default();
-        let store: Rc<dyn Store> = Rc::new(Counted { inner: bench.connect().await, records: Rc::clone(&records) });
+        let counts = Rc::default();
+        let store: Rc<dyn Store> = Rc::new(Counted { inner: bench.connect().await, counts: Rc::clone(&counts) });
         let mut host = host(Rc::clone(&store), 1);
         if bench.has_leases {
             host.host.sharing = Sharing::Leases;
@@ -64,7 +64,7 @@ impl Shop {
             broker,
             faults: bench.faults().clone(),
             store,
-            records,
+            counts,
             bench,
             host,
             tabs: Cell::new(1),
@@ -89,9 +89,9 @@ impl Shop {
 
     /// How many records and keys all tabs read during a call.
     pub(crate) async fn records_read<T>(&self, call: impl Future<Output = T>) -> usize {
-        self.records.set(0);
+        self.counts.records.set(0);
         call.await;
-        self.records.get()
+        self.counts.records.get()
     }
 
     pub(crate) async fn assert_sound(&self) {
