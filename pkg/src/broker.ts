@@ -138,7 +138,7 @@ export class PocketBroker extends Target implements Broker {
   }
 
   /** Relays what pages have enqueued while they were being left, and lets this one do the same. Never rejects. */
-  static async takeOver(broker: PocketBroker): Promise<void> { await broker.#leaving?.open(); }
+  static async takeOver(broker: PocketBroker, defining: Promise<void>): Promise<void> { await broker.#leaving?.open(defining); }
 
   // A loss predates `openBroker`, so the check waits for the first listener. However late that is added, it cannot miss the event.
   override addEventListener(type: string, listener: any, options?: AddEventListenerOptions | boolean): void {

@@ -78,9 +78,8 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   if (closed !== undefined) broker.closed(closed);
   clock?.hook?.watch(broker.watched());
   try {
-    if (definitions !== undefined) await unlessAborted(broker.define(definitions), signal);
-    if (delayed.errorQueue !== ERROR_QUEUE) await unlessAborted(checkErrorQueue(broker, delayed.errorQueue), signal);
-    await unlessAborted(PocketBroker.takeOver(broker), signal);
+    const defining = define(broker, definitions, delayed.errorQueue);
+    await unlessAborted(Promise.all([defining, PocketBroker.takeOver(broker, defining)]), signal);
     return broker;
   } catch (error) {
     closeQuietly(broker);
@@ -114,6 +113,11 @@ async function verified(raw: RawBroker, codec: Codec | undefined, signal: AbortS
 function checkName(name: unknown): void {
   const length = [...text(name, "name")].length;
   if (length < 1 || length > MAX_NAME) throw invalid("name", `must have 1 to ${MAX_NAME} characters, not ${length}`);
+}
+
+async function define(broker: PocketBroker, definitions: OpenOptions["definitions"], errorQueue: string): Promise<void> {
+  if (definitions !== undefined) await broker.define(definitions);
+  if (errorQueue !== ERROR_QUEUE) await checkErrorQueue(broker, errorQueue);
 }
 
 /** A slip in its name is found at once, not when a message has failed. */

@@ -58,24 +58,29 @@ fn is_full(error: &Error) -> bool {
     error.code() == ErrorCode::QuotaExceeded
 }
 
-fn blocks() -> Range {
-    Range::prefix(vec!["reserve".into()])
+pub(super) async fn stored_blocks(tx: &Tx) -> Result<Vec<Key>> {
+    tx.get_keys(StoreName::Journal, &Range::prefix(vec!["reserve".into()]), None).await
+}
+
+fn missing(stored: &[Key]) -> impl Iterator<Item = Key> {
+    (0..BLOCKS).map(|number| Key::list(["reserve".into(), number.into()])).filter(|key| !stored.contains(key))
 }
 
 impl Core {
-    /// Creates or completes the reserve in the background.
-    pub(super) fn start_reserve(self: &Rc<Self>) {
-        if self.host.store.has_quota() {
+    /// Creates or completes the reserve in the background. `stored`: the blocks that the database was opened with.
+    pub(super) fn start_reserve(self: &Rc<Self>, stored: Vec<Key>) {
+        self.reserve.has_existed.set(!stored.is_empty());
+        if self.host.store.has_quota() && missing(&stored).next().is_some() {
             let core = Rc::clone(self);
             // After a failure, later commits try again.
-            (self.host.spawn)(async move { _ = core.refill_reserve().await }.boxed_local());
+            (self.host.spawn)(async move { _ = core.refill_reserve(Some(stored)).await }.boxed_local());
         }
     }
 
     /// Fails if new data would take the space of released blocks.
     pub(super) async fn require_reserve(&self) -> Result<()> {
         while self.reserve.short_for.get().is_some() {
-            match self.refill_reserve().await {
+            match self.refill_reserve(None).await {
                 Err(error) if is_full(&error) && self.reserve.has_existed.get() => {
                     if !self.compact().await {
                         return Err(error);
@@ -103,7 +108,7 @@ impl Core {
             return true;
         }
         // The blocks did not help. If they do not fit now, later commits try again.
-        _ = self.refill_reserve().await;
+        _ = self.refill_reserve(None).await;
         false
     }
 
@@ -146,18 +151,21 @@ impl Core {
         compactions.set(0);
         short_for.set(short_for.get().map(|commits| commits.saturating_add(1)));
         if short_for.get().is_some_and(u32::is_power_of_two) {
-            _ = self.refill_reserve().await;
+            _ = self.refill_reserve(None).await;
         }
     }
 
-    async fn refill_reserve(&self) -> Result<()> {
+    /// With `stored` it reads nothing, so the browser writes the blocks while this thread prepares the first call.
+    async fn refill_reserve(&self, stored: Option<Vec<Key>>) -> Result<()> {
         let Reserve { short_for, has_existed, .. } = &self.reserve;
         let refill = self.transact(&[StoreName::Journal], Mode::ReadWrite, async |tx| {
-            let stored = tx.get_keys(StoreName::Journal, &blocks(), None).await?;
+            let stored = match &stored {
+                Some(stored) => stored.clone(),
+                None => stored_blocks(tx).await?,
+            };
             has_existed.set(has_existed.get() || !stored.is_empty());
-            let keys = (0..BLOCKS).map(|number| Key::list(["reserve".into(), number.into()]));
             let mut filler = None;
-            for key in keys.filter(|key| !stored.contains(key)) {
+            for key in missing(&stored) {
                 tx.put(StoreName::Journal, key, filler.get_or_insert_with(|| noise(BLOCK_BYTES)).clone());
             }
             Ok(())
@@ -172,7 +180,7 @@ impl Core {
     async fn release_block(&self, kept: u32) -> bool {
         let release = || {
             self.transact(&[StoreName::Journal], Mode::Relaxed, async |tx| {
-                let stored = tx.get_keys(StoreName::Journal, &blocks(), None).await?;
+                let stored = stored_blocks(tx).await?;
                 let block = (0..).zip(stored).find(|(index, _)| *index == kept);
                 Ok(block.map(|(_, key)| tx.delete(StoreName::Journal, key)).is_some())
             })

@@ -62,6 +62,8 @@ export class Leaving implements Enqueuer {
   #idleMicrotasks = 0;
   /** The page's latest event. `globalThis.event` is another one if a listener dispatches its own. */
   #event: Event | undefined;
+  /** Whether `openBroker` has stored its definitions, which staged messages may need. */
+  #isDefined: Promise<boolean> | undefined;
   /** Runs while records are left, as for a full queue. */
   #relay: RunningRelay | undefined;
 
@@ -71,9 +73,13 @@ export class Leaving implements Enqueuer {
     this.#source = { database: leavingDatabase(core.name), store: OUTBOX_STORE };
   }
 
-  /** Resolves when what earlier pages have staged is relayed. Never rejects. */
-  open(): Promise<void> {
+  /** Connects at once, and relays what earlier pages have staged after `defining`. Never rejects. */
+  open(defining: Promise<void>): Promise<void> {
     return outsideAngular((): Promise<void> => {
+      this.#isDefined = defining.then(
+        () => true,
+        () => false,
+      );
       this.#listen("addEventListener");
       return this.#catchUp();
     });
@@ -194,7 +200,7 @@ export class Leaving implements Enqueuer {
       for (const settle of earlier) settle();
     });
     // If the database can't be read now, its records wait for the next page.
-    if ((await within(TIMEOUT, count).catch(() => 0)) > 0) await this.relayInTurn();
+    if ((await within(TIMEOUT, count).catch(() => 0)) > 0 && (await this.#isDefined)) await this.relayInTurn();
   }
 
   async #count(): Promise<number> {
