@@ -1,11 +1,15 @@
 /** A worker that loads a library and stores one value when it is told to. Told again, it says how many values there are. */
+
+const engineAt = (entry) => async (database) => {
+  const { openBroker } = await import(entry);
+  const broker = await openBroker(database, { definitions: { queues: { rows: {} } } });
+  await broker.enqueue("rows", { n: 0 });
+  return () => broker.count("rows");
+};
+
 const STARTS = {
-  async "pocket-broker"(database) {
-    const { openBroker } = await import("/pkg/dist/index.js");
-    const broker = await openBroker(database, { definitions: { queues: { rows: {} } } });
-    await broker.enqueue("rows", { n: 0 });
-    return () => broker.count("rows");
-  },
+  "pocket-broker": engineAt("/pkg/dist/index.js"),
+  "other build": engineAt("/against/dist/index.js"),
   async outbox(database) {
     const { openOutbox } = await import("/pkg/dist/outbox.js");
     const outbox = await openOutbox(database);

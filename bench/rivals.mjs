@@ -1,5 +1,5 @@
 /** Lines against the libraries that somebody might pick instead: the same work, bodies and durability for all, in turns. */
-import { BUILDS } from "./builds.mjs";
+import { BUILDS, perBuild } from "./builds.mjs";
 import { BARE, LIBRARIES, withDurability } from "./libraries.mjs";
 import { body } from "./lines.mjs";
 import { check, OURS, PROBE, race } from "./measure.mjs";
@@ -96,6 +96,6 @@ export const LINES = [
     against: "Dexie",
     goal: 0.77,
     floor: { chromium: 0.32, firefox: 0.15 },
-    run: ({ rounds }, tell) => race({ rounds, operations: 1, rivals: ["Dexie"], sides: { [OURS]: coldStart(OURS), Dexie: coldStart("Dexie") } }, tell),
+    run: ({ rounds }, tell) => race({ rounds, operations: 1, rivals: ["Dexie"], sides: { ...perBuild((_, name) => coldStart(name)), Dexie: coldStart("Dexie") } }, tell),
   },
 ];
