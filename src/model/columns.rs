@@ -50,10 +50,9 @@ impl<T: Clone + PartialEq> Column<T> {
 
     pub(crate) fn read(column: &Value, value: impl Fn(&Value) -> Option<T>, problem: &'static str) -> Read<Self> {
         let read = |item: &Value| value(item).ok_or(Unreadable::Field(problem));
-        if column.is_list() {
-            column.items().iter().map(read).collect::<Read<_>>().map(Self::Each)
-        } else {
-            read(column).map(Self::Same)
+        match column.to_list() {
+            Some(items) => items.iter().map(read).collect::<Read<_>>().map(Self::Each),
+            None => read(column).map(Self::Same),
         }
     }
 }
@@ -131,6 +130,7 @@ impl Columns {
     /// Reads the stored columns, given in the order of this struct's fields.
     pub(crate) fn read([types, ids, headers, bodies, packings, large, size]: [Value; 7]) -> Read<Self> {
         let mut pairs = Fields::part(&large)?;
+        let large = 0..pairs.left() / 2;
         let pair = |_| Ok((usize::try_from(pairs.number()?).unwrap_or(usize::MAX), pairs.float()?));
         Ok(Self {
             types: Column::read(&types, |item| item.text().map(Rc::from), "a message type is missing")?,
@@ -138,7 +138,7 @@ impl Columns {
             headers,
             bodies,
             packings,
-            large: (0..large.len() / 2).map(pair).collect::<Read<_>>()?,
+            large: large.map(pair).collect::<Read<_>>()?,
             size: size.number().ok_or(Unreadable::Field("the size is missing"))?,
         })
     }

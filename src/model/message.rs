@@ -209,30 +209,30 @@ impl Run {
 
     /// Reads a record of the store `messages`.
     pub(crate) fn read(record: &Value) -> Read<Self> {
-        let head = ["v", "c", "k", "l", "n", "q", "o"].map(|name| record.field(name));
-        let mut head = Fields::of(head.into()).after_format().map_err(|problem| match problem {
+        const NAMES: [&str; 17] = ["v", "c", "k", "s", "l", "n", "q", "o", "e", "y", "t", "i", "h", "b", "p", "x", "z"];
+        let mut fields = Fields::of(record.stored_fields(&NAMES)).after_format().map_err(|problem| match problem {
             Unreadable::Field(problem) => Unreadable::shape(record, problem),
             newer => newer,
         })?;
-        let side = EndpointId::from_number(head.number()?);
-        let class = head.small()?;
+        let side = EndpointId::from_number(fields.number()?);
+        let class = fields.small()?;
         let run = Self {
             side,
             class: Class::ALL
                 .into_iter()
                 .find(|known| known.number() == class)
                 .ok_or(Unreadable::Field("an unknown class"))?,
-            service: record.field("s").number().and_then(|number| number.to_u32()),
-            last: head.number()?,
-            count: usize::try_from(head.number()?).map_err(|_| Unreadable::Field("a count is too large"))?,
-            sequence: head.number()?,
-            first_order: head.number()?,
-            times: Column::read(&record.field("e"), Value::number, "a time is missing")?,
-            expires: match record.field("y") {
+            service: fields.any().number().and_then(|number| number.to_u32()),
+            last: fields.number()?,
+            count: usize::try_from(fields.number()?).map_err(|_| Unreadable::Field("a count is too large"))?,
+            sequence: fields.number()?,
+            first_order: fields.number()?,
+            times: Column::read(&fields.any(), Value::number, "a time is missing")?,
+            expires: match fields.any() {
                 absent if absent.is_undefined() => Column::Same(NEVER),
                 times => Column::read(&times, Value::number, "an expiry time is missing")?,
             },
-            columns: Columns::read(["t", "i", "h", "b", "p", "x", "z"].map(|name| record.field(name)))?,
+            columns: Columns::read(std::array::from_fn(|_| fields.any()))?,
         };
         run.columns.check(run.count)?;
         Ok(run)
@@ -268,7 +268,7 @@ impl Run {
             id: id.and_then(|bytes| uuid::Uuid::from_slice(&bytes).ok()).unwrap_or_default(),
             time: self.times.get(index).copied().unwrap_or_default(),
             expires: self.expires_at(index),
-            headers: (!headers.is_null() && !headers.is_undefined()).then(|| Part::from(headers)),
+            headers: (!headers.is_nothing()).then(|| Part::from(headers)),
             body,
         }
     }

@@ -290,8 +290,7 @@ impl PendingMessage {
         let failed = rows.failure_in(queue);
         let lane = failed.and_then(|failed| failed.lane.as_ref());
         let is_enqueued = if failed.is_some() { lane.is_some() } else { rows.is_in_lane };
-        rows.addresses().enumerate().map(move |(index, address)| {
-            let message = rows.message(index);
+        rows.in_queuing_order().zip(rows.addresses()).enumerate().map(move |(index, (message, address))| {
             let (state, attempts, last_error) = match failed {
                 Some(failed) => (PendingState::Failed, failed.attempts, Some(Rc::clone(&failed.error.message))),
                 None if index == 0 && rows.is_on_hold() => (PendingState::Failed, message.attempts, message.last_error),

@@ -69,7 +69,8 @@ pub(crate) fn read_all<T>(records: &[Value], read: impl Fn(&Value) -> Read<T>) -
     records.iter().enumerate().map(|(index, record)| read(record).map_err(|problem| (index, problem))).collect()
 }
 
-/// Reads a record from its first field to its last.
+/// Reads a record from its first field to its last. Each question about a value is a call into JavaScript, so the usual
+/// case is tested first.
 #[derive(Debug)]
 pub(crate) struct Fields {
     items: std::vec::IntoIter<Value>,
@@ -95,10 +96,17 @@ impl Fields {
 
     /// Opens a list inside a record.
     pub(crate) fn part(list: &Value) -> Read<Self> {
-        if !list.is_list() {
-            return Err(Unreadable::shape(list, "it is not a list"));
-        }
-        Ok(Self::of(list.items()))
+        list.to_list().map(Self::of).ok_or_else(|| Unreadable::shape(list, "it is not a list"))
+    }
+
+    /// The number of fields that have not been read.
+    pub(crate) fn left(&self) -> usize {
+        self.items.len()
+    }
+
+    /// The next field, unless it is null or absent.
+    fn optional(&mut self) -> Option<Value> {
+        self.items.next().filter(|item| !item.is_nothing())
     }
 
     /// The next field, whatever it is; `undefined` after the last one: older records are shorter.
@@ -123,13 +131,12 @@ impl Fields {
 
     /// The next field, a whole number or nothing.
     pub(crate) fn optional_number(&mut self) -> Read<Option<u64>> {
-        let item = self.any();
-        if item.is_null() || item.is_undefined() { Ok(None) } else { whole(&item).map(Some) }
+        self.optional().as_ref().map(whole).transpose()
     }
 
     /// The next field, a text.
     pub(crate) fn text(&mut self) -> Read<Rc<str>> {
-        self.optional_text()?.ok_or(Unreadable::Field("a text is missing"))
+        text(&self.any())
     }
 
     /// The next field, the text of a message id.
@@ -139,28 +146,24 @@ impl Fields {
 
     /// The next field, a text or nothing.
     pub(crate) fn optional_text(&mut self) -> Read<Option<Rc<str>>> {
-        let item = self.any();
-        if item.is_null() || item.is_undefined() {
-            return Ok(None);
-        }
-        item.text().map(|text| Some(text.into())).ok_or(Unreadable::Field("a text is missing"))
+        self.optional().as_ref().map(text).transpose()
     }
 
     /// The next field, a boolean; false where there is none.
     pub(crate) fn flag(&mut self) -> Read<bool> {
         let item = self.any();
-        if item.is_undefined() { Ok(false) } else { item.boolean().ok_or(Unreadable::Field("a boolean is missing")) }
+        item.boolean().or_else(|| item.is_undefined().then_some(false)).ok_or(Unreadable::Field("a boolean is missing"))
     }
 
     /// The next field, a list; empty where there is none.
     pub(crate) fn list(&mut self) -> Read<Vec<Value>> {
         let item = self.any();
-        if item.is_undefined() || item.is_list() {
-            Ok(item.items())
-        } else {
-            Err(Unreadable::Field("a list is missing"))
-        }
+        item.to_list().or_else(|| item.is_undefined().then(Vec::new)).ok_or(Unreadable::Field("a list is missing"))
     }
+}
+
+fn text(item: &Value) -> Read<Rc<str>> {
+    item.text().map(Rc::from).ok_or(Unreadable::Field("a text is missing"))
 }
 
 /// A number beyond 2^53 is damage: counting on from it would repeat numbers, or overflow.

@@ -206,21 +206,19 @@ impl Rows {
 
     /// One message a row.
     pub fn messages(&self) -> Vec<Message> {
-        let mut messages: Vec<Message> = (0..self.count).map(|index| self.message(index)).collect();
+        let mut messages: Vec<Message> = self.in_queuing_order().collect();
         if self.is_reversed {
             messages.reverse();
         }
         messages
     }
 
-    pub(crate) fn message(&self, index: usize) -> Message {
-        let id = self
-            .ids
-            .byte_slice(index * 16, index * 16 + 16)
-            .bytes()
-            .and_then(|bytes| uuid::Uuid::from_slice(&bytes).ok());
-        let packing = self.packings.item(index).number().unwrap_or(0.0);
-        Message {
+    pub(crate) fn in_queuing_order(&self) -> impl Iterator<Item = Message> {
+        let ids = self.ids.bytes().unwrap_or_default();
+        let id = move |index: usize| ids.as_chunks().0.get(index).copied().map(uuid::Uuid::from_bytes);
+        let [mut headers, mut bodies, mut packings] =
+            [&self.headers, &self.bodies, &self.packings].map(|column| column.items().into_iter());
+        (0..self.count).map(move |index| Message {
             status: self.status,
             priority: self.priority,
             queuing_order: self.order + count(index),
@@ -233,16 +231,16 @@ impl Rows {
             key: self.key.clone(),
             message_type_name: self.types.get(index).cloned().unwrap_or_else(|| "".into()),
             validation: self.validations.get(index).copied().unwrap_or("N"),
-            message_id: crate::base::ids::text(id.unwrap_or_default()),
+            message_id: crate::base::ids::text(id(index).unwrap_or_default()),
             message_enqueue_time: self.times.get(index).copied().unwrap_or_default(),
-            headers: self.headers.item(index),
-            body: self.bodies.item(index),
-            packing,
+            headers: headers.next().unwrap_or_default(),
+            body: bodies.next().unwrap_or_default(),
+            packing: packings.next().and_then(|packing| packing.number()).unwrap_or(0.0),
             attempts: if index == 0 { self.attempts() } else { 0 },
             retry_at: self.retry_at().filter(|_| index == 0),
             failed_queue: self.failed.as_ref().map(|failed| Rc::clone(&failed.queue)),
             last_error: self.last_error().filter(|_| index == 0).map(Rc::from),
-        }
+        })
     }
 }
 

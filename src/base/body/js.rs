@@ -18,6 +18,15 @@ pub struct Value(pub JsValue);
 extern "C" {
     #[wasm_bindgen(js_name = structuredClone, catch)]
     fn structured_clone(value: &JsValue) -> std::result::Result<JsValue, JsValue>;
+
+    /// An object without getters and setters. Nothing can throw, so a field costs less than by `Reflect`.
+    type Plain;
+
+    #[wasm_bindgen(method, indexing_getter)]
+    fn get(this: &Plain, name: &JsValue) -> JsValue;
+
+    #[wasm_bindgen(method, indexing_setter)]
+    fn set(this: &Plain, name: &JsValue, value: &JsValue);
 }
 
 /// A field name as a cached JavaScript string. Decoding the name would cost more than the rest of reading the field.
@@ -62,10 +71,9 @@ impl Value {
 
     /// A plain object.
     pub fn object(fields: Vec<(&'static str, Self)>) -> Self {
-        let object = Object::new();
+        let object: Plain = Object::new().unchecked_into();
         for (name, value) in fields {
-            // Setting a field of a plain object cannot fail.
-            let _ = Reflect::set(&object, &interned(name), &value.0);
+            object.set(&interned(name), &value.0);
         }
         Self(object.into())
     }
@@ -78,6 +86,11 @@ impl Value {
     /// Whether it is `null`.
     pub fn is_null(&self) -> bool {
         self.0.is_null()
+    }
+
+    /// Whether it is `null` or `undefined`.
+    pub(crate) fn is_nothing(&self) -> bool {
+        self.0.is_null_or_undefined()
     }
 
     /// Whether it is an array.
@@ -149,7 +162,12 @@ impl Value {
 
     /// The items of an array; none for anything else.
     pub fn items(&self) -> Vec<Self> {
-        self.array().map(|list| (0..list.length()).map(|index| Self(list.get(index))).collect()).unwrap_or_default()
+        self.to_list().unwrap_or_default()
+    }
+
+    /// The items, if it is an array.
+    pub(crate) fn to_list(&self) -> Option<Vec<Self>> {
+        self.array().map(|list| (0..list.length()).map(|index| Self(list.get(index))).collect())
     }
 
     /// A part of an array: items `from` (included) to `to` (excluded).
@@ -173,6 +191,12 @@ impl Value {
     /// A field of an object; `undefined` where there is none.
     pub fn field(&self, name: &'static str) -> Self {
         Self(Reflect::get(&self.0, &interned(name)).unwrap_or(JsValue::UNDEFINED))
+    }
+
+    /// These fields of a value that was read from storage.
+    pub(crate) fn stored_fields(&self, names: &[&'static str]) -> Vec<Self> {
+        let record = self.as_object().map(Object::unchecked_ref::<Plain>);
+        names.iter().map(|name| record.map(|record| Self(record.get(&interned(name)))).unwrap_or_default()).collect()
     }
 
     /// An object with the fields of this one, if it is an object, and more.

@@ -62,6 +62,11 @@ impl Value {
         *self == Self::Null
     }
 
+    /// Whether it is `null` or `undefined`.
+    pub(crate) fn is_nothing(&self) -> bool {
+        matches!(self, Self::Null | Self::Undefined)
+    }
+
     /// Whether it is an array.
     pub fn is_list(&self) -> bool {
         matches!(self, Self::List(_))
@@ -150,9 +155,14 @@ impl Value {
 
     /// The items of an array; none for anything else.
     pub fn items(&self) -> Vec<Self> {
+        self.to_list().unwrap_or_default()
+    }
+
+    /// The items, if it is an array.
+    pub(crate) fn to_list(&self) -> Option<Vec<Self>> {
         match self {
-            Self::List(items) => items.clone(),
-            _ => Vec::new(),
+            Self::List(items) => Some(items.clone()),
+            _ => None,
         }
     }
 
@@ -182,6 +192,11 @@ impl Value {
             }
             _ => Self::Undefined,
         }
+    }
+
+    /// These fields of a value that was read from storage.
+    pub(crate) fn stored_fields(&self, names: &[&'static str]) -> Vec<Self> {
+        names.iter().map(|name| self.field(name)).collect()
     }
 
     /// An object with the fields of this one, if it is an object, and more.

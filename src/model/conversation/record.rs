@@ -226,7 +226,7 @@ impl EndpointRecord {
 }
 
 fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
-    if value.is_null() || value.is_undefined() {
+    if value.is_nothing() {
         return Ok(None);
     }
     let mut fields = Fields::part(value)?;
@@ -263,6 +263,10 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
     side.timers = fields.list()?.iter().map(Timer::read).collect::<Read<_>>()?;
     side.attempt_counts = AttemptCounts::read(&fields.any())?;
     side.retry = Retry::read(&fields.any())?.map(Box::new);
+    // Most records end here.
+    if fields.left() == 0 && side.retry.is_none() && !side.attempt_counts.was_begun {
+        return Ok(Some(side));
+    }
     side.delayed = fields.optional_number()?.unwrap_or(0);
     side.ahead = Ahead::read(&fields.any())?;
     let gaps = fields.any();
@@ -298,7 +302,7 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
 
 fn read_intervals(value: &Value) -> Read<Vec<Interval>> {
     let mut fields = Fields::part(value)?;
-    (0..value.len() / 2).map(|_| Ok(Interval { from: fields.number()?, to: fields.number()? })).collect()
+    (0..fields.left() / 2).map(|_| Ok(Interval { from: fields.number()?, to: fields.number()? })).collect()
 }
 
 fn read_system(value: &Value) -> Read<SystemRow> {
