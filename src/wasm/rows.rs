@@ -1,5 +1,6 @@
 //! The forms in which stored messages go to the package. Their bodies and headers stay JavaScript values.
 
+use std::ops::Not;
 use std::rc::Rc;
 
 use serde::Serialize;
@@ -10,7 +11,9 @@ use crate::model::archive::DropCause;
 use crate::model::columns::Column;
 use crate::model::history::Outage;
 use crate::model::record::float;
-use crate::model::{Awaited, DelayedMessage, FailedAt, Obstacles, PendingMessage, Precedents, Reason, Rows};
+use crate::model::{
+    Awaited, DEFAULT, DelayedMessage, FailedAt, Obstacles, PendingMessage, PendingState, Precedents, Reason, Rows,
+};
 use crate::web::convert::Opaque;
 
 /// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.
@@ -132,35 +135,49 @@ impl<'a> From<&'a FailedAt> for RawFailedAt<'a> {
     }
 }
 
+/// Each field is a call into JavaScript, so one that has its usual value is left out. `pendingMessage` fills it in.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RawPending<'a> {
     message_id: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     conversation_handle: Option<&'a str>,
-    message_type_name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message_type_name: Option<&'a str>,
     key: Option<&'a str>,
     body: Opaque,
     packing: u32,
-    headers: Opaque,
-    state: &'static str,
-    attempts: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    headers: Option<Opaque>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    state: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attempts: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     last_error: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<RawReason<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     due_at: Option<f64>,
+    #[serde(skip_serializing_if = "Not::not")]
     running: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     reader: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     blocked_by: Option<&'a str>,
+    #[serde(skip_serializing_if = "Not::not")]
     may_be_applied: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     obstacles: Option<RawObstacles<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     after: Vec<RawAwaited<'a>>,
-    priority: u32,
-    ordered: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    priority: Option<u32>,
+    #[serde(skip_serializing_if = "Not::not")]
+    unordered: bool,
+    #[serde(skip_serializing_if = "Not::not")]
     on_hold: bool,
+    #[serde(skip_serializing_if = "Not::not")]
     returned: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_at: Option<f64>,
@@ -210,13 +227,13 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
         Self {
             message_id: &message.message_id,
             conversation_handle: message.conversation_handle(),
-            message_type_name: message.message_type_name(),
+            message_type_name: Some(message.message_type_name()).filter(|name| *name != DEFAULT),
             key: message.key.as_deref(),
             body: (&message.body).into(),
             packing: message.packing,
-            headers: (&message.headers).into(),
-            state: message.state.name(),
-            attempts: message.attempts,
+            headers: (!message.headers.is_nothing()).then(|| (&message.headers).into()),
+            state: (message.state != PendingState::Ready).then(|| message.state.name()),
+            attempts: Some(message.attempts).filter(|attempts| *attempts > 0),
             last_error: message.last_error.as_deref(),
             reason: message.reason().map(RawReason::from),
             due_at: message.due_at,
@@ -226,8 +243,8 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
             may_be_applied: message.may_be_applied(),
             obstacles: message.obstacles().map(RawObstacles::from),
             after: message.after().iter().map(RawAwaited::from).collect(),
-            priority: message.priority(),
-            ordered: message.is_ordered(),
+            priority: Some(message.priority()).filter(|priority| *priority != 5),
+            unordered: !message.is_ordered(),
             on_hold: message.is_on_hold(),
             returned: message.is_returned(),
             expires_at: message.expires_at(),

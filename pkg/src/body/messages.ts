@@ -118,14 +118,15 @@ export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promi
 }
 
 export function pendingMessage(raw: RawPending): PendingMessage {
-  const { messageId, key, body, packing, headers, state, attempts, lastError, dueAt, running, blockedBy, mayBeApplied, priority, ordered, onHold, returned } = raw;
+  const { messageId, key, body, packing, headers, state = "ready", attempts = 0, lastError = null, reason, dueAt, running = false, blockedBy = null } = raw;
+  const { mayBeApplied = false, priority = 5, unordered, onHold = false, returned = false } = raw;
   // A live list keeps `raw`, and the application may change its row.
   const after = raw.after?.map((awaited) => ({ ...awaited, messageIds: [...awaited.messageIds] })) ?? [];
   return {
     messageId, key, body: unpack(body, packing), headers: { ...headers }, state, attempts, lastError, dueAt: dateOrNull(dueAt), running, blockedBy, mayBeApplied, progress: null,
-    conversationHandle: raw.conversationHandle ?? null, messageTypeName: raw.messageTypeName,
-    after, priority, ordered, onHold, returned, expiresAt: dateOrNull(raw.expiresAt), timeToLive: raw.timeToLive ?? null,
-    ...reasonField(raw, state === "failed" ? { ...headers } : undefined),
+    conversationHandle: raw.conversationHandle ?? null, messageTypeName: raw.messageTypeName ?? "DEFAULT",
+    after, priority, ordered: !unordered, onHold, returned, expiresAt: dateOrNull(raw.expiresAt), timeToLive: raw.timeToLive ?? null,
+    ...reasonField({ lastError, reason }, state === "failed" ? { ...headers } : undefined),
   };
 }
 

@@ -50,14 +50,14 @@ function unchanged(entries: Entry[], changes: RawPendingChanges): Entry[] {
   };
   return entries.filter(stays).map((entry) => {
     const { row } = entry;
-    const blockedBy = row.blockedBy && (heads.get(entry.source) ?? row.blockedBy);
-    return blockedBy === row.blockedBy ? entry : { ...entry, row: { ...row, blockedBy } };
+    const blockedBy = row.blockedBy && heads.get(entry.source);
+    return blockedBy === undefined || blockedBy === row.blockedBy ? entry : { ...entry, row: { ...row, blockedBy } };
   });
 }
 
 /** A kept row as a new read would return it: with the queue's current obstacles. Its body is still the kept one. */
 export function currentRow({ row }: Entry, obstacles: RawObstacles | undefined): RawPending {
-  const waits = (row.state === "ready" || row.state === "retrying") && !row.running;
+  const waits = (row.state === undefined || row.state === "retrying") && !row.running;
   // A row whose group is held has just been read.
   const isHeld = row.obstacles?.isLeased || row.obstacles?.awaitsTurn;
   return { ...row, obstacles: waits && !isHeld ? obstacles : row.obstacles };

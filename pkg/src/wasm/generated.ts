@@ -121,11 +121,11 @@ export type RawOutcome = { messageId: string; key: string | null; at: number; st
   packing: number; stamp: number };
 export type RawOutcomeChanges = { added: RawOutcome[]; deleted: number[] | null; version: number[] };
 export type RawPage = { rows: Opaque; next: number[] | null };
-export type RawPending = { messageId: string; conversationHandle?: string; messageTypeName: string; key: string | null;
-  body: Opaque; packing: number; headers: Opaque; state: string; attempts: number; lastError: string | null;
-  reason?: RawReason; dueAt: number | null; running: boolean; reader?: number; blockedBy: string | null;
-  mayBeApplied: boolean; obstacles?: RawObstacles; after?: RawAwaited[]; priority: number; ordered: boolean;
-  onHold: boolean; returned: boolean; expiresAt?: number; timeToLive?: number };
+export type RawPending = { messageId: string; conversationHandle?: string; messageTypeName?: string;
+  key: string | null; body: Opaque; packing: number; headers?: Opaque; state?: string; attempts?: number;
+  lastError?: string; reason?: RawReason; dueAt?: number; running?: boolean; reader?: number; blockedBy?: string;
+  mayBeApplied?: boolean; obstacles?: RawObstacles; after?: RawAwaited[]; priority?: number; unordered?: boolean;
+  onHold?: boolean; returned?: boolean; expiresAt?: number; timeToLive?: number };
 export type RawReason = { kind: string; status?: number; isPage?: boolean };
 export type RawRecoverability = { immediateRetries?: number | undefined; delayedRetries?: number | undefined;
   timeIncrease?: number | undefined; finally?: RawFinally | undefined };

@@ -37,7 +37,7 @@ export type RawFilter = Omit<RawArchiveFilter, "queue" | "conversationId">;
 export type RawPendingFilter = Rust.PendingFilter & Rust.InState;
 export type RawFailedFilter = Rust.FailedFilter & Pick<Rust.Selection, "key">;
 /** `reader`: of a running one, the `reader` of its transaction. */
-export type RawPending = Narrow<Rust.RawPending, { reason: Reason; headers: Headers | null | undefined; state: Rust.PendingState; obstacles: Rust.RawObstacles | undefined }>;
+export type RawPending = Narrow<Rust.RawPending, { reason: Reason; headers: Headers; state: Exclude<Rust.PendingState, "ready">; obstacles: Rust.RawObstacles | undefined }>;
 /** `rows` replace those of these stamps and conversations, except the rows `from..to` of each; or all. `places` has four numbers for each row. */
 export type RawPendingChanges = Narrow<Rust.RawChanges, {
   rows: RawPending[]; places: Float64Array; conversations: [conversation: number, from: number, to: number][]; heads: [lane: number, messageId: string][];
