@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use super::streams::{Stream, places, read_ahead, streams};
+use super::streams::{Stream, places, streams};
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::model::change_log::Changed;
 use crate::model::message::count;
@@ -33,7 +33,8 @@ impl<'a> Selection<'a> {
     }
 }
 
-/// The selected rows. `position` comes from the previous page: the last order, the remaining limit, and the [`places`].
+/// The selected rows. `position` comes from the previous page: the last order, the remaining limit, the order at which
+/// the runs of a service continue, the runs to read first, and the [`places`].
 pub(crate) async fn select(
     driver: &mut Driver<'_>,
     selection: Selection<'_>,
@@ -45,8 +46,8 @@ pub(crate) async fn select(
 }
 
 /// A selection that is read page by page in one storage transaction.
-pub(super) struct Cursor {
-    streams: Vec<Stream>,
+pub(super) struct Cursor<'a> {
+    streams: Vec<Stream<'a>>,
     filter: RowQuery,
     shows_held: bool,
     /// The order of the last row that was returned.
@@ -55,10 +56,10 @@ pub(super) struct Cursor {
     left: u64,
 }
 
-impl Cursor {
+impl<'a> Cursor<'a> {
     /// `extent`: how much will be read in all.
     pub(super) async fn open(
-        driver: &mut Driver<'_>,
+        driver: &mut Driver<'a>,
         selection: Selection<'_>,
         filter: RowQuery,
         position: Option<&[f64]>,
@@ -67,14 +68,13 @@ impl Cursor {
         let whole = |index: usize| position.and_then(|position| position.get(index)).and_then(|number| number.to_u64());
         let reached = whole(0).or_else(|| filter.after.filter(|_| !filter.reverse).and_then(|after| after.to_u64()));
         let left = whole(1).or(filter.limit()).unwrap_or(u64::MAX);
-        let places = position.and_then(|position| position.get(2..)).unwrap_or_default();
-        let mut streams = driver.look(|work| streams(work, selection, &filter, places, reached)).await?;
-        if extent == Extent::All && left == u64::MAX {
-            for stream in &mut streams {
-                stream.want_all();
-            }
+        let places = position.and_then(|position| position.get(4..)).unwrap_or_default();
+        let mut streams = driver.look(|work| streams(work, selection, &filter, places, whole(2))).await?;
+        // In one phase, because a live list has a stream for each lane that has changed.
+        for stream in &mut streams {
+            let reads_all = extent == Extent::All && left == u64::MAX;
+            stream.start(driver.tx, filter.direction(), reads_all, whole(3).unwrap_or(0));
         }
-        read_ahead(driver.tx, &mut streams, filter.direction()).await?;
         Ok(Self { streams, filter, shows_held: selection.shows_held, reached, left })
     }
 
@@ -86,7 +86,7 @@ impl Cursor {
     }
 
     /// The next page, or all the rest.
-    pub(super) async fn read(&mut self, driver: &mut Driver<'_>, extent: Extent) -> VerbResult<Page<Rows>> {
+    pub(super) async fn read(&mut self, driver: &mut Driver<'a>, extent: Extent) -> VerbResult<Page<Rows>> {
         let Self { streams, filter, shows_held, reached, left } = self;
         let (direction, last) = (filter.direction(), *reached);
         let mut page = Page { rows: Vec::new(), next: None };
@@ -94,8 +94,10 @@ impl Cursor {
         while *left > 0 {
             // Orders are unique and consecutive within a run, so the streams can be merged run by run.
             let mut next: Option<(usize, u64)> = None;
+            let share =
+                share(streams, if extent == Extent::Page { PAGE_ROWS.saturating_sub(rows).min(*left) } else { *left });
             for (index, stream) in streams.iter_mut().enumerate() {
-                if let Some(order) = stream.peek(driver, direction).await? {
+                if let Some(order) = stream.peek(driver, direction, share).await? {
                     let is_before =
                         next.is_none_or(|(_, other)| if filter.reverse { order > other } else { order < other });
                     next = if is_before { Some((index, order)) } else { next };
@@ -145,9 +147,20 @@ impl Cursor {
     }
 }
 
+/// The rows that each stream is expected to give for so many in all. One more shows that there is a next page.
+fn share(streams: &[Stream<'_>], rows: u64) -> u64 {
+    rows.saturating_add(1) / count(streams.iter().filter(|stream| !stream.is_over()).count().max(1))
+}
+
 /// Where the next page begins: after the last row returned, and where the streams of endpoints continue.
-fn position_after(streams: &[Stream], reached: Option<u64>, left: u64, filter: &RowQuery) -> Vec<f64> {
-    let mut position = vec![float(reached.unwrap_or(0)), left.to_f64().unwrap_or(f64::MAX)];
+fn position_after(streams: &[Stream<'_>], reached: Option<u64>, left: u64, filter: &RowQuery) -> Vec<f64> {
+    let reached = reached.unwrap_or(0);
+    // Only the run that is partly returned is read again.
+    let fronts = streams.iter().filter_map(|stream| stream.runs.front()).map(|run| run.first_order);
+    let resumed = if filter.reverse { reached } else { fronts.fold(reached + 1, u64::min) };
+    let share = share(streams, left.min(PAGE_ROWS));
+    let runs = streams.iter().map(|stream| stream.runs_for(share)).max().unwrap_or(0);
+    let mut position = [reached, left, resumed, runs].map(float).to_vec();
     position.append(&mut places(streams, filter));
     position
 }

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use futures_util::future::join;
+use futures_util::FutureExt;
+use futures_util::future::{self, LocalBoxFuture, join};
 use num_traits::ToPrimitive;
 
 use super::PAGE_BYTES;
@@ -20,43 +21,46 @@ use crate::rules::repair::place_of;
 use crate::rules::{by_key, error_queue};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
-use crate::work::{VerbResult, Work, pipeline};
+use crate::work::{VerbResult, Work};
 
 /// Runs in the order of their rows: those of a service, or those of one class of a side.
-pub(super) struct Stream {
+pub(super) struct Stream<'a> {
     source: Source,
     /// For one class of a side: a number that names the stream in a position.
     id: Option<f64>,
     /// What is left to be read.
     range: Range,
     pub(super) runs: VecDeque<Run>,
-    /// How many runs the next read asks for.
+    /// How many runs the latest read has asked for.
     batch: u32,
+    /// The mean number of rows in the runs of the latest read, if those were many and small.
+    small_runs: Option<u64>,
     is_complete: bool,
-    /// All runs are wanted, so the reads grow and overlap with the decoding.
+    /// All runs are wanted, so storage reads the next ones while these are turned into rows.
     reads_all: bool,
     /// The keys of runs that are not wanted, in the middle of the range.
     skipped: Option<Range>,
-    /// The result of the next read, if it has been made.
-    ahead: Option<Vec<Value>>,
+    /// The next read, if it has begun.
+    ahead: Option<LocalBoxFuture<'a, Result<Vec<Value>>>>,
 }
 
 /// The runs in the first read (few, since one may fill a page), and in each later read.
 const FIRST_RUNS: u32 = 4;
 const RUNS: u32 = 32;
-/// The runs in one read, if they are small and all are wanted.
-const SMALL_RUNS: u32 = 256;
+/// The most runs in one read, if they are small: enough for a page and the row after it.
+const SMALL_RUNS: u32 = 257;
 /// The most members of a group that get streams of their own. A larger group's rows are found by a scan.
 const MEMBERS: usize = 256;
 
-impl Stream {
+impl<'a> Stream<'a> {
     fn new(source: Source, id: Option<f64>, range: Range) -> Self {
         Self {
             source,
             id,
             range,
             runs: VecDeque::new(),
-            batch: FIRST_RUNS,
+            batch: 0,
+            small_runs: None,
             is_complete: false,
             reads_all: false,
             skipped: None,
@@ -64,29 +68,49 @@ impl Stream {
         }
     }
 
-    /// Notes that all runs are wanted, except the skipped ones.
-    pub(super) fn want_all(&mut self) {
-        self.reads_all = true;
-        if self.skipped.is_none() {
-            self.batch = RUNS;
-        }
+    /// Begins the first read. `reads_all`: all runs are wanted, except the skipped ones. `runs` is from
+    /// [`Self::runs_for`] of the previous page, or 0.
+    pub(super) fn start(&mut self, tx: &'a Tx, direction: Direction, reads_all: bool, runs: u64) {
+        self.reads_all = reads_all;
+        let fewest = if reads_all && self.skipped.is_none() { RUNS } else { FIRST_RUNS };
+        self.ahead = Some(self.read(tx, direction, runs.max(fewest.into())));
     }
 
-    /// The first order of the next run, which stays in the stream.
-    pub(super) async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> VerbResult<Option<u64>> {
+    /// About how many runs have so many rows. 0 unless the runs are known to be small.
+    pub(super) fn runs_for(&self, rows: u64) -> u64 {
+        self.small_runs.and_then(|mean| rows.checked_div(mean)).unwrap_or(0)
+    }
+
+    /// Makes the request at once, and not when the result is awaited.
+    fn read(&mut self, tx: &'a Tx, direction: Direction, runs: u64) -> LocalBoxFuture<'a, Result<Vec<Value>>> {
+        let batch = runs.to_u32().unwrap_or(SMALL_RUNS).min(SMALL_RUNS);
+        self.batch = batch;
+        let (source, range) = (self.source, self.range.clone());
+        let mut read = async move { tx.get_range(source, &range, Some(batch), direction).await }.boxed_local();
+        read.as_mut().now_or_never().map_or(read, |records| future::ready(records).boxed_local())
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.is_complete && self.runs.is_empty()
+    }
+
+    /// The first order of the next run, which stays in the stream. `wanted`: about how many more rows will be taken.
+    pub(super) async fn peek(
+        &mut self,
+        driver: &mut Driver<'a>,
+        direction: Direction,
+        wanted: u64,
+    ) -> VerbResult<Option<u64>> {
         while self.runs.is_empty() && !self.is_complete {
-            let tx = driver.tx;
-            let records = match self.ahead.take() {
-                Some(records) => records,
-                None => tx.get_range(self.source, &self.range, Some(self.batch), direction).await?,
-            };
+            let (tx, runs) = (driver.tx, self.runs_for(wanted).max(RUNS.into()));
+            let records = self.ahead.take().unwrap_or_else(|| self.read(tx, direction, runs)).await?;
             self.is_complete = count(records.len()) < u64::from(self.batch);
-            // Storage reads the conversations while the runs are decoded, and the next runs while the conversations are.
+            // Storage reads the conversations while the runs are decoded.
             let numbers: Vec<u64> = records.iter().filter_map(Run::conversation_of).collect();
             let conversations = driver.look(|work| work.need(numbers.iter().copied(), []));
-            let (conversations, problem) = join(conversations, self.decode(tx, &records, direction)).await;
+            let (conversations, problem) = join(conversations, async { self.decode(tx, &records, direction) }).await;
             conversations?;
-            if let Some(problem) = problem? {
+            if let Some(problem) = problem {
                 let error = self.unreadable(driver, direction, self.runs.len(), problem).await?;
                 // In the index, a primary key does not say where to go on.
                 let place = place_of(&error).filter(|_| driver.omits_unreadable && self.source != Source::Order);
@@ -102,11 +126,11 @@ impl Stream {
     }
 
     /// Decodes the records, and prepares the next read. It stops at an unreadable record, and returns its problem.
-    async fn decode(&mut self, tx: &Tx, records: &[Value], direction: Direction) -> Result<Option<Unreadable>> {
+    fn decode(&mut self, tx: &'a Tx, records: &[Value], direction: Direction) -> Option<Unreadable> {
         for record in records {
             match Run::read(record) {
                 Ok(run) => self.runs.push_back(run),
-                Err(problem) => return Ok(Some(problem)),
+                Err(problem) => return Some(problem),
             }
         }
         if let Some(last) = self.runs.back() {
@@ -117,11 +141,12 @@ impl Stream {
             self.continue_after(key, direction);
         }
         let are_small = self.runs.iter().all(|run| run.columns.size * f64::from(SMALL_RUNS) <= PAGE_BYTES);
-        self.batch = if self.reads_all && self.batch >= RUNS && are_small { SMALL_RUNS } else { RUNS };
-        if self.batch == SMALL_RUNS && !self.is_complete {
-            self.ahead = Some(tx.get_range(self.source, &self.range, Some(self.batch), direction).await?);
+        let rows: u64 = self.runs.iter().map(|run| count(run.count)).sum();
+        self.small_runs = rows.checked_div(count(records.len())).filter(|_| are_small && self.batch >= RUNS);
+        if self.reads_all && self.small_runs.is_some() && !self.is_complete {
+            self.ahead = Some(self.read(tx, direction, u64::MAX));
         }
-        Ok(None)
+        None
     }
 
     fn continue_after(&mut self, key: Key, direction: Direction) {
@@ -156,27 +181,19 @@ impl Stream {
     }
 }
 
-/// Makes the first read of all streams in one phase. A live list has a stream for each lane that has changed.
-pub(super) async fn read_ahead(tx: &Tx, streams: &mut [Stream], direction: Direction) -> Result<()> {
-    let reads = streams.iter().map(|stream| tx.get_range(stream.source, &stream.range, Some(stream.batch), direction));
-    for (records, stream) in pipeline(reads).await?.into_iter().zip(streams) {
-        stream.ahead = Some(records);
-    }
-    Ok(())
-}
-
 fn order_key(service: u32, order: u64) -> Key {
     Key::list([service.into(), float(order).into()])
 }
 
-/// The streams that have the selected rows. `places` comes from [`places`], and `last` is the order to continue after.
-pub(super) fn streams(
+/// The streams that have the selected rows. `places` comes from [`places`]. `resumed` is the order at which the runs of
+/// a service continue: the first that is wanted, or in reverse the last that is not.
+pub(super) fn streams<'a>(
     work: &mut Work<'_>,
     selection: Selection<'_>,
     filter: &RowQuery,
     places: &[f64],
-    last: Option<u64>,
-) -> VerbResult<Vec<Stream>> {
+    resumed: Option<u64>,
+) -> VerbResult<Vec<Stream<'a>>> {
     let queue = selection.queue.map(|name| work.look_up(|catalog| catalog.queue(name))).transpose()?;
     let service = selection.queue.and_then(|name| work.catalog.service(name).ok()).map(|service| service.number);
     let number = queue.map(|queue| queue.number);
@@ -199,7 +216,7 @@ pub(super) fn streams(
             // Orders are unique over all queues, too.
             let mut streams = Vec::new();
             for queue in number.map_or_else(|| error_queue::queues(work), |number| Ok(vec![number]))? {
-                streams.append(&mut queue_streams(work, queue, filter, last, selection.shows_held)?);
+                streams.append(&mut queue_streams(work, queue, filter, resumed, selection.shows_held)?);
             }
             return Ok(streams);
         }
@@ -231,7 +248,7 @@ fn both_ends(conversations: Vec<Conversation>) -> Vec<(Conversation, Role)> {
 }
 
 /// For each stream of an endpoint, its id and the row number at which the next page continues.
-pub(super) fn places(streams: &[Stream], filter: &RowQuery) -> Vec<f64> {
+pub(super) fn places(streams: &[Stream<'_>], filter: &RowQuery) -> Vec<f64> {
     let place = |run: &Run| float(if filter.reverse { run.last } else { run.first() });
     streams
         .iter()
@@ -253,13 +270,13 @@ fn stream_name(id: EndpointId, class: Class) -> f64 {
 const NOTHING_LEFT: f64 = -1.0;
 
 /// A stream per service of the queue.
-fn queue_streams(
+fn queue_streams<'a>(
     work: &mut Work<'_>,
     queue: u32,
     filter: &RowQuery,
-    last: Option<u64>,
+    resumed: Option<u64>,
     shows_held: bool,
-) -> VerbResult<Vec<Stream>> {
+) -> VerbResult<Vec<Stream<'a>>> {
     let record = work.queue(queue)?;
     let held = if shows_held { record.total(|counters| counters.held) } else { 0 };
     let (ready, retained) = (record.total(|of| of.ready), record.total(|of| of.kept + of.copies + of.parked));
@@ -267,16 +284,16 @@ fn queue_streams(
     let reach = count(RUN_ROWS) - 1;
     let mut from = filter.after.and_then(|after| after.to_u64()).map_or(0, |after| after.saturating_sub(reach));
     let mut to = u64::MAX;
-    match last {
-        Some(last) if filter.reverse => to = last,
-        Some(last) => from = from.max(last.saturating_sub(reach)),
+    match resumed {
+        Some(order) if filter.reverse => to = order,
+        Some(order) => from = from.max(order),
         None => {}
     }
     if filter.status.as_deref() == Some(&[1.0]) && held == 0 {
         if ready == 0 {
             return Ok(Vec::new());
         }
-        if retained > 0 && (last.is_none() || filter.reverse) {
+        if retained > 0 && (filter.reverse || (resumed.is_none() && filter.after.is_none())) {
             from = from.max(oldest_ready(work, queue)?.saturating_sub(reach));
         }
     }
@@ -309,13 +326,13 @@ fn oldest_ready(work: &mut Work<'_>, queue: u32) -> VerbResult<u64> {
 }
 
 /// A stream per class of one side.
-fn side_streams(
+fn side_streams<'a>(
     id: EndpointId,
     side: &EndpointRecord,
     filter: &RowQuery,
     places: &[f64],
     only: Option<&[Changed]>,
-) -> Vec<Stream> {
+) -> Vec<Stream<'a>> {
     let shows_kept = filter.has_status(0.0) && side.kept > 0;
     let is_wanted = |class: &Class| match class {
         Class::System => shows_kept || !side.system.is_empty(),
