@@ -179,13 +179,13 @@ async fn by_id(driver: &mut Driver<'_>, query: &PendingQuery) -> VerbResult<Vec<
     Ok(rows)
 }
 
-async fn open(
-    driver: &mut Driver<'_>,
+async fn open<'a>(
+    driver: &mut Driver<'a>,
     query @ PendingQuery { queue, filter, only, .. }: &PendingQuery,
     part: u32,
     position: Option<&[f64]>,
     extent: Extent,
-) -> VerbResult<Cursor> {
+) -> VerbResult<Cursor<'a>> {
     let only_ready = RowFilter { status: Some(vec![Status::Ready.number().into()]), ..RowFilter::default() };
     let rows = RowQuery { filter: only_ready, key: filter.key.clone() };
     let looked_up = driver.look(|work| match part {
@@ -202,9 +202,9 @@ async fn open(
     Cursor::open(driver, selection, rows, position, extent).await
 }
 
-async fn unread(
-    driver: &mut Driver<'_>,
-    cursor: &mut Cursor,
+async fn unread<'a>(
+    driver: &mut Driver<'a>,
+    cursor: &mut Cursor<'a>,
     queue: &str,
     part: u32,
 ) -> VerbResult<Page<PendingMessage>> {
