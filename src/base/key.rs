@@ -7,6 +7,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::body::Value;
+use crate::base::map::Map;
 
 /// A key of an object store.
 ///
@@ -106,12 +107,23 @@ impl Ord for Key {
         match (self, other) {
             // `+ 0.0` makes the two zeros one key, as IndexedDB does.
             (Self::Number(a), Self::Number(b)) => (a + 0.0).total_cmp(&(b + 0.0)),
-            (Self::Text(a), Self::Text(b)) if a.is_ascii() => a.cmp(b),
-            (Self::Text(a), Self::Text(b)) => a.encode_utf16().cmp(b.encode_utf16()),
+            (Self::Text(a), Self::Text(b)) => cmp_as_utf16(a.as_bytes(), b.as_bytes()),
             (Self::List(a), Self::List(b)) => a.cmp(b),
             (a, b) => a.kind().cmp(&b.kind()),
         }
     }
+}
+
+/// UTF-8 sorts as UTF-16 does, except that there U+E000 to U+FFFF, which begin with 0xEE or 0xEF, come last.
+fn cmp_as_utf16(mut a: &[u8], mut b: &[u8]) -> Ordering {
+    while let ([one, rest_of_a @ ..], [other, rest_of_b @ ..]) = (a, b) {
+        if one != other {
+            let rank = |byte: u8| if matches!(byte, 0xEE | 0xEF) { byte + 0x10 } else { byte };
+            return rank(*one).cmp(&rank(*other));
+        }
+        (a, b) = (rest_of_a, rest_of_b);
+    }
+    a.len().cmp(&b.len())
 }
 
 impl PartialOrd for Key {
@@ -214,6 +226,16 @@ impl Range {
     /// The indexes of those of the sorted keys that are inside.
     pub(crate) fn positions_in(&self, keys: &[Key]) -> std::ops::Range<usize> {
         keys.partition_point(|key| self.is_above(key))..keys.partition_point(|key| !self.is_below(key))
+    }
+
+    /// The entries of a map that are inside.
+    pub(crate) fn entries_of<'a, V>(&'a self, map: &'a Map<Key, V>) -> impl Iterator<Item = (&'a Key, &'a V)> {
+        let lower = match &self.lower {
+            Bound::Open => std::ops::Bound::Unbounded,
+            Bound::Including(key) => std::ops::Bound::Included(key),
+            Bound::Excluding(key) => std::ops::Bound::Excluded(key),
+        };
+        map.range((lower, std::ops::Bound::Unbounded)).take_while(|(key, _)| !self.is_below(key))
     }
 
     /// Whether the range begins after `key`.

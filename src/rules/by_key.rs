@@ -10,23 +10,24 @@ use crate::base::Value;
 use crate::model::delayed::run::Run;
 use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
 use crate::model::pending::{delayed_lookups, failed_lookups};
-use crate::model::{Conversation, Dependency, EndpointRecord, Lane, LaneKey, RunKey};
+use crate::model::{Conversation, Dependency, EndpointRecord, RunKey};
 use crate::rules::delayed::handoff;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{ReadSet, Request, VerbResult, Work, for_all};
 
 /// The lanes of a key: those of `service`, and those in the error queue, wherever their messages failed.
 pub(crate) fn lanes(work: &mut Work<'_>, service: Option<u32>, key: &Rc<str>) -> VerbResult<Vec<Conversation>> {
+    let names = service.map(|service| names_of_key(service, key));
     // Both are requested before the first `?`, so that they share one read phase.
-    let own = service.map(|service| work.read_range(StoreName::Members, names_of_key(service, key), None, named));
+    let own = names.clone().map(|names| work.read_range(StoreName::Members, names, None, named));
     let failed = work.member_keys(failed_lookups(Some(key)), None);
     let mut numbers: Vec<u64> = failed?.iter().filter_map(failed_lane).collect();
     numbers.extend(own.transpose()?.unwrap_or_default());
     // Lanes that the same commit has begun are not stored yet.
-    for priority in 1..=10 {
-        let lane = service.map(|service| Lane { service, priority, key: LaneKey::Text(Rc::clone(key)) });
-        let begun = lane.and_then(|lane| work.changes.lanes.get(&lane.name()));
-        numbers.extend(begun.filter(|number| !numbers.contains(number)));
+    for (_, begun) in names.iter().flat_map(|names| names.entries_of(&work.changes.lanes)) {
+        if !numbers.contains(begun) {
+            numbers.push(*begun);
+        }
     }
     let mut lanes = read_all(work, &numbers)?;
     lanes.retain(|lane| lane.lane.as_ref().and_then(LaneRecord::enqueue_key) == Some(key));

@@ -14,25 +14,27 @@ use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::{VerbResult, Work, for_all};
 
-/// The number of the lane's conversation, if it has one.
-pub(crate) fn number(lane: &Lane, work: &mut Work<'_>) -> VerbResult<Option<u64>> {
+/// The lane's conversation, if it has one.
+fn find(lane: &Lane, work: &mut Work<'_>) -> VerbResult<Option<Box<Conversation>>> {
     // Try lanes created by this unit of work, then the cache. Either may be outdated, so check the conversation.
-    let known = work.changes.lanes.get(&lane.name()).copied().into_iter().chain(work.context.lanes.get(lane));
-    for number in known {
-        if work.conversation(number)?.is_some_and(|conversation| Lane::of(&conversation).as_ref() == Some(lane)) {
-            return Ok(Some(number));
+    for number in work.changes.lanes.get(&lane.name()).copied().into_iter().chain(work.context.lanes.get(lane)) {
+        if let Some(found) = at(lane, work, number)? {
+            return Ok(Some(found));
         }
     }
-    // `replace` has looked for the key's lanes of all priorities.
-    if lane.key.text().is_some_and(|key| work.reads.was_empty(StoreName::Members, names_of_key(lane.service, key))) {
-        return Ok(None);
-    }
-    let Some(record) = work.get(StoreName::Members, lane.name())? else { return Ok(None) };
-    named(&record).map(Some).map_err(|problem| problem.at(StoreName::Members, &lane.name()).into())
+    // `replace` has looked for the key's lanes of all priorities. Unless there are several, that has the answer.
+    let of_key = |key| work.reads.whole_range(StoreName::Members, names_of_key(lane.service, key));
+    let lookup = match lane.key.text().and_then(of_key) {
+        Some([]) => None,
+        Some([only]) if named(only).is_ok() => Some(only.clone()),
+        _ => work.get(StoreName::Members, lane.name())?,
+    };
+    let Some(record) = lookup else { return Ok(None) };
+    at(lane, work, named(&record).map_err(|problem| problem.at(StoreName::Members, &lane.name()))?)
 }
 
-fn find(lane: &Lane, work: &mut Work<'_>) -> VerbResult<Option<Box<Conversation>>> {
-    let Some(number) = number(lane, work)? else { return Ok(None) };
+/// The conversation with this number, if it is that of the lane.
+fn at(lane: &Lane, work: &mut Work<'_>, number: u64) -> VerbResult<Option<Box<Conversation>>> {
     Ok(work.conversation(number)?.filter(|conversation| Lane::of(conversation).as_ref() == Some(lane)))
 }
 

@@ -4,7 +4,7 @@
 use num_traits::ToPrimitive;
 
 use crate::base::Value;
-use crate::store::{Bound, Key, Range, StoreName};
+use crate::store::{Key, Range, StoreName};
 use crate::work::Work;
 use crate::work::interrupt::VerbResult;
 
@@ -25,7 +25,7 @@ impl Work<'_> {
     pub(crate) fn member_keys(&mut self, range: Range, limit: Option<u32>) -> VerbResult<Vec<Value>> {
         let most = limit.and_then(|limit| limit.to_usize()).unwrap_or(usize::MAX);
         let (mut keys, mut deleted) = (Vec::new(), 0);
-        for (key, record) in self.changed_members(&range) {
+        for (key, record) in range.entries_of(&self.changes.members) {
             match record {
                 _ if keys.len() == most => break,
                 Some(_) => keys.push(key.clone()),
@@ -50,17 +50,9 @@ impl Work<'_> {
         let mut found: Vec<_> =
             stored.filter_map(|(key, record)| Some((Key::from_value(key)?, record.clone()))).collect();
         found.retain(|(key, _)| !self.changes.members.contains_key(key));
-        found.extend(self.changed_members(&range).filter_map(|(key, record)| Some((key.clone(), record.clone()?))));
+        found.extend(
+            range.entries_of(&self.changes.members).filter_map(|(key, record)| Some((key.clone(), record.clone()?))),
+        );
         Ok(found)
-    }
-
-    /// The changes in a range, in their order. `None`: deleted.
-    pub(crate) fn changed_members(&self, range: &Range) -> impl Iterator<Item = (&Key, &Option<Value>)> {
-        let lower = match &range.lower {
-            Bound::Open => std::ops::Bound::Unbounded,
-            Bound::Including(key) => std::ops::Bound::Included(key),
-            Bound::Excluding(key) => std::ops::Bound::Excluded(key),
-        };
-        self.changes.members.range((lower, std::ops::Bound::Unbounded)).take_while(|(key, _)| range.contains(key))
     }
 }

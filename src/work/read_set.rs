@@ -113,9 +113,9 @@ impl ReadSet {
         Ok(())
     }
 
-    /// Whether a range has been read as a whole, and was empty.
-    pub(crate) fn was_empty(&self, store: StoreName, range: Range) -> bool {
-        self.answers.get(&Request::Range(store.into(), range, None, Direction::Forward)).is_some_and(Vec::is_empty)
+    /// The records of a range, if it has been read as a whole.
+    pub(crate) fn whole_range(&self, store: StoreName, range: Range) -> Option<&[Value]> {
+        self.answers.get(&Request::Range(store.into(), range, None, Direction::Forward)).map(Vec::as_slice)
     }
 
     /// Queues the read of a key.
