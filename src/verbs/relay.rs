@@ -149,7 +149,7 @@ impl Relay {
         let cancelled = Cancelled::find(work, self)?;
         let is_plain = |staged: &Staged| staged.is_plain() && cancelled.at(staged).is_none();
         let together = |a: &Staged, b: &Staged| is_plain(a) && is_plain(b) && a.record.goes_with(&b.record, &catalog);
-        for_all(self.records.chunk_by(together), &mut |chunk| {
+        work.for_all_verbs(self.records.chunk_by(together), &mut |work, chunk| {
             let Some(first) = chunk.first().filter(|first| !full.contains(&first.record.queue)) else { return Ok(()) };
             let Staged { record, after, .. } = first;
             let cancelled_at = cancelled.at(first);
@@ -200,23 +200,20 @@ impl Relay {
         Ok(full)
     }
 
-    /// Reads the lookups of all keys first. Otherwise every record would be enqueued once more for each read phase.
+    /// Reads what many keys share. Otherwise each would ask for its own lookups, and for each read phase every record
+    /// would be enqueued once more.
     fn read_ahead(&self, work: &mut Work<'_>) -> VerbResult<()> {
         for service in Rc::clone(&work.catalog).services.values() {
             let records =
-                || self.records.iter().map(|staged| &staged.record).filter(|record| record.queue == service.name);
-            let mut keys: Vec<_> = records().filter_map(|record| record.options.key.as_ref()).collect();
+                self.records.iter().map(|staged| &staged.record).filter(|record| record.queue == service.name);
+            let mut keys: Vec<_> = records.filter_map(|record| record.options.key.as_ref()).collect();
             keys.dedup();
             if keys.len() < MANY_KEYS {
                 continue;
             }
-            by_key::read_near(work.reads, service.number, &keys)?;
-            for key in records().filter(|record| record.pending.replace).filter_map(|record| record.options.key.clone())
-            {
-                by_key::prefetch(work.reads, service.number, &Dependency { queue: Rc::clone(&service.name), key });
-            }
-            // `replace` needs them for each key.
-            handoff::names(work)?;
+            work.reads.want_numbers();
+            // `replace` needs the names for each key.
+            handoff::names(work).and(by_key::read_near(work.reads, service.number, &keys))?;
         }
         let awaited: Vec<_> = self.records.iter().flat_map(|staged| &staged.after).collect();
         for key in &awaited {

@@ -132,13 +132,37 @@ impl Work<'_> {
         conversations: impl IntoIterator<Item = u64>,
         queues: impl IntoIterator<Item = u32>,
     ) -> VerbResult<()> {
+        let mut has_all = true;
         for number in conversations.into_iter().filter(|number| !self.changes.has_read(*number)) {
             self.reads.want_conversation(number);
+            has_all = false;
         }
         for number in queues.into_iter().filter(|number| !self.changes.queues.contains_key(number)) {
             self.reads.want_queue(number);
+            has_all = false;
         }
-        if self.reads.is_complete() { Ok(()) } else { Err(Interrupt::NeedsRead) }
+        if has_all && (self.reads.is_collecting || self.reads.is_complete()) {
+            Ok(())
+        } else {
+            Err(Interrupt::NeedsRead)
+        }
+    }
+
+    /// [`for_all`] for steps that are whole verbs. There, each verb after an interrupted one would stop at its first
+    /// [`need`](Self::need), and take read phases of its own. Here they run on to collect their reads. They see
+    /// unfinished effects, so their errors do not count.
+    pub(crate) fn for_all_verbs<T>(
+        &mut self,
+        mut items: impl Iterator<Item = T>,
+        verb: &mut dyn FnMut(&mut Self, T) -> VerbResult<()>,
+    ) -> VerbResult<()> {
+        let result = items.try_for_each(|item| verb(self, item));
+        if matches!(result, Err(Interrupt::NeedsRead)) {
+            self.reads.is_collecting = true;
+            items.for_each(|item| drop(verb(self, item)));
+            self.reads.is_collecting = false;
+        }
+        result
     }
 
     /// A conversation by its number.

@@ -79,6 +79,8 @@ pub(crate) struct ReadSet {
     /// A ranged read has not found the queued conversations.
     has_tried_span: bool,
     queues: Vec<u32>,
+    /// See [`Work::for_all_verbs`](super::Work::for_all_verbs).
+    pub(super) is_collecting: bool,
 }
 
 impl ReadSet {
