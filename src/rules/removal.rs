@@ -226,11 +226,13 @@ fn remove_received(
         return Ok(());
     }
     side.add_gap(from, to);
-    delete_unneeded_runs(work, id, side, from, to)?;
-    delete(work, StoreName::Bodies, (id, side), from, to - 1);
-    // Rows that the same transaction has enqueued are not stored yet.
+    // Rows that the same transaction has enqueued are not stored yet. They have the highest numbers.
+    if work.changes.row(id, Class::Received, from).is_none() {
+        delete_unneeded_runs(work, id, side, from, to)?;
+        delete(work, StoreName::Bodies, (id, side), from, to - 1);
+        sweep::note(work, side.service, side.first_order, side.last_order, side.runs.min(removed));
+    }
     work.changes.drop_rows(&|new| new.side == id && new.class == Class::Received && (from..to).contains(&new.first));
-    sweep::note(work, side.service, side.first_order, side.last_order, side.runs.min(removed));
     Ok(())
 }
 
