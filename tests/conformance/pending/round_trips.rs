@@ -6,6 +6,8 @@ use futures_util::future::{Either, select, try_join_all};
 use pocket_broker::store::{Fault, Operation, StoreName};
 
 use super::super::support::custom_store::settle;
+use super::costs::cost;
+use super::relay::{commit, numbered, staged};
 use super::*;
 
 /// The round trips and the reads of a call. Reads that are made together are one round trip.
@@ -53,4 +55,53 @@ async fn a_whole_list_is_read_in_few_round_trips(shop: &Shop) {
     fill_keys(shop, 500).await;
     let listed = async { assert_eq!(list(&shop.broker, &all()).await.len(), 500) };
     assert_eq!(round_trips(shop, listed).await, (5, 10));
+}
+
+#[apply(mount_with_locks)]
+async fn a_later_page_of_a_list_reads_its_runs_at_once(shop: &Shop) {
+    fill_keys(shop, 800).await;
+    let (mut position, mut costs, mut rows) = (None::<Vec<f64>>, Vec::new(), Vec::new());
+    for _ in 0..3 {
+        let read = async {
+            let page = shop.broker.pending(QUEUE, &all(), position.as_deref(), Extent::Page).await;
+            let page = page.expect("it can be listed");
+            rows.extend(page.rows.into_iter().map(|message| message.message_id));
+            position = page.next;
+        };
+        costs.push(round_trips(shop, read).await);
+    }
+    assert_eq!(costs, [(7, 14), (3, 4), (3, 4)]);
+    let whole = list(&shop.broker, &all()).await;
+    assert!(rows.len() == 768 && rows.iter().zip(&whole).all(|(id, message)| *id == message.message_id));
+}
+
+#[apply(mount_with_locks)]
+async fn a_relay_waits_as_often_for_many_keys_with_messages_as_for_few(shop: &Shop) {
+    fill_keys(shop, 40).await;
+    let kinds: [fn(&str) -> Options; 3] = [
+        |key| keyed(key).into(),
+        |key| replacing(keyed(key)),
+        |key| EnqueueOptions { dedupe_id: Some(key.into()), ..keyed(key) }.into(),
+    ];
+    let mut revisions = 0..;
+    for options in kinds {
+        let mut trips = Vec::new();
+        for (keys, revision) in [0..10, 10..40].into_iter().zip(&mut revisions) {
+            let records = numbered(keys.map(|key| staged(shop, "new", options(&key.to_string()))));
+            trips.push(round_trips(shop, commit(&shop.broker, revision, &records)).await.0);
+        }
+        assert!(trips[1] <= trips[0], "{trips:?}");
+    }
+    assert_eq!(states(&shop.broker, &all()).await, ["new ready"; 80]);
+}
+
+#[apply(mount_with_locks)]
+async fn a_message_that_its_own_batch_replaces_costs_no_write(shop: &Shop) {
+    let mut writes = Vec::new();
+    for (revision, edits) in [(0, 1), (1, 1), (2, 20)] {
+        let records = numbered((0..edits).map(|edit| staged(shop, &edit.to_string(), replacing(keyed("a")))));
+        writes.push(cost(shop, commit(&shop.broker, revision, &records)).await.2);
+    }
+    assert_eq!(writes[2], writes[1]);
+    assert_eq!(states(&shop.broker, &all()).await, ["19 ready"]);
 }
