@@ -39,8 +39,9 @@ WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # Inlining and merging make the file smaller, but its gzip larger.
 # The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip, and so does --rereloop.
 WASM_PASSES := --flatten --rereloop -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
-# LLVM would inline all verbs into one function of over 100 KiB. Chromium compiles a function whole, at its first call.
-INLINING := -C llvm-args=-inline-max-stacksize=256
+# LLVM would inline all verbs into one function of over 100 KiB, which Chromium compiles whole at its first call. Small stack frames
+# also compress better. With a stack under 1 MiB, the address of a constant takes a byte less.
+CODEGEN := -C llvm-args=-inline-max-stacksize=64 -C link-arg=-zstack-size=917504
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
@@ -106,7 +107,7 @@ $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.m
 .PHONY: compile-engine prepare-tools
 compile-engine:
 	@echo "Compiling the engine (1 to 3 minutes on two cores)"
-	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(INLINING)
+	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(CODEGEN)
 
 # The crate is compiled and linked on one core, so these get another. A target that needs more tools adds them to TOOLS.
 prepare-tools:

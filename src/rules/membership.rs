@@ -141,7 +141,7 @@ fn with_changes(
     most: usize,
 ) -> Vec<EndpointId> {
     found.retain(|side| !has_changed(work, group, *side));
-    let joined = work.changed_members(range).filter(|(_, record)| record.is_some());
+    let joined = range.entries_of(&work.changes.members).filter(|(_, record)| record.is_some());
     found.extend(joined.filter_map(|(key, _)| Some(read_member(key)?.1)).take(most));
     found
 }

@@ -142,7 +142,7 @@ impl Core {
 
     /// Frees space after an upgrade has failed, and returns whether it did. The last block is for finishing messages.
     pub(super) async fn make_room_for_upgrade(&self, error: &Error) -> bool {
-        is_full(error) && self.host.store.has_quota() && (self.release_block(1).await || self.compact().await)
+        is_full(error) && self.host.store.has_quota() && (self.make_room_for_mark().await || self.compact().await)
     }
 
     /// Tries to put missing blocks back after a commit, less often the longer that fails.

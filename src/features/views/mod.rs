@@ -16,6 +16,7 @@ pub(crate) mod outcomes;
 pub(crate) mod pending;
 pub(crate) mod pending_changes;
 mod pending_count;
+mod pending_places;
 pub(crate) mod queues;
 pub(crate) mod select;
 pub(crate) mod stats;

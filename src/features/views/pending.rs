@@ -4,14 +4,11 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
-use uuid::Uuid;
 
-use super::delayed::{runs_for, select_delayed, still_waiting};
-use super::failed::heads;
+use super::delayed::{select_delayed, still_waiting};
+use super::pending_places::{self, Places, places};
 use super::select::{Cursor, Selection};
-use super::streams::position_of;
 use super::{Extent, Page, waits};
-use crate::context::Context;
 use crate::context::host::Host;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
@@ -20,8 +17,7 @@ use crate::model::{
 };
 use crate::rules::by_key;
 use crate::rules::delayed::handoff::whole;
-use crate::rules::delayed::{change, runs};
-use crate::rules::failures::{self, Kept};
+use crate::rules::delayed::runs;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
 use crate::work::{VerbResult, Work, for_all, pass_over};
@@ -65,11 +61,6 @@ impl PendingQuery {
         self.filter.has(message) && message.state.matches(self.state) && self.only.as_ref().is_none_or(is_changed)
     }
 
-    /// The lookups lead to every message in the queue that the caller wants.
-    fn is_covered(&self, work: &mut Work<'_>) -> VerbResult<bool> {
-        failures::cover(work, &self.queue, if self.wants_failures { Some(PendingState::Failed) } else { self.state })
-    }
-
     fn needs(&self, part: u32) -> bool {
         match part {
             FAILED => PendingState::Failed.matches(self.state),
@@ -88,14 +79,8 @@ pub(crate) async fn pending(
     extent: Extent,
 ) -> VerbResult<Page<PendingMessage>> {
     let PendingQuery { queue, filter, .. } = query;
-    if !query.is_of_conversation && position.is_none() {
-        driver.look(|work| prefetch(work, query, extent)).await?;
-    }
-    if filter.message_id.is_some() && query.only.is_none() && position.is_none() {
-        let rows = by_id(driver, query).await?;
-        if !rows.is_empty() {
-            return Ok(Page { rows, next: None });
-        }
+    if !query.is_of_conversation {
+        driver.look(|work| work.look_up(|catalog| catalog.queue(queue))).await?;
     }
     let (part, inner) = position.and_then(<[f64]>::split_first).unzip();
     let mut part = part.and_then(ToPrimitive::to_u32).unwrap_or(FAILED);
@@ -104,13 +89,17 @@ pub(crate) async fn pending(
     let mut cursor = None;
     // Page by page even for a snapshot, so that only the matches stay in memory.
     while part <= DELAYED {
+        let is_open = cursor.is_some() || !query.needs(part);
+        let Places { only, position } =
+            if is_open { Places::default() } else { driver.look(|work| places(work, query, part, extent)).await? };
+        let (only, start) = (only.as_deref(), position.as_deref().or(inner.as_deref()));
         let page = match part {
             _ if !query.needs(part) => Page { rows: Vec::new(), next: None },
-            DELAYED => delayed(driver, query, inner.as_deref()).await?,
+            DELAYED => delayed(driver, query, only, start).await?,
             _ => {
                 let cursor = match &mut cursor {
                     Some(cursor) => cursor,
-                    None => cursor.insert(open(driver, query, part, inner.as_deref(), extent).await?),
+                    None => cursor.insert(open(driver, query, (part, only), start, extent).await?),
                 };
                 unread(driver, cursor, queue, part).await?
             }
@@ -139,67 +128,17 @@ pub(crate) async fn pending(
     Ok(Page { rows, next: None })
 }
 
-/// Checks that the queue exists, and requests the first reads of all parts, so that they share one phase.
-fn prefetch(work: &mut Work<'_>, query: &PendingQuery, extent: Extent) -> VerbResult<()> {
-    let queue = work.look_up(|catalog| catalog.queue(&query.queue))?.number;
-    if query.only.is_none() && query.filter.key.is_none() && query.filter.message_id.is_none() && query.state.is_none()
-    {
-        // Each part meets any error again.
-        drop(heads(work, (None, Some(&query.queue)), Kept::InErrorQueue, extent));
-        drop(runs_for(work, Some(&query.queue)));
-        drop(work.need([], [queue]));
-    }
-    Ok(())
-}
-
-/// Looks for a message where that needs no scan: among the failed and delayed ones, and where this context last saw it.
-async fn by_id(driver: &mut Driver<'_>, query: &PendingQuery) -> VerbResult<Vec<PendingMessage>> {
-    let id = query.filter.message_id.as_ref();
-    let failed = driver.look(|work| heads(work, (id, None), Kept::InPlace, Extent::Page)).await?.unwrap_or_default();
-    let mut attempts = Vec::new();
-    if !failed.is_empty() {
-        attempts.extend([(FAILED, failed.clone(), None), (QUEUED, failed, None)]);
-    }
-    if let Some((address, order)) = id.and_then(|id| driver.core.places.get(Uuid::try_parse(id).ok()?)) {
-        attempts.push((QUEUED, vec![Changed::conversation(address.0.conversation)], Some(position_of(address, order))));
-    }
-    let mut rows = Vec::new();
-    for (part, only, position) in attempts {
-        if rows.is_empty() && query.needs(part) {
-            let narrow = PendingQuery { only: Some(only), ..PendingQuery::new(&query.queue, &query.filter, None) };
-            let mut cursor = open(driver, &narrow, part, position.as_deref(), Extent::Page).await?;
-            rows = unread(driver, &mut cursor, &query.queue, part).await?.rows;
-            rows.retain(|message| query.has(message));
-        }
-    }
-    if rows.is_empty() && query.needs(DELAYED) {
-        rows = delayed(driver, query, None).await?.rows;
-        rows.retain(|message| query.has(message));
-    }
-    Ok(rows)
-}
-
 async fn open<'a>(
     driver: &mut Driver<'a>,
-    query @ PendingQuery { queue, filter, only, .. }: &PendingQuery,
-    part: u32,
+    PendingQuery { queue, filter, .. }: &PendingQuery,
+    (part, only): (u32, Option<&[Changed]>),
     position: Option<&[f64]>,
     extent: Extent,
 ) -> VerbResult<Cursor<'a>> {
     let only_ready = RowFilter { status: Some(vec![Status::Ready.number().into()]), ..RowFilter::default() };
-    let rows = RowQuery { filter: only_ready, key: filter.key.clone() };
-    let looked_up = driver.look(|work| match part {
-        _ if only.is_some() || (filter.key.is_some() && filter.message_id.is_none()) => Ok(None),
-        QUEUED if !query.is_covered(work)? => Ok(None),
-        _ => {
-            let kept = if part == QUEUED { Kept::InPlace } else { Kept::InErrorQueue };
-            heads(work, (filter.message_id.as_ref(), Some(queue)), kept, extent)
-        }
-    });
-    let looked_up = looked_up.await?;
-    let only = only.as_deref().or(looked_up.as_deref());
+    let filter = RowQuery { filter: only_ready, key: filter.key.clone() };
     let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true, only };
-    Cursor::open(driver, selection, rows, position, extent).await
+    Cursor::open(driver, selection, filter, position, extent).await
 }
 
 async fn unread<'a>(
@@ -212,7 +151,7 @@ async fn unread<'a>(
     let own = rows.iter().filter(|rows| rows.failure_in(queue).is_some() == (part == FAILED));
     let mut rows: Vec<_> = own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect();
     if part == QUEUED {
-        note_places(driver.core, &rows);
+        pending_places::note(driver.core, &rows);
         waits::explain(driver, queue, &mut rows).await?;
     } else {
         waits::explain_failed(driver, &mut rows).await?;
@@ -221,39 +160,29 @@ async fn unread<'a>(
     Ok(Page { rows, next })
 }
 
-fn note_places(context: &Context, messages: &[PendingMessage]) {
-    for message in messages {
-        if let (Ok(id), Some(address)) = (Uuid::try_parse(&message.message_id), message.address) {
-            context.places.put(id, address, message.place.order.to_u64().unwrap_or_default());
-        }
-    }
-}
-
 async fn delayed(
     driver: &mut Driver<'_>,
-    PendingQuery { queue, filter, only, .. }: &PendingQuery,
+    PendingQuery { queue, filter, .. }: &PendingQuery,
+    only: Option<&[Changed]>,
     position: Option<&[f64]>,
 ) -> VerbResult<Page<PendingMessage>> {
-    let Page { rows, next } = match (&filter.message_id, &filter.key, only) {
-        (Some(id), ..) => Page { rows: driver.look(|work| delayed_by_id(work, queue, id)).await?, next: None },
-        (_, Some(key), _) => Page { rows: driver.look(|work| delayed_of_key(work, queue, key)).await?, next: None },
-        (.., Some(only)) => Page { rows: driver.look(|work| delayed_at(work, queue, only)).await?, next: None },
-        _ => {
+    let Page { rows, next } = match (&filter.key, only) {
+        (None, None) => {
             let filter = DelayedFilter { destination: Some(Rc::clone(queue)), ..DelayedFilter::default() };
             select_delayed(driver, &filter, position, Extent::Page).await?
+        }
+        (key, only) => {
+            let rows = driver.look(|work| match (only, key) {
+                (None, Some(key)) => delayed_of_key(work, queue, key),
+                (only, _) => delayed_at(work, queue, only.unwrap_or_default()),
+            });
+            Page { rows: rows.await?, next: None }
         }
     };
     let refs: Vec<_> = rows.iter().map(Delayed::message).collect();
     let mut rows: Vec<_> = rows.into_iter().map(PendingMessage::of_stored).collect();
     waits::explain_delayed(driver, &refs, &mut rows).await?;
     Ok(Page { rows, next })
-}
-
-fn delayed_by_id(work: &mut Work<'_>, queue: &Rc<str>, id: &str) -> VerbResult<Vec<Delayed>> {
-    // An unreadable run goes to the error queue when it is due.
-    let found = pass_over(change::find(work, id), &mut None)?.flatten().filter(|found| found.in_run().is_some());
-    let own = found.filter(|found| found.delayed.to.queue_and_key().is_some_and(|(own, _)| own == queue));
-    with_bodies(work, own.map(|found| Delayed::clone(&found.delayed)).into_iter().collect())
 }
 
 fn delayed_of_key(work: &mut Work<'_>, queue: &Rc<str>, key: &Rc<str>) -> VerbResult<Vec<Delayed>> {

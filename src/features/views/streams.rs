@@ -259,7 +259,7 @@ pub(super) fn places(streams: &[Stream<'_>], filter: &RowQuery) -> Vec<f64> {
 
 /// The position from which one row is read.
 pub(super) fn position_of((id, (class, number)): RowAddress, order: u64) -> Vec<f64> {
-    vec![float(order) - 1.0, 1.0, stream_name(id, class), float(number)]
+    vec![float(order) - 1.0, 1.0, float(order), 0.0, stream_name(id, class), float(number)]
 }
 
 fn stream_name(id: EndpointId, class: Class) -> f64 {
