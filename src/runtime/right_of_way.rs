@@ -21,8 +21,10 @@ use crate::runtime::core::Core;
 const SAMPLE: u32 = 8;
 /// They are if their readers wait this many times as long for the storage.
 const QUICK: f64 = 4.0;
-/// Milliseconds between the checks of either side, and between the receives of a reader that yields.
-const PERIOD: f64 = 250.0;
+/// Milliseconds between the receives of a reader that yields.
+const PAUSE: f64 = 250.0;
+/// The milliseconds without a commit after which either side takes the backlog to be over.
+const QUIET: f64 = 500.0;
 
 /// The state of each queue that has readers here.
 pub(crate) type Ways = RefCell<LiteMap<Rc<str>, Rc<Way>>>;
@@ -33,8 +35,8 @@ pub(crate) struct Way {
     sample: Cell<(u32, f64, f64)>,
     /// Another context has changed the queue since the last check.
     is_shared: Cell<bool>,
-    /// A sample has been quick since the last check.
-    is_quick: Cell<bool>,
+    /// This one has handled a message since the last check.
+    is_active: Cell<bool>,
     /// Its task asks for the right of way, has it or yields. Dropping this ends the task.
     task: RefCell<Option<oneshot::Sender<()>>>,
     is_yielding: Cell<bool>,
@@ -61,7 +63,7 @@ impl Core {
     /// Delays a reader's receive while it yields, unless `ended` comes first.
     pub(crate) async fn give_way(&self, queue: &str, ended: &Notifier) {
         if let Some(way) = self.way(queue).filter(|way| way.is_yielding.get()) {
-            select(select(way.ended.listen(), ended.listen()), self.host.pulse.timer.sleep(PERIOD)).await;
+            select(select(way.ended.listen(), ended.listen()), self.host.pulse.timer.sleep(PAUSE)).await;
         }
     }
 
@@ -69,14 +71,15 @@ impl Core {
     pub(crate) fn note_handled(&self, queue: &str, handling: f64, storing: f64, has_next: bool) {
         let Sharing::Locks(locks) = &self.host.sharing else { return };
         let way = self.way(queue).unwrap_or_else(|| Rc::clone(self.ways.borrow_mut().entry(queue.into()).or_default()));
+        way.is_active.set(true);
         let (count, handled, stored) = way.sample.take();
         let (count, handled, stored) = (count + 1, handled + handling, stored + storing);
         if has_next && count < SAMPLE {
             return way.sample.set((count, handled, stored));
         }
-        way.is_quick.set(has_next && handled * QUICK < stored);
+        let is_quick = has_next && handled * QUICK < stored;
         let mut task = way.task.borrow_mut();
-        if !way.is_quick.get() && !way.is_yielding.get() {
+        if !is_quick && !way.is_yielding.get() {
             *task = None;
         } else if task.as_ref().is_none_or(oneshot::Sender::is_canceled) && way.is_shared.take() {
             let (running, stopped) = oneshot::channel();
@@ -91,14 +94,14 @@ impl Core {
 impl Way {
     async fn contend(self: Rc<Self>, locks: Rc<dyn Locks>, timer: Rc<dyn Timer>, lock: String) {
         if let Some(_right_of_way) = locks.try_lock(&lock).await {
-            while self.is_quick.take() {
-                timer.sleep(PERIOD).await;
+            while self.is_active.take() {
+                timer.sleep(QUIET).await;
             }
             return;
         }
         self.is_yielding.set(true);
         let mut released = locks.lock(&lock);
-        while let Either::Right(_) = select(&mut released, timer.sleep(PERIOD)).await
+        while let Either::Right(_) = select(&mut released, timer.sleep(QUIET)).await
             && self.is_shared.take()
         {}
         self.is_yielding.set(false);
