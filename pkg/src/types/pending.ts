@@ -25,11 +25,11 @@ export type Dependency =
       key: Key;
     };
 
-/** Selects pending messages. An absent field matches every message. Without `key`, a call reads the whole queue. */
+/** Selects pending messages. An absent field matches every message. */
 export interface PendingFilter {
   /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. Null counts as absent, but `cancel` and `retryNow` accept it only with a `messageId`. */
   key?: Key | null;
-  /** The message with this id. Without `key`, finding it reads the queue. */
+  /** The message with this id. If it is ready, and this tab has neither stored nor listed it lately, finding it reads the messages of `key`, or else of the queue. */
   messageId?: MessageId;
   /** Those in this state. */
   state?: PendingMessage["state"];
