@@ -46,10 +46,8 @@ impl GroupState<'_> {
         let (group, mut conversation, role) = self.locked(work)?;
         // A dry run stores nothing, so it needs no revision.
         let revision = if work.is_dry_run() { 0 } else { membership::state_revision(work, &group)? };
-        // Only a queue's own service has lanes.
-        let may_have_lanes = work.catalog.queues.contains_key(conversation.service(role));
-        if state.value.value().is_undefined() && may_have_lanes && !work.is_dry_run() {
-            let_empty_lanes_go(work, &group, &conversation)?;
+        if state.value.value().is_undefined() && !work.is_dry_run() {
+            let_empty_lanes_go(work, &group, &conversation, role)?;
         }
         if let Some(side) =
             conversation.side_mut(role).as_mut().filter(|side| side.group.is_none() && !side.has_group_state)
@@ -71,7 +69,12 @@ impl GroupState<'_> {
 }
 
 /// Saves the lanes that only the state has kept, so that the flush removes them. `member` is any of the group's.
-fn let_empty_lanes_go(work: &mut Work<'_>, group: &str, member: &Conversation) -> VerbResult<()> {
+fn let_empty_lanes_go(work: &mut Work<'_>, group: &str, member: &Conversation, role: Role) -> VerbResult<()> {
+    // Only a queue's own service has lanes. The first line makes sure that the catalog is current.
+    work.queue_of(member.require_side(role)?.service)?;
+    if !work.catalog.queues.contains_key(member.service(role)) {
+        return Ok(());
+    }
     let mut numbers = vec![member.number];
     numbers.extend(membership::members(work, group)?.iter().map(|side| side.conversation));
     work.need(numbers.iter().copied(), [])?;
