@@ -69,16 +69,12 @@ async fn ask(preview: &Preview<'_>, question: Question<'_>) -> Result<Reply> {
     .await
 }
 
-/// Waits for the transaction's turn. A position begins with the number of verbs that the first read has seen, and later
-/// reads see the same ones. Returns the rest of the position.
-async fn preview_at<'a, 'p>(
-    transaction: &'a Transaction,
-    position: Option<&'p [f64]>,
-) -> Result<(Preview<'a>, Option<&'p [f64]>)> {
-    let mut preview = transaction.preview().await?;
-    let (seen, position) = position.and_then(<[f64]>::split_first).unzip();
-    preview.verbs.truncate(seen.and_then(ToPrimitive::to_usize).unwrap_or(usize::MAX));
-    Ok((preview, position))
+/// A position begins with the number of verbs that the first read has seen, and later reads see the same ones. Returns
+/// the rest of the position.
+fn rewind<'a>(preview: &mut Preview<'_>, position: Option<&'a [f64]>) -> Option<&'a [f64]> {
+    let (seen, position) = position?.split_first()?;
+    preview.verbs.truncate(seen.to_usize().unwrap_or(usize::MAX));
+    Some(position)
 }
 
 /// All pages see the same verbs, so a loop that sends a message for each row ends.
@@ -90,7 +86,8 @@ pub(crate) async fn select(
     extent: Extent,
 ) -> Result<Page<Rows>> {
     filter.check()?;
-    let (preview, position) = preview_at(transaction, position).await?;
+    let mut preview = transaction.preview().await?;
+    let position = rewind(&mut preview, position);
     let Reply::Rows(mut page) = ask(&preview, Question::Select(queue, filter, position, extent)).await? else {
         return Err(unexpected());
     };
@@ -143,7 +140,8 @@ pub(crate) async fn retained(
     position: Option<&[f64]>,
 ) -> Result<Page<Rows>> {
     check_retained(filter)?;
-    let (preview, _) = preview_at(transaction, position).await?;
+    let mut preview = transaction.preview().await?;
+    rewind(&mut preview, position);
     let Reply::Rows(page) = ask(&preview, Question::Retained(filter)).await? else { return Err(unexpected()) };
     Ok(Page { next: Some(vec![float(message::count(preview.verbs.len()))]), ..page })
 }

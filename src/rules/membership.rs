@@ -81,9 +81,8 @@ pub(crate) fn leave(work: &mut Work<'_>, conversation: &Conversation, role: Role
         None if side.has_group_state => forget_state(work, &conversation.own_group(role)),
         None => {}
         Some(group) => {
-            let is_last = some_members(work, group, Some(id))?.is_empty();
             work.set_member(member_key(group, id), None);
-            if is_last {
+            if some_members(work, group)?.is_empty() {
                 forget_state(work, group);
             }
         }
@@ -103,27 +102,28 @@ pub(crate) fn members(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<Endpoi
     Ok(with_changes(work, group, stored, &range, usize::MAX))
 }
 
-/// Some members other than `except`; none only if the group has none. It continues at the page where it last found some,
-/// so that ending all members does not pass the ended ones again and again.
-fn some_members(work: &mut Work<'_>, group: &Rc<str>, except: Option<EndpointId>) -> VerbResult<Vec<EndpointId>> {
+/// Some members; none only if the group has none. It continues at the page where it last found some, so that ending all
+/// members does not pass the ended ones again and again.
+fn some_members(work: &mut Work<'_>, group: &str) -> VerbResult<Vec<EndpointId>> {
     loop {
         let first = work.changes.member_pages.get(group).copied().unwrap_or(FIRST);
-        let range = members_from(group, first);
+        let mut range = members_from(group, first);
         let stored = sides(work.get_keys(StoreName::Members, range.clone(), Some(PAGE))?);
         let next = stored.last().copied().filter(|_| count(stored.len()) == u64::from(PAGE));
-        let upper = next.map_or(range.upper, |next| Bound::Including(member_key(group, next)));
-        let mut found = with_changes(work, group, stored, &Range { upper, lower: range.lower }, 2);
-        found.retain(|side| Some(*side) != except);
-        match next {
-            Some(next) if found.is_empty() => _ = work.changes.member_pages.insert(Rc::clone(group), next),
-            // An undo or another commit may have added members to the earlier pages.
-            None if found.is_empty() && first != FIRST => {
-                found = members(work, group)?;
-                found.retain(|side| Some(*side) != except);
-                work.changes.member_pages.remove(group);
-                return Ok(found);
-            }
-            _ => return Ok(found),
+        if let Some(next) = next {
+            range.upper = Bound::Including(member_key(group, next));
+        }
+        let mut found = with_changes(work, group, stored, &range, 1);
+        if !found.is_empty() || (next.is_none() && first == FIRST) {
+            return Ok(found);
+        }
+        if next.is_none() {
+            // An undo, a move or another commit may have added members to the earlier pages.
+            found = members(work, group)?;
+        }
+        work.changes.member_pages.insert(group.into(), next.unwrap_or(FIRST));
+        if next.is_none() {
+            return Ok(found);
         }
     }
 }
@@ -177,7 +177,7 @@ pub(crate) fn any_member(work: &mut Work<'_>, group: &str) -> VerbResult<Option<
             return Ok(Some((conversation, own.side.role)));
         }
     }
-    for side in some_members(work, &group.into(), None)? {
+    for side in some_members(work, group)? {
         if let Some(conversation) = pass_over(work.conversation(side.conversation), &mut problem)?.flatten()
             && conversation.side(side.role).is_some()
         {

@@ -4,7 +4,7 @@
 //! A verb is a synchronous function, so it cannot close an IndexedDB transaction by awaiting something else. When it
 //! asks for a record that is not read yet, it returns [`Interrupt::NeedsRead`]. The driver reads everything missing at
 //! once, undoes the verb's effects and runs it again. A verb must therefore be safe to repeat: every change to stored
-//! state goes through [`Work`], which can undo it.
+//! state goes through [`Work`], which can undo it. In a transaction's commit, only the interrupted verb runs again.
 //!
 //! Effects stay in memory until `rules::flush`. Verbs that share a storage transaction see each other's effects there.
 

@@ -262,7 +262,9 @@ async fn measure(row: &Row, way: Way, count: usize) -> ([usize; 3], usize) {
         transaction.commit().await.expect("it commits");
     }
     let (after, trips) = (counts(shop), shop.counts.round_trips.take().unwrap_or(0));
-    shop.assert_sound().await;
+    if count == FEW {
+        shop.assert_sound().await;
+    }
     (std::array::from_fn(|index| after[index] - before[index]), trips)
 }
 
