@@ -107,6 +107,8 @@ inPage("the first retained row is read alone, and the rest of its list leaves ou
   const broker = await h.openShop({ counter: { retention: true } }, { codec });
   const conversation = await h.dialog(broker);
   for (const body of [1, 2, 3]) await conversation.send("Order", body);
+  // Opening has tried the codec.
+  decoded = 0;
   await broker.transaction(async (tx) => {
     void tx.send(conversation, "Order", 4);
     const record = tx.retained({ conversation, reverse: true });
