@@ -14,7 +14,7 @@ import { logWarning, warnOfLimits } from "./client/warnings.js";
 import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading, safely } from "./util/errors.js";
 import { onResume } from "./util/resume.js";
-import { announce, fire, fireCritical, particulars } from "./client/events.js";
+import { announce, fire, fireCritical, watchHook } from "./client/events.js";
 import { noting } from "./client/failure-events.js";
 import { swapInstanceId } from "./util/eviction.js";
 import { cancelFilter, discardFilter, redriveFilter, retryFilter } from "./client/filters.js";
@@ -312,13 +312,7 @@ export class PocketBroker extends Target implements Broker {
   watched(): Watched { return watched(this.#owner, this.#routes); }
 
   /** For the entry for service workers. */
-  get [WATCH](): WatchHook {
-    const core = this.#core;
-    return {
-      particulars: (detail) => particulars.get(detail),
-      rest: (cost, isOutdated) => (core.closed === undefined ? core.raw.rest(cost, isOutdated) : undefined),
-    };
-  }
+  get [WATCH](): WatchHook { return watchHook(this.#core); }
 
   get [SYNC](): SyncHook {
     const core = this.#core;

@@ -16,6 +16,8 @@ use litemap::LiteMap;
 use crate::base::{Notifier, Timer};
 use crate::context::locks::{Locks, Sharing};
 use crate::runtime::core::Core;
+use crate::verbs::receive::Span;
+use crate::verbs::{ReceiveOptions, Verb};
 
 /// So many messages decide whether the handlers are quick.
 const SAMPLE: u32 = 8;
@@ -61,8 +63,10 @@ impl Core {
     }
 
     /// Delays a reader's receive while it yields, unless `ended` comes first.
-    pub(crate) async fn give_way(&self, queue: &str, ended: &Notifier) {
-        if let Some(way) = self.way(queue).filter(|way| way.is_yielding.get()) {
+    pub(crate) async fn give_way(&self, verb: &Verb, ended: &Notifier) {
+        if let Verb::Receive(queue, ReceiveOptions { activated: true, .. }, Span::Group) = verb
+            && let Some(way) = self.way(queue).filter(|way| way.is_yielding.get() && !verb.names_a_group())
+        {
             select(select(way.ended.listen(), ended.listen()), self.host.pulse.timer.sleep(PAUSE)).await;
         }
     }

@@ -1,6 +1,7 @@
 import { errorKind } from "../util/retry-later.js";
+import type { Core } from "./core.js";
 import { counting, reportUnlessHeard, type Source } from "./failure-events.js";
-import type { Particulars } from "../util/watch-hook.js";
+import type { Particulars, WatchHook } from "../util/watch-hook.js";
 import type { Notice, RawThrown } from "../wasm/raw.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Message } from "../types/messages.js";
@@ -8,7 +9,14 @@ import type { Message } from "../types/messages.js";
 const ON_HOLD = "It is on hold, and the later messages of its key or conversation wait until you call `returnToSource` or `discardFailed`. ";
 
 /** By the detail of a `changed` event. */
-export const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();
+const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();
+
+export function watchHook(core: Core): WatchHook {
+  return {
+    particulars: (detail) => particulars.get(detail),
+    rest: (cost, isOutdated) => (core.closed === undefined ? core.raw.rest(cost, isOutdated) : undefined),
+  };
+}
 
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */
 export function announce(target: Source, notice: Notice): void {

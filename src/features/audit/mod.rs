@@ -20,6 +20,7 @@ mod bodies;
 mod dedupe;
 pub(crate) mod delayed;
 mod dependencies;
+mod failures;
 pub(crate) mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,6 @@ use std::fmt;
 use num_traits::ToPrimitive;
 
 use crate::base::{EndpointId, Result, Role, Value};
-use crate::model::failure_lookup::FailureLookup;
 use crate::model::record::float;
 use crate::model::{
     Catalog, Conversation, Counters, Due, DueKind, EndpointRecord, HeldEntry, Lane, OutgoingEntry, Queue, ReadyEntry,
@@ -191,13 +191,7 @@ impl Audit {
             expected.members.insert(lane.name());
             expected.members.extend(conversation.failed().map(|failed| failed.lookup(conversation.number)));
         }
-        for lookup in FailureLookup::all(Some(conversation)) {
-            let (class, number) = lookup.row;
-            let mut runs = self.runs.get(&lookup.side).into_iter().flatten();
-            let run = runs.find(|run| run.class == class && (run.first()..=run.last).contains(&number));
-            let id = run.and_then(|run| Some(run.id_of((number - run.first()).to_usize()?)));
-            expected.members.extend(id.map(|id| lookup.by_id(&id)).into_iter().chain([lookup.by_source()]));
-        }
+        expected.members.extend(self.failure_lookups(conversation));
         expected.due.extend(Due::lifetime(conversation).map(|due| due.key()));
         expected.due.extend(conversation.closes.map(|closes| Due::closes(conversation.number, closes).key()));
         if let Some(key) = Reuse::of(conversation).map(|reuse| reuse.key()) {

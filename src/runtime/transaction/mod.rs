@@ -46,8 +46,8 @@ use crate::runtime::wait_for::wait_for;
 use crate::store::{Mode, StoreName, transact};
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
-use crate::verbs::receive::{Span, note_received};
-use crate::verbs::{Answer, ReceiveOptions, Results, StateRead, Verb};
+use crate::verbs::receive::note_received;
+use crate::verbs::{Answer, Results, StateRead, Verb};
 use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -247,11 +247,7 @@ impl Transaction {
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
-            if let Verb::Receive(queue, ReceiveOptions { activated: true, .. }, Span::Group) = &*verb
-                && !verb.names_a_group()
-            {
-                self.core.give_way(queue, &self.ended).await;
-            }
+            self.core.give_way(&verb, &self.ended).await;
             if self.must_wait(&verb) {
                 return self.check_open().map(|()| Answer::Received(Vec::new(), Vec::new()));
             }
