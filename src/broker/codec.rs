@@ -26,9 +26,9 @@ use crate::runtime::core::Core;
 impl Broker {
     /// As [`Broker::open`]. A new database stores `codec`, and an existing one refuses another.
     pub async fn open_with_codec(host: Host, codec: Value) -> Result<Self> {
-        let (core, chores) = Core::open(host, codec).await?;
+        let (core, due) = Core::open(host, codec).await?;
         initialize_store(&core).await?;
-        core.start(chores);
+        core.start(due);
         Ok(Self::on(core))
     }
 

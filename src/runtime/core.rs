@@ -4,8 +4,6 @@ use std::cell::{Cell, RefCell};
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
-use futures_util::future::join;
-
 use crate::base::{Error, ErrorCode, Instant, Result, Value};
 use crate::context::Context;
 use crate::context::gate::{Gate, gated};
@@ -17,24 +15,14 @@ use crate::rules::upgrade;
 use crate::runtime::commit::GroupCommit;
 use crate::runtime::leaving::Leaving;
 use crate::runtime::poller::{Poller, first_due};
-use crate::runtime::reserve::{Reserve, stored_blocks};
+use crate::runtime::reserve::Reserve;
 use crate::runtime::right_of_way::Ways;
 use crate::runtime::speculation::Speculation;
 use crate::runtime::store_poller::StorePoller;
-use crate::runtime::sweeper;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::unrouted::Unrouted;
 use crate::runtime::wait_for::QueueNotifier;
 use crate::store::{Key, Mode, StoreName, Tx, transact};
-
-const OPENING: [StoreName; 6] = [
-    StoreName::Journal,
-    StoreName::Meta,
-    StoreName::Definitions,
-    StoreName::Queues,
-    StoreName::Due,
-    StoreName::Delayed,
-];
 
 /// Receives every notification.
 pub type Listener = Rc<dyn Fn(&Notification)>;
@@ -76,13 +64,6 @@ pub(crate) struct Core {
     listeners: RefCell<Vec<(u64, Listener)>>,
 }
 
-/// What the background work needs. [`Core::open`] reads it, so that the first call does not wait behind further reads.
-pub(crate) struct Chores {
-    due: Option<Instant>,
-    has_sweep: bool,
-    blocks: Vec<Key>,
-}
-
 impl Deref for Core {
     type Target = Context;
 
@@ -93,18 +74,16 @@ impl Deref for Core {
 
 impl Core {
     /// Opens the database, writes its birth record if it has none, and reads the definitions. The cost does not depend
-    /// on the number of rows, except once for an upgrade.
-    pub(crate) async fn open(host: Host, codec: Value) -> Result<(Rc<Self>, Chores)> {
+    /// on the number of rows, except once for an upgrade. Also returns the earliest due time.
+    pub(crate) async fn open(host: Host, codec: Value) -> Result<(Rc<Self>, Option<Instant>)> {
         let gate = Rc::<Gate>::default();
         let host = gated(host, &gate);
+        let scope = [StoreName::Meta, StoreName::Definitions, StoreName::Queues, StoreName::Due, StoreName::Delayed];
         let ids = Rc::clone(&host.ids);
-        let ((instance_id, birth, catalog), (chores, stamp)) =
-            transact(&*host.store, &OPENING, Mode::ReadWrite, async |tx| {
+        let ((instance_id, birth, catalog), (due, stamp)) =
+            transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
                 let birth = load::birth(tx, &*ids, &codec).await?;
-                let (due, (has_sweep, blocks)) =
-                    join(first_due(tx, host.clock.now()), join(sweeper::is_pending(tx), stored_blocks(tx))).await;
-                let (due, stamp) = due?;
-                Ok::<_, Error>((birth, (Chores { due, has_sweep: has_sweep?, blocks: blocks? }, stamp)))
+                Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
             })
             .await?;
         let core = Self {
@@ -135,20 +114,18 @@ impl Core {
         }
         core.stamp_ages.note(stamp, &*core.host.clock);
         core.poller.observe(core.host.clock.now());
-        Ok((Rc::new(core), chores))
+        Ok((Rc::new(core), due))
     }
 
-    /// Starts the background work of an opened database.
-    pub(crate) fn start(self: &Rc<Self>, chores: Chores) {
+    /// Starts the background work of an opened database. `due` is the time that [`Core::open`] returned.
+    pub(crate) fn start(self: &Rc<Self>, due: Option<Instant>) {
         if let Sharing::Locks(locks) = &self.host.sharing {
             let core = Rc::downgrade(self);
             locks.on_lost(Rc::new(move |group| _ = core.upgrade().map(|core| core.lost(group, None))));
         }
-        if chores.has_sweep {
-            sweeper::resume(self);
-        }
-        self.start_reserve(chores.blocks);
-        if let Some(at) = chores.due {
+        crate::runtime::sweeper::resume(self);
+        self.start_reserve();
+        if let Some(at) = due {
             self.poll_by(at);
         }
     }

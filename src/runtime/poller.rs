@@ -11,7 +11,7 @@ use std::cell::Cell;
 use std::rc::{Rc, Weak};
 
 use futures_util::FutureExt;
-use futures_util::future::{Either, LocalBoxFuture, join, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 
 use crate::base::{BLUR, BreakerState, Error, ErrorCode, Instant, Notifier, Result};
 use crate::model::NEVER;
@@ -269,11 +269,10 @@ const FIRST_DUE: [StoreName; 3] = [StoreName::Meta, StoreName::Due, StoreName::D
 /// The earliest time at which a due row, a delayed message or a clock that was set back needs a poll. Also returns the
 /// next stamp.
 pub(crate) async fn first_due(tx: &Tx, now: Instant) -> Result<(Option<Instant>, u64)> {
-    let first = async |store, range| tx.get_keys(store, &range, Some(1)).await;
-    let keys = join(first(StoreName::Due, Range::all()), first(StoreName::Delayed, all_messages()));
-    let ((rows, messages), skew) = join(keys, clock_skew::next(tx, now)).await;
-    let (rows, messages, (set_back, stamp)) = (rows?, messages?, skew?);
-    let due = rows.iter().chain(&messages).filter_map(|key| key.to_value().item(0).number());
+    let mut due = tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
+    due.extend(tx.get_keys(StoreName::Delayed, &all_messages(), Some(1)).await?);
+    let due = due.iter().filter_map(|key| key.to_value().item(0).number());
+    let (set_back, stamp) = clock_skew::next(tx, now).await?;
     Ok((due.chain(set_back).reduce(f64::min), stamp))
 }
 

@@ -58,29 +58,24 @@ fn is_full(error: &Error) -> bool {
     error.code() == ErrorCode::QuotaExceeded
 }
 
-pub(super) async fn stored_blocks(tx: &Tx) -> Result<Vec<Key>> {
-    tx.get_keys(StoreName::Journal, &Range::prefix(vec!["reserve".into()]), None).await
-}
-
-fn missing(stored: &[Key]) -> impl Iterator<Item = Key> {
-    (0..BLOCKS).map(|number| Key::list(["reserve".into(), number.into()])).filter(|key| !stored.contains(key))
+fn blocks() -> Range {
+    Range::prefix(vec!["reserve".into()])
 }
 
 impl Core {
-    /// Creates or completes the reserve in the background. `stored`: the blocks that the database was opened with.
-    pub(super) fn start_reserve(self: &Rc<Self>, stored: Vec<Key>) {
-        self.reserve.has_existed.set(!stored.is_empty());
-        if self.host.store.has_quota() && missing(&stored).next().is_some() {
+    /// Creates or completes the reserve in the background.
+    pub(super) fn start_reserve(self: &Rc<Self>) {
+        if self.host.store.has_quota() {
             let core = Rc::clone(self);
             // After a failure, later commits try again.
-            (self.host.spawn)(async move { _ = core.refill_reserve(Some(stored)).await }.boxed_local());
+            (self.host.spawn)(async move { _ = core.refill_reserve().await }.boxed_local());
         }
     }
 
     /// Fails if new data would take the space of released blocks.
     pub(super) async fn require_reserve(&self) -> Result<()> {
         while self.reserve.short_for.get().is_some() {
-            match self.refill_reserve(None).await {
+            match self.refill_reserve().await {
                 Err(error) if is_full(&error) && self.reserve.has_existed.get() => {
                     if !self.compact().await {
                         return Err(error);
@@ -108,7 +103,7 @@ impl Core {
             return true;
         }
         // The blocks did not help. If they do not fit now, later commits try again.
-        _ = self.refill_reserve(None).await;
+        _ = self.refill_reserve().await;
         false
     }
 
@@ -151,21 +146,18 @@ impl Core {
         compactions.set(0);
         short_for.set(short_for.get().map(|commits| commits.saturating_add(1)));
         if short_for.get().is_some_and(u32::is_power_of_two) {
-            _ = self.refill_reserve(None).await;
+            _ = self.refill_reserve().await;
         }
     }
 
-    /// With `stored` it reads nothing, so the browser writes the blocks while this thread prepares the first call.
-    async fn refill_reserve(&self, stored: Option<Vec<Key>>) -> Result<()> {
+    async fn refill_reserve(&self) -> Result<()> {
         let Reserve { short_for, has_existed, .. } = &self.reserve;
         let refill = self.transact(&[StoreName::Journal], Mode::ReadWrite, async |tx| {
-            let stored = match &stored {
-                Some(stored) => stored.clone(),
-                None => stored_blocks(tx).await?,
-            };
+            let stored = tx.get_keys(StoreName::Journal, &blocks(), None).await?;
             has_existed.set(has_existed.get() || !stored.is_empty());
+            let keys = (0..BLOCKS).map(|number| Key::list(["reserve".into(), number.into()]));
             let mut filler = None;
-            for key in missing(&stored) {
+            for key in keys.filter(|key| !stored.contains(key)) {
                 tx.put(StoreName::Journal, key, filler.get_or_insert_with(|| noise(BLOCK_BYTES)).clone());
             }
             Ok(())
@@ -180,7 +172,7 @@ impl Core {
     async fn release_block(&self, kept: u32) -> bool {
         let release = || {
             self.transact(&[StoreName::Journal], Mode::Relaxed, async |tx| {
-                let stored = stored_blocks(tx).await?;
+                let stored = tx.get_keys(StoreName::Journal, &blocks(), None).await?;
                 let block = (0..).zip(stored).find(|(index, _)| *index == kept);
                 Ok(block.map(|(_, key)| tx.delete(StoreName::Journal, key)).is_some())
             })

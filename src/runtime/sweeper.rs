@@ -40,15 +40,6 @@ pub(crate) fn resume(core: &Rc<Core>) {
     (core.host.spawn)(sweep.boxed_local());
 }
 
-/// Whether an ended endpoint has runs left.
-pub(super) async fn is_pending(tx: &Tx) -> Result<bool> {
-    Ok(!tx.get_keys(StoreName::Meta, &markers(), Some(1)).await?.is_empty())
-}
-
-fn markers() -> Range {
-    Range::prefix(vec!["sweep".into()])
-}
-
 async fn sweep(core: &Core) -> Result<()> {
     core.dead.count.set(0);
     while !core.closed.get()
@@ -71,7 +62,8 @@ async fn sweep(core: &Core) -> Result<()> {
 
 /// Deletes one slice of an ended endpoint's runs. Returns `false` if no endpoint is left to sweep.
 async fn sweep_slice(tx: &Tx) -> Result<bool> {
-    let Some(record) = tx.first(StoreName::Meta, &markers()).await? else { return Ok(false) };
+    let range = Range::prefix(vec!["sweep".into()]);
+    let Some(record) = tx.first(StoreName::Meta, &range).await? else { return Ok(false) };
     let read = |record: &Value| -> Read<(EndpointId, u32, u64, u64)> {
         let mut fields = Fields::open(record)?;
         Ok((EndpointId::from_number(fields.number()?), fields.small()?, fields.number()?, fields.number()?))
