@@ -15,6 +15,7 @@ use litemap::LiteMap;
 
 use crate::base::{Notifier, Timer};
 use crate::context::locks::{Locks, Sharing};
+use crate::runtime::batch::Cancelled;
 use crate::runtime::core::Core;
 use crate::verbs::receive::Span;
 use crate::verbs::{ReceiveOptions, Verb};
@@ -23,8 +24,8 @@ use crate::verbs::{ReceiveOptions, Verb};
 const SAMPLE: u32 = 8;
 /// They are if their readers wait this many times as long for the storage.
 const QUICK: f64 = 4.0;
-/// Milliseconds between the receives of a reader that yields.
-const PAUSE: f64 = 250.0;
+/// Milliseconds between the receives of a reader that yields, in case the other context hangs.
+const PAUSE: f64 = 2_000.0;
 /// The milliseconds without a commit after which either side takes the backlog to be over.
 const QUIET: f64 = 500.0;
 
@@ -62,12 +63,15 @@ impl Core {
         self.way(queue).is_some_and(|way| way.is_yielding.get())
     }
 
-    /// Delays a reader's receive while it yields, unless `ended` comes first.
-    pub(crate) async fn give_way(&self, verb: &Verb, ended: &Notifier) {
+    /// Delays a reader's receive while it yields, unless it is cancelled or its transaction has `ended`.
+    pub(crate) async fn give_way(&self, verb: &Verb, cancelled: Option<&Cancelled>, ended: &Notifier) {
         if let Verb::Receive(queue, ReceiveOptions { activated: true, .. }, Span::Group) = verb
             && let Some(way) = self.way(queue).filter(|way| way.is_yielding.get() && !verb.names_a_group())
+            && cancelled.is_none_or(|cancelled| !cancelled())
         {
-            select(select(way.ended.listen(), ended.listen()), self.host.pulse.timer.sleep(PAUSE)).await;
+            // No queue has this name, so no commit wakes it.
+            let given_up = select(self.wake.listen(&"\0".into(), None, cancelled), ended.listen());
+            select(select(way.ended.listen(), given_up), self.host.pulse.timer.sleep(PAUSE)).await;
         }
     }
 

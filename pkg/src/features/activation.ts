@@ -212,7 +212,9 @@ export class ReaderPool implements Activation {
     try {
       if (
         await this.#startReader((unit) =>
-          backlog.take((group) => this.#readers.receive(unit, group === undefined ? {} : { group })),
+          backlog.take((group) =>
+            this.#readers.receive(unit, group === undefined ? {} : { group }, this.#stopping.signal),
+          ),
         )
       )
         return;

@@ -4,14 +4,18 @@ import { withPages } from "../fixtures/harness.mjs";
 
 const costOf = async (_h, _pb, [name, count]) => (await import("/fixtures/app-costs.mjs")).costOf(name, count);
 
-withPages("the work of an app costs the same beside ten times as much of something else", 1, async ([page], context) => {
-  for (const name of await page.step(async () => Object.keys((await import("/fixtures/app-costs.mjs")).ROWS))) {
-    await context.test(name, async () => {
-      const [few, many] = [await page.step(costOf, [name, 4]), await page.step(costOf, [name, 40])];
-      assert.ok(few > 0 && many <= 1.5 * few, `${few} storage transactions, then ${many}`);
-    });
-  }
-});
+withPages(
+  "the work of an app costs the same beside ten times as much of something else",
+  1,
+  async ([page], context) => {
+    for (const name of await page.step(async () => Object.keys((await import("/fixtures/app-costs.mjs")).ROWS))) {
+      await context.test(name, async () => {
+        const [few, many] = [await page.step(costOf, [name, 4]), await page.step(costOf, [name, 40])];
+        assert.ok(few > 0 && many <= 1.5 * few, `${few} storage transactions, then ${many}`);
+      });
+    }
+  },
+);
 
 withPages("a slow query is not read again after each commit of a drain, and shows its end", 1, async ([page]) => {
   const reads = await page.step(async (h, { watch }) => {
@@ -42,10 +46,15 @@ withPages("tabs with quick handlers do not ask for each other's locks", 3, async
   }, keys);
   const drain = async (h) => {
     let requests = 0;
-    h.patch(LockManager.prototype, "request", (original) => function (...args) {
-      requests += 1;
-      return original.apply(this, args);
-    });
+    h.patch(
+      LockManager.prototype,
+      "request",
+      (original) =>
+        function (...args) {
+          requests += 1;
+          return original.apply(this, args);
+        },
+    );
     const { handled } = await h.state.broker.drain("q", () => {});
     return { handled, requests };
   };
