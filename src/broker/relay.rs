@@ -20,7 +20,7 @@ impl Broker {
     /// 3. Call this with the checkpoint's `revision`, and keep the checkpoint that it returns.
     ///
     /// A record that can't be enqueued goes to the error queue. The records of a full queue stay staged.
-    /// A batch blocks the page while it is written, so give it a few hundred keys at most.
+    /// A batch blocks the page while it is written, so give it about a hundred keys at most.
     ///
     /// # Errors
     /// Storage errors, after which the relay repeats the steps.
