@@ -39,9 +39,10 @@ WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # Inlining and merging make the file smaller, but its gzip larger.
 # The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip, and so does --rereloop.
 WASM_PASSES := --flatten --rereloop -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
-# LLVM would inline all verbs into one function of over 100 KiB, which Chromium compiles whole at its first call. Small stack frames
-# also compress better. With a stack under 1 MiB, the address of a constant takes a byte less.
-CODEGEN := -C llvm-args=-inline-max-stacksize=64 -C link-arg=-zstack-size=917504
+# Without these the engine is about 20 KiB over its limit. Small stack frames repeat their offsets, which compresses well, and the browser
+# shares and hoists expressions by itself. With a stack under 1 MiB, the address of a constant takes a byte less.
+LLVM_ARGS := -inline-max-stacksize=32 -disable-machine-cse -disable-machine-licm
+CODEGEN := $(LLVM_ARGS:%=-C llvm-args=%) -C link-arg=-zstack-size=917504
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 

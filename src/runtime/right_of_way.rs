@@ -64,10 +64,11 @@ impl Core {
     }
 
     /// Delays a reader's receive while it yields, unless it is cancelled or its transaction has `ended`.
-    pub(crate) async fn give_way(&self, verb: &Verb, cancelled: Option<&Cancelled>, ended: &Notifier) {
+    /// `None`: it has ended already.
+    pub(crate) async fn give_way(&self, verb: &Verb, cancelled: Option<&Cancelled>, ended: Option<&Notifier>) {
         if let Verb::Receive(queue, ReceiveOptions { activated: true, .. }, Span::Group) = verb
             && let Some(way) = self.way(queue).filter(|way| way.is_yielding.get() && !verb.names_a_group())
-            && cancelled.is_none_or(|cancelled| !cancelled())
+            && let Some(ended) = ended.filter(|_| cancelled.is_none_or(|cancelled| !cancelled()))
         {
             // No queue has this name, so no commit wakes it.
             let given_up = select(self.wake.listen(&"\0".into(), None, cancelled), ended.listen());

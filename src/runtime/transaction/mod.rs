@@ -247,9 +247,7 @@ impl Transaction {
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
-            if self.is_open() {
-                self.core.give_way(&verb, cancelled.as_ref(), &self.ended).await;
-            }
+            self.core.give_way(&verb, cancelled.as_ref(), self.is_open().then_some(&self.ended)).await;
             if self.must_wait(&verb) {
                 return self.check_open().map(|()| Answer::Received(Vec::new(), Vec::new()));
             }

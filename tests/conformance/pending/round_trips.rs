@@ -70,7 +70,7 @@ async fn a_later_page_of_a_list_reads_its_runs_at_once(shop: &Shop) {
         };
         costs.push(round_trips(shop, read).await);
     }
-    assert_eq!(costs, [(7, 14), (3, 4), (3, 4)]);
+    assert_eq!(costs, [(7, 13), (3, 4), (3, 4)]);
     let whole = list(&shop.broker, &all()).await;
     assert!(rows.len() == 768 && rows.iter().zip(&whole).all(|(id, message)| *id == message.message_id));
 }
