@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
-use crate::base::{Error, ErrorCode, Instant, Result, Value};
+use crate::base::{Error, ErrorCode, Instant, Notifier, Result, Value};
 use crate::context::Context;
 use crate::context::gate::{Gate, gated};
 use crate::context::host::Host;
@@ -44,6 +44,8 @@ pub(crate) struct Core {
     /// For how many milliseconds live values have been read since one of them found the broker idle.
     pub(super) watched_for: Cell<f64>,
     pub(crate) commits: GroupCommit,
+    /// The running claim of conversation numbers. Other calls wait for it, because a claim is a commit.
+    claim: RefCell<Weak<Notifier>>,
     pub(super) leaving: Leaving,
     pub(super) ways: Ways,
     pub(super) reserve: Reserve,
@@ -94,6 +96,7 @@ impl Core {
             wake: QueueNotifier::default(),
             watched_for: Cell::new(0.0),
             commits: GroupCommit::default(),
+            claim: RefCell::default(),
             leaving: Leaving::default(),
             ways: Ways::default(),
             reserve: Reserve::default(),
@@ -172,6 +175,14 @@ impl Core {
             if let Some(number) = self.next_number() {
                 return Ok(number);
             }
+            let running = self.claim.borrow().upgrade().map(|claim| claim.listen());
+            if let Some(running) = running {
+                // The notifier is only ever dropped.
+                let _ = running.await;
+                continue;
+            }
+            let running = Rc::<Notifier>::default();
+            self.claim.replace(Rc::downgrade(&running));
             let claim = self.transact(&[StoreName::Meta], Mode::ReadWrite, async |tx| {
                 claim(tx, Number::Conversation, CONVERSATIONS).await
             });
@@ -179,7 +190,7 @@ impl Core {
                 Err(error) if self.repair(&error, &mut repaired).await? => continue,
                 claimed => claimed?,
             };
-            // Another BEGIN may have claimed a block meanwhile: one of the two goes unused.
+            // A commit may have claimed a block meanwhile: one of the two goes unused.
             self.conversations.set((claimed, claimed + CONVERSATIONS));
         }
     }

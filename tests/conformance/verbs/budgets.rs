@@ -266,3 +266,10 @@ async fn skipping_five_groups_held_by_another_tab_adds_one_storage_transaction(s
     }
     other.close().await;
 }
+
+#[apply(mount_with_locks)]
+async fn concurrent_dialogs_share_one_claim_of_conversation_numbers(shop: &Shop) {
+    shop.faults.reset_counts();
+    futures_util::future::join_all((0..20).map(|_| shop.begin())).await;
+    assert_eq!(shop.faults.calls(Operation::Begin), 2, "the claim, and one commit for all");
+}
