@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, Shared};
 
 use super::error::Result;
+use super::message::Row;
 use super::platform;
 use super::signals::Signals;
 use crate::base::Error;
@@ -39,9 +40,16 @@ impl Connection {
         self.core.host.pulse.timer.sleep(millis)
     }
 
-    /// Tells the live lists of all contexts about a change that no commit announces.
-    pub(super) fn announce(&self, queue: &Rc<str>) {
-        self.core.announce(&Notification { queues: vec![Rc::clone(queue)], ..Notification::default() });
+    /// Tells the live lists of all contexts about a change that no commit announces: of these rows, or else of any.
+    pub(super) fn announce(&self, queue: &Rc<str>, rows: &[Row]) {
+        let mut notification = Notification::default();
+        notification.touch(queue);
+        for stored in rows.iter().map(|row| &row.stored) {
+            for subject in stored.key.iter().chain([&stored.conversation_handle, &stored.conversation_group_id]) {
+                notification.subjects.add(subject);
+            }
+        }
+        self.core.announce(&notification);
     }
 }
 

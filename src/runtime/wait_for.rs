@@ -44,8 +44,9 @@ impl QueueNotifier {
     }
 
     pub(crate) fn notify(&self, queues: &[Rc<str>], subjects: Option<&[Rc<str>]>) {
+        let is_commit = !queues.is_empty() || subjects.is_some();
         self.wake(&|Listener { queue, subject, .. }| {
-            (queues.contains(queue) || queue.is_empty())
+            (queues.contains(queue) || (queue.is_empty() && is_commit))
                 && subject.as_ref().zip(subjects).is_none_or(|(subject, subjects)| subjects.contains(subject))
         });
     }

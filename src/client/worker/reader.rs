@@ -199,7 +199,7 @@ impl Readers {
             return;
         }
         taken.tx.engine.put_back();
-        self.connection.announce(&self.queue);
+        self.connection.announce(&self.queue, &[]);
     }
 
     /// Handles a failed batch in halves, and those that fail in halves again. What it leaves goes into a new batch.
@@ -225,7 +225,7 @@ impl Readers {
                 Ending::Deferred => break,
             }
         }
-        self.connection.announce(&self.queue);
+        self.connection.announce(&self.queue, &[]);
         Ok(())
     }
 
@@ -239,7 +239,7 @@ impl Readers {
         let handled = match unless(interrupted, self.call(taken)).await {
             None => {
                 tx.engine.withdraw().await;
-                self.connection.announce(&self.queue);
+                self.connection.announce(&self.queue, &[]);
                 return Ok(Ending::Deferred);
             }
             Some(Ok(result)) => match self.commit(taken, result).await {
@@ -276,7 +276,7 @@ impl Readers {
             return handled;
         }
         if !taken.is_announced {
-            self.connection.announce(&self.queue);
+            self.connection.announce(&self.queue, &taken.messages);
         }
         let timeout = self.options.timeout;
         let handled = unless(self.connection.core.host.timer.sleep(timeout), handling).await;
