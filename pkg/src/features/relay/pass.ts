@@ -15,7 +15,7 @@ import { WaitingBodies } from "./waiting-bodies.js";
 const FIRST_PAGE = 16;
 const MAX_PAGE = 2_048;
 /** Each message key is a lane to read and write. More of them in one commit would block the page, and keep other writers waiting. */
-const MAX_KEYS = 128;
+const MAX_KEYS = 96;
 const PAGE_BYTES = 4 * 1024 * 1024;
 
 /** What a pass has done. */
