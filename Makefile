@@ -38,7 +38,7 @@ BINDGEN := cargo run --quiet --locked --package pocket-broker-bindgen --
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # Inlining and merging make the file smaller, but its gzip larger.
 # The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip, and so does --rereloop.
-WASM_PASSES := --flatten --rereloop -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
+WASM_PASSES := --flatten --rereloop -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 8 --skip-pass=merge-similar-functions --skip-pass=local-cse
 # Without these the engine is about 20 KiB over its limit. Small stack frames repeat their offsets, which compresses well, and the browser
 # shares and hoists expressions by itself. With a stack under 1 MiB, the address of a constant takes a byte less.
 LLVM_ARGS := -inline-max-stacksize=32 -disable-machine-cse -disable-machine-licm
