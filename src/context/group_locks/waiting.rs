@@ -9,20 +9,22 @@ use futures_util::future::{LocalBoxFuture, select};
 use super::GroupLocks;
 use crate::base::Map;
 
+type Groups = Map<Rc<str>, ()>;
+
 /// The groups that one call found held.
 #[derive(Debug, Default)]
 pub(super) struct Contention {
     /// Groups that other contexts hold.
     pub(super) elsewhere: Vec<Rc<str>>,
     /// The groups that the call could not get, and the first of them.
-    passed: Map<Rc<str>, ()>,
+    passed: Groups,
     first: Option<Rc<str>>,
     /// One of them may have been released since.
     is_outdated: bool,
 }
 
 /// A sleeping call, with the groups that it could not get.
-pub(super) type Waiter = (Map<Rc<str>, ()>, oneshot::Sender<()>);
+pub(super) type Waiter = (Groups, oneshot::Sender<()>);
 
 impl GroupLocks {
     pub(super) fn pass(&self, group: &Rc<str>, call: u64) {
@@ -62,7 +64,7 @@ impl GroupLocks {
         self.wake_where(&|passed| groups.iter().any(|group| passed.contains_key(group)));
     }
 
-    fn wake_where(&self, is_meant: &dyn Fn(&Map<Rc<str>, ()>) -> bool) {
+    fn wake_where(&self, is_meant: &dyn Fn(&Groups) -> bool) {
         for contention in self.calls.borrow_mut().values_mut() {
             contention.is_outdated |= is_meant(&contention.passed);
         }
