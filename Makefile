@@ -41,7 +41,7 @@ WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 WASM_PASSES := --flatten --rereloop -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 8 --skip-pass=merge-similar-functions --skip-pass=local-cse
 # Without these the engine is about 20 KiB over its limit. Small stack frames repeat their offsets, which compresses well, and the browser
 # shares and hoists expressions by itself. With a stack under 1 MiB, the address of a constant takes a byte less.
-LLVM_ARGS := -inline-max-stacksize=32 -disable-machine-cse -disable-machine-licm
+LLVM_ARGS := -inline-max-stacksize=16 -disable-machine-cse -disable-machine-licm
 CODEGEN := $(LLVM_ARGS:%=-C llvm-args=%) -C link-arg=-zstack-size=917504
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
