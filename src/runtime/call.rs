@@ -54,6 +54,7 @@ pub(crate) async fn with_groups<T>(
     core.locks.ask_all(predicted.into_iter().map(|group| (group, call)).collect()).await;
     let (mut deadline, mut repaired) = (None, None);
     loop {
+        let wakes = core.locks.wakes();
         let interrupt = match attempt().await {
             Ok(answer) => {
                 core.repair_skipped();
@@ -84,7 +85,7 @@ pub(crate) async fn with_groups<T>(
             _ => return Err(interrupt.into()),
         }
         core.watch_holders(call);
-        let released = core.locks.released(call);
+        let released = core.locks.released(call, wakes);
         let deadline = deadline.get_or_insert_with(|| core.host.timer.sleep(timeout));
         if let Either::Left(_) = select(deadline, released).await {
             return Err(interrupt.into());

@@ -85,7 +85,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
     loop {
         // Listen before the attempt, so that nothing in between is missed.
         let woken = core.wake.listen(&wait.queue, wait.subject.clone(), cancelled);
-        let ended = ended.map(Notifier::listen);
+        let (ended, wakes) = (ended.map(Notifier::listen), core.locks.wakes());
         let found = attempt().await?;
         core.watch_holders(call);
         if is_over || !found.is_nothing() {
@@ -94,7 +94,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
         if cancelled.is_some_and(|cancelled| cancelled()) {
             return Err(aborted());
         }
-        let released = core.locks.released(call);
+        let released = core.locks.released(call, wakes);
         let deadline = deadline.get_or_insert_with(|| core.host.timer.sleep(wait.timeout));
         let mut wakers: Vec<LocalBoxFuture<'_, bool>> = vec![
             deadline.map(|()| true).boxed_local(),

@@ -82,6 +82,7 @@ pub(crate) struct GroupLocks {
     committing: RefCell<Vec<u64>>,
     waiting: RefCell<Vec<Waiter>>,
     pub(crate) takeovers: Takeovers,
+    wakes: Cell<u64>,
     holdings: Cell<u64>,
 }
 

@@ -36,14 +36,14 @@ impl GroupLocks {
 
     /// Resolves when a group that the call could not get may be free. The call keeps no groups meanwhile, except those
     /// of its transaction. If another context holds the first group, it queues for that lock, so that a rollback or a
-    /// crash there wakes it too.
-    pub(crate) fn released(&self, call: u64) -> LocalBoxFuture<'_, ()> {
+    /// crash there wakes it too. `wakes`: the result of [`Self::wakes`] before the attempt.
+    pub(crate) fn released(&self, call: u64, wakes: u64) -> LocalBoxFuture<'_, ()> {
         let Contention { elsewhere, passed, first, is_outdated } =
             self.calls.borrow_mut().remove(&call).unwrap_or_default();
         self.finish(call);
         let Some(first) = first else { return std::future::pending().boxed_local() };
         let (sender, receiver) = oneshot::channel();
-        if !is_outdated {
+        if !is_outdated && wakes == self.wakes() {
             let mut waiting = self.waiting.borrow_mut();
             waiting.retain(|(_, sender)| !sender.is_canceled());
             waiting.push((passed, sender));
@@ -54,9 +54,15 @@ impl GroupLocks {
         select(receiver, async move { self.wait(&first, call).await }.boxed_local()).map(drop).boxed_local()
     }
 
-    /// Makes every call that found a group held check again.
+    /// Makes every call that found a group held check again, even if it finds that only later in its attempt.
     pub(crate) fn wake(&self) {
+        self.wakes.update(|wakes| wakes + 1);
         self.wake_where(&|_| true);
+    }
+
+    /// Counts the calls of [`Self::wake`].
+    pub(crate) fn wakes(&self) -> u64 {
+        self.wakes.get()
     }
 
     /// Wakes the calls that could not get one of these groups.

@@ -286,7 +286,10 @@ impl Transaction {
     }
 
     fn end(&self, phase: Phase) {
-        self.phase.set(phase);
+        // A running call may be waiting for a group.
+        if self.phase.replace(phase) == Phase::Open && self.state.borrow().is_none() {
+            self.core.locks.wake();
+        }
         // The callback may own this transaction, which would be a reference cycle.
         drop(self.on_lost.take());
         drop(self.next_locks.take());

@@ -162,6 +162,14 @@ async fn a_wait_fails_when_its_broker_closes_or_its_transaction_rolls_back(shop:
     refused(rows, ErrorCode::TransactionClosed);
 }
 
+#[apply(mount)]
+async fn a_rollback_ends_its_transactions_wait_for_a_group(shop: &Shop) {
+    let (dialog, holder, waiter) = (shop.order("m1").await, begin(shop), begin(shop));
+    receive(&holder, "kitchen").await;
+    let end = waiter.end_conversation(&dialog.target, Default::default());
+    refused(shop.timer().wakes(end, async || waiter.rollback()).await, ErrorCode::TransactionClosed);
+}
+
 #[apply(mount_with_locks)]
 async fn a_waiting_reader_costs_no_storage_transaction(shop: &Shop) {
     let dialog = shop.order("m1").await;
