@@ -133,10 +133,10 @@ test-native: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
 test-native: export CLIPPY_ARGS := -Dwarnings
 test-native: export CARGO_TARGET_DIR := $(TARGET)/quick
 endif
-test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, fewer seeds and no repeat without locks; ALL_SEEDS=0: fewer seeds; SKIP=text leaves tests out)
+test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: with clippy, fewer seeds, no repeat without locks and no test of growth; ALL_SEEDS=0: fewer seeds; SKIP=text leaves tests out)
 ifeq ($(QUICK),1)
 	@.ci/tools rustfmt-clippy
-	cargo test --no-fail-fast --lib --test client $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs)) -- --skip ::without_locks
+	cargo test --no-fail-fast --lib --test client $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs)) -- --skip ::without_locks --skip cost::growth
 	cargo test --test simulation -- $(SEEDED)
 else
 	@.ci/tools rust
