@@ -21,6 +21,10 @@ impl Places {
         if places.len() == PLACES {
             places.pop_front();
         }
+        // All at once, because the wasm's memory never shrinks, and growing would leave each smaller buffer behind.
+        if places.is_empty() {
+            places.reserve_exact(PLACES);
+        }
         places.push_back((id.as_u64_pair().1, address, order));
     }
 
