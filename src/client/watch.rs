@@ -14,6 +14,7 @@ use super::connection::{Connection, RECHECK};
 use super::error::Result;
 use super::pending::{Filter, PendingMessage};
 use super::platform;
+use crate::context::locks::Sharing;
 use crate::model;
 
 /// How soon the list is read again after an error, or while a handler runs whose tab may die. In milliseconds.
@@ -84,7 +85,9 @@ impl LiveList {
                 outdated.await;
             }
             let core = Rc::clone(&self.connection.core);
-            let touched = self.connection.signals.changes.listen(&self.queue, self.filter.messages.key.clone(), None);
+            // A lease shows in its key's messages, and comes and goes with the commits of other keys.
+            let key = self.filter.messages.key.clone().filter(|_| !matches!(core.host.sharing, Sharing::Leases));
+            let touched = self.connection.signals.changes.listen(&self.queue, key, None);
             let (touched, began) = (touched.shared(), core.host.pulse.clock.now());
             let read = self.read().await;
             if self.connection.is_closed() {

@@ -9,6 +9,9 @@ import { type Stall, Stalls } from "./hints/stalls.js";
 
 export { EMPTY_NOTICE } from "./hints/channel.js";
 
+/** Messages that a transaction keeps for so many milliseconds are announced as running. Live views would hardly show quicker ones. */
+export const NOTICEABLE = 50;
+
 /** What a broker does about hints, its own included. */
 export interface HintListener {
   readonly changed: (queue: string, subjects?: string[]) => void;

@@ -7,14 +7,13 @@ import type { BrokerStats, ConversationEndpoint, ConversationGroup, Message, Que
 import type { Outcome, OutcomeFilter } from "../types/outcomes.js";
 import type { PendingFilter, Progress } from "../types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
-import type { Received } from "./progress.js";
 import type { VerbCalls } from "./verbs.js";
 import type { ViewCalls } from "./views.js";
 
 /** What the facade needs of its unit of work. */
 interface Unit {
   readonly attempt: AttemptContext | undefined;
-  readonly received: Received[];
+  noteReceived(queue: string, rows: Message[]): void;
   progress(progress: unknown): void;
   failMessage(message: unknown, error: unknown): void;
   afterCommit(task: () => unknown): void;
@@ -52,7 +51,7 @@ export class TransactionFacade implements Transaction {
   enqueueMany(queue: string, bodies: readonly unknown[], options?: Omit<EnqueueOptions, "dedupeId">): Promise<MessageId[]> { return this.#verbs.enqueueMany(queue, bodies, options); }
   receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]> {
     return this.#verbs.receive<B>(queue, options).then((rows) => {
-      this.#unit.received.push({ queue, rows: [...rows] });
+      this.#unit.noteReceived(queue, [...rows]);
       return rows;
     });
   }

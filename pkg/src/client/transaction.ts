@@ -1,3 +1,5 @@
+import { NOTICEABLE } from "./hints.js";
+import type { Message } from "../types/messages.js";
 import { unlisten } from "../util/abort.js";
 import type { Attempt, Earlier } from "./attempt.js";
 import { abortSignal, describe, options } from "../util/check.js";
@@ -37,6 +39,7 @@ export class UnitOfWork {
   #outcome: Promise<void> | undefined;
   #isWorkDone = false;
   #progress: ProgressThrottle | undefined;
+  #notice: ReturnType<typeof setTimeout> | undefined;
   #stop!: (reason: unknown) => void;
 
   constructor(core: Core) {
@@ -107,10 +110,23 @@ export class UnitOfWork {
 
   /** Frees its wasm memory, once it is over. */
   release(): void {
+    clearTimeout(this.#notice);
     this.#progress?.end();
     this.#progress = undefined;
     this.#refusals.end();
     release(this.#raw, () => this.#openRaw());
+  }
+
+  /** No commit tells live values that these messages are running. */
+  noteReceived(queue: string, rows: Message[]): void {
+    this.received.push({ queue, rows });
+    if (rows.length > 0) this.#notice ??= setTimeout(() => this.#announce(), NOTICEABLE);
+  }
+
+  #announce(): void {
+    clearTimeout(this.#notice);
+    this.#notice = undefined;
+    for (const { queue, rows } of this.received) if (rows.length > 0) this.#core.hints.running(queue, rows);
   }
 
   /** A report that comes after the end is ignored, because an upload's callback can't know that it is late. */
@@ -120,7 +136,7 @@ export class UnitOfWork {
     this.#raw.progress(progress.loaded);
     const { hints } = this.#core;
     // An activation announces its running messages itself.
-    if (this.#progress === undefined && this.attempt === undefined) for (const { queue, rows } of this.received) hints.running(queue, rows);
+    if (this.#progress === undefined && this.attempt === undefined) this.#announce();
     this.#progress ??= new ProgressThrottle(hints, this.#raw.reader);
     const only = this.attempt?.sending;
     for (const { queue, rows } of this.received) {

@@ -1,4 +1,5 @@
 // One attempt at the messages that a reader has received: it calls the handler, then commits or counts the failure.
+import { NOTICEABLE } from "../client/hints.js";
 import type { Attempt } from "../client/attempt.js";
 import { reasonOf, type Core } from "../client/core.js";
 import { whileCounting } from "../client/failure-events.js";
@@ -20,8 +21,6 @@ import { refusalOf } from "./unknown-types.js";
 
 /** From so many rollbacks of one message on there is a pause before the next attempt. */
 const POISON = 5;
-/** A handler that takes so many milliseconds is announced as running. Live views would hardly show a quicker one. */
-const NOTICEABLE = 50;
 /** While the storage is full, a result is stored again after a second, then after two, up to so many. */
 const LONGEST_WAIT_FOR_ROOM = 5;
 /** The most results that are remembered. Another tab may finish their messages, which leaves them behind. */

@@ -33,6 +33,8 @@ export class Footprint {
   readonly interests: Interest[] = [];
   /** The pending messages that were running, each with the progress event that it showed. */
   readonly running: { queue: string; key: string | null; messageId: string; shown: Progress | undefined }[] = [];
+  /** It has shown a group's holder. A lock ends without a commit. */
+  hasHeldGroup = false;
   /** The calls of views whose rows were not read, such as `pending("changes")`. */
   readonly unread = new Map<Rows<unknown>, string>();
 
@@ -53,15 +55,17 @@ export class Footprint {
     return this.running.some(({ queue, messageId, shown }) => (reported.get(queue)?.get(messageId) ?? shown) !== shown);
   }
 
-  /** Whether a running message has ceased to run. A failure counts, so that the next read reports it. */
+  /** Whether a running message may have ceased to run, or a group to be held. A failure counts, so that the next read reports it. */
   async hasStopped(views: Views): Promise<boolean> {
+    if (this.hasHeldGroup) return true;
     const rows = await Promise.all(this.running.map(({ queue, key, messageId }) => trackedRead(() => views.pending(queue, { key, messageId })).first().catch(() => undefined)));
     return rows.some((row) => !row?.running);
   }
 }
 
 /** The same views. Each leaves its mark before it reads, so a commit during the read is not missed. */
-export function tracked(views: Views, { interests, running, unread }: Footprint, reported: Reported): Views {
+export function tracked(views: Views, footprint: Footprint, reported: Reported): Views {
+  const { interests, running, unread } = footprint;
   const ofQueue = (queue: string, subject: string | undefined): Views => (interests.push({ queue, subject }), views);
   const of = (topic: Topic, subject?: string): Views => (interests.push({ topic, subject }), views);
   const noted = <R>(view: string, rows: Rows<R>, queue?: string): Rows<R> => {
@@ -74,12 +78,14 @@ export function tracked(views: Views, { interests, running, unread }: Footprint,
     count: (queue, filter) => ofQueue(queue, subjectOf(filter, "conversation", "group")).count(queue, filter),
     pending: (queue, filter) => {
       const [state, messageId] = safely(() => [filter?.state, filter?.messageId]) ?? [];
-      const interest: Interest = { queue, topic: state === "failed" ? "failures" : "delayed", subject: subjectOf(filter) };
+      // Without Web Locks, a lease shows in its key's messages, and comes and goes with the commits of other keys.
+      const isNarrow = safely(() => navigator.locks) !== undefined;
+      const interest: Interest = { queue, topic: state === "failed" ? "failures" : "delayed", subject: isNarrow ? subjectOf(filter) : undefined };
       interests.push(interest);
       const all = views.pending(queue, filter);
       const rows = observed(all, (row: PendingMessage) => {
         // A message keeps its key.
-        if (messageId != null) interest.subject ??= row.key ?? undefined;
+        if (messageId != null && isNarrow) interest.subject ??= row.key ?? undefined;
         if (!row.running) return;
         const shown = reported.get(queue)?.get(row.messageId);
         if (shown !== undefined) row.progress = { ...shown };
@@ -101,7 +107,7 @@ export function tracked(views: Views, { interests, running, unread }: Footprint,
       return { select: (filter?: DelayedFilter) => noted("delayed.select", select(filter)), count, next, cancel, reschedule };
     },
     queues: () => of("everything").queues(),
-    groups: (filter) => noted("groups", of("everything").groups(filter)),
+    groups: (filter) => noted("groups", observed(of("everything").groups(filter), ({ heldBy }) => { footprint.hasHeldGroup ||= heldBy !== null; })),
     failed: (filter) => noted("failed", of("failures", subjectOf(filter)).failed(filter)),
     stats: () => of("everything").stats(),
   };

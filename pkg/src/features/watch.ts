@@ -13,7 +13,7 @@ import { Answers, remembering } from "./watch-answers.js";
 import { warnOfUnread } from "./watch-hint.js";
 import { Footprint, tracked, type Changed, type Reported } from "./watch-views.js";
 
-/** How often a running message or a failing custom store is checked, in milliseconds. No notification says that a tab has died or a store is back. */
+/** How often a running message, a held group or a failing custom store is checked, in milliseconds. No notification says that a tab has died or a store is back. */
 const RECHECK = 3_000;
 
 /**
@@ -154,7 +154,7 @@ class Watch<T> implements Live<T> {
   #recheckLater(): void {
     clearTimeout(this.#recheck);
     const isStoreDown = isBrokerError(this.#failure?.error, "DelayedStoreFailed");
-    if ((this.#footprint.running.length === 0 && !isStoreDown) || this.#subscribers.size === 0 || this.#heard.isClosed) return;
+    if ((this.#footprint.running.length === 0 && !this.#footprint.hasHeldGroup && !isStoreDown) || this.#subscribers.size === 0 || this.#heard.isClosed) return;
     this.#recheck = setTimeout(async () => {
       if (isStoreDown || await this.#footprint.hasStopped(this.#broker)) this.#asOf = undefined;
       this.#catchUp();

@@ -316,3 +316,21 @@ inPage("a query that reads the broker instead of its argument is live too", asyn
     h.equal(await broker.cancel("kitchen", {}), 1);
   }
 });
+
+inPage("a live value follows a plain transaction's running message and held group", async (h, { watch }) => {
+  const broker = await h.open({ definitions: { queues: { q: {} } } });
+  await broker.enqueue("q", 1, { key: "a" });
+  const running = watch(broker, async (views) => (await views.pending("q", { key: "a" }).first()).running);
+  const heldBy = watch(broker, async (views) => (await views.groups().first()).heldBy);
+  for (const live of [running, heldBy]) h.afterwards(live.subscribe(() => {}));
+  const shows = (...values) => h.until(() => running.getSnapshot() === values[0] && heldBy.getSnapshot() === values[1], values.join());
+  await shows(false, null);
+  const rollback = new Error("rolled back");
+  const ended = broker.transaction(async (tx) => {
+    await tx.receive("q");
+    await shows(true, "this");
+    throw rollback;
+  });
+  h.equal(await ended.catch((error) => error === rollback), true);
+  await shows(false, null);
+});
