@@ -74,7 +74,7 @@ const line = (id, title, ours, storages) => ({
   title,
   against: "the same app with Dexie, liveQuery and Web Locks",
   goal: 2,
-  floor: 0.02,
+  floor: 1,
   async run({ quick }, tell) {
     const tabs = await openTabs(TABS, new URL("./app-tab.mjs", import.meta.url));
     const all = Object.entries({ ...storages, Dexie: DEXIE_STORAGE });

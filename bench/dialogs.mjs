@@ -177,7 +177,7 @@ export const LINES = [
     pace: together,
     operations: 100,
     goal: 1,
-    floor: 0.01,
+    floor: 0.2,
   }),
   line({
     id: "dialog",
@@ -186,6 +186,6 @@ export const LINES = [
     pace: inTurn,
     operations: 30,
     goal: 1,
-    floor: 0.1,
+    floor: 0.17,
   }),
 ];
