@@ -86,9 +86,10 @@ impl LiveList {
             }
             let core = Rc::clone(&self.connection.core);
             // A lease shows in its key's messages, and comes and goes with the commits of other keys.
-            let key = self.filter.messages.key.clone().filter(|_| !matches!(core.host.sharing, Sharing::Leases));
-            let touched = self.connection.signals.changes.listen(&self.queue, key, None);
-            let (touched, began) = (touched.shared(), core.host.pulse.clock.now());
+            let has_leases = matches!(core.host.sharing, Sharing::Leases);
+            let key = if has_leases { None } else { self.filter.messages.key.clone() };
+            let touched = self.connection.signals.changes.listen(&self.queue, key, None).shared();
+            let began = core.host.pulse.clock.now();
             let read = self.read().await;
             if self.connection.is_closed() {
                 return None;

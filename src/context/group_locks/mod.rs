@@ -248,7 +248,8 @@ impl GroupLocks {
 
     fn release_where(&self, change: &dyn Fn(&mut Holders)) {
         let (mut free, mut leased, mut is_waited_for) = (Vec::new(), Vec::new(), false);
-        let (mut groups, mut released) = (self.groups.borrow_mut(), Vec::new());
+        let mut released = Vec::new();
+        let mut groups = self.groups.borrow_mut();
         groups.retain(|group, holders| {
             let had = holders.transaction.is_some();
             change(holders);

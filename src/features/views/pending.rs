@@ -92,7 +92,8 @@ pub(crate) async fn pending(
         let is_open = cursor.is_some() || !query.needs(part);
         let Places { only, position } =
             if is_open { Places::default() } else { driver.look(|work| places(work, query, part, extent)).await? };
-        let (only, start) = (only.as_deref(), position.as_deref().or(inner.as_deref()));
+        let only = only.as_deref();
+        let start = position.as_deref().or(inner.as_deref());
         let page = match part {
             _ if !query.needs(part) => Page { rows: Vec::new(), next: None },
             DELAYED => delayed(driver, query, only, start).await?,

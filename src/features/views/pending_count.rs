@@ -15,7 +15,8 @@ pub(crate) fn count_pending(work: &mut Work<'_>, name: &Rc<str>) -> VerbResult<O
     let lookups = failure_lookup::of_source(Key::Text(Rc::clone(name)));
     let failed = work.get_keys(StoreName::Members, lookups, None).map(|keys| count(keys.len()));
     let queue = work.look_up(|catalog| catalog.queue(name))?.number;
-    let (record, failed) = (work.queue(queue)?, failed?);
+    let record = work.queue(queue)?;
+    let failed = failed?;
     if failed > 0 && record.total(|counters| counters.failed) > 0 {
         return Ok(None);
     }

@@ -31,7 +31,8 @@ pub(super) struct Places {
 
 pub(super) fn places(work: &mut Work<'_>, query: &PendingQuery, part: u32, extent: Extent) -> VerbResult<Places> {
     let PendingQuery { queue, filter, .. } = query;
-    let (id, is_of_key) = (filter.message_id.as_ref(), filter.key.is_some() && filter.message_id.is_none());
+    let id = filter.message_id.as_ref();
+    let is_of_key = filter.key.is_some() && id.is_none();
     let state = if query.wants_failures { Some(PendingState::Failed) } else { query.state };
     let only = match (part, id) {
         _ if query.only.is_some() || is_of_key => query.only.clone(),

@@ -85,7 +85,8 @@ impl<'a> Stream<'a> {
     fn read(&mut self, tx: &'a Tx, direction: Direction, runs: u64) -> LocalBoxFuture<'a, Result<Vec<Value>>> {
         let batch = runs.to_u32().unwrap_or(SMALL_RUNS).min(SMALL_RUNS);
         self.batch = batch;
-        let (source, range) = (self.source, self.range.clone());
+        let source = self.source;
+        let range = self.range.clone();
         let mut read = async move { tx.get_range(source, &range, Some(batch), direction).await }.boxed_local();
         read.as_mut().now_or_never().map_or(read, |records| future::ready(records).boxed_local())
     }
@@ -102,7 +103,8 @@ impl<'a> Stream<'a> {
         wanted: u64,
     ) -> VerbResult<Option<u64>> {
         while self.runs.is_empty() && !self.is_complete {
-            let (tx, runs) = (driver.tx, self.runs_for(wanted).max(RUNS.into()));
+            let tx = driver.tx;
+            let runs = self.runs_for(wanted).max(RUNS.into());
             let records = self.ahead.take().unwrap_or_else(|| self.read(tx, direction, runs)).await?;
             self.is_complete = count(records.len()) < u64::from(self.batch);
             // Storage reads the conversations while the runs are decoded.
@@ -142,7 +144,7 @@ impl<'a> Stream<'a> {
         }
         let are_small = self.runs.iter().all(|run| run.columns.size * f64::from(SMALL_RUNS) <= PAGE_BYTES);
         let rows: u64 = self.runs.iter().map(|run| count(run.count)).sum();
-        self.small_runs = rows.checked_div(count(records.len())).filter(|_| are_small && self.batch >= RUNS);
+        self.small_runs = if are_small && self.batch >= RUNS { rows.checked_div(count(records.len())) } else { None };
         if self.reads_all && self.small_runs.is_some() && !self.is_complete {
             self.ahead = Some(self.read(tx, direction, u64::MAX));
         }
@@ -200,8 +202,10 @@ pub(super) fn streams<'a>(
     if let Some(number) = number {
         _ = work.need([], [number]);
     }
-    let members = filter.group.as_ref().filter(|_| number.is_some()).map(|group| of_group(work, group)).transpose()?;
-    let members = members.filter(|members| members.len() <= MEMBERS);
+    let members = match &filter.group {
+        Some(group) if number.is_some() => Some(of_group(work, group)?).filter(|members| members.len() <= MEMBERS),
+        _ => None,
+    };
     let endpoints = match (&filter.conversation, &filter.key) {
         (Some(handle), _) if number.is_some() => {
             work.find(handle)?.map(|(conversation, role)| (*conversation, role)).into_iter().collect()
