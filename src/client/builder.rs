@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use super::connection::{Connection, in_task};
 use super::delayed::DelayedDelivery;
 use super::delayed_store::{Adapter, DelayedStore};
-use super::error::{ClientError, Result, with_rust_names};
+use super::error::{ClientError, Result};
 use super::handle::Client;
 use super::platform;
 use super::settings::Settings;
@@ -114,7 +114,7 @@ impl ClientBuilder {
             client.connection.core.poller.has_dispatch_time.set(true);
         }
         client.connection.on_warning(|text| {
-            let line = format!("pocket-broker: {}", with_rust_names(text));
+            let line = format!("pocket-broker: {text}");
             // An application may have replaced the console, and its code must not run inside a commit.
             platform::spawn(async move { platform::log(&line) }.boxed_local());
         });

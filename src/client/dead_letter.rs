@@ -2,7 +2,6 @@
 
 use std::time::SystemTime;
 
-use super::error::with_rust_names;
 use super::id::ConversationHandle;
 use super::time::system_time;
 use crate::base::ErrorCode;
@@ -32,7 +31,7 @@ impl DeadLetter {
             // For an unsent message, the engine stores the handle in place of a queue.
             queue: (failed.queue != failed.handle).then(|| failed.queue.to_string()),
             conversation: failed.handle.parse().ok().filter(|_| failed.lane.is_none()),
-            error: with_rust_names(&failed.error.message),
+            error: failed.error.message.to_string(),
             code: failed.error.code.as_deref().and_then(ErrorCode::named),
             attempts: failed.attempts,
             failed_at: system_time(failed.at),

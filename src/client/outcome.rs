@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::body::decode_named;
 use super::connection::{Connection, RECHECK};
-use super::error::{Result, with_rust_names};
+use super::error::Result;
 use super::id::MessageId;
 use super::pending::Filter;
 use super::platform;
@@ -85,7 +85,7 @@ fn read<R: DeserializeOwned>(outcome: MessageOutcome) -> Result<Outcome<R>> {
             model::OutcomeState::Done { result, packing } => {
                 OutcomeState::Done(decode_named("handler's result", &result, packing)?)
             }
-            model::OutcomeState::Failed { error } => OutcomeState::Failed(with_rust_names(&error)),
+            model::OutcomeState::Failed { error } => OutcomeState::Failed(error.to_string()),
             model::OutcomeState::Cancelled { may_be_applied } => OutcomeState::Cancelled { may_be_applied },
             model::OutcomeState::Replaced { by } => OutcomeState::Replaced(MessageId::of(&by)),
         },

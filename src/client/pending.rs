@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::body::{decode, headers};
 use super::dead_letter::DeadLetter;
-use super::error::{ClientError, Result, with_rust_names};
+use super::error::{ClientError, Result};
 use super::handle::Client;
 use super::id::{ConversationHandle, MessageId};
 use super::time::system_time;
@@ -155,7 +155,7 @@ impl<T: DeserializeOwned> PendingMessage<T> {
             state: state(row),
             is_running: row.is_running(),
             attempts: failed.filter(|_| row.last_error.is_none()).map_or(row.attempts, |failed| failed.attempts),
-            last_error: last_error(row).or_else(|| failed.map(|failed| with_rust_names(&failed.error.message))),
+            last_error: last_error(row).or_else(|| failed.map(|failed| failed.error.message.to_string())),
             due_at: row.due_at.map(system_time),
             blocked_by: row.blocked_by().map(MessageId::of),
             may_be_applied: row.may_be_applied() || failed.is_some_and(|failed| failed.may_be_applied),
@@ -179,6 +179,6 @@ fn last_error(row: &model::PendingMessage) -> Option<String> {
                 "Another tab holds the lock of its key. If that tab has closed, the lock ends within {seconds} s."
             ))
         }
-        _ => row.last_error.as_deref().map(with_rust_names),
+        _ => row.last_error.as_deref().map(String::from),
     }
 }
