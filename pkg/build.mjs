@@ -20,38 +20,45 @@ const apiFrom = (file) => ({
 /** An entry that is handed a broker. One that opens its own needs `apiFrom("./index.js")`: shared.js does not know where the wasm is. */
 const beside = (...peers) => ({ plugins: [apiFrom("./shared.js")], external: peers });
 
+/** Replaces each `from` in a file's text. The build fails if a new version words that place differently. */
+function patched(path, replacements) {
+  let text = readFileSync(path, "utf8");
+  for (const [from, to] of replacements) {
+    if (!text.includes(from)) throw new Error(`${path} no longer contains "${from}". Adapt its patch in build.mjs.`);
+    text = text.replaceAll(from, to);
+  }
+  return text;
+}
+
 /** uPlot throws on import if `navigator.language` is not a valid tag, such as WebKitGTK's "C". The default locale always is. */
 const defaultLocale = {
   name: "default-locale",
-  setup: ({ onLoad }) => onLoad({ filter: /uPlot\.esm\.js$/ }, ({ path }) => ({ contents: readFileSync(path, "utf8").replace("nav.language", "undefined") })),
+  setup: ({ onLoad }) => onLoad({ filter: /uPlot\.esm\.js$/ }, ({ path }) => ({ contents: patched(path, [["nav.language", "undefined"]]) })),
 };
 
 /** devalue's fast path for strings calls `isWellFormed`, which is newer than `TARGET`. Its other path writes the same text. */
 const optionalWellFormed = {
   name: "optional-well-formed",
-  setup: ({ onLoad }) => onLoad({ filter: /devalue.src.utils\.js$/ }, ({ path }) => ({ contents: readFileSync(path, "utf8").replace("str.isWellFormed()", "str.isWellFormed?.()") })),
+  setup: ({ onLoad }) => onLoad({ filter: /devalue.src.utils\.js$/ }, ({ path }) => ({ contents: patched(path, [["str.isWellFormed()", "str.isWellFormed?.()"]]) })),
 };
 
 /** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
 const inspector = (api) => ({ entryPoints: ["src/inspector.ts"], plugins: [apiFrom(api), defaultLocale], loader: { ".css": "text" } });
 
-/** Routes wasm-bindgen's glue through src/wasm/trap.ts. It has no hooks for this, so the build fails if a new version words these places differently. */
+/** Routes wasm-bindgen's glue through src/wasm/trap.ts. It has no hooks for this. */
 const trapGuard = {
   name: "trap-guard",
   setup: ({ onLoad }) => onLoad({ filter: /pocket_broker\.js$/ }, ({ path }) => {
-    let glue = readFileSync(path, "utf8");
-    for (const [from, to] of [
+    const glue = patched(path, [
       ["wasm = instance.exports", "wasm = trap.guardExports(instance.exports)"],
       ["new Promise(", "trap.trackedPromise("],
       ["arg0.transaction(", "trap.trackedTransaction(arg0, "],
       // zone.js replaces the global Promise, but async functions still return the native one.
       ["arg0 instanceof Promise", 'typeof arg0?.then === "function"'],
-    ]) {
-      if (!glue.includes(from)) throw new Error(`${path} no longer contains "${from}". Adapt trapGuard in build.mjs.`);
-      glue = glue.replaceAll(from, to);
-    }
+    ]);
     // Their names hold hashes, by which src/wasm/load.ts recognises the wasm of another build.
     const closures = [...new Set(glue.match(/(?<=wasm\.)wasm_bindgen\w+/g))];
+    if (closures.length === 0) throw new Error(`${path} no longer names the exports of its closures. Adapt trapGuard in build.mjs.`);
     return { contents: `import * as trap from "../src/wasm/trap.js";\n${glue}\nexport const closureExports = ${JSON.stringify(closures)};` };
   }),
 };

@@ -39,6 +39,7 @@
 // Only the package's exports use some parts of the engine. The default build finds what nothing uses.
 #![cfg_attr(not(feature = "npm"), allow(dead_code))]
 
+mod activation;
 mod base;
 mod broker;
 pub mod client;
@@ -111,7 +112,7 @@ pub use self::{
     model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown},
     model::history::{Assessment, History, Outage, Pause, Precedents, Report},
     model::message::OutgoingMessage,
-    model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind, Subjects},
+    model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Subjects},
     model::outcome::{MessageOutcome, OutcomeState},
     model::pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState},
     model::reason::Reason,

@@ -5,8 +5,20 @@ use std::fs;
 use std::path::Path;
 
 /// Lowest first.
-const LAYERS: [&str; 13] = [
-    "base", "store", "model", "context", "work", "rules", "verbs", "runtime", "features", "broker", "web", "client",
+const LAYERS: [&str; 14] = [
+    "base",
+    "store",
+    "model",
+    "context",
+    "work",
+    "rules",
+    "verbs",
+    "runtime",
+    "features",
+    "broker",
+    "activation",
+    "web",
+    "client",
     "wasm",
 ];
 

@@ -1,6 +1,5 @@
 import { unlessAborted } from "./util/abort.js";
 import { activate, type Drained, type Owner } from "./features/activation.js";
-import { endBackoff, endWaits } from "./features/end-waits.js";
 import { bindMembers } from "./util/bind.js";
 import { abortSignal, flag, instant, options, text } from "./util/check.js";
 import type { Watched } from "./util/clock-hook.js";
@@ -102,14 +101,14 @@ export class PocketBroker extends Target implements Broker {
       hints: new Hints(this, {
         changed: (queue, subjects) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue], subjects: subjects ?? null, failures: subjects === undefined }); },
         progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
-        cancelled: () => queueMicrotask(() => { for (const unit of this.#open) unit.checkReceived(); }),
+        cancelled: () => queueMicrotask(() => { if (core.closed === undefined) raw.checkReceived(); }),
         staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
       }),
       unstored: new Map(), asking: new Set(), contracts: new OwnContracts(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
-    this.#owner = { core, open: this.#open, events: this as unknown as Owner["events"], activations: new Set() };
+    this.#owner = { core, open: this.#open, activations: new Set() };
     this.#views = new ViewCalls(core, () => this.#verbs);
     this.#leaving = isStored ? new Leaving(core, this) : undefined;
     this.#verbs = new VerbCalls({ core, line: () => this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs, enqueuer: this.#leaving });
@@ -122,7 +121,7 @@ export class PocketBroker extends Target implements Broker {
       routes: this.#routes.services,
     }));
     // If this fails, each wait ends at its own time.
-    this.#stopResuming = onResume(() => safely(() => endWaits(this.#owner, this.#routes, []).catch(() => {})));
+    this.#stopResuming = onResume(() => safely(() => this.#endWaits([]).catch(() => {})));
     onTrap.add(this.#terminate);
     core.hints.opened();
     bindMembers(this);
@@ -227,15 +226,11 @@ export class PocketBroker extends Target implements Broker {
 
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
     const [name, which] = reading(() => [text(queue, "queue"), retryFilter(filter)] as const);
-    const count = await this.#inTurn((raw) => raw.changePending(name, which, true));
-    endBackoff(this.#owner, this.instanceId, name);
-    return count;
+    return this.#inTurn((raw) => raw.changePending(name, which, true));
   }
 
   async retryWith(queue: string, messageId: MessageId, body: unknown): Promise<boolean> {
-    const isRetried = await retryWith(this.#core, queue, messageId, body);
-    if (isRetried) endBackoff(this.#owner, this.instanceId, queue);
-    return isRetried;
+    return retryWith(this.#core, queue, messageId, body);
   }
 
   async returnToSource(filter?: FailedFilter): Promise<number> {
@@ -294,7 +289,6 @@ export class PocketBroker extends Target implements Broker {
     if (notice.inspect) return void this.#reporter.send(false);
     if (notice.hint) return this.#core.hints.receive(notice.hint);
     this.#core.hints.updatePollError(notice);
-    for (const { backlog } of this.#owner.activations) queueMicrotask(() => backlog.notify(notice));
     for (const { attempt } of this.#open) attempt?.notify(notice.queues);
     for (const { reason, message } of notice.dropped) this.#reporter.dropped(reason, message);
     this.#outcomes.changed(notice.queues);
@@ -317,7 +311,7 @@ export class PocketBroker extends Target implements Broker {
   get [SYNC](): SyncHook {
     const core = this.#core;
     return {
-      resume: (queues = []) => endWaits(this.#owner, this.#routes, queues),
+      resume: (queues = []) => this.#endWaits(queues),
       isAllOnHold: (queue) => this.#views.isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
       relay: async (source) => relayOnce(core, this.#noteSource(source)),
@@ -329,7 +323,12 @@ export class PocketBroker extends Target implements Broker {
   get [FETCH](): FetchHook { return fetchHook(this.#core, this.#views); }
 
   /** For the inspector. */
-  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter, (queue) => endBackoff(this.#owner, this.instanceId, queue)); }
+  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter); }
+
+  /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
+  #endWaits(failedIn: readonly string[]): Promise<void> {
+    return openRaw(this.#core).resumeQueues(failedIn).catch(rethrowOf(this.#core));
+  }
 
   /** Makes a call after the sends before it, whose bodies may not be ready yet. */
   #inTurn<T>(task: (raw: RawBroker) => Promise<T>): Promise<T> {

@@ -251,6 +251,11 @@ impl Error {
         self
     }
 
+    /// Whether the caller has given up.
+    pub(crate) fn is_aborted(&self) -> bool {
+        self.details().iter().any(|(name, _)| *name == "aborted")
+    }
+
     /// Whether a call ran out of time.
     pub(crate) fn is_timeout(&self) -> bool {
         self.details().iter().any(|(name, _)| *name == "timeout")

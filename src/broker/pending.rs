@@ -12,6 +12,7 @@ use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
 use crate::features::views::pending_changes::{PendingChanges, locked};
 use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::model::Resumed;
 use crate::model::message::count;
 use crate::model::{PendingFilter, PendingMessage, PendingState};
 use crate::runtime::call::Call;
@@ -242,6 +243,7 @@ impl Broker {
             }
             let retry = RetryWith { queue: queue.into(), address, body: body.clone() };
             if matches!(self.call(Call::Verb(Verb::RetryWith(retry)), None).await?, Answer::Was(true)) {
+                self.end_backoffs(queue);
                 return Ok(true);
             }
         }
@@ -334,7 +336,16 @@ impl Broker {
     ) -> Result<u64> {
         let size_limit = self.size_limit.clone();
         let change = ChangePending { queue: Rc::from(queue), state, action, target, size_limit, count: 0 };
-        extract!(self.call(Call::Verb(Verb::Pending(change)), None).await?, Answer::Count(count) => count)
+        let answer = self.call(Call::Verb(Verb::Pending(change)), None).await?;
+        if action == Action::Retry {
+            self.end_backoffs(queue);
+        }
+        extract!(answer, Answer::Count(count) => count)
+    }
+
+    /// Call it after the commit, or an activation could read the stored pauses again.
+    fn end_backoffs(&self, queue: &str) {
+        self.core.announce_resumed(Resumed { queue: Some(queue.into()), destination: None });
     }
 
     async fn query_pending(

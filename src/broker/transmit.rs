@@ -11,6 +11,7 @@ use crate::base::{Error, ErrorCode, Instant, Result};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
 use crate::features::views::{Extent, QueryResult, View};
+use crate::model::Resumed;
 use crate::model::definitions::check_name;
 use crate::model::{Pause, Transport};
 use crate::rules::pauses::BeginPause;
@@ -113,6 +114,7 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`; storage errors.
     pub async fn end_outage(&self, queue: &str, destination: &str) -> Result<()> {
+        self.core.announce_resumed(Resumed { queue: Some(queue.into()), destination: Some(destination.into()) });
         self.end_waits(Resume::Destination { queue: queue.into(), destination: destination.into() }).await
     }
 
@@ -131,9 +133,7 @@ impl Broker {
     pub(crate) async fn end_waits(&self, which: Resume) -> Result<()> {
         if let Resume::All { failed_in } = &which {
             self.core.resume_running(failed_in);
-            if let Some(announce) = self.core.announce_resume.get() {
-                announce();
-            }
+            self.core.announce_resumed(Resumed::default());
         }
         self.call(Call::Verb(Verb::Resume(which)), None).await.map(drop)
     }

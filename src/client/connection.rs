@@ -23,6 +23,7 @@ pub(super) const RECHECK: f64 = 15_000.0;
 pub(super) struct Connection {
     pub(super) broker: Rc<platform::OpenBroker>,
     pub(super) signals: Rc<Signals>,
+    pub(super) has_test_clock: bool,
 }
 
 impl Connection {

@@ -1,20 +1,23 @@
 //! What a handler returns.
 
 use std::any::type_name;
+use std::cell::OnceCell;
 use std::fmt::Display;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 
+use crate::activation::backoff::{Backoffs, EVERYWHERE};
+use crate::activation::{Failed, Policy};
 use crate::base::ErrorCode;
 use crate::client::error::ClientError;
 use crate::client::time::millis;
-use crate::model::{Failure, FailureKind, Finally, Recoverability, Thrown};
+use crate::model::{Assessment, Failure, FailureKind, Finally, Report, Thrown};
 
 /// Longer texts of errors are cut, as in the npm package.
 const LONGEST_TEXT: usize = 16_384;
@@ -25,6 +28,7 @@ const LONGEST_TEXT: usize = 16_384;
 /// |---|---|
 /// | Any error that implements `Display`, as with `?` | Is retried by the [worker's policy](super::WorkerBuilder), by default for a minute, and then fails |
 /// | [`retry_later`](Self::retry_later) or [`retry_after`](Self::retry_after) | Waits and is retried, without limit. Use these for network errors |
+/// | [`pause_queue`](Self::pause_queue) | Waits, and so do all others of its queue |
 /// | [`give_up`](Self::give_up) | Fails at once |
 /// | A [`ClientError`] that no retry can mend, such as `ValidationFailed`, also inside an error that displays it | Skips its remaining attempts |
 ///
@@ -39,25 +43,34 @@ pub struct HandlerError {
     /// That of the [`ClientError`] that it was made from.
     code: Option<ErrorCode>,
     pub(super) is_unreadable: bool,
+    pauses_queue: bool,
+    gives_up: bool,
 }
 
 impl HandlerError {
-    /// Retries after a second, and doubles the wait each time up to a minute. The wait ends early when the browser comes
-    /// online or the page becomes visible.
+    /// Retries within a second, and doubles the wait each time up to a minute. After five different messages in a row, the
+    /// whole backlog waits, and one message at a time probes. The waits end early when the browser comes online or the page
+    /// becomes visible.
     pub fn retry_later(reason: impl Display) -> Self {
         Self::new(FailureKind::Later(None), "RetryLater", &reason)
     }
 
-    /// [`retry_later`](Self::retry_later) with a wait of your choice.
+    /// [`retry_later`](Self::retry_later) with a wait of your choice, for this message alone.
     pub fn retry_after(wait: Duration, reason: impl Display) -> Self {
         Self::new(FailureKind::Later(Some(millis(wait))), "RetryLater", &reason)
+    }
+
+    /// For a server's `Retry-After`: no handler of the queue gets a message for so long, in any tab and after a reload. Only
+    /// [`Queue::retry_now`](super::Queue::retry_now) and `retry_with` end the pause early.
+    pub fn pause_queue(wait: Duration, reason: impl Display) -> Self {
+        Self { pauses_queue: true, ..Self::retry_after(wait, reason) }
     }
 
     /// No retry can succeed. The message is put on hold or moves to the error queue, as [`Finally`](super::Finally) says.
     /// With `RetryForever` it fails as with the default, whereas JavaScript keeps retrying an `UnrecoverableError` under
     /// `"retry-forever"`.
     pub fn give_up(reason: impl Display) -> Self {
-        Self::new(FailureKind::Unrecoverable, "UnrecoverableError", &reason)
+        Self { gives_up: true, ..Self::new(FailureKind::Unrecoverable, "UnrecoverableError", &reason) }
     }
 
     /// The error's text.
@@ -70,9 +83,22 @@ impl HandlerError {
         Self { name: "BrokerError", is_unreadable: true, ..Self::give_up(error) }
     }
 
+    /// Too many attempts have ended with their tab. Unlike `give_up`, this leaves `RetryForever` in force.
+    pub(super) fn poison(reason: &str) -> Self {
+        Self::new(FailureKind::Unrecoverable, "UnrecoverableError", &reason)
+    }
+
     fn new(kind: FailureKind, name: &'static str, reason: &dyn Display) -> Self {
         let (text, code) = ClientError::find_in(reason);
-        Self { kind, name, message: text.chars().take(LONGEST_TEXT).collect(), code, is_unreadable: false }
+        Self {
+            kind,
+            name,
+            message: text.chars().take(LONGEST_TEXT).collect(),
+            code,
+            is_unreadable: false,
+            pauses_queue: false,
+            gives_up: false,
+        }
     }
 
     pub(crate) fn failure(&self, message_id: Rc<str>, queue: &Rc<str>, broker: &Rc<str>) -> Failure {
@@ -89,26 +115,37 @@ impl HandlerError {
     }
 }
 
-/// What a worker does with its handler's errors.
+/// What a worker makes of its handler's errors.
 #[derive(Debug)]
 pub(super) struct RetryPolicy {
     pub(super) broker: Rc<str>,
     pub(super) queue: Rc<str>,
-    pub(super) recoverability: Recoverability,
-    pub(super) holds: bool,
+    pub(super) policy: Policy,
+    pub(super) backoffs: OnceCell<Weak<Backoffs>>,
 }
 
 impl RetryPolicy {
-    /// The failure to count, its policy, and whether the message is put on hold after its last attempt.
-    pub(super) fn terms(&self, message_id: Rc<str>, error: &HandlerError) -> (Failure, Recoverability, bool) {
-        let mut recoverability = self.recoverability.clone();
-        // An unreadable body must not hold up the messages without a key, which have no order to keep.
-        if (error.kind == FailureKind::Unrecoverable && recoverability.finally == Finally::RetryForever)
-            || (error.is_unreadable && self.holds)
+    /// The failure to count. A pause of the queue begins at once, whatever becomes of the message.
+    pub(super) fn failed(&self, message_id: Rc<str>, error: &HandlerError) -> Failed {
+        if error.pauses_queue
+            && let FailureKind::Later(Some(wait)) = error.kind
+            && let Some(backoffs) = self.backoffs.get().and_then(Weak::upgrade)
         {
-            recoverability.finally = Finally::KeepOrder;
+            backoffs.pause(&self.queue, EVERYWHERE, wait);
         }
-        (error.failure(message_id, &self.queue, &self.broker), recoverability, self.holds && !error.is_unreadable)
+        let mut policy = self.policy.clone();
+        let gives_up = error.gives_up && policy.recoverability.finally == Finally::RetryForever;
+        // An unreadable body must not hold up the messages without a key, which have no order to keep.
+        if gives_up || (error.is_unreadable && policy.holds) {
+            policy.recoverability.finally = Finally::KeepOrder;
+            policy.holds = false;
+        }
+        Failed {
+            failure: error.failure(message_id, &self.queue, &self.broker),
+            report: Report { is_firm: error.pauses_queue, ..Report::default() },
+            assessment: Assessment { applied: error.is_unreadable.then_some(0), ..Assessment::default() },
+            policy: Some(policy),
+        }
     }
 }
 

@@ -80,7 +80,7 @@ pub use retained::Retained;
 pub use service::{Service, ServiceBuilder};
 pub use transaction::Transaction;
 pub use watch::Watch;
-pub use worker::{Finally, Worker, WorkerBuilder};
+pub use worker::{Drained, Finally, Worker, WorkerBuilder};
 
 #[doc(inline)]
 pub use crate::base::error::ErrorCode;

@@ -26,14 +26,13 @@ impl Transaction {
         Ok(Row::all(&all.await?.rows))
     }
 
-    /// Its engine, for a call on `queue` that must see the failures so far.
+    /// Its engine, for a call on `queue`.
     pub(super) fn engine_for<T>(&self, queue: &Queue<T>) -> Result<Rc<transaction::Transaction>> {
         if self.engine.core.instance_id != queue.connection.core.instance_id {
             let text =
                 "The queue or service belongs to another broker than the transaction. Get both from one `Client`.";
             return Err(ClientError::new(ErrorCode::InvalidArgument, text));
         }
-        self.pass_failures()?;
         Ok(Rc::clone(&self.engine))
     }
 
@@ -41,8 +40,6 @@ impl Transaction {
     /// handler finds its own message and its replies. Use it to undo the steps of a conversation, or to copy its record
     /// before you [`end`](Self::end) it.
     pub fn retained(&self, of: impl Into<ConversationHandle>) -> Retained {
-        // A message that the handler has failed is not received. The commit reports an error of this step.
-        let _ = self.pass_failures();
         let filter = RowFilter { conversation: Some(of.into().text()), ..RowFilter::default() };
         Retained { engine: Rc::clone(&self.engine), filter }
     }

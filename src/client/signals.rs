@@ -78,8 +78,3 @@ impl Signals {
         self.changes.notify_all();
     }
 }
-
-/// The browser has come online, or else the page has become visible.
-pub(super) struct Resumed {
-    pub(super) is_online: bool,
-}

@@ -5,13 +5,13 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use super::connection::{Connection, in_task};
-use super::error::Result;
+use super::error::{ClientError, Result};
 use super::handler::{HandlerError, RetryPolicy};
 use super::id::MessageId;
 use super::scope::Scope;
 use super::time::instant;
-use crate::base::Error;
-use crate::model::Report;
+use crate::activation::Failed;
+use crate::base::ErrorCode;
 use crate::model::record::float;
 use crate::runtime::transaction;
 
@@ -36,9 +36,9 @@ use crate::runtime::transaction;
 pub struct Transaction {
     connection: Rc<Connection>,
     pub(super) engine: Rc<transaction::Transaction>,
-    /// That of the worker that has begun it.
-    pub(super) policy: Option<Rc<RetryPolicy>>,
-    pub(super) failures: RefCell<Vec<(MessageId, HandlerError)>>,
+    /// That of the worker that has lent it to a handler, and will end it.
+    policy: Option<Rc<RetryPolicy>>,
+    pub(super) failures: RefCell<Vec<Failed>>,
 }
 
 impl Transaction {
@@ -47,14 +47,17 @@ impl Transaction {
         Ok(Self { connection: Rc::clone(connection), engine, policy: None, failures: RefCell::default() })
     }
 
-    /// Tells the engine of the messages that the handler has failed so far.
-    pub(super) fn pass_failures(&self) -> Result<(), Error> {
-        let Some(policy) = &self.policy else { return Ok(()) };
-        for (id, error) in self.failures.borrow().iter() {
-            let (failure, recoverability, holds) = policy.terms(id.text(), error);
-            self.engine.fail_message(failure, recoverability, Report::default(), holds)?;
+    pub(super) fn lend(
+        connection: &Rc<Connection>,
+        engine: &Rc<transaction::Transaction>,
+        policy: &Rc<RetryPolicy>,
+    ) -> Self {
+        Self {
+            connection: Rc::clone(connection),
+            engine: Rc::clone(engine),
+            policy: Some(Rc::clone(policy)),
+            failures: RefCell::default(),
         }
-        Ok(())
     }
 
     /// [`Client::reschedule`](super::Client::reschedule) in this transaction.
@@ -79,9 +82,13 @@ impl Transaction {
     /// # Errors
     /// `InvalidArgument` if the handler did not get this message.
     pub fn fail(&self, id: MessageId, error: impl Into<HandlerError>) -> Result<()> {
-        self.engine.held_up_by(&id.text())?;
-        let error = error.into();
-        self.failures.borrow_mut().push((id, error));
+        let Some(policy) = &self.policy else {
+            return Err(ClientError::new(ErrorCode::InvalidArgument, "`fail` works only in a worker's handler."));
+        };
+        let failed = policy.failed(id.text(), &error.into());
+        // At once, so that the transaction's lists show it.
+        failed.add_to(&self.engine, &policy.policy)?;
+        self.failures.borrow_mut().push(failed);
         Ok(())
     }
 
@@ -107,6 +114,8 @@ impl Transaction {
 impl Drop for Transaction {
     fn drop(&mut self) {
         // A builder or a running call may still own the engine's transaction.
-        self.engine.rollback();
+        if self.policy.is_none() {
+            self.engine.rollback();
+        }
     }
 }

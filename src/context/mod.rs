@@ -51,8 +51,6 @@ pub(crate) struct Context {
     pub(crate) stamp_ages: StampAges,
     /// The clock that dates staged records, if that is not the host's. It dates cancels too.
     pub(crate) staging_clock: OnceCell<Box<dyn Fn() -> Instant>>,
-    /// Tells the other contexts of a resume, for the sake of their running attempts.
-    pub(crate) announce_resume: OnceCell<Box<dyn Fn()>>,
     pub(crate) transmission: Transmission,
     pub(crate) warnings: Warnings,
     /// An unreadable record that a verb skipped. The runtime repairs it after the call.
@@ -85,7 +83,6 @@ impl Context {
             dead: DeadEntries::default(),
             stamp_ages: StampAges::default(),
             staging_clock: OnceCell::new(),
-            announce_resume: OnceCell::new(),
             transmission: Transmission::default(),
             warnings: Warnings::default(),
             passed_over: RefCell::default(),

@@ -3,8 +3,6 @@
 
 #[cfg(feature = "audit")]
 pub(crate) mod audit;
-#[cfg(target_arch = "wasm32")]
-pub(crate) mod busy;
 pub(crate) mod custom_store;
 pub(crate) mod previews;
 pub(crate) mod transmitter;

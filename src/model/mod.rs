@@ -68,10 +68,12 @@ pub(crate) use dependency::{Dependency, MessageRef};
 pub(crate) use due::{Due, DueKind};
 pub(crate) use expiry::{Expiry, NEVER};
 pub(crate) use failure::{FailedAt, Failure, FailureKind, Finally, Loss, Next, Recoverability, Recovered, Thrown};
-pub(crate) use history::{Assessment, History, Pause, Precedents, RETRY_KEY, Report, was_attempted};
+pub(crate) use history::{Assessment, History, Outage, Pause, Precedents, RETRY_KEY, Report, was_attempted};
 pub(crate) use lane::{Lane, LaneKey};
 pub(crate) use message::{Class, OutgoingMessage, RUN_ROWS, Row, Run, Status};
-pub(crate) use notification::{Checkpoint, Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind};
+pub(crate) use notification::{
+    Checkpoint, Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind,
+};
 pub(crate) use outcome::{Finished, MessageOutcome, OutcomeState};
 pub(crate) use pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState};
 pub(crate) use queue::{Counters, Queue};

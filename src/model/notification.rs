@@ -58,6 +58,17 @@ pub struct Notification {
     pub role: Option<ElectionMessage>,
     /// A group was released, so waiting contexts may try again. Not from a commit, and sent alone to other contexts.
     pub released: bool,
+    /// Back-offs have ended early. Not from a commit, and always sent alone.
+    pub resumed: Option<Resumed>,
+}
+
+/// Which back-offs have ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Resumed {
+    /// Those of this queue's activations. `None`: those of all activations and routes.
+    pub queue: Option<Rc<str>>,
+    /// Only that of a destination which answers again. Without one, the queue's pauses end too.
+    pub destination: Option<Rc<str>>,
 }
 
 /// The keys, handles and groups that a commit has changed, the ids of its outcomes and the queues of its delayed messages.

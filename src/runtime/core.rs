@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::context::gate::{Gate, gated};
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
-use crate::model::{CONVERSATIONS, Counts, Critical, Loss, Notification, Number, Numbers, Tally, Thrown};
+use crate::model::{CONVERSATIONS, Counts, Critical, Loss, Notification, Number, Numbers, Resumed, Tally, Thrown};
 use crate::rules::definitions::load;
 use crate::rules::upgrade;
 use crate::runtime::commit::GroupCommit;
@@ -26,6 +26,11 @@ use crate::store::{Key, Mode, StoreName, Tx, transact};
 
 /// Receives every notification.
 pub type Listener = Rc<dyn Fn(&Notification)>;
+
+/// Follows the notifications of all contexts. Of another context's, it gets only `queues`, `enqueued` and `resumed`.
+pub(crate) trait Observer {
+    fn notified(&self, notification: &Notification);
+}
 
 /// Called once when the database is gone. `true`: it may have been deleted during a suspension. `false`: the browser
 /// evicted it.
@@ -64,6 +69,7 @@ pub(crate) struct Core {
     connection: Cell<(u64, u64)>,
     on_lost: RefCell<Option<OnLost>>,
     listeners: RefCell<Vec<(u64, Listener)>>,
+    observers: RefCell<Vec<Weak<dyn Observer>>>,
 }
 
 impl Deref for Core {
@@ -111,6 +117,7 @@ impl Core {
             connection: Cell::new((1, 0)),
             on_lost: RefCell::default(),
             listeners: RefCell::default(),
+            observers: RefCell::default(),
         };
         if upgrade::is_needed(&birth) {
             core.upgrade_records().await?;
@@ -224,6 +231,34 @@ impl Core {
         self.listeners.borrow_mut().retain(|(other, _)| *other != number);
     }
 
+    pub(crate) fn observe(&self, observer: Weak<dyn Observer>) {
+        self.observers.borrow_mut().push(observer);
+    }
+
+    pub(crate) fn tell_observers(&self, notification: &Notification) {
+        self.observers.borrow_mut().retain(|observer| observer.strong_count() > 0);
+        let observers = self.observers.borrow().clone();
+        for observer in observers.iter().filter_map(Weak::upgrade) {
+            observer.notified(notification);
+        }
+    }
+
+    /// Ends back-offs in all contexts. A worker may get no `online` event of its own.
+    pub(crate) fn announce_resumed(&self, resumed: Resumed) {
+        let notification = Notification { resumed: Some(resumed), ..Notification::default() };
+        (self.host.wake)(&notification);
+        self.tell_observers(&notification);
+    }
+
+    /// Another context has ended back-offs.
+    pub(crate) fn on_resumed(&self, resumed: Resumed) {
+        if resumed.queue.is_none() {
+            self.resume_running(&[]);
+            self.transmission.resume_running();
+        }
+        self.tell_observers(&Notification { resumed: Some(resumed), ..Notification::default() });
+    }
+
     /// Wakes the calls that another context's commit concerns.
     pub(crate) fn on_commit(&self, queues: &[Rc<str>], subjects: Option<&[Rc<str>]>) {
         self.note_other_context(queues);
@@ -234,6 +269,7 @@ impl Core {
     pub(crate) fn publish_locally(&self, notification: &Notification) {
         self.speculation.forget();
         self.wake.notify(&notification.queues, notification.subjects.names());
+        self.tell_observers(notification);
         // A copy: a listener may open or close brokers.
         let listeners = self.listeners.borrow().clone();
         for (_, listener) in &listeners {

@@ -23,9 +23,8 @@ struct RawError {
 }
 
 pub(super) fn to_js(error: &Error) -> JsValue {
-    let is_aborted = error.details().iter().any(|(name, _)| *name == "aborted");
     let raw = RawError {
-        code: if is_aborted { "Aborted" } else { error.code().name() },
+        code: if error.is_aborted() { "Aborted" } else { error.code().name() },
         message: error.to_string(),
         number: error.number(),
         retryable: error.is_retryable(),

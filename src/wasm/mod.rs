@@ -13,6 +13,8 @@
 //! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/wasm/release.ts` frees a `RawBroker` when it
 //!   has closed and a `RawTransaction` when it has ended.
 
+mod activation;
+mod backoffs;
 mod broker;
 mod codec;
 mod delayed_store;

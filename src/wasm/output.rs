@@ -10,14 +10,14 @@ use crate::features::views::stats::BrokerStats;
 use crate::features::views::{Page, QueryResult, View};
 use crate::model::record::float;
 use crate::model::stats::Counts;
-use crate::model::{MessageOutcome, Recovered, State};
+use crate::model::{MessageOutcome, State};
 use crate::verbs::Answer;
 use crate::web::convert::{Opaque, write};
 
 /// The result of a verb, or `done` if it has none of its own.
 pub(super) fn answer(answer: Answer, done: JsValue) -> Result<JsValue> {
     match answer {
-        Answer::Done | Answer::Moved(_) | Answer::RepairOutcome(_) | Answer::More(_) => Ok(done),
+        Answer::Done | Answer::Moved(_) | Answer::RepairOutcome(_) | Answer::More(_) | Answer::Recovered(_) => Ok(done),
         Answer::Custom(_) | Answer::Transmission(_) | Answer::Delivered(_) | Answer::Relayed(_) => Ok(done),
         Answer::Duplicate(first) => Ok(ids([first])),
         Answer::Delayed(delayed) => Ok(ids(delayed)),
@@ -29,7 +29,6 @@ pub(super) fn answer(answer: Answer, done: JsValue) -> Result<JsValue> {
         Answer::Group(text) | Answer::Text(text) => write(&text),
         Answer::Count(count) => write(&count),
         Answer::Polled(polled) => write(&polled.moved),
-        Answer::Recovered(recovered) => write(&RawRecovered::from(&recovered)),
         Answer::Redriven(redriven) => write(&redriven.count),
     }
 }
@@ -116,22 +115,6 @@ struct RawOutcomeChanges<'a> {
 struct RawGroupState {
     value: Opaque,
     packing: u32,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct RawRecovered<'a> {
-    attempts: f64,
-    next: &'static str,
-    retry_at: Option<f64>,
-    handle: &'a str,
-}
-
-impl<'a> From<&'a Recovered> for RawRecovered<'a> {
-    fn from(recovered: &'a Recovered) -> Self {
-        let Recovered { attempts, retry_at, ref handle, .. } = *recovered;
-        Self { attempts: float(attempts), next: recovered.next_name(), retry_at, handle }
-    }
 }
 
 #[derive(Serialize)]

@@ -12,7 +12,6 @@ use super::error::promise;
 use super::input;
 use super::rows::{RawObstacles, RawPending};
 use crate::base::Result;
-use crate::features::busy;
 use crate::features::views::Extent;
 use crate::model::PendingMessage;
 use crate::model::change_log::Changed;
@@ -64,13 +63,6 @@ impl RawBroker {
             let (filter, state) = input::pending_filter(&filter)?;
             Ok(float(member.count_pending(&queue, &filter, state).await?).into())
         })
-    }
-
-    /// Whether a reader in any context has messages of the queue, or with `or_ready` could get some.
-    #[wasm_bindgen(js_name = isBusy)]
-    pub fn is_busy(&self, queue: String, or_ready: bool) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move { Ok(busy::is_busy(&member.core, &queue, or_ready).await?.into()) })
     }
 
     /// Resolves when a live value whose read has just taken `cost` milliseconds may be read again.

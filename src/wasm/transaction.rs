@@ -2,24 +2,22 @@
 
 use std::rc::Rc;
 
-use js_sys::{Array, Function, Promise};
+use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use super::broker::{position, set_next_task};
+use super::broker::position;
 use super::error::{promise, to_js};
-use super::output::{self, RawRecovered};
-use super::{history, input, signal};
+use super::{input, output};
 use crate::base::{ErrorCode, Result};
 use crate::features::previews;
 use crate::features::views::{Extent, QueryResult};
 use crate::model::record::float;
-use crate::model::{Failure, Recoverability, Report, Rows};
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
+use crate::verbs::Verb;
 use crate::verbs::pending::Action;
-use crate::verbs::{Answer, Verb};
-use crate::web::convert::{read, read_or_default, write};
+use crate::web::convert::{read_or_default, write};
 
 /// A transaction.
 #[wasm_bindgen]
@@ -34,12 +32,6 @@ impl RawTransaction {
     #[wasm_bindgen(getter, js_name = isLost)]
     pub fn is_lost(&self) -> bool {
         self.transaction.is_lost()
-    }
-
-    /// Whether its commit failed with a storage error.
-    #[wasm_bindgen(getter, js_name = isUnstored)]
-    pub fn is_unstored(&self) -> bool {
-        self.transaction.is_unstored()
     }
 
     /// Whether it still accepts calls.
@@ -77,29 +69,6 @@ impl RawTransaction {
     /// Reports how far the work on its messages has come.
     pub fn progress(&self, amount: f64) {
         self.transaction.progress(amount);
-    }
-
-    /// Makes it a transaction of an activation's reader.
-    #[wasm_bindgen(js_name = forReader)]
-    pub fn for_reader(&self, tolerates_unfinished: bool) {
-        self.transaction.stay_open_when_full();
-        if tolerates_unfinished {
-            self.transaction.tolerate_unfinished();
-        }
-    }
-
-    /// Describes the attempt, before `withdraw` or `recover`.
-    pub fn assess(&self, assessment: &JsValue) -> Result<(), JsValue> {
-        read(assessment, "assessment").map(|read| self.transaction.assess(read)).map_err(|error| to_js(&error))
-    }
-
-    /// Rolls back, and resolves when the end of the attempt is stored.
-    pub fn withdraw(&self) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move {
-            transaction.withdraw().await;
-            Ok(JsValue::UNDEFINED)
-        })
     }
 
     /// GET CONVERSATION GROUP. Resolves to null if there is none.
@@ -152,45 +121,6 @@ impl RawTransaction {
         promise(async move { transaction.hold(group.into()).await.map(|()| JsValue::UNDEFINED) })
     }
 
-    /// The first RECEIVE of an activation's transaction, called right after the `commit` of the reader's previous one.
-    #[wasm_bindgen(js_name = receiveAfter)]
-    pub fn receive_next(&self, previous: &Self, queue: String, top: f64) -> Promise {
-        let (transaction, previous) = (Rc::clone(&self.transaction), Rc::clone(&previous.transaction));
-        promise(async move {
-            let answer = transaction.call_after(&previous, &queue, Some(top)).await?;
-            output::answer(answer, JsValue::UNDEFINED)
-        })
-    }
-
-    /// Receives a batch across keys.
-    #[wasm_bindgen(js_name = receiveBatch)]
-    pub fn receive_batch(&self, queue: String, top: f64, timeout: Option<f64>, signal: Option<AbortSignal>) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move {
-            let nudged = Rc::clone(&transaction);
-            let cancelled = signal::cancelled(signal, move || nudged.nudge());
-            received(transaction.receive_batch(&queue, top, timeout, cancelled).await?)
-        })
-    }
-
-    /// Holds the groups of a failed batch while it is split.
-    pub fn reserve(&self, failed: &Self) -> Result<(), JsValue> {
-        self.transaction.reserve(&failed.transaction).map_err(|error| to_js(&error))
-    }
-
-    /// Receives the first messages of a reservation.
-    #[wasm_bindgen(js_name = receivePart)]
-    pub fn receive_part(&self, reservation: &Self, queue: String, top: f64) -> Promise {
-        let (transaction, reservation) = (Rc::clone(&self.transaction), Rc::clone(&reservation.transaction));
-        promise(async move { received(transaction.receive_part(&reservation, &queue, top).await?) })
-    }
-
-    /// Rolls back before a handler has got the messages.
-    #[wasm_bindgen(js_name = putBack)]
-    pub fn put_back(&self) {
-        self.transaction.put_back();
-    }
-
     /// Sets the result in the outcome of a received message.
     #[wasm_bindgen(js_name = setResult)]
     pub fn set_result(&self, message_id: &str, value: JsValue, packing: u32, size: f64) -> Result<(), JsValue> {
@@ -212,44 +142,16 @@ impl RawTransaction {
         })
     }
 
-    /// Rolls back and counts a handler's failure. Resolves to what happens next, or to null if nothing was counted.
-    pub fn recover(&self, failure: JsValue, policy: JsValue) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move {
-            let (failure, report, (policy, holds)) =
-                read_failure(&failure, &policy).inspect_err(|_| transaction.rollback())?;
-            let recovered = transaction.count_failure(failure, policy, report, holds).await?;
-            write(&recovered.as_ref().map(RawRecovered::from))
-        })
-    }
-
     /// How many of the messages that follow one in its batch have to wait if it fails.
     #[wasm_bindgen(js_name = heldUpBy)]
     pub fn held_up_by(&self, message_id: &str) -> Result<usize, JsValue> {
         self.transaction.held_up_by(message_id).map_err(|error| to_js(&error))
     }
 
-    /// Makes the commit count a failure of one message.
-    #[wasm_bindgen(js_name = failMessage)]
-    pub fn fail_message(&self, failure: &JsValue, policy: &JsValue) -> Result<(), JsValue> {
-        let (failure, report, (policy, holds)) = read_failure(failure, policy).map_err(|error| to_js(&error))?;
-        self.transaction.fail_message(failure, policy, report, holds).map_err(|error| to_js(&error))
-    }
-
     /// Says that a message behind a failed one has not reached the handler.
     #[wasm_bindgen(js_name = skipMessage)]
     pub fn skip_message(&self, message_id: &str) {
         self.transaction.skip_message(message_id);
-    }
-
-    /// What follows the failures that the commit has counted.
-    #[wasm_bindgen(js_name = countedFailures)]
-    pub fn counted_failures(&self) -> Result<Array, JsValue> {
-        let all = Array::new();
-        for recovered in &self.transaction.counted_failures() {
-            all.push(&write(&Some(RawRecovered::from(recovered))).map_err(|error| to_js(&error))?);
-        }
-        Ok(all)
     }
 
     /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks or its messages.
@@ -262,22 +164,5 @@ impl RawTransaction {
     /// Rolls back.
     pub fn rollback(&self) {
         self.transaction.rollback();
-    }
-}
-
-fn read_failure(failure: &JsValue, policy: &JsValue) -> Result<(Failure, Report, (Recoverability, bool))> {
-    Ok((input::failure(failure)?, history::report(failure, "failure")?, input::recoverability(policy)?))
-}
-
-fn received(rows: Vec<Rows>) -> Result<JsValue> {
-    output::answer(Answer::Received(rows, Vec::new()), JsValue::UNDEFINED)
-}
-
-impl RawTransaction {
-    /// The released form of [`RawTransaction::receive_next`].
-    #[deprecated(note = "use `RawBroker::set_next_task` and `receive_next`")]
-    pub fn receive_after(&self, previous: &Self, queue: String, top: f64, next_task: Function) -> Promise {
-        set_next_task(&self.transaction.core, next_task);
-        self.receive_next(previous, queue, top)
     }
 }

@@ -9,9 +9,17 @@ use wasm_bindgen::prelude::*;
 use super::broker::RawBroker;
 use super::error::{promise, to_js};
 use super::transport::GivenTransport;
+use crate::base::Result;
 use crate::model::record::float;
 use crate::rules::resume::Resume;
+use crate::runtime::core::Core;
 use crate::web::convert::{read, write};
+
+pub(super) async fn resume_transmission(core: Rc<Core>) -> Result<JsValue> {
+    core.reset_backoffs().await?;
+    core.transmit_by();
+    Ok(JsValue::UNDEFINED)
+}
 
 #[wasm_bindgen]
 impl RawBroker {
@@ -69,13 +77,6 @@ impl RawBroker {
         })
     }
 
-    /// Ends the waits of postponed messages in these conversations.
-    #[wasm_bindgen(js_name = resumeConversations)]
-    pub fn resume_conversations(&self, handles: &Array) -> Promise {
-        let (member, handles) = (Rc::clone(&self.member), read(handles, "handles"));
-        promise(async move { member.resume_conversations(handles?).await.map(|()| JsValue::UNDEFINED) })
-    }
-
     /// Stores the pause that a destination of a queue has asked for.
     #[wasm_bindgen(js_name = pauseDestination)]
     pub fn pause_destination(&self, queue: String, destination: String, until: f64) -> Promise {
@@ -83,22 +84,10 @@ impl RawBroker {
         promise(async move { member.pause_destination(&queue, &destination, until).await.map(|()| JsValue::UNDEFINED) })
     }
 
-    /// Forgets that a destination of a queue is down.
-    #[wasm_bindgen(js_name = endOutage)]
-    pub fn end_outage(&self, queue: String, destination: String) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move { member.end_outage(&queue, &destination).await.map(|()| JsValue::UNDEFINED) })
-    }
-
     /// Ends the waits of messages that could not be transmitted, and wakes this context's routes.
     #[wasm_bindgen(js_name = resumeTransmission)]
     pub fn resume_transmission(&self) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move {
-            member.core.reset_backoffs().await?;
-            member.core.transmit_by();
-            Ok(JsValue::UNDEFINED)
-        })
+        promise(resume_transmission(Rc::clone(&self.member.core)))
     }
 
     /// Tries once to transmit every waiting message.

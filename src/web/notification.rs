@@ -19,12 +19,13 @@ use crate::model::{Critical, Dropped, Failed, Notification, RoleKind, Thrown};
 pub(crate) struct Received {
     pub(crate) queues: Vec<Rc<str>>,
     pub(crate) subjects: Option<Vec<Rc<str>>>,
+    pub(crate) enqueued: Vec<Rc<str>>,
     pub(crate) outgoing: bool,
     pub(crate) due: Option<f64>,
     pub(crate) hop: bool,
     pub(crate) role: Option<(Rc<str>, RoleKind)>,
     pub(crate) released: bool,
-    pub(crate) resumed: bool,
+    pub(crate) resumed: Option<(Option<Rc<str>>, Option<Rc<str>>)>,
 }
 
 /// `None`: the message is not a notification. Any script of the origin can post to the channel.
@@ -32,16 +33,7 @@ pub(crate) fn from_js(message: &JsValue) -> Option<Received> {
     read(message, "notification").ok()
 }
 
-/// Says that this context has resumed. To a build that does not know the field, it is an empty notification.
-pub(crate) fn resumed() -> JsValue {
-    message(&Notification::default(), true)
-}
-
 pub(crate) fn to_js(notification: &Notification) -> JsValue {
-    message(notification, false)
-}
-
-fn message(notification: &Notification, resumed: bool) -> JsValue {
     let raw = RawNotification {
         queues: &notification.queues,
         subjects: notification.subjects.names(),
@@ -63,7 +55,10 @@ fn message(notification: &Notification, resumed: bool) -> JsValue {
         hop: notification.hop,
         role: notification.role.as_ref().map(|message| (&*message.role, message.kind)),
         released: notification.released,
-        resumed,
+        resumed: notification
+            .resumed
+            .as_ref()
+            .map(|resumed| (resumed.queue.as_deref(), resumed.destination.as_deref())),
     };
     // It holds no `u64`, so writing cannot fail.
     write(&raw).unwrap_or_default()
@@ -91,7 +86,7 @@ struct RawNotification<'a> {
     hop: bool,
     role: Option<(&'a str, RoleKind)>,
     released: bool,
-    resumed: bool,
+    resumed: Option<(Option<&'a str>, Option<&'a str>)>,
 }
 
 #[derive(Serialize)]

@@ -197,13 +197,6 @@ impl Connection {
         root.on_lost(Rc::new(move |was_deleted| {
             close_all(&database, if was_deleted { reason_name(CloseReason::Deleted) } else { "storage-lost" });
         }));
-        let channel = Rc::clone(&wake);
-        let announce_resume = move || {
-            if let Some(channel) = &*channel.borrow() {
-                channel.send(&notification::resumed());
-            }
-        };
-        root.core.announce_resume.get_or_init(|| Box::new(announce_resume));
         Ok(Self {
             name: name.to_owned(),
             durability: settings.durability,

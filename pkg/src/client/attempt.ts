@@ -1,11 +1,12 @@
-// One call of a handler or a transport: gives it the stored history, and turns its results into back-offs and a report to store.
+// One call of a handler or a transport: gives it the stored history, and tells the engine what its requests have shown.
 import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../util/attempts.js";
-import { fromRaw } from "../util/errors.js";
-import type { Backoff, Backoffs, Cause } from "./backoff.js";
+import { fromRaw, safely } from "../util/errors.js";
+import type { Core } from "./core.js";
 import { fallbackMarks } from "./fallback-marks.js";
 import type { TurnWait } from "./turn.js";
 import { Verdicts } from "./verdicts.js";
-import { outageText, pauseText } from "./wait-reasons.js";
+import { pauseText } from "./wait-reasons.js";
+import type { RawBackoffs, RawEvidence } from "../wasm/raw-activation.js";
 import type { RawAssessment, RawHistory, RawPrecedents, RawReport } from "../wasm/raw.js";
 
 const WITHHELD = { kind: "retry", effect: "unsent", health: "unknown", isDeferral: true } as const;
@@ -18,6 +19,13 @@ export interface Earlier {
   readonly isMarked?: boolean;
   /** Results that stand although they were not stored, by message id. */
   readonly results?: ReadonlyMap<string, AttemptResult>;
+}
+
+/** The activation or route that makes an attempt. A route names the queue by its service. */
+export interface Maker {
+  readonly core: Core;
+  readonly queue: string;
+  readonly backoffs: RawBackoffs;
 }
 
 export class Attempt implements AttemptContext {
@@ -38,35 +46,25 @@ export class Attempt implements AttemptContext {
   declare failures: NonNullable<AttemptContext["failures"]>;
   /** Only in an activation. */
   turn: TurnWait | undefined;
-  readonly #backoffs: Backoffs;
-  readonly #queue: string;
+  readonly #maker: Maker;
+  /** Its number for the back-offs. */
+  readonly #number: number;
   readonly #ids: readonly string[];
   readonly #earlier: Earlier;
   /** Each call of `run` or `recall`, by the index of its message. A request that is under way may take effect. */
   readonly #effects: { readonly index: number; effect: Evidence["effect"] }[] = [];
-  /** The destinations that were down when it began, or that it probes. Only for these does its failure lengthen the wait. */
-  readonly #probed: Backoff[];
   #isOver = false;
 
-  constructor(backoffs: Backoffs, queue: string, messages: readonly { messageId: string }[], earlier: Earlier) {
-    this.#backoffs = backoffs;
-    this.#queue = queue;
+  constructor(maker: Maker, number: number, messages: readonly { messageId: string }[], earlier: Earlier) {
+    this.#maker = maker;
+    this.#number = number;
     this.#ids = messages.map(({ messageId }) => messageId);
     this.verdicts = new Verdicts(this.#ids);
     this.#earlier = earlier;
-    this.#probed = [...backoffs.all.values()].filter(({ isDown }) => isDown);
-    const pauses = earlier.history?.pauses ?? [];
-    backoffs.pauses.load(queue, pauses);
-    for (const [destination] of pauses) backoffs.notePause(destination);
-  }
-
-  /** The destinations that were stored as down when it began. */
-  get outages(): readonly string[] {
-    return this.#earlier.precedents?.outages ?? [];
   }
 
   now(): number {
-    return this.#backoffs.clock.now();
+    return safely(() => this.#maker.core.raw.now()) ?? Date.now();
   }
 
   awaitTurn(messageId: string): void {
@@ -78,7 +76,7 @@ export class Attempt implements AttemptContext {
 
   /** A commit has touched these queues. */
   notify(queues: readonly string[]): void {
-    if (queues.includes(this.#queue)) this.turn?.check();
+    if (queues.includes(this.#maker.queue)) this.turn?.check();
   }
 
   async run<T>(
@@ -86,7 +84,6 @@ export class Attempt implements AttemptContext {
     destination: string,
     send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>,
   ): Promise<AttemptResult<T>> {
-    this.#backoffs.hasRequests = true;
     this.destinations.set(messageId, destination);
     const marking = this.turn?.end();
     const unmarked =
@@ -111,8 +108,10 @@ export class Attempt implements AttemptContext {
     if (needsMark && result.effect !== "possible") fallbackMarks.add(messageId, -1);
     noted.effect = result.effect;
     this.results.set(messageId, result);
-    if (result.health === "up") this.#backoffs.succeed(destination, messageId);
-    if (result.health === "down") this.fail(destination, messageId, result.kind === "retry" ? result : {});
+    const { backoffs } = this.#maker;
+    const { isDeferral = false, isOwn = false } = result.kind === "retry" ? result : {};
+    if (result.health === "up") backoffs.succeed(destination, messageId);
+    if (result.health === "down") backoffs.fail(destination, messageId, isDeferral, isOwn, this.#number);
     return result;
   }
 
@@ -123,11 +122,6 @@ export class Attempt implements AttemptContext {
     noted.effect = result.effect;
     this.batchResult = result;
     return result;
-  }
-
-  /** Whether the request for the batch may succeed with fewer messages. */
-  get needsSmallerBatch(): boolean {
-    return this.batchResult?.kind === "retry" && this.batchResult.isOwn === true;
   }
 
   hasTimedOut(messageId: string): boolean {
@@ -143,27 +137,11 @@ export class Attempt implements AttemptContext {
   }
 
   pause(destination: string, ms: number): void {
-    this.#backoffs.pauses.begin(this.#queue, destination, ms);
-    this.#backoffs.notePause(destination);
+    this.#maker.backoffs.pause(this.#maker.queue, destination, ms);
   }
 
   extend(ms: number): void {
     this.deadline = Math.max(this.deadline, performance.now() + ms);
-  }
-
-  /** Whether a destination is up, or this attempt probes it. If a probe is due, this attempt becomes the probe. */
-  claim(destination: string): boolean {
-    const backoff = this.#backoffs.of(destination);
-    if (!backoff.isDown || backoff.prober === this) return true;
-    if (backoff.prober !== undefined || backoff.probeIn > 0 || this.#isOver) return false;
-    backoff.prober = this;
-    this.#probed.push(backoff);
-    return true;
-  }
-
-  /** Counts a failure against a destination. */
-  fail(destination: string, messageId: string, cause: Cause): void {
-    this.#backoffs.fail(destination, messageId, cause, this.#probed.includes(this.#backoffs.of(destination)));
   }
 
   /** What is stored with the failure of a message, by default the last that was sent. Empty if the handler or transport is not that of the HTTP entry. */
@@ -186,22 +164,40 @@ export class Attempt implements AttemptContext {
     return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, hasTimedOut, reason: last.why };
   }
 
-  /** Lets another attempt probe. A handler that was given up on may still be running, and is ignored from here on. */
+  /** What its requests have shown, for the activation. */
+  evidence(): RawEvidence {
+    const { results, batchResult } = this;
+    const isUp = (id: string): boolean | undefined => ({ up: true, down: false, unknown: undefined })[results.get(id)?.health ?? "unknown"];
+    return {
+      ...this.report(),
+      requests: [...this.destinations].map(([id, destination]) => [id, destination, isUp(id)]),
+      hasResults: results.size > 0,
+      hasProgressed: [...results.values()].some(({ kind }) => kind !== "retry"),
+      isBatchPostponed: batchResult?.kind === "retry",
+      needsSmallerBatch: batchResult?.kind === "retry" && batchResult.isOwn === true,
+    };
+  }
+
+  /** Whether the call has sent a request through the broker, or was about to. */
+  get hasRequests(): boolean {
+    return this.#effects.length > 0;
+  }
+
+  /** A handler that was given up on may still be running, and is ignored from here on. */
   end(): void {
     this.#isOver = true;
-    for (const backoff of this.#probed) if (backoff.prober === this) backoff.prober = undefined;
   }
 
   /** Why a destination must not be contacted now, if so. */
   #withhold(destination: string): Retry | undefined {
-    return (
-      this.#paused(destination) ??
-      (this.claim(destination) ? undefined : { ...WITHHELD, reason: outageText(destination), why: { kind: "outage" } })
-    );
+    const paused = this.#paused(destination);
+    if (paused !== undefined) return paused;
+    const reason = this.#maker.backoffs.claim(destination, this.#isOver ? 0 : this.#number);
+    return reason === undefined ? undefined : { ...WITHHELD, reason, why: { kind: "outage" } };
   }
 
   #paused(destination: string): Retry | undefined {
-    const after = this.#backoffs.pauses.left(destination);
+    const after = this.#maker.backoffs.pauseLeft(destination);
     return after > 0
       ? { ...WITHHELD, after, isFirm: true, reason: pauseText(destination), why: { kind: "paused" } }
       : undefined;

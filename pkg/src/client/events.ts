@@ -36,7 +36,7 @@ export function announce(target: Source, notice: Notice): void {
     for (const { error, retryAt, ...rest } of notice.failed) {
       const event = fire(target, "message-failed", { ...rest, error: thrown(error), retryAt: retryAt === null ? null : new Date(retryAt) });
       const isOwn = originals.has(rest.messageId);
-      const original = isOwn ? originals.get(rest.messageId) : line(error);
+      const original = originals.get(rest.messageId) ?? line(error);
       // A message that never arrived has no handle, or has it for a queue, where each would count as another cause.
       const hasNoQueue = rest.queue === rest.conversationHandle;
       const isHandlerless = hasNoQueue || rest.conversationHandle === "" || error.name === "Expired";

@@ -7,15 +7,6 @@ export type Source = EventTarget & { readonly name: string };
 /** What handlers of this context have thrown, by message id, while the failure is being counted. The event has only a copy, without the stack. */
 export const counting: Map<string, unknown> = new Map();
 
-export async function whileCounting<T>(errors: ReadonlyMap<string, unknown>, count: () => Promise<T>): Promise<T> {
-  for (const [messageId, error] of errors) counting.set(messageId, error);
-  try {
-    return await count();
-  } finally {
-    for (const messageId of errors.keys()) counting.delete(messageId);
-  }
-}
-
 /** The events that a listener has been called for. */
 const heard = new WeakSet<Event>();
 /** Failures whose events are being fired, by subject and message, in order. Each has one event from every broker of its database in this context. */

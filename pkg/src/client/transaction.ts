@@ -1,15 +1,15 @@
 import { NOTICEABLE } from "./hints.js";
 import type { Message } from "../types/messages.js";
 import { unlisten } from "../util/abort.js";
-import type { Attempt, Earlier } from "./attempt.js";
+import type { Attempt } from "./attempt.js";
 import { abortSignal, describe, options } from "../util/check.js";
 import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
-import { BrokerError, fromRaw, invalid, isBrokerError, reading, safely } from "../util/errors.js";
+import { BrokerError, fromRaw, invalid, isBrokerError, reading } from "../util/errors.js";
 import { Refusals } from "./refusals.js";
 import { Line } from "./line.js";
 import { ProgressThrottle, readProgress, type Received } from "./progress.js";
-import type { RawAssessment, RawFailure, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "../wasm/raw.js";
+import type { RawTransaction, RawVerbs } from "../wasm/raw.js";
 import { release } from "../wasm/release.js";
 import { TransactionFacade } from "./transaction-facade.js";
 import type { Transaction } from "../types/broker.js";
@@ -21,8 +21,7 @@ export class UnitOfWork {
   readonly facade: TransactionFacade;
   /** Rejects when the work is stopped from outside: an abort, `close`, a lost lock, a cancelled message. */
   readonly stopped: Promise<never>;
-  /** In an activation: what is stored about earlier attempts at its messages, and the present one. */
-  earlier: Earlier = {};
+  /** Only in an activation. */
   attempt: Attempt | undefined;
   /** The messages that `progress` reports on. */
   readonly received: Received[] = [];
@@ -37,15 +36,17 @@ export class UnitOfWork {
   /** What verbs say after the end, when it is more than that it has ended. */
   #closed: BrokerError | undefined;
   #outcome: Promise<void> | undefined;
+  #settle: (() => void) | undefined;
   #isWorkDone = false;
   #progress: ProgressThrottle | undefined;
   #notice: ReturnType<typeof setTimeout> | undefined;
   #stop!: (reason: unknown) => void;
 
-  constructor(core: Core) {
+  /** An activation gives the transaction that the engine has begun. */
+  constructor(core: Core, raw?: RawTransaction) {
     this.#core = core;
     try {
-      this.#raw = openRaw(core).begin();
+      this.#raw = raw ?? openRaw(core).begin();
     } catch (error) {
       throw reasonOf(core, error);
     }
@@ -92,15 +93,6 @@ export class UnitOfWork {
 
   /** Whether it ended by nobody's doing: its locks were taken away, or its broker was closed. */
   get isLost(): boolean { return this.#closed !== undefined || this.#raw.isLost; }
-
-  /** Whether its commit failed by the storage. */
-  get isUnstored(): boolean { return this.#raw.isUnstored; }
-
-  /** A reader's transaction stays open if the storage is too full for its `commit` or `recover`. */
-  get isOpen(): boolean { return safely(() => this.#raw.isOpen) === true; }
-
-  /** Whether what it has received is marked as in flight. A full disk takes no mark. */
-  get isMarked(): boolean { return this.#raw.isMarked; }
 
   #openRaw(): RawTransaction {
     if (this.#state === "open") return this.#raw;
@@ -153,13 +145,6 @@ export class UnitOfWork {
 
   afterCommit(task: () => unknown): void { this.#afterCommit.push(task); }
 
-  countedFailures(): RawRecovered[] { return this.#raw.countedFailures(); }
-
-  /** Stops it if one of its messages was cancelled. If the check fails, the commit is still refused. */
-  checkReceived(): void {
-    if (this.#state === "open") safely(() => this.#raw.checkReceived().catch(() => {}));
-  }
-
   /** Rolls back from outside. Does nothing once the commit is on its way. */
   stop(reason: unknown, closed?: BrokerError): void {
     if (this.#state !== "open") return;
@@ -181,10 +166,7 @@ export class UnitOfWork {
 
   /** Rolls back because the work has failed. What it received counts as failed once. After an abort it only waits until the groups are free. */
   async fail(reason: unknown): Promise<void> {
-    if (this.#state === "open") {
-      this.#state = "rolled back";
-      this.#controller.abort(reason);
-    }
+    this.abandon(reason);
     try {
       await this.#raw.fail(isBrokerError(reason) ? reason.code : undefined);
     } catch {
@@ -192,35 +174,16 @@ export class UnitOfWork {
     }
   }
 
-  /** Rolls back, if that has not happened yet, because the handler of what was received has failed. Gives what comes next; null: it is lost or unstored, and not counted. */
-  async recover(failure: RawFailure & RawAssessment, policy: RawRecoverability, reason: unknown): Promise<RawRecovered | null> {
+  /** Ends the work without a commit. The caller has the engine roll it back. */
+  abandon(reason: unknown): void {
+    if (this.#state === "committed" || this.#state === "rolled back") return;
     this.#state = "rolled back";
+    this.#settle?.();
     this.#controller.abort(reason);
-    this.#raw.assess(failure);
-    return this.#raw.recover(failure, policy).catch(rethrowOf(this.#core));
   }
 
-  /** Rolls back without counting a failure, and stores what the attempt may have applied. */
-  async withdraw(assessment: RawAssessment, reason: unknown): Promise<void> {
-    this.#state = "rolled back";
-    this.#controller.abort(reason);
-    this.#raw.assess(assessment);
-    await this.#raw.withdraw();
-  }
-
-  /** Leaves the groups of its batch to `reservation` when it ends. */
-  reserveIn(reservation: UnitOfWork): void {
-    reservation.raw.reserve(this.#raw);
-  }
-
-  /** Rolls back before a handler has got the messages. */
-  putBack(): void {
-    safely(() => this.#raw.putBack());
-    this.rollback(undefined);
-  }
-
-  /** Rejects with a refusal that the work has not caught. Calls `requested` as soon as the commit is queued, so that its calls can share the storage transaction. */
-  async commit(requested?: (raw: RawTransaction) => void): Promise<void> {
+  /** Waits for the calls of the work, and takes no more. Rejects with a refusal that the work has not caught. */
+  async prepare(): Promise<void> {
     this.#isWorkDone = true;
     const checked = this.#refusals.check();
     if (checked !== undefined) await Promise.race([this.stopped, checked]);
@@ -228,20 +191,25 @@ export class UnitOfWork {
     const decoded = allDecoded(this.#raw);
     if (decoded !== undefined) await Promise.race([this.stopped, decoded]);
     this.#state = "committing";
+    this.#outcome = new Promise((resolve) => { this.#settle = resolve; });
     this.#progress?.flush();
-    try {
-      const committing = this.#raw.commit();
-      this.#outcome = committing.then(() => {}, () => {});
-      safely(() => requested?.(this.#raw));
-      await committing;
-      this.#state = "committed";
-    } catch (error) {
-      this.#state = this.isOpen ? "open" : "rolled back";
-      const failure = reasonOf(this.#core, error);
-      if (this.#state !== "open") this.#controller.abort(failure);
-      throw failure;
-    }
+  }
+
+  /** The engine has committed it. Returns a promise if there is more to do. */
+  committed(): Promise<void> | undefined {
+    this.#state = "committed";
+    this.#settle?.();
+    return this.#afterCommit.length === 0 ? undefined : this.#runTasks();
+  }
+
+  async #runTasks(): Promise<void> {
     for (const task of this.#afterCommit) await task();
+  }
+
+  async commit(): Promise<void> {
+    await this.prepare();
+    await this.#raw.commit().catch(rethrowOf(this.#core));
+    await this.committed();
   }
 }
 

@@ -16,13 +16,7 @@ const STALLS: Record<Stall["of"], string> = {
 };
 
 export const pauseText = (destination: string): string =>
-  `Not sent yet: ${destination} has asked for a pause (Retry-After).`;
-
-export function outageText(destination: string): string {
-  return destination === EVERYWHERE
-    ? "Not handled yet: the handler is postponing other messages."
-    : `Not sent yet: other requests to ${destination} are failing.`;
-}
+  `Not sent yet: ${destination === EVERYWHERE ? "a server" : destination} has asked for a pause (Retry-After).`;
 
 export function waitReason(
   message: PendingMessage,
@@ -37,7 +31,8 @@ export function waitReason(
   if (obstacles === undefined || lastError !== null || blockedBy !== null) return { lastError };
   if (obstacles.isLeased) return waiting(LEASED);
   const origin = destinationOf(message);
-  if (obstacles.paused.includes(origin)) return { lastError: pauseText(origin), reason: { kind: "paused" } };
+  const paused = obstacles.paused.find((destination) => destination === origin || destination === EVERYWHERE);
+  if (paused !== undefined) return { lastError: pauseText(paused), reason: { kind: "paused" } };
   const outage = obstacles.outages.find(({ destination }) => destination === origin || destination === EVERYWHERE);
   return outage ? { lastError: outage.reason, reason: { kind: "outage" } } : { lastError };
 }

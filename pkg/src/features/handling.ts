@@ -1,207 +1,121 @@
-// One attempt at the messages that a reader has received: it calls the handler, then commits or counts the failure.
-import { NOTICEABLE } from "../client/hints.js";
-import type { Attempt } from "../client/attempt.js";
-import { reasonOf, type Core } from "../client/core.js";
-import { whileCounting } from "../client/failure-events.js";
+// Calls an activation's handler for the engine, and says how the call has ended.
+import { expand } from "../body/messages.js";
+import { Attempt } from "../client/attempt.js";
+import { type Core, reasonOf } from "../client/core.js";
+import { counting } from "../client/failure-events.js";
 import { fallbackMarks } from "../client/fallback-marks.js";
+import { NOTICEABLE } from "../client/hints.js";
 import { retryWith } from "../client/retry-with.js";
-import type { UnitOfWork } from "../client/transaction.js";
+import { UnitOfWork } from "../client/transaction.js";
 import { TurnWait } from "../client/turn.js";
-import type { HandlerFailure, HandlerResult } from "../util/attempts.js";
-import { BrokerError, isBrokerError } from "../util/errors.js";
-import { sleep } from "../util/waiting.js";
-import type { RawRecovered, RawTransaction } from "../wasm/raw.js";
 import type { Message } from "../types/messages.js";
-import type { Settings } from "./activation-settings.js";
-import type { Backlog } from "./backlog.js";
-import { failureOf, resultOfThrown, thrown, UnrecoverableError, type Work } from "./handlers.js";
-import type { PoolEvent } from "./pool-state.js";
+import type { HandlerFailure, HandlerResult } from "../util/attempts.js";
+import { BrokerError } from "../util/errors.js";
+import { isOffline } from "../util/retry-later.js";
+import type { RawBackoffs, RawHandled, RawHandler } from "../wasm/raw-activation.js";
+import type { Batch, RawThrown, RawTransaction } from "../wasm/raw.js";
+import { Destinations } from "./destinations.js";
+import { failureOf, resultOfThrown, UnrecoverableError, type Work } from "./handlers.js";
 import { Results } from "./results.js";
 import { refusalOf } from "./unknown-types.js";
 
-/** From so many rollbacks of one message on there is a pause before the next attempt. */
-const POISON = 5;
-/** While the storage is full, a result is stored again after a second, then after two, up to so many. */
-const LONGEST_WAIT_FOR_ROOM = 5;
 /** The most results that are remembered. Another tab may finish their messages, which leaves them behind. */
 const MOST_UNSTORED = 1_000;
-const UNFINISHED = "Twenty attempts in a row began and never ended: the tab or worker closed or crashed each time.";
 
-/** What the readers need from their pool. */
-export interface Pool {
-  readonly core: Core;
-  /** The broker's open transactions, which `close` ends. */
-  readonly open: Set<UnitOfWork>;
-  readonly queue: string;
-  readonly backlog: Backlog;
-  readonly work: Work;
-  readonly settings: Settings;
-  readonly isDrain: boolean;
-  readonly stopping: AbortSignal;
-  /** Whether the pool is waiting after a storage failure. */
-  isPaused(): boolean;
-  dispatch(event: PoolEvent): void;
-  /** Fires `critical-error`. */
-  warn(error: unknown): void;
-}
-
-/** A transaction and the messages that it has received. */
-export interface Taken {
+/** One call of the handler. */
+interface Call extends RawHandled {
   readonly unit: UnitOfWork;
-  readonly rows: Message[];
-  /** They were received in a commit, whose notification has told the live views. */
-  readonly isAnnounced?: boolean;
+  rows: Message[];
 }
 
-/** `again`: the conversations of the messages that `tx.fail` has left for an immediate retry. */
-interface Committed {
-  readonly kind: "done";
-  readonly again: string[];
-}
+export class Handling implements RawHandler<Call> {
+  /** The engine has them only after it has got this object. */
+  backoffs!: RawBackoffs;
+  isStopping = false;
+  /** Why the codec could not decode the last messages that it has refused. */
+  undecodable: { readonly error: unknown } | undefined;
+  readonly core: Core;
+  readonly queue: string;
+  readonly #open: Set<UnitOfWork>;
+  readonly #work: Work;
+  readonly #timeout: number | undefined;
+  readonly #destinations = new Destinations();
 
-/** "uncounted": the transaction lost its locks, or the storage could not commit it. Neither counts against the messages. */
-type Ending = Committed | HandlerFailure | { readonly kind: "uncounted" };
-
-/** The attempts of all readers of one pool. */
-export class Handling {
-  handled = 0;
-  failed = 0;
-  /** Transactions that received a body which the codec rejects. They fail as if the handler had, so that the queue moves on. */
-  readonly damaged: WeakMap<UnitOfWork, BrokerError> = new WeakMap();
-  readonly #pool: Pool;
-
-  constructor(pool: Pool) {
-    this.#pool = pool;
+  constructor(core: Core, open: Set<UnitOfWork>, queue: string, work: Work, timeout: number | undefined) {
+    this.core = core;
+    this.queue = queue;
+    this.#open = open;
+    this.#work = work;
+    this.#timeout = timeout;
   }
 
-  /** Reports a failure of the storage, and pauses the pool. */
-  trouble(error: unknown): void {
-    const { core, queue, warn, dispatch } = this.#pool;
-    if (core.closed !== undefined) return;
-    warn(error);
-    core.hints.stalls.begin(queue, textOf(error));
-    dispatch({ type: "failed" });
+  async handle(tx: RawTransaction, batches: Batch[], number: number, isAnnounced: boolean, poison?: string, earlier?: Call | null): Promise<Call> {
+    const { core, queue } = this;
+    const unit = new UnitOfWork(core, tx);
+    const call: Call = { kind: "unseen", unit, rows: [] };
+    this.#open.add(unit);
+    if (earlier === undefined) core.activations += 1;
+    try {
+      // Outside of the wasm side.
+      await undefined;
+      // A body that the codec rejects fails as if the handler had, so that the queue moves on.
+      const damage: BrokerError[] = [];
+      const decoding = core.codec?.batches(batches, (error) => damage.push(error));
+      const rows = await expand(decoding === undefined ? batches : await Promise.race([unit.stopped, decoding]));
+      // The handler starts in this same microtask, so none starts after `stop`.
+      if (this.isStopping || unit.isLost) return call;
+      call.rows = rows;
+      unit.received.push({ queue, rows: [...rows] });
+      const attempt = this.#begin(call, batches, number, earlier);
+      const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
+      attempt.replayed = results?.replayed;
+      const refusal = damage.at(-1) ?? refusalOf(core, rows) ?? (poison && new UnrecoverableError(poison));
+      const result = refusal ? resultOfThrown(refusal) : await this.#run(call, attempt, results, isAnnounced);
+      if (result.kind !== "done") return this.#fail(call, "failed", result);
+      // If they can't be encoded now, that is not the messages' fault.
+      const trouble = results && (await results.addTo(unit).catch((error) => resultOfThrown(reasonOf(core, error))));
+      if (trouble) return this.#fail(call, "interrupted", trouble);
+      for (const messageId of attempt.verdicts.skipped) tx.skipMessage(messageId);
+      await unit.prepare();
+      // If the commit is refused, that failure is this context's to report.
+      counting.set(rows[0]?.messageId ?? "", undefined);
+      const failures = [...attempt.verdicts.errors].map(([id, error]) => this.#failure(call, id, resultOfThrown(error), id));
+      return this.#conclude(call, "done", failures);
+    } catch (error) {
+      if (unit.attempt !== undefined) return this.#fail(call, "failed", resultOfThrown(error));
+      if (unit.isLost) return call;
+      this.undecodable = { error };
+      return this.#conclude(call, "unseen", [failureOf(resultOfThrown(error), { messageId: "" }, queue, core.name)]);
+    }
   }
 
-  /** Ends the attempt at a batch without counting it. */
-  withdraw(unit: UnitOfWork, reason: unknown): Promise<void> {
-    unit.attempt?.end();
-    this.#remember(unit);
-    return unit.withdraw(unit.attempt?.report() ?? { applied: 0 }, reason);
-  }
-
-  /** How many more attempts may end with their tab. A request crashes no tab, and "rollback" leaves it to the poison rule. */
-  attemptsLeft(unit: UnitOfWork): number {
-    const { work, settings } = this.#pool;
-    return work.isReplay || settings.policy.finally === "rollback"
-      ? Infinity
-      : (unit.earlier.precedents?.attemptsLeft ?? Infinity);
-  }
-
-  /** Calls the handler, and commits if it succeeds. */
-  async attempt(taken: Taken, onCommit?: (committing: RawTransaction) => void): Promise<Ending> {
-    const { core, queue, backlog, dispatch } = this.#pool;
-    const { unit, rows } = taken;
-    const attempt = backlog.begin(rows, { results: core.unstored, ...unit.earlier });
-    unit.attempt = attempt;
-    attempt.turn = new TurnWait(() => unit.raw, unit.earlier.isMarked === true);
+  #begin({ unit, rows }: Call, [first]: Batch[], number: number, earlier: Call | null | undefined): Attempt {
+    const { core, queue } = this;
+    const { isMarked } = unit.raw;
+    // A request that its batch has sent is not sent again, but one that has failed is recalled only once.
+    const ofBatch = earlier && earlier.rows.length > 1 ? earlier.unit.attempt?.results : undefined;
+    const id = rows[0]?.messageId ?? "";
+    const sent = ofBatch?.get(id);
+    if (sent?.kind !== "done") ofBatch?.delete(id);
+    const results = sent === undefined ? core.unstored : new Map([[id, sent]]);
+    const attempt = new Attempt(this, number, rows, { results, history: first?.history, precedents: first?.precedents, isMarked });
+    attempt.turn = new TurnWait(() => unit.raw, isMarked);
     attempt.failures = {
       list: () => unit.facade.failed({ failedQueue: queue }).toArray(),
       retryWith: (messageId, body) => retryWith(core, queue, messageId, body),
     };
-    unit.received.push({ queue, rows: [...rows] });
-    try {
-      const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
-      attempt.replayed = results?.replayed;
-      const result = await this.#call(taken, attempt, results);
-      if (result.kind !== "done") return result;
-      if (results !== undefined && !(await this.#addResults(unit, results))) return { kind: "uncounted" };
-      if (attempt.verdicts.errors.size > 0) return await this.#commitVerdicts(taken, attempt);
-      if (!(await this.#store(taken, (isFirst) => unit.commit(isFirst ? onCommit : undefined).then(() => true))))
-        return { kind: "uncounted" };
-      this.handled += rows.length;
-      dispatch({ type: "committed" });
-      backlog.succeed(attempt, rows[0] as Message);
-      return { kind: "done", again: [] };
-    } catch (error) {
-      if (!unit.isLost) return resultOfThrown(error);
-      this.#remember(unit);
-      core.hints.running(queue, rows);
-      return { kind: "uncounted" };
-    }
+    unit.attempt = attempt;
+    return attempt;
   }
 
-  /** Commits an attempt whose handler has called `tx.fail`. */
-  async #commitVerdicts(taken: Taken, attempt: Attempt): Promise<Ending> {
-    const { backlog, dispatch } = this.#pool;
-    const { unit, rows } = taken;
-    const { errors, unfinished } = attempt.verdicts;
-    const done = rows.filter(({ messageId }) => !unfinished.has(messageId));
-    this.#addFailures(taken, attempt, done.length === 0);
-    try {
-      if (!(await whileCounting(errors, () => this.#store(taken, () => unit.commit().then(() => true)))))
-        return { kind: "uncounted" };
-    } catch (refusal) {
-      // A single message can't be split off, so its own error counts, as if it had been thrown.
-      throw rows.length === 1 ? [...errors.values()][0] : refusal;
-    }
-    const counted = unit.countedFailures();
-    const handles = (step: string): string[] => counted.filter(({ next }) => next === step).map(({ handle }) => handle);
-    const again = handles("immediate");
-    this.handled += done.length;
-    this.failed += counted.length - again.length;
-    dispatch({ type: counted.some(isPoison) ? "failed" : "committed" });
-    if (done[0] === undefined) backlog.postponed(attempt, rows[0] as Message, handles("delayed"));
-    else backlog.succeed(attempt, done[0]);
-    return { kind: "done", again };
-  }
-
-  /** If no message is done, the first failure counts for the back-off, as a thrown one does. */
-  #addFailures({ unit, rows: [first] }: Taken, attempt: Attempt, isNoneDone: boolean): void {
-    const { core, queue, backlog, settings, isDrain } = this.#pool;
-    for (const messageId of attempt.verdicts.skipped) unit.raw.skipMessage(messageId);
-    for (const [messageId, error] of attempt.verdicts.errors) {
-      const own = { ...failureOf(resultOfThrown(error), { messageId }, queue, core.name), jitter: backlog.jitter };
-      const assessed = isNoneDone && messageId === first?.messageId ? backlog.fail(attempt, first, own, !isDrain) : own;
-      const failure = { ...assessed, ...attempt.report(messageId) };
-      unit.raw.assess(failure);
-      unit.raw.failMessage(failure, settings.policy);
-    }
-  }
-
-  async #call(
-    { unit, rows, isAnnounced }: Taken,
-    attempt: Attempt,
-    results: Results | undefined,
-  ): Promise<HandlerResult> {
-    const {
-      core,
-      queue,
-      work,
-      settings: { handlerTimeout },
-    } = this.#pool;
-    if (this.damaged.has(unit)) return resultOfThrown(this.damaged.get(unit));
-    const refusal = refusalOf(core, rows);
-    if (refusal !== undefined) return resultOfThrown(refusal);
-    if (this.attemptsLeft(unit) === 0) return resultOfThrown(new UnrecoverableError(UNFINISHED));
-    const timers = isAnnounced ? [] : [setTimeout(() => core.hints.running(queue, rows), NOTICEABLE)];
-    const contenders = [unit.stopped, work.run([...rows], unit.facade, attempt, results)];
-    if (handlerTimeout !== undefined) {
-      contenders.push(
-        new Promise((_, reject) => {
-          timers.push(
-            setTimeout(
-              () =>
-                reject(
-                  new BrokerError("Timeout", `The handler took longer than \`handlerTimeout\`, ${handlerTimeout} ms.`, {
-                    retryable: true,
-                  }),
-                ),
-              handlerTimeout,
-            ),
-          );
-        }),
-      );
+  async #run({ unit, rows }: Call, attempt: Attempt, results: Results | undefined, isAnnounced: boolean): Promise<HandlerResult> {
+    const timeout = this.#timeout;
+    const timers = isAnnounced ? [] : [setTimeout(() => this.core.hints.running(this.queue, rows), NOTICEABLE)];
+    const contenders = [unit.stopped, this.#work.run([...rows], unit.facade, attempt, results)];
+    if (timeout !== undefined) {
+      const text = `The handler took longer than \`handlerTimeout\`, ${timeout} ms.`;
+      const late = (): BrokerError => new BrokerError("Timeout", text, { retryable: true });
+      contenders.push(new Promise((_, reject) => timers.push(setTimeout(() => reject(late()), timeout))));
     }
     try {
       return await Promise.race(contenders);
@@ -210,94 +124,75 @@ export class Handling {
     }
   }
 
-  /** Returns false if they can't be encoded now. That is not the messages' fault, so the attempt is withdrawn. */
-  async #addResults(unit: UnitOfWork, results: Results): Promise<boolean> {
-    try {
-      await results.addTo(unit);
-      return true;
-    } catch (thrownByRaw) {
-      if (unit.isLost) throw thrownByRaw;
-      const error = reasonOf(this.#pool.core, thrownByRaw);
-      this.#remember(unit);
-      this.trouble(error);
-      await unit.withdraw(unit.attempt?.report() ?? {}, error);
-      return false;
-    }
+  #fail(call: Call, kind: "failed" | "interrupted", result: HandlerFailure): Call {
+    const { unit, rows } = call;
+    if (unit.isLost) return this.#conclude(call, "interrupted", []);
+    unit.abandon(result.error);
+    for (const { messageId } of rows) counting.set(messageId, result.error);
+    return this.#conclude(call, kind, [this.#failure(call, rows[0]?.messageId ?? "", result)]);
   }
 
-  /**
-   * Stores a result with `write`. While the storage is full, the transaction keeps its group and only the write is repeated, so no tab
-   * repeats the work. Returns null if it has given up.
-   */
-  async #store<T>({ unit, rows }: Taken, write: (isFirst: boolean) => Promise<T | null>): Promise<T | null> {
-    const { core, queue, isDrain, stopping, warn } = this.#pool;
-    const ids = rows.map(({ messageId }) => messageId);
-    for (let tries = 1; ; tries += 1) {
-      try {
-        const stored = await write(tries === 1);
-        if (stored === null) return null;
-        for (const id of unit.attempt?.results.keys() ?? []) {
-          core.unstored.delete(id);
-          fallbackMarks.delete(id);
-        }
-        core.hints.stalls.end(queue, ids);
-        return stored;
-      } catch (error) {
-        const needsRoom = isBrokerError(error, "QuotaExceeded") && unit.isOpen;
-        this.#remember(unit);
-        if (unit.isLost || !(needsRoom || unit.isUnstored)) throw error;
-        // Sent at each try, because a tab may have opened since.
-        core.hints.stalls.begin(queue, textOf(error), ids);
-        if (!needsRoom || isDrain || stopping.aborted) {
-          this.trouble(error);
-          return null;
-        }
-        if (tries === 1) warn(error);
-        await sleep(1_000 * Math.min(tries, LONGEST_WAIT_FOR_ROOM), stopping);
-      }
+  /** `sent`: the message whose request explains the failure, by default the last one. */
+  #failure({ unit }: Call, messageId: string, result: HandlerFailure, sent?: string): NonNullable<Call["failures"]>[number] {
+    counting.set(messageId, result.error);
+    return { ...failureOf(result, { messageId }, this.queue, this.core.name), ...unit.attempt?.report(sent) };
+  }
+
+  #conclude(call: Call, kind: Call["kind"], failures: NonNullable<Call["failures"]>): Call {
+    const { attempt } = call.unit;
+    attempt?.end();
+    if (attempt !== undefined && (attempt.hasRequests || failures.length > 0)) {
+      const hasNewDestinations = this.#destinations.note(attempt, call.rows[0] as Message);
+      call.evidence = { ...attempt.evidence(), hasNewDestinations, isOffline: isOffline() };
     }
+    return Object.assign(call, { kind, failures });
+  }
+
+  ended(call: Call | undefined, isStored: boolean, isCommitted: boolean, refusal: unknown): Promise<void> | undefined {
+    if (call === undefined) return undefined;
+    const { core, queue } = this;
+    const { unit, rows } = call;
+    const ids = rows.map(({ messageId }) => messageId);
+    for (const id of ids) counting.delete(id);
+    for (const id of isStored ? (unit.attempt?.results.keys() ?? []) : []) {
+      core.unstored.delete(id);
+      fallbackMarks.delete(id);
+    }
+    if (isStored) core.hints.stalls.end(queue, ids);
+    else this.#remember(call);
+    if (!isStored && unit.isLost) core.hints.running(queue, rows);
+    const end = (): void => {
+      this.#open.delete(unit);
+      unit.release();
+    };
+    // The listeners of `tx.signal` are the application's.
+    const more = isCommitted ? unit.committed() : Promise.resolve().then(() => unit.abandon(refusal && reasonOf(core, refusal)));
+    if (more !== undefined) return more.then(end, end);
+    end();
+    return undefined;
+  }
+
+  stalled({ name, message, code }: RawThrown, call?: Call): void {
+    if (call !== undefined) this.#remember(call);
+    const ids = call?.rows.map(({ messageId }) => messageId);
+    this.core.hints.stalls.begin(this.queue, `${code ?? name}: ${message}`, ids);
   }
 
   /** Keeps the results of requests that may have taken effect. Any other may be outdated by the next attempt, and is safe to repeat. */
-  #remember({ attempt }: UnitOfWork): void {
-    const { unstored } = this.#pool.core;
+  #remember({ unit }: Call): void {
+    const { unstored } = this.core;
     if (unstored.size >= MOST_UNSTORED) unstored.clear();
-    for (const [messageId, result] of attempt?.results ?? [])
+    for (const [messageId, result] of unit.attempt?.results ?? [])
       if (result.effect === "possible") unstored.set(messageId, result);
   }
 
-  /** Counts a failure of the first message, or postpones a batch across keys. Returns whether it is to be tried again at once. */
-  async isToBeTriedAgain(taken: Taken, result: HandlerFailure): Promise<boolean> {
-    const { core, queue, backlog, settings, isDrain, dispatch } = this.#pool;
-    const { unit } = taken;
-    const message = taken.rows[0] as Message;
-    const attempt = unit.attempt as Attempt;
-    const failure = backlog.fail(attempt, message, failureOf(result, message, queue, core.name), !isDrain);
-    const affected = settings.acrossKeys ? taken.rows : [message];
-    const errors = new Map(affected.map(({ messageId }) => [messageId, result.error]));
-    const recover = (): Promise<RawRecovered | null> =>
-      unit.recover({ ...failure, ...attempt.report() }, settings.policy, result.error);
-    const recovered = await whileCounting(errors, () => this.#store(taken, recover));
-    if (recovered === null) {
-      this.#remember(unit);
-      return false;
+  async destinations(batches: Batch[]): Promise<string[] | undefined> {
+    try {
+      await undefined;
+      const rows = await expand((await this.core.codec?.batches(batches, () => {})) ?? batches);
+      return rows.map((row) => this.#destinations.of(row));
+    } catch {
+      return undefined;
     }
-    if (recovered.next === "immediate") return true;
-    if (failure.kind === "later")
-      backlog.postponed(attempt, message, [
-        recovered.handle,
-        ...affected.slice(1).map((other) => other.conversationHandle),
-      ]);
-    if (isPoison(recovered)) dispatch({ type: "failed" });
-    this.failed += affected.length;
-    return false;
   }
-}
-
-/** If poison handling does not switch the queue off, only a pause of the pool slows such a message down. */
-const isPoison = ({ next, attempts }: RawRecovered): boolean => next === "rollback" && attempts >= POISON;
-
-function textOf(error: unknown): string {
-  const [name, message, code] = thrown(error);
-  return `${code ?? name}: ${message}`;
 }

@@ -21,7 +21,7 @@ export interface InspectorHook {
   changeFailed(ids: string[], failedBefore: number, action: "discard" | "retry"): Promise<number>;
 }
 
-export function inspectorHook(core: Core, reporter: Reporter, endBackoff: (queue: string) => void): InspectorHook {
+export function inspectorHook(core: Core, reporter: Reporter): InspectorHook {
   const call = async <T>(task: (raw: RawBroker) => Promise<T>): Promise<T> =>
     task(openRaw(core)).catch(rethrowOf(core));
   return {
@@ -34,9 +34,7 @@ export function inspectorHook(core: Core, reporter: Reporter, endBackoff: (queue
     async changePending(queue, filter, ids, action): Promise<number> {
       const listed = { ...(filter as RawPendingFilter), ids: [...ids].sort() };
       const count = await call((raw) => raw.changeListed(queue, listed, action === "retry"));
-      if (action === "retry") {
-        endBackoff(queue);
-      } else {
+      if (action === "cancel") {
         core.hints.cancelled();
         await deleteStagedBodies(core, queue);
       }

@@ -1,7 +1,7 @@
 // Routes: where messages for far services go, as the wasm side calls it, in plain values; and what comes from there.
 import { ATTEMPT, type FailureHeaders } from "../util/attempts.js";
 import { Attempt } from "../client/attempt.js";
-import { Backoffs, jitter, LONGEST_WAIT, type Backoff } from "../client/backoff.js";
+import { release } from "../wasm/release.js";
 import { takeIncoming } from "../client/bodies.js";
 import { unpack } from "../body/blobs.js";
 import { describe, duration, items, options, text, whole } from "../util/check.js";
@@ -10,6 +10,7 @@ import { isCodecError } from "../body/codec.js";
 import { openRaw, reasonOf, type Core } from "../client/core.js";
 import { encodeBody } from "../body/encode.js";
 import { invalid, reading, safely, shown } from "../util/errors.js";
+import type { RawBackoffs } from "../wasm/raw-activation.js";
 import type { RawEnvelope, RawReply, RawSendResult, RawTransport } from "../wasm/raw.js";
 import { isOffline } from "../util/retry-later.js";
 import { RESUME, TAKES_EARLY } from "../util/transport-hooks.js";
@@ -36,7 +37,7 @@ export class Routes {
   readonly #deliver: Deliver;
   readonly #listening = new Map<Transport, Listening>();
   /** By the number of the route. */
-  readonly #backoffs = new Map<number, Backoffs>();
+  readonly #backoffs = new Map<number, RawBackoffs>();
   readonly #services = new Map<number, string>();
 
   constructor(core: Core, deliver: Deliver) {
@@ -48,11 +49,12 @@ export class Routes {
     const { service, transport, batch } = reading(() => readRoute(given));
     const listens = reading(() => counts(transport));
     const raw = openRaw(this.#core);
-    const backoffs = backoffsOf(this.#core);
+    const backoffs = raw.backoffs();
     let number: number;
     try {
       number = raw.route(service, rawTransport(transport, this.#core, backoffs), batch);
     } catch (error) {
+      release(backoffs);
       throw reasonOf(this.#core, error);
     }
     this.#backoffs.set(number, backoffs);
@@ -79,9 +81,9 @@ export class Routes {
     return [...this.#services.values()];
   }
 
-  /** In how many milliseconds the routes probe each destination; 0 if it is up. */
+  /** In how many milliseconds the routes probe each destination; negative if it is up. */
   get probes(): number[] {
-    return [...this.#backoffs.values()].flatMap(({ all }) => [...all.values()].map(({ probeIn }) => probeIn));
+    return [...this.#backoffs.values()].flatMap(probesOf);
   }
 
   /** Every destination counts as up again. */
@@ -90,14 +92,16 @@ export class Routes {
   }
 
   close(): void {
-    for (const backoffs of this.#backoffs.values()) backoffs.close();
+    for (const backoffs of this.#backoffs.values()) release(backoffs);
+    this.#backoffs.clear();
     for (const { controller } of this.#listening.values()) controller.abort();
     this.#listening.clear();
   }
 
   async #remove(transport: Transport, number: number): Promise<void> {
     this.#services.delete(number);
-    this.#backoffs.get(number)?.close();
+    const backoffs = this.#backoffs.get(number);
+    if (backoffs !== undefined) release(backoffs);
     this.#backoffs.delete(number);
     const listening = this.#listening.get(transport);
     if (listening !== undefined) {
@@ -170,32 +174,37 @@ function resume(core: Core): void {
   safely(() => openRaw(core).resumeTransmission().catch(() => {}));
 }
 
-function backoffsOf(core: Core): Backoffs {
-  return new Backoffs(core, { recovered: () => resume(core), resumed: () => resume(core) });
-}
+/** None once the route is removed. */
+const probesOf = (backoffs: RawBackoffs): number[] => Array.from(backoffs.probes() ?? []);
 
 /** A transport of the application's, for the wasm side. Rejections are `{ message }`. */
-function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): RawTransport {
+function rawTransport(transport: Transport, core: Core, backoffs: RawBackoffs): RawTransport {
   const running = new Set<Attempt>();
   // A route with several destinations goes on, and the transport holds back the requests for the one that is down.
-  const down = (): Backoff | undefined => (backoffs.all.size === 1 ? [...backoffs.all.values()].find(({ isDown }) => isDown) : undefined);
+  const probeIn = (): number | undefined => {
+    const probes = probesOf(backoffs);
+    return probes.length === 1 ? probes.find((ms) => ms >= 0) : undefined;
+  };
   const call: RawTransport["send"] = keepZone(async (raws, history, signal) => {
     // Outside of the wasm side.
     await undefined;
     // A conversation stores only how many messages were sent and not refused.
     const applied = [...raws.keys()].slice(0, history.sent);
-    const attempt = new Attempt(backoffs, raws[0]?.fromService ?? "", raws, { history, precedents: { applied, serverFailures: 0, attemptsLeft: null, outages: [] } });
+    const queue = raws[0]?.fromService ?? "";
+    for (const pause of history.pauses) backoffs.loadPause(queue, ...pause);
+    const number = backoffs.begin();
+    const attempt = new Attempt({ core, queue, backoffs }, number, raws, { history, precedents: { applied, serverFailures: 0, attemptsLeft: null, outages: [] } });
     running.add(attempt);
     try {
       signal.throwIfAborted();
       const results = await send(transport, core, raws, attempt, signal);
-      // The back-off decides when a probe's conversation is tried again. A short wait of its own would only cost storage transactions.
-      for (const result of results) if (result.status === "retry" && down() !== undefined) result.after ??= Math.round(LONGEST_WAIT * (1 - jitter()));
+      for (const result of results) if (result.status === "retry" && probeIn() !== undefined) result.after ??= backoffs.longWait();
       return { ...attempt.report(), results };
     } catch (error) {
       throw { message: shown(error).message };
     } finally {
       attempt.end();
+      backoffs.end(number);
       running.delete(attempt);
     }
   });
@@ -203,8 +212,8 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
     send: call,
     sendEarly: (raws, history, signal) => call(raws.map((raw) => ({ ...raw, early: true })), history, signal),
     takesEarly: () => TAKES_EARLY in transport,
-    isSlow: () => isOffline() || down() !== undefined,
-    backOff: () => down()?.probeIn ?? 0,
+    isSlow: () => isOffline() || probeIn() !== undefined,
+    backOff: () => probeIn() ?? 0,
     needsMoreTime: () => [...running].some(({ deadline }) => deadline > performance.now()),
   };
 }

@@ -6,7 +6,7 @@ import type { Routes } from "./routes.js";
 export function watched({ core, activations }: Owner, routes: Routes): Watched {
   return {
     next: async (): Promise<number | null> => {
-      const probes = [...[...activations].map(({ backlog }) => backlog.dueIn), ...routes.probes]
+      const probes = [...[...activations].map(({ dueIn }) => dueIn), ...routes.probes]
         .filter((ms) => ms > 0)
         .map((ms) => core.raw.now() + ms);
       const next = Math.min((await core.raw.nextDue()) ?? Infinity, ...probes);

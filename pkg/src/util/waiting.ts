@@ -26,23 +26,3 @@ export function within<T>(ms: number, promise: Promise<T>): Promise<T> {
     promise.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }
-
-/** A clock that loses fewer milliseconds than this has only drifted. */
-const DRIFT = 100;
-
-/**
- * A clock that follows `now`, except when that is set back against `reference`.
- * `performance.now()` alone would not do: it stops while the device sleeps, and a test clock does not move it.
- */
-export function monotonic(now: () => number, reference: () => number): () => number {
-  let lead = -Infinity;
-  let correction = 0;
-  return () => {
-    const time = now();
-    const current = time - reference();
-    const isSetBack = current < lead - DRIFT;
-    if (isSetBack) correction += lead - current;
-    if (isSetBack || current > lead) lead = current;
-    return time + correction;
-  };
-}

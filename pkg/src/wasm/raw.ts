@@ -6,6 +6,7 @@ import type { BrokerEvents } from "../types/events.js";
 import type { StandardSchemaV1 } from "../types/definitions.js";
 import type { Outcome } from "../types/outcomes.js";
 import type { BrokerStats, Message } from "../types/messages.js";
+import type { RawActivation, RawActivationOptions, RawBackoffs, RawHandler } from "./raw-activation.js";
 import type * as Rust from "./generated.js";
 
 export type {
@@ -73,7 +74,6 @@ export type RawRelayed = Narrow<Rust.RawRelayed, { ids: Uint8Array; placeholders
 /** `after`: milliseconds, of what is put off. */
 export type RawFailure = Narrow<Rust.RawFailure, { code: Rust.ErrorCode }> & Rust.RawReport;
 export type RawPrecedents = Omit<Rust.Precedents, "hasTimedOut"> & Partial<Pick<Rust.Precedents, "hasTimedOut">>;
-export type RawRecovered = Narrow<Rust.RawRecovered, { next: BrokerEvents["message-failed"]["next"] }>;
 
 export type RawStats = Narrow<Rust.RawStats, {
   openConversations: Record<Rust.State, number>;
@@ -138,7 +138,7 @@ export interface Notice extends Narrow<Omit<Rust.RawNotification, "hop" | "role"
   disabled: Narrow<Rust.RawDisabled, Pick<BrokerEvents["queue-disabled"], "reason">>[];
   transmitted: [messageId: string, handle: string][];
   unsent: [handle: string, status: string][];
-  failed: Narrow<Rust.RawFailed, Pick<RawRecovered, "next">>[];
+  failed: Narrow<Rust.RawFailed, { next: BrokerEvents["message-failed"]["next"] }>[];
   critical: Narrow<Rust.Critical, Pick<BrokerEvents["critical-error"], "source">>[];
 }> {
   /** From an inspector, and alone: every Broker is asked for its report. */
@@ -190,14 +190,6 @@ export interface RawVerbs {
 }
 export interface RawTransaction extends RawVerbs {
   getConversationGroup(queue: string, timeout: number | undefined, signal: AbortSignal | undefined): Promise<string | null>;
-  /** A reader's next messages, in the storage transaction that commits `previous`. Call it right after that `commit`. Gives none if the commit fails. */
-  receiveAfter(previous: RawTransaction, queue: string, top: number): Promise<Batch[]>;
-  /** A batch across keys, for an activation. `recover` postpones all of it. */
-  receiveBatch(queue: string, top: number, timeout: number | undefined, signal: AbortSignal | undefined): Promise<Batch[]>;
-  /** Holds the groups of a failed batch from the end of its transaction until this one ends. */
-  reserve(failed: RawTransaction): void;
-  /** The first messages of a reserved batch that are still ready. */
-  receivePart(reservation: RawTransaction, queue: string, top: number): Promise<Batch[]>;
   /** All rows. With the `next` of an earlier result as `token`, it leaves out the calls since. */
   retained(filter: RawFilter, token: Token): Promise<Page<Batch>>;
   /** As those of the broker, with its own changes. */
@@ -209,10 +201,6 @@ export interface RawTransaction extends RawVerbs {
   hold(group: string): Promise<void>;
   /** Reports how far the work on its messages has come. */
   progress(amount: number): void;
-  /** Rolls back before a handler has got the messages. */
-  putBack(): void;
-  /** It stays open if the storage is too full for its result. `toleratesUnfinished`: attempts that never ended do not switch the queue off. */
-  forReader(toleratesUnfinished: boolean): void;
   readonly isOpen: boolean;
   readonly isMarked: boolean;
   /** Identifies it in the rows of `pending`. */
@@ -224,27 +212,16 @@ export interface RawTransaction extends RawVerbs {
   setResult(messageId: string, value: unknown, packing: number, size: number): void;
   /** How many of the messages that follow one in its batch have to wait if it fails. Throws if it is not in the batch. */
   heldUpBy(messageId: string): number;
-  /** Makes `commit` count this failure, with the present assessment. */
-  failMessage(failure: RawFailure, policy: Rust.RawRecoverability): void;
   /** Says that a message behind a failed one has not reached the handler. */
   skipMessage(messageId: string): void;
-  /** After `commit`: what follows the failures that it has counted. */
-  countedFailures(): RawRecovered[];
-  assess(assessment: Rust.Assessment): void;
-  /** Rolls back, and resolves when the end of the attempt is stored. */
-  withdraw(): Promise<void>;
   commit(): Promise<void>;
   /** `code`: of the broker error that the work failed with. */
   fail(code?: string): Promise<void>;
-  /** null: it is lost or unstored, nothing was counted. */
-  recover(failure: RawFailure, policy: Rust.RawRecoverability): Promise<RawRecovered | null>;
   rollback(): void;
   /** Calls `lost` when it was rolled back because it can't commit any more. */
   onLost(lost: (failure: unknown) => void): void;
   /** It ended by nobody's doing: its locks were taken away, or its broker was closed under it. */
   readonly isLost: boolean;
-  /** Its commit failed by the storage. */
-  readonly isUnstored: boolean;
 }
 export interface RawBroker extends RawVerbs {
   readonly instanceId: string;
@@ -309,10 +286,8 @@ export interface RawBroker extends RawVerbs {
   resume(): Promise<void>;
   /** The same, and failed messages of these queues wait no longer either. */
   resumeQueues(queues: readonly string[]): Promise<void>;
-  resumeConversations(handles: readonly string[]): Promise<void>;
   recordOutcome(queue: string, key: string | undefined, messageId: string, result: unknown, mayBeApplied: boolean): Promise<void>;
   pauseDestination(queue: string, destination: string, until: number): Promise<void>;
-  endOutage(queue: string, destination: string): Promise<void>;
   resumeTransmission(): Promise<void>;
   /** By the broker's clock. */
   now(): number;
@@ -328,8 +303,6 @@ export interface RawBroker extends RawVerbs {
   transmit(): Promise<Rust.Transmitted>;
   /** Whether something waits that a route of this context could hand over, now or after a failure. */
   isTransmittable(): Promise<boolean>;
-  /** Whether a reader in any context has messages of the queue, or with `orReady` could get some. */
-  isBusy(queue: string, orReady: boolean): Promise<boolean>;
   /** Resolves when a live value whose read has just taken `cost` milliseconds may be read again. */
   rest(cost: number, isOutdated: boolean): Promise<void>;
   /** Something goes wrong that is no message's fault: every open broker of the origin hears of it. */
@@ -340,6 +313,12 @@ export interface RawBroker extends RawVerbs {
   /** A text, if the endpoint's messages wait because there is no route for them. */
   whyUnrouted(handle: string): Promise<string | null | undefined>;
   begin(): RawTransaction;
+  /** Throws. */
+  activate(queue: string, maxReaders: number, top: number, options: RawActivationOptions, handler: RawHandler): RawActivation;
+  /** Those of a route. */
+  backoffs(): RawBackoffs;
+  /** Running messages were cancelled. The transactions that have them are rolled back. */
+  checkReceived(): void;
   close(): Promise<void>;
 }
 /** `fits`: whether a staged message that was too large may be retried. */

@@ -11,15 +11,18 @@ use web_sys::MessageChannel;
 
 use crate::base::browser::{Listener, sleep};
 use crate::base::{Notifier, Value};
-use crate::client::signals::{Resumed, unless};
+use crate::client::signals::unless;
 use crate::web::lifecycle::is_hidden;
 
 /// The events after which a back-off is outdated.
-pub(crate) fn resumes() -> impl Stream<Item = Resumed> {
+pub(crate) fn resumes() -> impl Stream<Item = ()> {
     let global = Value(js_sys::global().into());
     let shown = events(global.field("document"), "visibilitychange").filter(|()| ready(!is_hidden()));
-    let online = events(global, "online");
-    stream::select(online.map(|()| Resumed { is_online: true }), shown.map(|()| Resumed { is_online: false }))
+    stream::select(events(global, "online"), shown)
+}
+
+pub(crate) fn is_offline() -> bool {
+    Value(js_sys::global().into()).field("navigator").field("onLine").boolean() == Some(false)
 }
 
 /// Events that come while the stream is not polled count as one.

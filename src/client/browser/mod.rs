@@ -12,10 +12,11 @@ mod shape;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
+pub(super) use js_sys::Math::random;
 use wasm_bindgen::{JsError, JsValue};
 pub(super) use wasm_bindgen_futures::{spawn_local as spawn, spawn_local as start};
 
-pub(super) use self::events::{next_task, resumes};
+pub(super) use self::events::{is_offline, next_task, resumes};
 use super::error::ClientError;
 use super::settings::Settings;
 use super::signals::Signals;

@@ -19,7 +19,7 @@ use futures_util::{FutureExt, Stream, stream};
 
 pub(super) use self::executor::{drive, next_task, spawn, start};
 use super::settings::Settings;
-use super::signals::{Resumed, Signals};
+use super::signals::Signals;
 use super::time::millis;
 use crate::base::{Clock, Error, ErrorCode, Ids, Instant, RealTime, Result, Timer};
 use crate::broker::Broker;
@@ -64,8 +64,18 @@ pub(super) async fn delete(_name: String) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn resumes() -> impl Stream<Item = Resumed> {
+pub(super) fn resumes() -> impl Stream<Item = ()> {
     stream::pending()
+}
+
+pub(super) fn is_offline() -> bool {
+    false
+}
+
+pub(super) fn random() -> f64 {
+    let mut bytes = [0; 4];
+    System.fill(&mut bytes);
+    f64::from(u32::from_le_bytes(bytes)) / f64::from(u32::MAX)
 }
 
 pub(super) fn log(text: &str) {

@@ -1,23 +1,25 @@
-//! Workers: their options and their handle. `reader` has the loop.
+//! The options of a worker. The layer `activation` has its loop.
 
-mod reader;
+mod caller;
+mod handle;
 
+use std::cell::OnceCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use serde::Serialize;
 
-use self::reader::{Control, Handler, Options, Readers};
+use self::caller::{Caller, Untyped};
+pub use self::handle::{Drained, Worker};
 use super::body::encode;
 use super::connection::Connection;
 use super::error::Result;
-use super::handler::{HandlerError, HandlerOutput};
+use super::handler::{HandlerError, HandlerOutput, RetryPolicy};
 use super::message::{Message, Read};
 use super::own_contracts::OwnContracts;
-use super::platform;
 use super::time::millis;
 use super::transaction::Transaction;
+use crate::activation::{Policy, Settings};
 use crate::base::Body;
 use crate::model::{self, rows};
 use crate::runtime::call::Call;
@@ -50,10 +52,10 @@ pub enum Finally {
 #[must_use = "call `activate`"]
 pub struct WorkerBuilder<T> {
     connection: Rc<Connection>,
-    queue: Rc<str>,
     contracts: Rc<OwnContracts>,
     read: Read<T>,
-    options: Options,
+    settings: Settings,
+    timeout: f64,
 }
 
 impl<T: 'static> WorkerBuilder<T> {
@@ -63,44 +65,51 @@ impl<T: 'static> WorkerBuilder<T> {
         contracts: Rc<OwnContracts>,
         read: Read<T>,
     ) -> Self {
-        let options =
-            Options { top: None, max_readers: 1, timeout: f64::INFINITY, policy: Default::default(), holds: false };
-        Self { connection: Rc::clone(connection), queue: Rc::clone(queue), contracts, read, options }
+        let settings = Settings {
+            queue: Rc::clone(queue),
+            max_readers: 1,
+            top: 1,
+            across_keys: false,
+            policy: Policy::default(),
+            is_replay: false,
+        };
+        Self { connection: Rc::clone(connection), contracts, read, settings, timeout: f64::INFINITY }
     }
 
     /// How many calls of the handler may run at once, each for other keys or conversations. The default and the minimum is 1.
     pub fn max_readers(mut self, readers: usize) -> Self {
-        self.options.max_readers = readers.max(1);
+        self.settings.max_readers = readers.max(1).try_into().unwrap_or(u32::MAX);
         self
     }
 
     /// If a handler takes longer, its future is dropped and the attempt counts as failed. By default there is no limit.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
-        self.options.timeout = millis(timeout);
+        self.timeout = millis(timeout);
         self
     }
 
     /// How often a failed attempt is repeated at once, in each round. The default is 5.
     pub fn immediate_retries(mut self, retries: u32) -> Self {
-        self.options.policy.immediate_retries = retries.min(MOST_RETRIES).into();
+        self.settings.policy.recoverability.immediate_retries = retries.min(MOST_RETRIES).into();
         self
     }
 
     /// How many rounds follow the first. The default is 3.
     pub fn delayed_retries(mut self, rounds: u32) -> Self {
-        self.options.policy.delayed_retries = rounds.min(MOST_RETRIES).into();
+        self.settings.policy.recoverability.delayed_retries = rounds.min(MOST_RETRIES).into();
         self
     }
 
     /// The wait before the second round. Each further wait is this much longer. The default is 10 seconds.
     pub fn time_increase(mut self, time: Duration) -> Self {
-        self.options.policy.time_increase = millis(time);
+        self.settings.policy.recoverability.time_increase = millis(time);
         self
     }
 
     /// What happens after the last round.
     pub fn finally(mut self, finally: Finally) -> Self {
-        (self.options.policy.finally, self.options.holds) = match finally {
+        let Policy { recoverability, holds } = &mut self.settings.policy;
+        (recoverability.finally, *holds) = match finally {
             Finally::KeepOrder => (model::Finally::KeepOrder, false),
             Finally::ErrorQueue => (model::Finally::ErrorQueue, false),
             Finally::Hold => (model::Finally::ErrorQueue, true),
@@ -144,7 +153,8 @@ impl<T: 'static> WorkerBuilder<T> {
         top: u32,
         handler: impl AsyncFn(Vec<Message<T>>, &Transaction) -> Result<R, HandlerError> + 'static,
     ) -> Worker {
-        self.options.top = Some(top.max(1));
+        self.settings.top = top.max(1);
+        self.settings.across_keys = true;
         self.start(async move |messages, tx| {
             Ok(if messages.is_empty() { encode(&()) } else { encode(&handler(messages, tx).await?) })
         })
@@ -156,9 +166,9 @@ impl<T: 'static> WorkerBuilder<T> {
         handler: impl AsyncFn(Vec<Message<T>>, &Transaction) -> Result<Result<Body>, HandlerError> + 'static,
     ) -> Worker {
         let handler = Rc::new(handler);
-        let Self { connection, queue, contracts, read, options } = self;
-        // Without its types, so that the loop is compiled once.
-        let handler: Handler = Box::new(move |rows, tx| {
+        let Self { connection, contracts, read, settings, timeout } = self;
+        // Without its types, so that the caller is compiled once.
+        let handler: Untyped = Box::new(move |rows, tx| {
             let handler = Rc::clone(&handler);
             let contracts = Rc::clone(&contracts);
             Box::pin(async move {
@@ -173,10 +183,14 @@ impl<T: 'static> WorkerBuilder<T> {
                 handler(messages, tx).await
             })
         });
-        let control = Rc::<Control>::default();
-        let readers = Readers::new(connection, queue, options, handler, Rc::clone(&control));
-        platform::start(readers.run().boxed_local());
-        Worker(Rc::new(AbortOnDrop(control)))
+        let policy = Rc::new(RetryPolicy {
+            broker: Rc::clone(&connection.core.host.name),
+            queue: Rc::clone(&settings.queue),
+            policy: settings.policy.clone(),
+            backoffs: OnceCell::new(),
+        });
+        let caller = Caller { connection, policy, timeout, handler, control: Rc::default() };
+        Worker::start(settings, caller)
     }
 }
 
@@ -185,58 +199,4 @@ async fn end_unhandled(tx: &Transaction, row: &rows::Message) -> Result<()> {
     let options = EndOptions { automatic: true, ..EndOptions::default() };
     let end = End { handle: Rc::clone(&row.conversation_handle), options };
     tx.scope().call(Call::Verb(Verb::End(end))).await.map(drop)
-}
-
-/// Handles the messages of a queue in the background. Several tabs may run one for the same queue: each message goes to
-/// one of them, and a key's order holds.
-///
-/// Dropping the last clone stops the worker at once. The futures of running handlers are dropped, and their messages stay
-/// in the queue.
-///
-/// # Differences from JavaScript's `activate`
-///
-/// A worker follows the same rules, with `give_up` for `UnrecoverableError` and `retry_later` for `RetryLater`, except:
-///
-/// | Situation | Rust | JavaScript |
-/// |---|---|---|
-/// | The handler gives up under `RetryForever` | The message fails as under `KeepOrder` | The message is retried without limit, and its key waits |
-/// | The handler postpones many messages | Each has its own wait, so a server that stays down gets one request a minute for each key or batch | The backlog backs off as a whole |
-/// | The waits of `retry_later` | Exactly 1 s, 2 s, 4 s and so on | Up to 30% shorter, at random |
-/// | The browser comes online | Waits after any error end | Only waits after `RetryLater` end |
-/// | An immediate retry | A ready message that is older or has a higher priority may go first | The reader retries before it takes another message |
-/// | An attempt times out or is cancelled | The handler's future is dropped | `tx.signal` aborts, and the handler must stop itself |
-/// | The tab closes during twenty attempts, under `RetryForever` | The message is postponed, as by `retry_later` | One failed attempt is counted, and the message waits for its next round |
-/// | A commit fails in storage, other than for the quota | That reader pauses, and a free reader may take the message at once | All readers pause |
-/// | The queue is dropped | The worker reports a critical error, and keeps trying | The activation ends, and `done` rejects |
-///
-/// Only JavaScript has `drain`, `idle`, `finally: "rollback"` and batches from a single key.
-#[derive(Clone, Debug)]
-#[must_use = "dropping a worker stops it: keep it, or call `detach`"]
-pub struct Worker(Rc<AbortOnDrop>);
-
-impl Worker {
-    /// Takes no more messages, and waits until the running handlers have finished and committed. In one of its own
-    /// handlers it returns at once, and the worker stops after them.
-    pub async fn stop(self) {
-        let AbortOnDrop(control) = &*self.0;
-        control.stopping.set();
-        if control.is_in_handler.get() {
-            return self.detach();
-        }
-        platform::drive(control.stopped.wait()).await;
-    }
-
-    /// Lets the worker run until the page or the [client closes](super::Client::close).
-    pub fn detach(self) {
-        platform::spawn(async move { self.0.0.stopped.wait().await }.boxed_local());
-    }
-}
-
-#[derive(Debug)]
-struct AbortOnDrop(Rc<Control>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }

@@ -62,9 +62,22 @@ impl Transaction {
         cancelled: Option<Cancelled>,
     ) -> Result<Vec<Rows>> {
         let options = ReceiveOptions { top: Some(top), timeout, activated: true, ..ReceiveOptions::default() };
+        self.receive_span(queue, options, span, cancelled).await
+    }
+
+    pub(crate) async fn receive_span(
+        &self,
+        queue: &str,
+        options: ReceiveOptions,
+        span: Span,
+        cancelled: Option<Cancelled>,
+    ) -> Result<Vec<Rows>> {
+        let is_batch = !matches!(span, Span::Group);
         let receive = Call::Verb(Verb::Receive(queue.into(), options, span));
         let Answer::Received(rows, consumes) = self.call(receive, cancelled).await? else { return Err(unexpected()) };
-        self.batch.borrow_mut().extend(consumes);
+        if is_batch {
+            self.batch.borrow_mut().extend(consumes);
+        }
         Ok(rows)
     }
 

@@ -95,6 +95,23 @@ impl Transaction {
         }
     }
 
+    /// The ids of the messages that the commit finishes, once one has [failed](Self::fail_message).
+    pub(crate) fn done_messages(&self) -> Vec<Rc<str>> {
+        let received = self.first_receive.borrow();
+        let mut failed: Option<&Item> = None;
+        let mut done = Vec::new();
+        for item in &received.items {
+            if failed.is_some_and(|failed| failed.holds_up(&item.row)) {
+                continue;
+            }
+            failed = item.failure.is_some().then_some(item);
+            if failed.is_none() {
+                done.push(text(item.id));
+            }
+        }
+        done
+    }
+
     /// After the commit: what follows the failures that it has counted, in the order of the batch.
     pub fn counted_failures(&self) -> Vec<Recovered> {
         self.first_receive.borrow().counted.borrow().clone()

@@ -3,7 +3,7 @@
 use wasm_bindgen::JsValue;
 
 use super::{invoke, open_connection};
-use crate::model::ElectionMessage;
+use crate::model::{ElectionMessage, Notification, Resumed};
 use crate::web::notification;
 use crate::web::wake::Wake;
 
@@ -20,14 +20,18 @@ fn on_message(name: &str, message: &JsValue) {
     if received.released {
         return root.on_release();
     }
-    if received.resumed {
-        root.core.resume_running(&[]);
-        return root.core.transmission.resume_running();
+    if let Some((queue, destination)) = received.resumed {
+        return root.core.on_resumed(Resumed { queue, destination });
     }
     if let Some((role, kind)) = received.role {
         return root.on_election_message(&ElectionMessage { role, kind });
     }
     root.core.on_commit(&received.queues, received.subjects.as_deref());
+    root.core.tell_observers(&Notification {
+        queues: received.queues,
+        enqueued: received.enqueued,
+        ..Default::default()
+    });
     if let Some(at) = received.due {
         root.on_due(at);
     }

@@ -1,0 +1,88 @@
+//! What the end of an attempt says about its destination, and what is therefore stored with a failure.
+
+use std::rc::Rc;
+
+use super::backoff::{Cause, EVERYWHERE, NOWHERE, long_wait, outage_text};
+use super::{Activation, Call, Evidence, Failed, Request};
+use crate::base::ids::text;
+use crate::model::delayed::run::read_ids;
+use crate::model::{FailureKind, Outage, Rows};
+
+pub(super) fn first_id(rows: &[Rows]) -> Rc<str> {
+    text(rows.first().and_then(|rows| read_ids(&rows.ids).first().copied()).unwrap_or_default())
+}
+
+impl Evidence {
+    fn request(&self, message_id: &str) -> Option<&Request> {
+        self.requests.iter().find(|request| *request.message_id == *message_id)
+    }
+}
+
+impl Activation {
+    /// A message is done.
+    pub(super) fn note_success(&self, call: &Call, evidence: &Evidence, message_id: &Rc<str>) {
+        self.backlog.forget_failure(message_id);
+        self.note_up(call, evidence.request(message_id), message_id);
+    }
+
+    /// The handler has dealt with a message, so neither it nor a server that has answered is down.
+    fn note_up(&self, call: &Call, request: Option<&Request>, message_id: &Rc<str>) {
+        self.backoffs.succeed(EVERYWHERE, message_id);
+        let Some(precedents) = call.rows.first().and_then(Rows::precedents) else { return };
+        for destination in &precedents.outages {
+            let has_answered = request.is_some_and(|sent| sent.destination == *destination && sent.is_up == Some(true));
+            if has_answered || **destination == *EVERYWHERE {
+                let broker = Rc::clone(&self.broker);
+                let queue = Rc::clone(&self.settings.queue);
+                let destination = Rc::clone(destination);
+                // If this fails, the next attempt tries again.
+                let end = async move { drop(broker.end_outage(&queue, &destination).await) };
+                (self.broker.core.host.spawn)(Box::pin(end));
+            }
+        }
+    }
+
+    /// The call's first message has failed. Returns the failure to store.
+    pub(super) fn note_failure(&self, call: &Call, evidence: &Evidence, mut failed: Failed) -> Failed {
+        let message_id = first_id(&call.rows);
+        let request = evidence.request(&message_id);
+        // A handler that names a time means this message, unless the device is offline.
+        let is_general =
+            matches!(failed.failure.kind, FailureKind::Later(after) if after.is_none() || evidence.is_offline);
+        let destination: Rc<str> = if is_general && !evidence.has_results {
+            self.backoffs.fail(EVERYWHERE, &message_id, Cause { is_deferral: true, is_own: false }, call.attempt);
+            EVERYWHERE.into()
+        } else {
+            self.note_up(call, request, &message_id);
+            let unnamed = if evidence.is_batch_postponed { EVERYWHERE } else { NOWHERE };
+            request.map_or(unnamed, |request| &request.destination).into()
+        };
+        let health = self.backoffs.health(&destination);
+        let group = call.rows.first().map(|rows| &rows.group_id);
+        let is_oldest = health.may_await_earlier && self.backlog.oldest(&destination).as_ref() == group;
+        // A drain will not be there to end a long wait when a probe succeeds.
+        if failed.failure.kind == FailureKind::Later(None)
+            && health.probes > 0
+            && !is_oldest
+            && !self.state.get().is_drain
+        {
+            failed.failure.kind = FailureKind::Later(Some(long_wait(self.jitter)));
+        }
+        if health.is_down && request.is_none_or(|request| request.is_up.is_some()) {
+            let mut reason = outage_text(&destination);
+            if matches!(failed.failure.kind, FailureKind::Later(_)) {
+                reason = format!("{reason} One of them reports: {}", failed.failure.error.message);
+            }
+            failed.assessment.outage = Some(Outage { destination: Rc::clone(&destination), reason: reason.into() });
+        }
+        failed.report.jitter = self.jitter;
+        self.backlog.note_failure(message_id, destination);
+        failed
+    }
+
+    /// The call's messages were postponed, and wait in these conversations.
+    pub(super) fn note_postponed(&self, call: &Call, evidence: &Evidence, handles: Vec<Rc<str>>) {
+        let request = evidence.request(&first_id(&call.rows));
+        self.backoffs.postponed(request.map_or(EVERYWHERE, |request| &request.destination), handles);
+    }
+}

@@ -1,0 +1,283 @@
+//! [`Activation`]: starts readers while there is work, up to `max_readers`.
+
+use std::cell::{Cell, RefCell};
+use std::rc::{Rc, Weak};
+
+use futures_channel::oneshot;
+use futures_util::future::select;
+
+use super::backlog::Backlog;
+use super::backoff::Backoffs;
+use super::busy::is_busy;
+use super::phase::{Event, News, Phase, State};
+use super::{Handler, Settings, SharedBroker};
+use crate::base::{Error, ErrorCode, Notifier, Result, doubled};
+use crate::model::{Notification, Thrown};
+use crate::runtime::core::Observer;
+use crate::verbs::ReceiveOptions;
+
+/// A queue that is off is checked this often, because a notification can be lost. All times are in milliseconds.
+const RECHECK: f64 = 15_000.0;
+const FIRST_PAUSE: f64 = 1_000.0;
+const LONGEST_PAUSE: f64 = 60_000.0;
+const DEFERRAL: f64 = 250.0;
+/// A timer does not count the time for which the device has slept, so the clock is read this often. That needs no storage.
+const LONGEST_SLEEP: f64 = 4_000.0;
+
+/// The readers of one queue and one handler.
+pub(crate) struct Activation {
+    pub(super) broker: SharedBroker,
+    pub(super) settings: Settings,
+    pub(super) handler: Box<dyn Handler>,
+    pub(crate) backoffs: Rc<Backoffs>,
+    pub(super) backlog: Backlog,
+    /// The fraction by which the waits of messages are shortened. Those that failed together are woken by one storage transaction.
+    pub(super) jitter: f64,
+    pub(super) state: Cell<State>,
+    /// How many of the next messages are taken one at a time, because another reader got a failed batch before it was split.
+    pub(super) suspects: Cell<usize>,
+    /// The messages that are done.
+    pub(crate) handled: Cell<usize>,
+    /// The messages whose attempt has failed, and is not repeated at once.
+    pub(crate) failed: Cell<usize>,
+    /// Why it can't go on.
+    fatal: Cell<Option<Error>>,
+    /// The state that the present step has read is outdated.
+    is_woken: Cell<bool>,
+    woken: Notifier,
+    pub(super) stopping: Notifier,
+    /// The calls of `idle` that have no answer yet, oldest first.
+    idlers: RefCell<Vec<Idler>>,
+}
+
+struct Idler {
+    answer: oneshot::Sender<()>,
+    is_here_only: bool,
+}
+
+impl Activation {
+    /// `random` gives numbers from 0 to 1.
+    pub(crate) fn new(
+        broker: SharedBroker,
+        settings: Settings,
+        handler: Box<dyn Handler>,
+        random: fn() -> f64,
+    ) -> Rc<Self> {
+        Rc::new_cyclic(|this: &Weak<Self>| {
+            broker.core.observe(this.clone());
+            let this = this.clone();
+            let recheck = move || {
+                if let Some(this) = this.upgrade() {
+                    this.dispatch(Event::Recheck);
+                }
+            };
+            let backoffs = Backoffs::new(&broker, Some(Rc::clone(&settings.queue)), random, Box::new(recheck));
+            Self {
+                jitter: backoffs.jitter(),
+                broker,
+                settings,
+                handler,
+                backoffs,
+                backlog: Backlog::default(),
+                state: Cell::default(),
+                suspects: Cell::new(0),
+                handled: Cell::new(0),
+                failed: Cell::new(0),
+                fatal: Cell::new(None),
+                is_woken: Cell::new(false),
+                woken: Notifier::default(),
+                stopping: Notifier::default(),
+                idlers: RefCell::default(),
+            }
+        })
+    }
+
+    /// Runs until it is stopped and its last reader has ended.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `Closed`, `Terminated` and `VersionTooNew`; in a drain, any error of a receive.
+    pub(crate) async fn run(self: Rc<Self>) -> Result<()> {
+        while !self.is_stopping() || self.readers() > 0 {
+            self.is_woken.set(false);
+            if let Err(error) = self.step().await {
+                self.recover_from(error);
+            }
+        }
+        self.end_waits().await;
+        self.fatal.take().map_or(Ok(()), Err)
+    }
+
+    /// Takes no more messages.
+    pub(crate) fn stop(&self) {
+        self.dispatch(Event::Stop);
+    }
+
+    /// Stops as soon as no message is ready.
+    pub(crate) fn drain(&self) {
+        self.state.set(State { is_drain: true, ..self.state.get() });
+        self.dispatch(Event::Recheck);
+    }
+
+    /// Resolves when no message is ready and no handler of the queue runs, in any context unless `is_here_only`. It is
+    /// cancelled if the activation stops first.
+    pub(crate) fn idle(&self, is_here_only: bool) -> oneshot::Receiver<()> {
+        let (answer, answered) = oneshot::channel();
+        self.idlers.borrow_mut().push(Idler { answer, is_here_only });
+        // A look that is under way still answers the earlier calls, and another one follows it.
+        if self.state.get().phase != Phase::Looking {
+            self.dispatch(Event::Recheck);
+        }
+        answered
+    }
+
+    /// How many readers are running.
+    pub(crate) fn readers(&self) -> u32 {
+        self.state.get().readers
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.state.get().phase == Phase::Stopping
+    }
+
+    /// Whether a receive is to give up. One that waits for messages does so at any change of phase.
+    pub(super) fn is_outdated(&self, waits: bool) -> bool {
+        self.is_stopping() || (waits && self.is_woken.get())
+    }
+
+    pub(super) fn dispatch(&self, event: Event) {
+        let before = self.state.get();
+        let mut state = before.after(event);
+        // `idle` waits for another reader, whose commit this may be. A waiting receive would not return for that.
+        if matches!(event, Event::News(_)) && state.is_resting() && !self.idlers.borrow().is_empty() {
+            state = state.after(Event::Recheck);
+        }
+        self.state.set(state);
+        if state.phase == Phase::Stopping {
+            self.idlers.take();
+            self.stopping.notify();
+        }
+        if state.phase != before.phase || (state.readers < before.readers && state.phase != Phase::Paused) {
+            self.is_woken.set(true);
+            self.woken.notify();
+            if matches!(before.phase, Phase::Listening | Phase::Looking) {
+                self.broker.nudge();
+            }
+        }
+    }
+
+    /// Steps run one after the other, so at most one receive waits for messages, however many readers are allowed.
+    async fn step(self: &Rc<Self>) -> Result<()> {
+        let State { phase, readers, failures, is_drain, .. } = self.state.get();
+        let host = &self.broker.core.host;
+        let real = &host.pulse.timer;
+        let sleep = match phase {
+            Phase::Ready if readers < self.settings.max_readers => return self.look().await,
+            Phase::Listening => return self.listen().await,
+            Phase::Waiting if !is_drain => {
+                let due_in = if self.is_restricted() { self.due_in().ceil() } else { 0.0 };
+                let (due, check) = (host.timer.sleep(due_in), real.sleep(LONGEST_SLEEP));
+                Box::pin(async { drop(select(due, check).await) })
+            }
+            Phase::Deferred => real.sleep(DEFERRAL),
+            Phase::Off => real.sleep(RECHECK),
+            Phase::Paused => real.sleep(doubled(FIRST_PAUSE, failures.saturating_sub(1).into(), LONGEST_PAUSE)),
+            _ => real.sleep(f64::INFINITY),
+        };
+        select(self.woken.listen(), sleep).await;
+        self.elapse();
+        Ok(())
+    }
+
+    fn elapse(&self) {
+        if !self.is_woken.get() {
+            self.dispatch(Event::Elapsed);
+        }
+    }
+
+    async fn listen(self: &Rc<Self>) -> Result<()> {
+        // For `idle`, it looks again in case the notification of another reader's last commit is lost.
+        let timeout = Some(if self.idlers.borrow().is_empty() { f64::INFINITY } else { RECHECK });
+        let tx = self.begin()?;
+        let rows = self.receive(&tx, ReceiveOptions { timeout, ..ReceiveOptions::default() }).await;
+        self.start_reader(tx, rows).await?;
+        self.elapse();
+        Ok(())
+    }
+
+    async fn look(self: &Rc<Self>) -> Result<()> {
+        let was_restricted = self.is_restricted();
+        let asked = self.idlers.borrow().len();
+        self.dispatch(Event::Look);
+        let tx = self.begin()?;
+        let rows = self.take(&tx).await;
+        self.dispatch(match self.start_reader(tx, rows).await {
+            Ok(true) => return Ok(()),
+            Ok(false) if self.is_restricted() != was_restricted || self.has_news() => Event::Recheck,
+            Ok(false) if was_restricted => Event::Empty(Phase::Waiting),
+            Ok(false) => Event::Empty(Phase::Listening),
+            Err(error) if error.code() == ErrorCode::QueueDisabled => Event::Empty(Phase::Off),
+            Err(error) => return Err(error),
+        });
+        if self.state.get().is_resting() {
+            self.answer_idlers(asked).await?;
+        }
+        Ok(())
+    }
+
+    /// The look that the first `asked` calls have waited for has found nothing. But it passes over the groups of other readers.
+    async fn answer_idlers(&self, asked: usize) -> Result<()> {
+        let or_ready = self.state.get().phase == Phase::Listening;
+        let has_later_calls = self.idlers.borrow().len() > asked;
+        let asks_all = self.idlers.borrow().iter().take(asked).any(|idler| !idler.is_here_only);
+        let is_busy = asks_all && is_busy(&self.broker.core, &self.settings.queue, or_ready).await?;
+        for (index, idler) in self.idlers.take().into_iter().enumerate() {
+            if index < asked && (idler.is_here_only || !is_busy) {
+                _ = idler.answer.send(());
+            } else {
+                self.idlers.borrow_mut().push(idler);
+            }
+        }
+        if has_later_calls {
+            self.dispatch(Event::Recheck);
+        }
+        Ok(())
+    }
+
+    /// A receive has failed.
+    fn recover_from(&self, error: Error) {
+        use ErrorCode::{Closed, QueueDisabled, QueueNotFound, Terminated, TransactionClosed, VersionTooNew};
+        // After an abort, the phase has changed already.
+        if error.is_aborted() || self.is_stopping() {
+            return;
+        }
+        let is_lasting = matches!(error.code(), QueueNotFound | Closed | Terminated | VersionTooNew);
+        if matches!(error.code(), TransactionClosed | QueueDisabled) {
+            // If the page is suspended, the next look waits until it is back.
+            self.dispatch(Event::Recheck);
+        } else if is_lasting || self.state.get().is_drain {
+            self.fatal.set(Some(error));
+            self.stop();
+        } else {
+            self.trouble(&Thrown::from(&error));
+        }
+    }
+
+    /// Reports a failure that no message has caused, and pauses.
+    pub(super) fn trouble(&self, error: &Thrown) {
+        if !self.broker.is_closed() {
+            self.broker.warn("recovery", error.clone());
+            self.handler.stalled(error, None);
+            self.dispatch(Event::Failed);
+        }
+    }
+}
+
+impl Observer for Activation {
+    fn notified(&self, Notification { queues, enqueued, .. }: &Notification) {
+        let is_enqueued = enqueued.contains(&self.settings.queue);
+        if is_enqueued || queues.contains(&self.settings.queue) {
+            self.backlog.note(if is_enqueued { News::Work } else { News::Change });
+            self.dispatch(Event::News(if is_enqueued || self.has_news() { News::Work } else { News::Change }));
+        }
+    }
+}
