@@ -10,6 +10,7 @@ extern crate macro_rules_attribute;
 mod support;
 
 mod archive;
+mod backlog;
 mod batches;
 mod bodies;
 #[cfg(target_arch = "wasm32")]
