@@ -69,8 +69,9 @@ pub mod prelude {
 
     #[doc(no_inline)]
     pub use crate::client::{
-        Client, ClientError, Conversation, DialogEvent, ErrorCode, Filter, Finally, HandlerError, Message, MessageId,
-        OutcomeState, PendingMessage, PendingState, Queue, Service, Transaction, Worker,
+        Client, ClientError, Contract, Conversation, ConversationHandle, DialogEvent, ErrorCode, Filter, Finally,
+        HandlerError, Message, MessageId, OutcomeState, PendingMessage, PendingState, Queue, Service, Transaction,
+        Worker,
     };
 }
 

@@ -87,7 +87,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   }
 }
 
-/** Deletes the database, if there, with those of `openOutbox` and `createOfflineFetch`. Other contexts' brokers close themselves first (event "close"). Errors: LoadFailed, StorageUnavailable, UpgradeBlocked. */
+/** Deletes the database, if there, with those of `openOutbox` and `createOfflineFetch`. Other contexts' brokers close themselves first (event "close"), and it waits for a tab that hangs with one open. Errors: LoadFailed, StorageUnavailable. */
 export async function deleteBroker(name: string): Promise<void> {
   reading(() => checkName(name));
   const glue = await load(undefined);

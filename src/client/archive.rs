@@ -7,11 +7,11 @@ use super::connection::Connection;
 use super::conversation::Conversation;
 use super::error::Result;
 use super::handle::Client;
+use super::list::List;
 use super::message::Row;
+use super::select::{RowFilter, rows};
 use super::service::Service;
 use super::time::instant;
-use crate::features::views::Extent;
-use crate::model::RowFilter;
 
 impl Client {
     /// The messages of all conversations that were ended [`with_archive`](super::EndConversation::with_archive), and
@@ -22,8 +22,8 @@ impl Client {
     /// [`purge_archive`](Self::purge_archive), so that nothing unread is deleted. A reload can make you upload a message
     /// twice, and an enqueued message that came back from the error queue has a row for each time that it was received.
     /// The `id` and `conversation` of [`Row::message`] together identify the repeats.
-    pub async fn archive(&self) -> Result<Vec<Row>> {
-        list(&self.connection, RowFilter::default()).await
+    pub fn archive(&self) -> List<Row, RowFilter> {
+        list(&self.connection)
     }
 
     /// Deletes the messages of all services that were archived before this time, and returns how many. Those that were
@@ -33,22 +33,24 @@ impl Client {
     }
 }
 
-impl<T> Service<T> {
+impl<T, S: 'static> Service<T, S> {
     /// [`Client::archive`] for this service's queue.
-    pub async fn archive(&self) -> Result<Vec<Row>> {
-        let queue = self.queue();
-        list(&queue.connection, RowFilter { queue: Some(Rc::clone(&queue.name)), ..RowFilter::default() }).await
+    pub fn archive(&self) -> List<Row<S>, RowFilter> {
+        let mut list = list(&self.queue().connection);
+        list.filter.0.queue = Some(Rc::clone(&self.queue().name));
+        list
     }
 }
 
-impl<T> Conversation<T> {
+impl<T, S: 'static> Conversation<T, S> {
     /// [`Client::archive`] for this end.
-    pub async fn archive(&self) -> Result<Vec<Row>> {
-        list(&self.queue.connection, RowFilter { conversation: Some(self.handle.text()), ..RowFilter::default() }).await
+    pub fn archive(&self) -> List<Row<S>, RowFilter> {
+        list(&self.queue.connection).conversation(self)
     }
 }
 
-async fn list(connection: &Rc<Connection>, filter: RowFilter) -> Result<Vec<Row>> {
-    let all = connection.run(async move |broker| broker.archive(&filter, None, Extent::All).await).await?;
-    Ok(Row::all(&all.rows))
+fn list<S: 'static>(connection: &Rc<Connection>) -> List<Row<S>, RowFilter> {
+    List::new(connection, async |broker, RowFilter(filter), position, extent| {
+        Ok(rows(broker.archive(&filter, position, extent).await?))
+    })
 }

@@ -1,13 +1,16 @@
 //! Bodies and headers, to and from the engine's values.
 
 use std::any::type_name;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::contract::Sends;
 use super::error::{ClientError, Result};
 use super::platform::format;
+use super::variant;
 use crate::base::{Body, ErrorCode, Ids, Value};
 use crate::model::{DEFAULT, OutgoingMessage};
 
@@ -23,21 +26,39 @@ pub(super) fn encode<T: Serialize + ?Sized>(body: &T) -> Result<Body> {
     Ok(Body { value: value.into(), packing: AS_IS, size })
 }
 
-pub(super) fn decode<T: DeserializeOwned>(value: &Value, packing: u32) -> Result<T> {
-    decode_named("body", value, packing)
+/// Reads a message's body. If `T` is an enum with a variant named like the message type, the body is its content.
+pub(super) fn decode<T: DeserializeOwned>(message_type: &str, value: &Value, packing: u32) -> Result<T> {
+    if !variant::is_of::<T>(message_type) {
+        return decode_named("body", value, packing);
+    }
+    let body = unpack(value, packing).and_then(|body| {
+        format::deserialize(&variant::join(message_type, Value::clone(&body))).or_else(|problem| {
+            // An untyped `send` with a `message_type` has stored the whole enum.
+            let is_whole = variant::split(&body).is_some_and(|(name, _)| *name == *message_type);
+            if is_whole { format::deserialize(&body) } else { Err(problem) }
+        })
+    });
+    body.map_err(|problem| unreadable::<T>("body", &problem))
 }
 
 /// `name` is what the error calls the value.
 pub(super) fn decode_named<T: DeserializeOwned>(name: &str, value: &Value, packing: u32) -> Result<T> {
-    let body = match packing {
-        AS_IS => format::deserialize(value),
-        WITH_BYTES => format::deserialize(&value.field("value")),
+    unpack(value, packing)
+        .and_then(|body| format::deserialize(&body))
+        .map_err(|problem| unreadable::<T>(name, &problem))
+}
+
+fn unpack(value: &Value, packing: u32) -> Result<Cow<'_, Value>, String> {
+    match packing {
+        AS_IS => Ok(Cow::Borrowed(value)),
+        WITH_BYTES => Ok(Cow::Owned(value.field("value"))),
         _ => Err("it is still in the staging store of a JavaScript outbox".into()),
-    };
-    body.map_err(|problem| {
-        let text = format!("The {name} can't be read as `{}`: {problem}.", type_name::<T>());
-        ClientError::new(ErrorCode::ValidationFailed, text)
-    })
+    }
+}
+
+fn unreadable<T>(name: &str, problem: &str) -> ClientError {
+    let text = format!("The {name} can't be read as `{}`: {problem}.", type_name::<T>());
+    ClientError::new(ErrorCode::ValidationFailed, text)
 }
 
 pub(super) fn headers(stored: &Value) -> BTreeMap<String, String> {
@@ -56,6 +77,18 @@ pub(super) struct Draft {
 impl Draft {
     pub(super) fn new<T: Serialize + ?Sized>(body: &T) -> Self {
         Self { body: encode(body), message_type: DEFAULT.into(), headers: BTreeMap::new() }
+    }
+
+    /// For a conversation that sends `S`.
+    pub(super) fn of<S: Sends<B>, B: Serialize + ?Sized>(body: &B) -> Self {
+        let mut draft = Self::new(body);
+        if S::IS_VARIANT
+            && let Some((name, content)) = draft.body.as_ref().ok().and_then(variant::split_body)
+        {
+            draft.message_type = name.to_string();
+            draft.body = Ok(content);
+        }
+        draft
     }
 
     pub(super) fn finish(self, ids: &dyn Ids) -> Result<OutgoingMessage> {

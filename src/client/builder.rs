@@ -25,7 +25,7 @@ use crate::store::Durability;
 #[derive(Clone)]
 #[must_use = "call `open`"]
 pub struct ClientBuilder {
-    settings: Settings,
+    pub(super) settings: Settings,
     has_dispatch_time: bool,
     clock: Option<TestClock>,
     on_error: Rc<dyn Fn(ClientError)>,

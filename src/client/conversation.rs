@@ -1,24 +1,24 @@
 //! One end of a conversation, and the builders of its verbs.
 
 use std::fmt;
-use std::rc::Rc;
+use std::marker::PhantomData;
 use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::body::Draft;
+use super::contract::{Sends, Untyped};
 use super::error::Result;
-use super::id::{ConversationHandle, MessageId};
-use super::message::Row;
+use super::id::{ConversationHandle, ConversationRef, GroupId, MessageId};
 use super::queue::Queue;
 use super::receive::{Receive, discard_timer};
 use super::scope::Scope;
+use super::service::Service;
 use super::time::{instant, millis};
 use super::transaction::Transaction;
 use crate::base::{Body, Value};
-use crate::features::views::Extent;
-use crate::model::{Delay, RowFilter};
+use crate::model::Delay;
 use crate::runtime::call::{Call, unexpected};
 use crate::verbs::{self, Answer, BeginTimer, End, EndError, EndOptions, TimerOptions, Verb};
 
@@ -27,36 +27,33 @@ use crate::verbs::{self, Answer, BeginTimer, End, EndError, EndOptions, TimerOpt
 ///
 /// Each call is a commit of its own. A handler holds its conversation, so it uses its [`Transaction`]
 /// instead.
-pub struct Conversation<T> {
+///
+/// With a [`Contract`](super::Contract), `S` is the enum that it sends.
+pub struct Conversation<T, S = Untyped> {
     pub(super) queue: Queue<T>,
-    pub(super) handle: ConversationHandle,
+    pub(super) handle: ConversationHandle<S>,
 }
 
-impl<T> Conversation<T> {
+impl<T, S> Conversation<T, S> {
     /// The name of this end, for [`Service::conversation`](super::Service::conversation).
-    pub fn handle(&self) -> ConversationHandle {
+    pub fn handle(&self) -> ConversationHandle<S> {
         self.handle
     }
 
     /// Sends a message to the other end.
-    pub fn send(&self, body: &(impl Serialize + ?Sized)) -> SendMessage {
-        SendMessage::new(self.scope(), self.handle, Draft::new(body))
+    pub fn send<B: Serialize + ?Sized>(&self, body: &B) -> SendMessage
+    where
+        S: Sends<B>,
+    {
+        SendMessage::new(self.scope(), self.handle.untyped(), Draft::of::<S, B>(body))
     }
 
     /// Takes the next message of this conversation.
-    pub fn receive(&self) -> Receive<T>
+    pub fn receive(&self) -> Receive<T, S>
     where
         T: DeserializeOwned,
     {
-        Receive::new(&self.queue, Some(self.handle))
-    }
-
-    /// This end's waiting messages, oldest first. With [`retention`](super::ServiceBuilder::retention), also those that it
-    /// has received and sent.
-    ///
-    /// It shows only what is committed. In a handler, use [`Transaction::retained`].
-    pub async fn select(&self) -> Result<Vec<Row>> {
-        select(&self.queue, Some(self.handle)).await
+        Receive::new(&self.queue, Some(self.handle.untyped()))
     }
 
     /// Gives this end a [`DialogEvent::Timer`](super::DialogEvent::Timer) after `timeout`. It replaces a timer of the same
@@ -65,77 +62,75 @@ impl<T> Conversation<T> {
     /// # Errors
     /// `ConversationNotFound`, `InvalidState`, `TimerBeyondLifetime`, `GroupLocked`.
     pub async fn begin_timer(&self, name: &str, timeout: Duration) -> Result<()> {
-        set_timer(self.scope(), self.handle, name, Some(timeout)).await
+        set_timer(self.scope(), self.handle.untyped(), name, Some(timeout)).await
     }
 
     /// Cancels a timer, even if it has fired and is unread.
     pub async fn cancel_timer(&self, name: &str) -> Result<()> {
-        set_timer(self.scope(), self.handle, name, None).await
+        set_timer(self.scope(), self.handle.untyped(), name, None).await
     }
 
     /// Ends this end, and deletes its waiting and retained messages, and its delayed sends.
     pub fn end(&self) -> EndConversation {
-        EndConversation::new(self.scope(), self.handle)
+        EndConversation::new(self.scope(), self.handle.untyped())
     }
 
-    fn scope(&self) -> Scope {
+    pub(super) fn scope(&self) -> Scope {
         Scope::new(&self.queue.connection, None)
     }
 }
 
 impl Transaction {
     /// [`Conversation::send`] in this transaction.
-    pub fn send(&self, on: impl Into<ConversationHandle>, body: &(impl Serialize + ?Sized)) -> SendMessage {
-        SendMessage::new(self.scope(), on.into(), Draft::new(body))
+    pub fn send<C: ConversationRef, B: Serialize + ?Sized>(&self, on: C, body: &B) -> SendMessage
+    where
+        C::Sends: Sends<B>,
+    {
+        SendMessage::new(self.scope(), on.handle().untyped(), Draft::of::<C::Sends, B>(body))
     }
 
     /// [`Conversation::begin_timer`] in this transaction.
-    pub async fn begin_timer(&self, on: impl Into<ConversationHandle>, name: &str, timeout: Duration) -> Result<()> {
-        set_timer(self.scope(), on.into(), name, Some(timeout)).await
+    pub async fn begin_timer(&self, on: impl ConversationRef, name: &str, timeout: Duration) -> Result<()> {
+        set_timer(self.scope(), on.handle().untyped(), name, Some(timeout)).await
     }
 
     /// [`Conversation::cancel_timer`] in this transaction.
-    pub async fn cancel_timer(&self, on: impl Into<ConversationHandle>, name: &str) -> Result<()> {
-        set_timer(self.scope(), on.into(), name, None).await
+    pub async fn cancel_timer(&self, on: impl ConversationRef, name: &str) -> Result<()> {
+        set_timer(self.scope(), on.handle().untyped(), name, None).await
     }
 
     /// [`Conversation::end`] in this transaction.
-    pub fn end(&self, conversation: impl Into<ConversationHandle>) -> EndConversation {
-        EndConversation::new(self.scope(), conversation.into())
+    pub fn end(&self, conversation: impl ConversationRef) -> EndConversation {
+        EndConversation::new(self.scope(), conversation.handle().untyped())
     }
 }
 
-impl<T> From<&Conversation<T>> for ConversationHandle {
-    fn from(conversation: &Conversation<T>) -> Self {
-        conversation.handle
+impl<T, S> ConversationRef for Conversation<T, S> {
+    type Sends = S;
+
+    fn handle(&self) -> ConversationHandle<S> {
+        self.handle
     }
 }
 
-impl<T> Clone for Conversation<T> {
+impl<T, S> Clone for Conversation<T, S> {
     fn clone(&self) -> Self {
         Self { queue: self.queue.clone(), handle: self.handle }
     }
 }
 
-impl<T> PartialEq for Conversation<T> {
+impl<T, S> PartialEq for Conversation<T, S> {
     fn eq(&self, other: &Self) -> bool {
         self.queue == other.queue && self.handle == other.handle
     }
 }
 
-impl<T> Eq for Conversation<T> {}
+impl<T, S> Eq for Conversation<T, S> {}
 
-impl<T> fmt::Debug for Conversation<T> {
+impl<T, S> fmt::Debug for Conversation<T, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Conversation").field(&self.handle.0).finish()
     }
-}
-
-pub(super) async fn select<T>(queue: &Queue<T>, conversation: Option<ConversationHandle>) -> Result<Vec<Row>> {
-    let name = Rc::clone(&queue.name);
-    let filter = RowFilter { conversation: conversation.map(ConversationHandle::text), ..RowFilter::default() };
-    let all = queue.connection.run(async move |broker| broker.select(&name, &filter, None, Extent::All).await).await?;
-    Ok(Row::all(&all.rows))
 }
 
 async fn set_timer(scope: Scope, handle: ConversationHandle, name: &str, timeout: Option<Duration>) -> Result<()> {
@@ -148,26 +143,43 @@ async fn set_timer(scope: Scope, handle: ConversationHandle, name: &str, timeout
 /// The options of a new [`Conversation`]. Awaiting it begins the conversation.
 ///
 /// # Errors
-/// `ContractNotFound`, `InvalidLifetime`.
+/// `ContractNotFound`, `InvalidLifetime`; `ConversationNotFound`, `GroupInvalid` or `GroupLocked` for a related
+/// conversation or group.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
-pub struct BeginDialog<T> {
+pub struct BeginDialog<T, S = Untyped> {
     scope: Scope,
     queue: Queue<T>,
     options: verbs::BeginDialog,
+    sends: PhantomData<fn() -> S>,
 }
 
-awaitable!(BeginDialog<T> => Conversation<T>);
+awaitable!(BeginDialog<T, S> => Conversation<T, S>);
 
 impl<T> BeginDialog<T> {
-    pub(super) fn new(scope: Scope, queue: &Queue<T>, from: &str, to: String) -> Self {
-        let options = verbs::BeginDialog { from: from.into(), to, ..Default::default() };
-        Self { scope, queue: queue.clone(), options }
-    }
-
     /// A [`contract`](super::ServiceBuilder::contract) that the other service accepts. The default is "DEFAULT".
     pub fn contract(mut self, name: impl Into<String>) -> Self {
         self.options.contract = Some(name.into());
+        self
+    }
+}
+
+impl<T, S> BeginDialog<T, S> {
+    pub(super) fn new(scope: Scope, from: &Service<T, S>, to: String) -> Self {
+        let contract = from.contract.map(String::from);
+        let options = verbs::BeginDialog { from: from.name().into(), to, contract, ..Default::default() };
+        Self { scope, queue: from.queue().clone(), options, sends: PhantomData }
+    }
+
+    /// Puts this end into the group of another conversation of the same service. By default it gets a group of its own.
+    pub fn related_conversation(mut self, conversation: impl ConversationRef) -> Self {
+        self.options.related_conversation = Some(conversation.handle().to_string());
+        self
+    }
+
+    /// Puts this end into the group with this id, which is made if it is missing.
+    pub fn related_group(mut self, group: GroupId) -> Self {
+        self.options.related_group = Some(group.to_string());
         self
     }
 
@@ -183,7 +195,7 @@ impl<T> BeginDialog<T> {
         self
     }
 
-    async fn run(self) -> Result<Conversation<T>> {
+    async fn run(self) -> Result<Conversation<T, S>> {
         let answer = self.scope.call(Call::Begin(self.options)).await?;
         let (Answer::Conversation(info) | Answer::Reused(info)) = answer else { return Err(unexpected().into()) };
         Ok(Conversation { queue: self.queue, handle: ConversationHandle::of(&info.handle) })

@@ -6,9 +6,12 @@ use serde::de::DeserializeOwned;
 
 use super::body::decode;
 use super::error::Result;
-use super::id::MessageId;
+use super::handle::Client;
+use super::id::{ConversationRef, MessageId};
+use super::list::List;
 use super::time::{instant, millis, system_time};
-use crate::model::{self, DelayedSettings, TransactionMode};
+use crate::features::views::Page;
+use crate::model::{self, DEFAULT, DelayedSettings, TransactionMode};
 
 /// The settings of delayed delivery, for [`ClientBuilder::delayed_delivery`](super::ClientBuilder::delayed_delivery).
 /// A circuit breaker reports to
@@ -94,6 +97,11 @@ impl DelayedMessage {
         &self.0.destination
     }
 
+    /// The name of its message type.
+    pub fn message_type(&self) -> &str {
+        self.0.property("messageType").map_or(DEFAULT, |name| name)
+    }
+
     /// When it is to be delivered.
     pub fn due_at(&self) -> SystemTime {
         system_time(self.0.time.ceil())
@@ -109,7 +117,7 @@ impl DelayedMessage {
     /// # Errors
     /// `ValidationFailed` if that is no `T`.
     pub fn body<T: DeserializeOwned>(&self) -> Result<T> {
-        decode(&self.0.body.value.value(), self.0.body.packing)
+        decode(self.message_type(), &self.0.body.value.value(), self.0.body.packing)
     }
 
     /// For [`DelayedStore::increment_failure_count`](super::DelayedStore::increment_failure_count): counts a failed
@@ -117,5 +125,40 @@ impl DelayedMessage {
     pub fn record_failure(&mut self, next_attempt: SystemTime) {
         self.0.number_of_retries = self.0.number_of_retries.saturating_add(1);
         self.0.time = instant(next_attempt);
+    }
+}
+
+/// The filters of [`Client::delayed`].
+#[derive(Clone, Debug, Default)]
+pub struct DelayedFilter(model::DelayedFilter);
+
+impl List<DelayedMessage, DelayedFilter> {
+    /// Only the messages that were enqueued to this queue.
+    pub fn queue(mut self, name: impl AsRef<str>) -> Self {
+        self.filter.0.destination = Some(name.as_ref().into());
+        self
+    }
+
+    /// Only the messages that this end has sent.
+    pub fn conversation(mut self, conversation: impl ConversationRef) -> Self {
+        self.filter.0.destination = Some(conversation.handle().text());
+        self
+    }
+
+    /// Only the messages that are due before this time.
+    pub fn before(mut self, time: SystemTime) -> Self {
+        self.filter.0.before = Some(instant(time));
+        self
+    }
+}
+
+impl Client {
+    /// The delayed messages of all queues and conversations, earliest first. Those of a
+    /// [`DelayedStore`](super::DelayedStore) are read in one page.
+    pub fn delayed(&self) -> List<DelayedMessage, DelayedFilter> {
+        List::new(&self.connection, async |broker, DelayedFilter(filter), position, extent| {
+            let Page { rows, next } = broker.delayed(&filter, position, extent).await?;
+            Ok(Page { rows: rows.into_iter().map(DelayedMessage).collect(), next })
+        })
     }
 }

@@ -4,7 +4,6 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use super::connection::{Connection, in_task};
-use super::delayed::DelayedMessage;
 use super::error::Result;
 use super::id::MessageId;
 use super::platform;
@@ -12,8 +11,7 @@ use super::queue::QueueBuilder;
 use super::service::ServiceBuilder;
 use super::time::{instant, system_time};
 use super::transaction::Transaction;
-use crate::features::views::Extent;
-use crate::model::DelayedFilter;
+use crate::base::ErrorCode;
 
 /// An open broker. All tabs and workers that open the same name share its messages, from Rust or JavaScript.
 ///
@@ -35,6 +33,34 @@ impl Client {
         ServiceBuilder::new(&self.connection, name.into())
     }
 
+    /// Removes an empty queue. To empty it, [`cancel`](super::Queue::cancel) its messages.
+    ///
+    /// # Errors
+    /// `QueueNotFound`; `InUse` while it has messages, [`conversations`](Self::conversations) or another service;
+    /// `InvalidArgument` for the error queue.
+    pub async fn drop_queue(&self, name: impl Into<String>) -> Result<()> {
+        let name = name.into();
+        self.connection.run(async move |broker| broker.drop_queue(&name).await).await
+    }
+
+    /// Removes a service. If it has a queue of its own name, as one from [`service`](Self::service) does, this is
+    /// [`drop_queue`](Self::drop_queue), so end its [`conversations`](Self::conversations) first.
+    ///
+    /// JavaScript can define a service on a queue of another name. That queue stays, and the service's conversations
+    /// end: their unread and unsent messages go to the archive, and the other ends get the error −8470.
+    ///
+    /// # Errors
+    /// `ServiceNotFound`, `InUse`, `GroupLocked`.
+    pub async fn drop_service(&self, name: impl Into<String>) -> Result<()> {
+        let name = name.into();
+        let removed = self.connection.run(async move |broker| match broker.drop_service(&name).await {
+            // A queue's own service goes only with its queue.
+            Err(error) if error.code() == ErrorCode::InvalidArgument => broker.drop_queue(&name).await,
+            result => result,
+        });
+        removed.await
+    }
+
     /// Begins a transaction, whose changes are committed together or not at all.
     pub fn begin(&self) -> Result<Transaction> {
         Transaction::begin(&self.connection)
@@ -43,13 +69,6 @@ impl Client {
     /// The time on the client's clock. Use it instead of `SystemTime::now`, which panics in a browser.
     pub fn now(&self) -> SystemTime {
         system_time(self.connection.core.host.clock.now())
-    }
-
-    /// The delayed messages of all queues and conversations, earliest first.
-    pub async fn delayed(&self) -> Result<Vec<DelayedMessage>> {
-        let all =
-            self.connection.run(async |broker| broker.delayed(&DelayedFilter::default(), None, Extent::All).await);
-        Ok(all.await?.rows.into_iter().map(DelayedMessage).collect())
     }
 
     /// Moves a delayed message to another time. Returns false if it is no longer waiting.
@@ -76,6 +95,12 @@ impl Client {
     }
 
     /// Deletes the database `name` with all its messages. The clients that have it open close, in every tab.
+    ///
+    /// A browser can't take back a deletion. So while another tab is frozen or hangs with the database open, this waits
+    /// until that tab runs or closes. Dropping the future does not stop the deletion.
+    ///
+    /// # Errors
+    /// `StorageUnavailable` if IndexedDB refuses, or does not answer at all; `NotSupported` outside a browser.
     pub async fn delete(name: impl Into<String>) -> Result<()> {
         in_task(platform::delete(name.into())).await
     }

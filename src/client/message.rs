@@ -1,6 +1,7 @@
 //! Messages as a handler, `receive` and `select` give them.
 
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::rc::Rc;
 use std::time::SystemTime;
 
@@ -8,20 +9,21 @@ use num_traits::ToPrimitive;
 use serde::de::DeserializeOwned;
 
 use super::body::{decode, headers};
+use super::contract::Untyped;
 use super::dead_letter::DeadLetter;
 use super::error::{ClientError, Result};
-use super::id::{ConversationHandle, MessageId};
+use super::id::{ConversationHandle, GroupId, MessageId};
 use super::time::system_time;
-use crate::base::{ErrorCode, Instant};
+use crate::base::{ErrorCode, Instant, Value};
 use crate::model::archive::DropCause;
 use crate::model::conversation::endpoint::LastError;
 use crate::model::message::system;
 use crate::model::{FailedAt, Rows, Status, rows};
 
-/// A received message.
+/// A received message. With a [`Contract`](super::Contract), `S` is the enum to answer with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Message<T> {
+pub struct Message<T, S = Untyped> {
     /// Its id, which is the same at every attempt.
     pub id: MessageId,
     /// Its body.
@@ -33,7 +35,9 @@ pub struct Message<T> {
     /// The name of its message type: "DEFAULT", unless the sender chose one.
     pub message_type: String,
     /// This end of its conversation.
-    pub conversation: ConversationHandle,
+    pub conversation: ConversationHandle<S>,
+    /// The group of its conversation.
+    pub group: GroupId,
     /// When it entered the queue.
     pub enqueued_at: SystemTime,
     /// How many attempts have failed. "Retry later" does not count.
@@ -41,8 +45,8 @@ pub struct Message<T> {
     dead_letter: Option<Box<DeadLetter>>,
 }
 
-impl<T> Message<T> {
-    pub(super) fn new(Row { stored: row, failed, .. }: &Row, body: T) -> Self {
+impl<T, S> Message<T, S> {
+    pub(super) fn new<R>(Row { stored: row, failed, .. }: &Row<R>, body: T) -> Self {
         Self {
             id: MessageId::of(&row.message_id),
             body,
@@ -50,6 +54,7 @@ impl<T> Message<T> {
             headers: headers(&row.headers),
             message_type: row.message_type_name.to_string(),
             conversation: ConversationHandle::of(&row.conversation_handle),
+            group: GroupId::of(&row.conversation_group_id),
             enqueued_at: system_time(row.message_enqueue_time),
             attempts: row.attempts,
             dead_letter: failed.as_deref().map(DeadLetter::new).map(Box::new),
@@ -84,20 +89,30 @@ pub enum DialogEvent<T> {
 /// A waiting, retained or archived message. See [`Conversation::select`](super::Conversation::select) and
 /// [`Client::archive`](super::Client::archive).
 #[derive(Clone, Debug)]
-pub struct Row {
+pub struct Row<S = Untyped> {
     pub(super) stored: rows::Message,
     failed: Option<Rc<FailedAt>>,
     archived: Option<(Instant, Rc<str>)>,
+    sender: Option<Rc<str>>,
     cause: Option<DropCause>,
+    sends: PhantomData<fn() -> S>,
 }
 
 impl Row {
     pub(super) fn all(parts: &[Rows]) -> Vec<Self> {
+        Self::all_typed(parts)
+    }
+}
+
+impl<S> Row<S> {
+    pub(super) fn all_typed(parts: &[Rows]) -> Vec<Self> {
         let row = |part: &Rows, stored| Self {
             stored,
             failed: part.failure().cloned(),
             archived: part.archived.clone(),
+            sender: part.from_service.clone(),
             cause: part.cause,
+            sends: PhantomData,
         };
         parts.iter().flat_map(|part| part.messages().into_iter().map(move |stored| row(part, stored))).collect()
     }
@@ -105,6 +120,36 @@ impl Row {
     /// Whether it is waiting, was received or was sent. The type is exported as [`RowStatus`](super::RowStatus).
     pub fn status(&self) -> Status {
         self.stored.status
+    }
+
+    /// Its direction: true if this end has sent it, and false if it was addressed to this end.
+    pub fn is_sent(&self) -> bool {
+        self.status() == Status::RetainedSent
+    }
+
+    /// Its place among all that its queue has received and sent. Sort by it to interleave several conversations.
+    pub fn order(&self) -> u64 {
+        self.stored.queuing_order
+    }
+
+    /// Its place among the messages of its conversation and direction, from 0.
+    pub fn sequence_number(&self) -> u64 {
+        self.stored.message_sequence_number
+    }
+
+    /// The service that it is addressed to. For a sent message, that is the other end's.
+    pub fn service(&self) -> &str {
+        &self.stored.service_name
+    }
+
+    /// Of an archived message: the service that has sent it.
+    pub fn sender(&self) -> Option<&str> {
+        self.sender.as_deref()
+    }
+
+    /// The end that has received or sent it.
+    pub fn conversation(&self) -> ConversationHandle<S> {
+        ConversationHandle::of(&self.stored.conversation_handle)
     }
 
     /// The name of its message type.
@@ -131,7 +176,11 @@ impl Row {
     ///
     /// # Errors
     /// `ValidationFailed` if the body is no `T`.
-    pub fn message<T: DeserializeOwned>(&self) -> Result<Message<DialogEvent<T>>> {
+    pub fn message<T: DeserializeOwned>(&self) -> Result<Message<DialogEvent<T>, S>> {
+        self.read()
+    }
+
+    pub(super) fn read<T: DeserializeOwned, O>(&self) -> Result<Message<DialogEvent<T>, O>> {
         read_event(&self.stored).map(|event| Message::new(self, event))
     }
 }
@@ -140,14 +189,18 @@ impl Row {
 pub(super) type Read<T> = fn(&rows::Message) -> Result<Option<T>>;
 
 pub(super) fn read_event<T: DeserializeOwned>(row: &rows::Message) -> Result<DialogEvent<T>> {
-    Ok(match &*row.message_type_name {
+    event(&row.message_type_name, &row.body, row.packing.to_u32().unwrap_or_default())
+}
+
+pub(super) fn event<T: DeserializeOwned>(message_type: &str, body: &Value, packing: u32) -> Result<DialogEvent<T>> {
+    Ok(match message_type {
         system::END_DIALOG => DialogEvent::Ended,
-        system::DIALOG_TIMER => DialogEvent::Timer(row.body.field("name").text().unwrap_or_default()),
+        system::DIALOG_TIMER => DialogEvent::Timer(body.field("name").text().unwrap_or_default()),
         system::ERROR => {
-            let LastError { code, description } = LastError::of(&row.body);
+            let LastError { code, description } = LastError::of(body);
             DialogEvent::Error { code, description }
         }
-        _ => DialogEvent::Message(decode(&row.body, row.packing.to_u32().unwrap_or_default())?),
+        _ => DialogEvent::Message(decode(message_type, body, packing)?),
     })
 }
 

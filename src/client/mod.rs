@@ -12,8 +12,8 @@
 
 /// Makes a builder awaitable, through its `async fn run(self)`.
 macro_rules! awaitable {
-    ($builder:ident $(<$body:ident>)? => $output:ty) => {
-        impl$(<$body: 'static>)? IntoFuture for $builder$(<$body>)? {
+    ($builder:ident $(<$($body:ident),+>)? => $output:ty) => {
+        impl$(<$($body: 'static),+>)? IntoFuture for $builder$(<$($body),+>)? {
             type Output = crate::client::Result<$output>;
             type IntoFuture = std::pin::Pin<Box<dyn Future<Output = Self::Output>>>;
 
@@ -29,6 +29,7 @@ mod body;
 mod builder;
 mod cancel;
 mod connection;
+mod contract;
 mod conversation;
 mod dead_letter;
 mod delayed;
@@ -36,10 +37,14 @@ mod delayed_record;
 mod delayed_store;
 mod enqueue;
 mod error;
+mod failed;
 mod format_rules;
+mod group;
 mod handle;
 mod handler;
 mod id;
+mod info;
+mod list;
 mod message;
 mod outcome;
 mod own_contracts;
@@ -51,34 +56,45 @@ mod queue;
 mod receive;
 mod retained;
 mod scope;
+mod select;
 mod service;
 mod settings;
 mod shape;
 mod signals;
+mod stats;
 pub mod testing;
 mod time;
 mod transaction;
+mod transmission_queue;
+mod variant;
 mod watch;
 mod worker;
 
 pub use builder::ClientBuilder;
+pub use contract::{Contract, Sends, Untyped};
 pub use conversation::{BeginDialog, Conversation, EndConversation, SendMessage};
 pub use dead_letter::DeadLetter;
-pub use delayed::{DelayedDelivery, DelayedMessage};
+pub use delayed::{DelayedDelivery, DelayedFilter, DelayedMessage};
 pub use delayed_store::DelayedStore;
 pub use enqueue::Enqueue;
 pub use error::{ClientError, Result};
+pub use failed::FailedFilter;
 pub use handle::Client;
 pub use handler::{HandlerError, HandlerOutput};
-pub use id::{ConversationHandle, MessageId};
+pub use id::{ConversationHandle, ConversationRef, GroupId, GroupRef, MessageId};
+pub use info::{ConversationError, ConversationFilter, ConversationInfo, ConversationState};
+pub use list::List;
 pub use message::{DialogEvent, Message, Row};
 pub use outcome::{Outcome, OutcomeState};
 pub use pending::{Filter, PendingMessage};
 pub use queue::{Queue, QueueBuilder};
 pub use receive::Receive;
 pub use retained::Retained;
+pub use select::RowFilter;
 pub use service::{Service, ServiceBuilder};
+pub use stats::Stats;
 pub use transaction::Transaction;
+pub use transmission_queue::{TransmissionFilter, UnsentMessage};
 pub use watch::Watch;
 pub use worker::{Drained, Finally, Worker, WorkerBuilder};
 

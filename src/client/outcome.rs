@@ -10,11 +10,12 @@ use super::body::decode_named;
 use super::connection::{Connection, RECHECK};
 use super::error::Result;
 use super::id::MessageId;
+use super::list::List;
 use super::pending::Filter;
 use super::platform;
 use super::time::system_time;
 use crate::base::Error;
-use crate::features::views::Extent;
+use crate::features::views::Page;
 use crate::model::{self, MessageOutcome};
 
 /// How a message has ended. See [`Queue::outcome`](super::Queue::outcome).
@@ -48,21 +49,23 @@ pub enum OutcomeState<R> {
     Replaced(MessageId),
 }
 
-pub(super) async fn list<R: DeserializeOwned>(
+pub(super) fn list<R: DeserializeOwned + 'static>(
     connection: &Rc<Connection>,
     queue: &Rc<str>,
     filter: Filter,
-) -> Result<Vec<Outcome<R>>> {
-    if filter.state.is_some() {
-        return Err(Error::invalid_argument("state", "selects pending messages, not outcomes").into());
-    }
+) -> List<Outcome<R>> {
     let queue = Rc::clone(queue);
-    let all = connection.run(async move |broker| broker.outcomes(&queue, &filter.messages, None, Extent::All).await);
-    all.await?.rows.into_iter().map(read).collect()
+    List::new(connection, async move |broker, (), position, extent| {
+        if filter.state.is_some() {
+            return Err(Error::invalid_argument("state", "selects pending messages, not outcomes").into());
+        }
+        let Page { rows, next } = broker.outcomes(&queue, &filter.messages, position, extent).await?;
+        Ok(Page { rows: rows.into_iter().map(read).collect::<Result<_>>()?, next })
+    })
 }
 
 /// `Broker::outcome` would keep waiting in its task after this future is dropped.
-pub(super) async fn wait<R: DeserializeOwned>(
+pub(super) async fn wait<R: DeserializeOwned + 'static>(
     connection: &Rc<Connection>,
     queue: &Rc<str>,
     id: MessageId,

@@ -9,14 +9,12 @@ use serde::de::DeserializeOwned;
 use super::body::{decode, headers};
 use super::dead_letter::DeadLetter;
 use super::error::{ClientError, Result};
-use super::handle::Client;
 use super::id::{ConversationHandle, MessageId};
 use super::time::system_time;
 use crate::base::ErrorCode;
 use crate::broker::Broker;
 use crate::context::lease;
-use crate::features::views::Extent;
-use crate::model::{self, ERROR_QUEUE, PendingFilter, PendingState, RowFilter, Status};
+use crate::model::{self, ERROR_QUEUE, PendingFilter, PendingState};
 
 /// Selects messages of a queue. A [`MessageId`] or a [`PendingState`] converts into one.
 #[derive(Clone, Debug)]
@@ -114,25 +112,6 @@ impl<T> PendingMessage<T> {
     }
 }
 
-impl Client {
-    /// The failed messages of all queues: those in the error queue, and then those that handlers have left on hold. Each
-    /// one's [`dead_letter`](PendingMessage::dead_letter) names the queue on which to retry or cancel it.
-    pub async fn failed<T: DeserializeOwned>(&self) -> Result<Vec<PendingMessage<T>>> {
-        let ready = RowFilter { status: Some(vec![Status::Ready.number().into()]), ..RowFilter::default() };
-        let all = self.connection.run(async move |broker| broker.select_failed(&ready, None, Extent::All).await);
-        let mut messages = Vec::new();
-        for rows in all.await?.rows {
-            let Some(failed) = &rows.failed else { continue };
-            for row in model::PendingMessage::of_rows(&rows, &failed.queue) {
-                if row.state == PendingState::Failed {
-                    messages.push(PendingMessage::read(&model::PendingMessage { failed: rows.failed.clone(), ..row }));
-                }
-            }
-        }
-        Ok(messages)
-    }
-}
-
 impl<T: DeserializeOwned> PendingMessage<T> {
     pub(super) fn read(row: &model::PendingMessage) -> Self {
         if row.is_system {
@@ -140,7 +119,7 @@ impl<T: DeserializeOwned> PendingMessage<T> {
                 "This is a conversation's timer, end or error, which has no body. `Service::select` shows which.";
             return Self::new(row, Err(ClientError::new(ErrorCode::InvalidState, text)));
         }
-        Self::new(row, decode(&row.body, row.packing))
+        Self::new(row, decode(row.message_type_name(), &row.body, row.packing))
     }
 
     pub(super) fn new(row: &model::PendingMessage, body: Result<T>) -> Self {

@@ -12,19 +12,22 @@ use super::body::encode;
 use super::cancel::cancel;
 use super::connection::Connection;
 use super::enqueue::Enqueue;
-use super::error::Result;
+use super::error::{ClientError, Result};
 use super::handler::{HandlerError, HandlerOutput};
 use super::id::MessageId;
+use super::list::List;
 use super::message::{self, Message};
 use super::outcome::{self, Outcome};
 use super::pending::{Filter, PendingMessage, is_error_queue};
 use super::scope::Scope;
 use super::time::millis;
 use super::transaction::Transaction;
+use super::variant;
 use super::watch::Watch;
 use super::worker::{Worker, WorkerBuilder};
-use crate::features::views::Extent;
-use crate::model::{Definitions, Limits, QueueOptions};
+use crate::base::ErrorCode;
+use crate::features::views::Page;
+use crate::model::{Definitions, Limits, PendingState, QueueOptions};
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
@@ -181,13 +184,26 @@ impl<T> Queue<T> {
     /// value as the idempotency key instead of the id.
     ///
     /// # Errors
-    /// `NotCloneable`; `InvalidState` if its conversation has ended.
+    /// `NotCloneable`; `InvalidState` if its conversation has ended; `InvalidArgument` for another variant of a
+    /// [`Contract`](super::Contract)'s enum.
     pub async fn retry_with(&self, id: MessageId, body: &T) -> Result<bool>
     where
-        T: Serialize,
+        T: Serialize + DeserializeOwned + 'static,
     {
         let name = Rc::clone(&self.name);
-        let body = encode(body)?;
+        let mut body = encode(body)?;
+        if variant::names::<T>().is_some()
+            && let Some((variant, content)) = variant::split_body(&body)
+            && let Some(failed) = self.pending_matching(Filter::from(id).state(PendingState::Failed)).await?.pop()
+            && variant::is_of::<T>(&failed.message_type)
+        {
+            if *variant != *failed.message_type {
+                let text =
+                    format!("The message has the type \"{}\", and can't become \"{variant}\".", failed.message_type);
+                return Err(ClientError::new(ErrorCode::InvalidArgument, text));
+            }
+            body = content;
+        }
         self.connection.run(async move |broker| broker.retry_with(&name, &id.text(), body).await).await
     }
 
@@ -196,7 +212,7 @@ impl<T> Queue<T> {
     ///
     /// # Errors
     /// `InvalidArgument` without [`keep_outcomes`](QueueBuilder::keep_outcomes); `ValidationFailed` if the result is no `R`.
-    pub async fn outcome<R: DeserializeOwned>(&self, id: MessageId) -> Result<Outcome<R>> {
+    pub async fn outcome<R: DeserializeOwned + 'static>(&self, id: MessageId) -> Result<Outcome<R>> {
         outcome::wait(&self.connection, &self.name, id).await
     }
 
@@ -204,8 +220,8 @@ impl<T> Queue<T> {
     ///
     /// # Errors
     /// As [`outcome`](Self::outcome); `InvalidArgument` for a filter with a state.
-    pub async fn outcomes<R: DeserializeOwned>(&self, filter: impl Into<Filter>) -> Result<Vec<Outcome<R>>> {
-        outcome::list(&self.connection, &self.name, filter.into()).await
+    pub fn outcomes<R: DeserializeOwned + 'static>(&self, filter: impl Into<Filter>) -> List<Outcome<R>> {
+        outcome::list(&self.connection, &self.name, filter.into())
     }
 }
 
@@ -230,18 +246,18 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
 
     /// The messages that are not done: first those in the error queue, then those in the queue, then the delayed ones.
     /// A conversation's timers, end and error are listed only once a handler has failed on them.
-    pub async fn pending(&self) -> Result<Vec<PendingMessage<T>>> {
-        self.pending_matching(Filter::all()).await
+    pub fn pending(&self) -> List<PendingMessage<T>> {
+        self.pending_matching(Filter::all())
     }
 
     /// [`pending`](Self::pending) for some of the messages.
-    pub async fn pending_matching(&self, filter: impl Into<Filter>) -> Result<Vec<PendingMessage<T>>> {
+    pub fn pending_matching(&self, filter: impl Into<Filter>) -> List<PendingMessage<T>> {
         let (name, filter) = (Rc::clone(&self.name), filter.into());
-        let (messages, state) = (filter.messages.clone(), filter.engine_state(&self.connection, &name));
-        let all = self
-            .connection
-            .run(async move |broker| broker.pending_with(&name, &messages, state, None, Extent::All).await);
-        Ok(filter.listed(&all.await?.rows).map(PendingMessage::read).collect())
+        List::new(&self.connection, async move |broker, (), position, extent| {
+            let state = filter.engine_state(broker, &name);
+            let Page { rows, next } = broker.pending_with(&name, &filter.messages, state, position, extent).await?;
+            Ok(Page { rows: filter.listed(&rows).map(PendingMessage::read).collect(), next })
+        })
     }
 
     /// How many messages are not done. It reads counters and no message. Unlike [`pending`](Self::pending), it includes a

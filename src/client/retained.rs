@@ -1,31 +1,20 @@
-//! A service's messages and a conversation's record, as a transaction would leave them.
+//! A conversation's record, as a transaction would leave it.
 
+use std::marker::PhantomData;
 use std::rc::Rc;
 
 use super::connection::in_task;
+use super::contract::Untyped;
 use super::error::{ClientError, Result};
-use super::id::ConversationHandle;
+use super::id::ConversationRef;
 use super::message::Row;
 use super::queue::Queue;
-use super::service::Service;
 use super::transaction::Transaction;
 use crate::base::ErrorCode;
-use crate::features::views::Extent;
-use crate::model::RowFilter;
+use crate::model::{RowFilter, Status};
 use crate::runtime::transaction;
 
 impl Transaction {
-    /// [`Service::select`], as if this transaction had committed: with what it has sent, and without what it has received,
-    /// unless the service retains that.
-    ///
-    /// # Errors
-    /// The error that the commit would meet.
-    pub async fn select<T>(&self, service: &Service<T>) -> Result<Vec<Row>> {
-        let (engine, queue) = (self.engine_for(service.queue())?, Rc::clone(&service.queue().name));
-        let all = in_task(async move { engine.select(&queue, &RowFilter::default(), None, Extent::All).await });
-        Ok(Row::all(&all.await?.rows))
-    }
-
     /// Its engine, for a call on `queue`.
     pub(super) fn engine_for<T>(&self, queue: &Queue<T>) -> Result<Rc<transaction::Transaction>> {
         if self.engine.core.instance_id != queue.connection.core.instance_id {
@@ -39,9 +28,9 @@ impl Transaction {
     /// What this end of a conversation has received and sent, oldest first, as if this transaction had committed. So a
     /// handler finds its own message and its replies. Use it to undo the steps of a conversation, or to copy its record
     /// before you [`end`](Self::end) it.
-    pub fn retained(&self, of: impl Into<ConversationHandle>) -> Retained {
-        let filter = RowFilter { conversation: Some(of.into().text()), ..RowFilter::default() };
-        Retained { engine: Rc::clone(&self.engine), filter }
+    pub fn retained<C: ConversationRef>(&self, of: C) -> Retained<C::Sends> {
+        let filter = RowFilter { conversation: Some(of.handle().text()), ..RowFilter::default() };
+        Retained { engine: Rc::clone(&self.engine), filter, sends: PhantomData }
     }
 }
 
@@ -52,17 +41,24 @@ impl Transaction {
 /// `InvalidArgument` without [`retention`](super::ServiceBuilder::retention).
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
-pub struct Retained {
+pub struct Retained<S = Untyped> {
     engine: Rc<transaction::Transaction>,
     filter: RowFilter,
+    sends: PhantomData<fn() -> S>,
 }
 
-awaitable!(Retained => Vec<Row>);
+awaitable!(Retained<S> => Vec<Row<S>>);
 
-impl Retained {
+impl<S> Retained<S> {
     /// Newest first.
     pub fn reverse(mut self) -> Self {
         self.filter.reverse = true;
+        self
+    }
+
+    /// Only the messages that were sent.
+    pub fn sent(mut self) -> Self {
+        self.filter.status = Some(vec![Status::RetainedSent.number().into()]);
         self
     }
 
@@ -72,14 +68,16 @@ impl Retained {
         self
     }
 
-    /// The messages of all conversations in this one's group. JavaScript can put several into one.
+    /// The messages of all conversations in this one's group. See
+    /// [`related_conversation`](super::BeginDialog::related_conversation).
     pub fn whole_group(mut self) -> Self {
         self.filter.group = self.filter.conversation.take().or(self.filter.group);
         self
     }
 
-    async fn run(self) -> Result<Vec<Row>> {
-        let rows = in_task(async move { self.engine.retained(&self.filter).await }).await?;
-        Ok(Row::all(&rows))
+    async fn run(self) -> Result<Vec<Row<S>>> {
+        let Self { engine, filter, .. } = self;
+        let rows = in_task(async move { engine.retained(&filter).await }).await?;
+        Ok(Row::all_typed(&rows))
     }
 }

@@ -5,14 +5,16 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 use std::time::Duration;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::connection::Connection;
-use super::conversation::{BeginDialog, Conversation, select};
+use super::contract::{Contract, Definition, Untyped};
+use super::conversation::{BeginDialog, Conversation};
 use super::error::Result;
 use super::handler::HandlerError;
 use super::id::ConversationHandle;
-use super::message::{DialogEvent, Message, Row, read_event};
+use super::message::{DialogEvent, Message, read_event};
 use super::own_contracts::OwnContracts;
 use super::queue::Queue;
 use super::receive::Receive;
@@ -26,25 +28,66 @@ use crate::model::{Catalog, DEFAULT, Definitions, QueueOptions, SentBy, ServiceO
 ///
 /// # Errors
 /// `DefinitionConflict` if a stored contract has another sender for a message type. Stored contracts and message types
-/// that the builder leaves out stay.
+/// that the builder leaves out stay. `InvalidArgument` if a type of a [`Contract`] is no enum.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
-pub struct ServiceBuilder<T> {
+pub struct ServiceBuilder<T, S = Untyped> {
     connection: Rc<Connection>,
     name: String,
     options: QueueOptions,
     contracts: Vec<(String, Vec<(String, SentBy)>)>,
-    body: PhantomData<fn(T) -> T>,
+    /// The contracts that it accepts as a target.
+    accepted: Vec<String>,
+    typed: Option<Result<Definition>>,
+    body: PhantomData<fn(T, S) -> T>,
 }
 
-awaitable!(ServiceBuilder<T> => Service<T>);
+awaitable!(ServiceBuilder<T, S> => Service<T, S>);
 
 impl<T> ServiceBuilder<T> {
     pub(super) fn new(connection: &Rc<Connection>, name: String) -> Self {
-        let (options, contracts, body) = Default::default();
-        Self { connection: Rc::clone(connection), name, options, contracts, body }
+        let (options, contracts, accepted, body) = Default::default();
+        Self { connection: Rc::clone(connection), name, options, contracts, accepted, typed: None, body }
     }
 
+    /// Defines a contract by the names of its message types and their senders, and lets the service accept dialogs on it.
+    /// A new service also accepts the contract "DEFAULT", on which both ends send the message type "DEFAULT".
+    ///
+    /// If another release has added a type, the service's workers leave messages of that type waiting, with the rest of
+    /// their conversations. They log that once, and offer each message again every minute.
+    pub fn contract<'a>(mut self, name: impl Into<String>, types: impl IntoIterator<Item = (&'a str, SentBy)>) -> Self {
+        let name = name.into();
+        self.accepted.push(name.clone());
+        self.contracts.push((name, types.into_iter().map(|(name, sender)| (name.into(), sender)).collect()));
+        self
+    }
+
+    /// Defines a [`Contract`], and makes the service begin its conversations with it.
+    pub fn initiates<S>(self, contract: Contract<S, T>) -> ServiceBuilder<T, S>
+    where
+        S: Serialize + DeserializeOwned,
+        T: DeserializeOwned,
+    {
+        self.with(contract.definition())
+    }
+
+    /// Defines a [`Contract`], and lets other services begin conversations with this one on it.
+    pub fn accepts<S>(mut self, contract: Contract<T, S>) -> ServiceBuilder<T, S>
+    where
+        S: Serialize + DeserializeOwned,
+        T: DeserializeOwned,
+    {
+        self.accepted.push(contract.name().into());
+        self.with(contract.definition())
+    }
+
+    fn with<S>(self, typed: Result<Definition>) -> ServiceBuilder<T, S> {
+        let Self { connection, name, options, contracts, accepted, .. } = self;
+        ServiceBuilder { connection, name, options, contracts, accepted, typed: Some(typed), body: PhantomData }
+    }
+}
+
+impl<T, S> ServiceBuilder<T, S> {
     /// Whether to keep what the service has sent and received on a conversation, until it ends the conversation. Setting
     /// this also removes the stored bounds that this builder does not give.
     pub fn retention(mut self, is_on: bool) -> Self {
@@ -64,43 +107,42 @@ impl<T> ServiceBuilder<T> {
         self.retention(true)
     }
 
-    /// Defines a contract, which says which end may send which message type, and lets the service accept dialogs on it.
-    /// A new service also accepts the contract "DEFAULT", on which both ends send the message type "DEFAULT".
-    ///
-    /// If another release has added a type, the service's workers leave messages of that type waiting, with the rest of
-    /// their conversations. They log that once, and offer each message again every minute.
-    pub fn contract<'a>(mut self, name: impl Into<String>, types: impl IntoIterator<Item = (&'a str, SentBy)>) -> Self {
-        self.contracts.push((name.into(), types.into_iter().map(|(name, sender)| (name.into(), sender)).collect()));
-        self
-    }
-
-    async fn run(self) -> Result<Service<T>> {
+    async fn run(mut self) -> Result<Service<T, S>> {
+        let typed = self.typed.take().transpose()?;
+        let contract = typed.as_ref().map(|typed| typed.name);
+        self.contracts.extend(typed.as_ref().map(|typed| (typed.name.into(), typed.senders.clone())));
+        let empty = typed.map(|typed| typed.empty).unwrap_or_default();
         let (connection, name) = (Rc::clone(&self.connection), Rc::from(&*self.name));
         // An empty `define` reads what other contexts have defined.
         connection.run(async |broker| broker.define(Definitions::default()).await).await?;
         let QueueOptions { max_age, max_rows, .. } = self.options;
         let contracts = Rc::new(OwnContracts::new(self.contracts.clone()));
-        let (queue, definitions) = self.definitions(&connection.core.catalog());
+        let (queue, definitions) = self.definitions(&connection.core.catalog(), &empty);
         connection.run(async |broker| broker.define(definitions).await).await?;
         let queue = Queue::new(&connection, queue.into());
         queue.warn_of_limit("retain_for", max_age);
         queue.warn_of_limit("retain_at_most", max_rows);
-        Ok(Service { name, queue, contracts })
+        Ok(Service { name, queue, contracts, contract, sends: PhantomData })
     }
 
     /// The service's queue, and definitions that only add to `catalog`.
-    fn definitions(self, catalog: &Catalog) -> (String, Definitions) {
+    fn definitions(self, catalog: &Catalog, empty: &[&str]) -> (String, Definitions) {
         let known = catalog.services.get(&*self.name);
         let queue = known.and_then(|known| catalog.queue_by_number(known.queue));
         let queue = queue.map_or_else(|| self.name.clone(), |queue| queue.name.to_string());
-        let mut accepted = Vec::from_iter(known.is_none().then(|| DEFAULT.to_owned()));
+        let mut accepted = self.accepted;
+        if known.is_none() {
+            accepted.push(DEFAULT.into());
+        }
+        accepted.sort();
+        accepted.dedup();
         let mut message_types = Vec::new();
-        for (contract, types) in &self.contracts {
-            if !accepted.contains(contract) {
-                accepted.push(contract.clone());
-            }
+        for (_, types) in &self.contracts {
             let missing = types.iter().filter(|(name, _)| !catalog.message_types.contains_key(&**name));
-            message_types.extend(missing.map(|(name, _)| (name.clone(), Validation::None)));
+            for (name, _) in missing {
+                let validation = if empty.contains(&name.as_str()) { Validation::Empty } else { Validation::None };
+                message_types.push((name.clone(), validation));
+            }
         }
         let definitions = Definitions {
             message_types,
@@ -113,7 +155,8 @@ impl<T> ServiceBuilder<T> {
     }
 }
 
-/// One party of conversations, which receives bodies of type `T`. See [`Client::service`](super::Client::service).
+/// One party of conversations, which receives bodies of type `T`. With a [`Contract`], it sends the enum `S`. See
+/// [`Client::service`](super::Client::service).
 ///
 /// ```ignore-wasm32
 /// # use pocket_broker::prelude::*;
@@ -135,13 +178,16 @@ impl<T> ServiceBuilder<T> {
 /// dialog.end().await?;
 /// # Ok::<_, ClientError>(()) }).unwrap();
 /// ```
-pub struct Service<T> {
+pub struct Service<T, S = Untyped> {
     name: Rc<str>,
     queue: Queue<T>,
     contracts: Rc<OwnContracts>,
+    /// The name of the contract that `S` belongs to.
+    pub(super) contract: Option<&'static str>,
+    sends: PhantomData<fn() -> S>,
 }
 
-impl<T> Service<T> {
+impl<T, S> Service<T, S> {
     /// The service's name.
     pub fn name(&self) -> &str {
         &self.name
@@ -153,37 +199,32 @@ impl<T> Service<T> {
     }
 
     /// Begins a conversation with the service `to`. If that is not defined yet, sent messages wait for it.
-    pub fn begin_dialog(&self, to: impl Into<String>) -> BeginDialog<T> {
-        BeginDialog::new(Scope::new(&self.queue.connection, None), &self.queue, &self.name, to.into())
+    pub fn begin_dialog(&self, to: impl Into<String>) -> BeginDialog<T, S> {
+        BeginDialog::new(Scope::new(&self.queue.connection, None), self, to.into())
     }
 
     /// One of this service's conversations, by the handle from a message or from an earlier visit.
-    pub fn conversation(&self, handle: ConversationHandle) -> Conversation<T> {
-        Conversation { queue: self.queue.clone(), handle }
-    }
-
-    /// The waiting and retained messages of all its conversations, oldest first.
-    pub async fn select(&self) -> Result<Vec<Row>> {
-        select(&self.queue, None).await
+    pub fn conversation<Any>(&self, handle: ConversationHandle<Any>) -> Conversation<T, S> {
+        Conversation { queue: self.queue.clone(), handle: ConversationHandle::new(handle.0) }
     }
 }
 
-impl<T: DeserializeOwned + 'static> Service<T> {
+impl<T: DeserializeOwned + 'static, S: 'static> Service<T, S> {
     /// Takes the next message of any of its conversations.
-    pub fn receive(&self) -> Receive<T> {
+    pub fn receive(&self) -> Receive<T, S> {
         Receive::new(&self.queue, None)
     }
 
     /// Starts a worker that calls `handler` with everything that arrives. See [`WorkerBuilder::activate_with`].
     pub fn activate_with(
         &self,
-        handler: impl AsyncFn(Message<DialogEvent<T>>, &Transaction) -> Result<(), HandlerError> + 'static,
+        handler: impl AsyncFn(Message<DialogEvent<T>, S>, &Transaction) -> Result<(), HandlerError> + 'static,
     ) -> Worker {
         self.worker().activate_with(handler)
     }
 
     /// Prepares a worker with options.
-    pub fn worker(&self) -> WorkerBuilder<DialogEvent<T>> {
+    pub fn worker(&self) -> WorkerBuilder<DialogEvent<T>, S> {
         let Queue { connection, name, .. } = &self.queue;
         WorkerBuilder::new(connection, name, Rc::clone(&self.contracts), |row| read_event(row).map(Some))
     }
@@ -191,27 +232,27 @@ impl<T: DeserializeOwned + 'static> Service<T> {
 
 impl Transaction {
     /// [`Service::begin_dialog`] in this transaction.
-    pub fn begin_dialog<T>(&self, from: &Service<T>, to: impl Into<String>) -> BeginDialog<T> {
+    pub fn begin_dialog<T, S>(&self, from: &Service<T, S>, to: impl Into<String>) -> BeginDialog<T, S> {
         let scope = Scope::new(&from.queue().connection, Some(&self.engine));
-        BeginDialog::new(scope, from.queue(), from.name(), to.into())
+        BeginDialog::new(scope, from, to.into())
     }
 }
 
-impl<T> Clone for Service<T> {
+impl<T, S> Clone for Service<T, S> {
     fn clone(&self) -> Self {
-        Self { name: Rc::clone(&self.name), queue: self.queue.clone(), contracts: Rc::clone(&self.contracts) }
+        Self { name: Rc::clone(&self.name), queue: self.queue.clone(), contracts: Rc::clone(&self.contracts), ..*self }
     }
 }
 
-impl<T> PartialEq for Service<T> {
+impl<T, S> PartialEq for Service<T, S> {
     fn eq(&self, other: &Self) -> bool {
         self.queue == other.queue && self.name == other.name
     }
 }
 
-impl<T> Eq for Service<T> {}
+impl<T, S> Eq for Service<T, S> {}
 
-impl<T> fmt::Debug for Service<T> {
+impl<T, S> fmt::Debug for Service<T, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Service").field(&self.name).finish()
     }

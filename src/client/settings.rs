@@ -10,6 +10,8 @@ use crate::store::Durability;
 pub(super) struct Settings {
     pub(super) name: String,
     pub(super) is_in_memory: bool,
+    #[cfg(not(target_arch = "wasm32"))]
+    pub(super) storage: Option<super::platform::MemoryStorage>,
     pub(super) durability: Durability,
     pub(super) lock_timeout: f64,
     pub(super) delayed: DelayedSettings,

@@ -19,7 +19,8 @@
 //! ```
 //!
 //! Outside a browser, workers run on the test's thread, and every call of a client lets them do all that they can before
-//! it returns. Any executor works. With [`block_on`], workers also run while the test awaits something else.
+//! it returns. Any executor works. With [`block_on`], workers also run while the test awaits something else. Several
+//! clients on one `MemoryStorage` behave as tabs do.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -31,11 +32,13 @@ use futures_util::future::LocalBoxFuture;
 
 use super::connection::Connection;
 use super::platform;
+#[cfg(not(target_arch = "wasm32"))]
+pub use super::platform::MemoryStorage;
 use super::time::{instant, millis, system_time};
 use crate::base::{Clock, Instant, Timer};
 
-/// After so many stops, `advance` stops only for stored due times. An idle worker wakes every 15 seconds, so a year would
-/// otherwise take millions of stops.
+/// After so many stops, `advance` stops only for stored due times and the test's sleeps. An idle worker wakes every 15
+/// seconds, so a year would otherwise take millions of stops.
 const FINE_STOPS: u64 = 500;
 
 /// Runs a future to its end, and the workers of this thread's clients beside it. It exists only outside a browser.
@@ -57,8 +60,16 @@ pub struct TestClock(Rc<State>);
 #[derive(Debug, Default)]
 struct State {
     now: Cell<Instant>,
-    sleepers: RefCell<Vec<(Instant, oneshot::Sender<()>)>>,
+    sleepers: RefCell<Vec<Sleeper>>,
     clients: RefCell<Vec<Weak<Connection>>>,
+}
+
+/// Dropping it ends the sleep.
+#[derive(Debug)]
+struct Sleeper {
+    until: Instant,
+    is_of_test: bool,
+    sender: oneshot::Sender<()>,
 }
 
 impl TestClock {
@@ -77,6 +88,12 @@ impl TestClock {
         system_time(self.0.now.get())
     }
 
+    /// Resolves once the clock has advanced by `time` from this call. Await it in a handler or a fake server, to make that
+    /// take time. It does not move the clock.
+    pub fn sleep(&self, time: Duration) -> impl Future<Output = ()> + use<> {
+        self.0.add_sleeper(millis(time), true)
+    }
+
     /// Moves the clock forward, and stops at each time at which a message, a retry or a timer is due.
     ///
     /// At each stop, the workers of an in-memory client do all that they can. It does not wait for a handler that awaits
@@ -85,18 +102,17 @@ impl TestClock {
         let end = instant(system_time(self.0.now.get() + millis(by)));
         for stops in 0_u64.. {
             let mut next = self.run_due().await;
-            if stops < FINE_STOPS {
-                let sleepers = self.0.sleepers.borrow();
-                let waiting = sleepers.iter().filter(|(_, sleeper)| !sleeper.is_canceled());
-                next = waiting.map(|(until, _)| *until).fold(next, f64::min);
+            for sleeper in self.0.sleepers.borrow().iter() {
+                if !sleeper.sender.is_canceled() && (sleeper.is_of_test || stops < FINE_STOPS) {
+                    next = next.min(sleeper.until);
+                }
             }
             if self.0.now.get() >= end {
                 return;
             }
             let now = next.min(end);
             self.0.now.set(now);
-            // Dropping a sender wakes its sleeper.
-            self.0.sleepers.borrow_mut().retain(|(until, _)| *until > now);
+            self.0.sleepers.borrow_mut().retain(|sleeper| sleeper.until > now);
         }
     }
 
@@ -143,10 +159,18 @@ impl Clock for State {
 
 impl Timer for State {
     fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
+        self.add_sleeper(ms, false)
+    }
+}
+
+impl State {
+    fn add_sleeper(&self, ms: f64, is_of_test: bool) -> LocalBoxFuture<'static, ()> {
         let (sender, woken) = oneshot::channel();
         let mut sleepers = self.sleepers.borrow_mut();
-        sleepers.retain(|(_, sleeper)| !sleeper.is_canceled());
-        sleepers.extend((ms > 0.0).then_some((self.now.get() + ms, sender)));
+        sleepers.retain(|sleeper| !sleeper.sender.is_canceled());
+        if ms > 0.0 {
+            sleepers.push(Sleeper { until: self.now.get() + ms, is_of_test, sender });
+        }
         woken.map(drop).boxed_local()
     }
 }

@@ -15,6 +15,8 @@ mod transact;
 pub use crate::base::key::{Bound, Key, Range};
 pub use fault::{Fault, FaultStore, Faults, Operation};
 #[cfg(target_arch = "wasm32")]
+pub(crate) use indexed_db::delete_when_free;
+#[cfg(target_arch = "wasm32")]
 pub use indexed_db::{CloseReason, IndexedDbOptions, IndexedDbStore, delete_database};
 pub use memory::MemoryStore;
 pub(crate) use memory::overlay::Overlay;

@@ -62,7 +62,7 @@ impl FailedFilter {
         (self.message_id.as_ref(), self.failed_queue.as_ref())
     }
 
-    fn has(&self, failed: &FailedAt) -> bool {
+    pub(crate) fn has(&self, failed: &FailedAt) -> bool {
         self.failed_queue.as_ref().is_none_or(|queue| *queue == failed.queue)
             && self.failed_before.is_none_or(|before| failed.at < before)
     }

@@ -50,13 +50,14 @@ impl BrowserBroker {
         Ok(Self { member, listeners })
     }
 
-    /// Deletes the database `name`, if it exists. Brokers that have it open close first, in every tab.
+    /// Deletes the database `name`, if it exists. Brokers that have it open close first, in every tab. It waits for a tab
+    /// that is frozen or hangs with the database open.
     ///
     /// # Errors
-    /// `StorageUnavailable`, `UpgradeBlocked`.
+    /// `StorageUnavailable`.
     pub async fn delete(name: &str) -> Result<()> {
         registry::close_all(name, "deleted");
-        crate::store::delete_database(name).await
+        crate::store::delete_when_free(name).await
     }
 
     /// A message with a new id and no headers. `body` is anything that structured clone accepts; it is not validated.

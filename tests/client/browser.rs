@@ -1,7 +1,10 @@
 use std::collections::BTreeMap;
+use std::pin::pin;
 
 use futures_util::FutureExt;
+use futures_util::future::{Either, select};
 use wasm_bindgen::JsValue;
+use wasm_bindgen_futures::JsFuture;
 
 use crate::support::*;
 
@@ -125,5 +128,43 @@ async fn a_worker_keeps_an_attempt_that_fails_during_a_navigation(_: Shop) -> Re
     let event = "dispatchEvent(new Event('beforeunload'))";
     let _worker = orders.activate(failing_once(&orders, event, HandlerError::give_up("aborted")));
     assert_eq!(orders.outcome(orders.enqueue(&1).await?).await?.state, OutcomeState::Done(()));
+    Client::delete(name).await
+}
+
+#[apply(mount)]
+async fn a_delete_waits_for_a_tab_that_keeps_the_database_open(_: Shop) -> Result<()> {
+    let name = random_name();
+    let open = "new Promise((opened) => indexedDB.open(body).onsuccess = (event) => opened(event.target.result))";
+    let frozen = JsFuture::from(js_sys::Promise::from(js(open, &name.as_str().into()))).await.unwrap();
+    let mut delete = pin!(Client::delete(&name));
+    // An open waits behind the delete, and gives up after five seconds.
+    for _ in 0..2 {
+        let Either::Right((opened, _)) = select(&mut delete, pin!(Client::builder(&name).open())).await else {
+            panic!("the delete has not waited");
+        };
+        assert_eq!(opened.unwrap_err().code(), ErrorCode::UpgradeBlocked);
+    }
+    js("body.close()", &frozen);
+    delete.await?;
+    // It was no broker's database, so this works only if it is gone.
+    Client::builder(&name).open().await?.close().await;
+    Client::delete(&name).await
+}
+
+#[apply(mount)]
+async fn a_unit_variant_is_an_empty_message_type_for_javascript(_: Shop) -> Result<()> {
+    #[derive(Serialize, Deserialize)]
+    enum Step {
+        Cook(u32),
+        Stop,
+    }
+    let name = random_name();
+    let client = Client::builder(&name).on_critical_error(drop).open().await?;
+    let kitchen = client.service("Kitchen").accepts(Contract::<Step, Step>::new("Cooking")).await?;
+    kitchen.begin_dialog("Kitchen").await?.send(&Step::Stop).await?;
+    let DialogEvent::Message(Js(body)) = kitchen.select().await?[0].message()?.body else { panic!("no message") };
+    assert!(body.is_undefined());
+    let raw = pocket_broker::BrowserBroker::open(&name).await?;
+    assert_eq!(["Cook", "Stop"].map(|name| raw.validation_of(name).unwrap().letter()), ["N", "E"]);
     Client::delete(name).await
 }

@@ -40,7 +40,7 @@ async fn poll_times<T>(receiving: &mut (impl Future<Output = Option<T>> + Unpin)
 }
 
 /// Polls a receive so often, awaits `meanwhile` and drops the receive.
-async fn cancel(receive: Receive<u32>, polls: u32, meanwhile: impl Future) -> Option<DialogEvent<u32>> {
+async fn cancel(receive: Receive<u32>, polls: u32, meanwhile: impl IntoFuture) -> Option<DialogEvent<u32>> {
     let mut receiving = body(receive).boxed_local();
     let early = poll_times(&mut receiving, polls).await;
     meanwhile.await;

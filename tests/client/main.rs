@@ -16,6 +16,7 @@ mod bodies;
 #[cfg(target_arch = "wasm32")]
 mod browser;
 mod cancel_safety;
+mod contracts;
 mod conversations;
 mod delayed;
 mod delayed_records;
@@ -23,10 +24,15 @@ mod failures;
 #[cfg(target_arch = "wasm32")]
 mod first_example;
 mod formats;
+mod groups;
+mod lists;
 #[cfg(not(target_arch = "wasm32"))]
 mod native;
 mod queues;
 mod reader_cases;
+mod saga;
+#[cfg(not(target_arch = "wasm32"))]
+mod tabs;
 mod workers;
 
 #[cfg(target_arch = "wasm32")]

@@ -1,13 +1,16 @@
 //! The platform outside a browser: memory, the system's clock and the calling thread. `browser` offers the same names.
 //!
 //! `serializer` and `deserializer` imitate the browser's formats, and `tests/client/formats.rs` tests both platforms
-//! against one table. `executor` runs the background tasks, and `client::testing` has the clock for tests.
+//! against one table. `executor` runs the background tasks, `storage` and `locks` connect several clients, and
+//! `client::testing` has the clock for tests.
 
 mod deserializer;
 mod executor;
 pub(super) mod format;
+mod locks;
 mod serializer;
 mod shape;
+mod storage;
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::Write;
@@ -18,6 +21,7 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, Stream, stream};
 
 pub(super) use self::executor::{drive, next_task, spawn, start};
+pub use self::storage::MemoryStorage;
 use super::settings::Settings;
 use super::signals::Signals;
 use super::time::millis;
@@ -25,6 +29,7 @@ use crate::base::{Clock, Error, ErrorCode, Ids, Instant, RealTime, Result, Timer
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
+use crate::model::Notification;
 use crate::store::MemoryStore;
 
 pub(super) type OpenBroker = Broker;
@@ -35,7 +40,7 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
         return Err(Error::new(ErrorCode::NotSupported, text));
     }
     let (clock, timer) = settings.clock.unwrap_or((Rc::new(System), Rc::new(System)));
-    let host = Host {
+    let mut host = Host {
         name: settings.name.into(),
         store: Rc::new(MemoryStore::new()),
         clock,
@@ -49,19 +54,26 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
         spawn: Rc::new(spawn),
         wake: Rc::new(|_| {}),
     };
-    let (broker, signals) = (Broker::open(host).await?.with_lock_timeout(settings.lock_timeout), Rc::clone(signals));
-    broker.listen(Rc::new(move |notification| {
-        signals.changed(&notification.queues, notification.subjects.names(), notification.delayed);
-        for critical in &notification.critical {
-            signals.critical(&critical.source, critical.error.code.as_deref(), &critical.error.message);
-        }
-    }));
-    Ok(Rc::new(broker))
+    let tab = settings.storage.map(|storage| storage.connect(&mut host));
+    let broker = Rc::new(Broker::open(host).await?.with_lock_timeout(settings.lock_timeout));
+    if let Some(tab) = tab {
+        tab.attach(&broker, signals);
+    }
+    let signals = Rc::clone(signals);
+    broker.listen(Rc::new(move |notification| notify(&signals, notification)));
+    Ok(broker)
 }
 
-/// No database exists here, so there is nothing to delete.
+fn notify(signals: &Signals, notification: &Notification) {
+    signals.changed(&notification.queues, notification.subjects.names(), notification.delayed);
+    for critical in &notification.critical {
+        signals.critical(&critical.source, critical.error.code.as_deref(), &critical.error.message);
+    }
+}
+
 pub(super) async fn delete(_name: String) -> Result<()> {
-    Ok(())
+    let text = "There is no IndexedDB outside a browser. To start afresh in a test, close the client and open one on new storage.";
+    Err(Error::new(ErrorCode::NotSupported, text))
 }
 
 pub(super) fn resumes() -> impl Stream<Item = ()> {

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 pub(super) use self::buffer::discard_timer;
 use self::buffer::{Buffer, Entry, Receiver};
 use super::connection::{SharedTask, shared_task};
+use super::contract::Untyped;
 use super::error::Result;
 use super::handler::HandlerError;
 use super::id::ConversationHandle;
@@ -46,23 +47,23 @@ const LONGEST_LOCK_TIME: f64 = 60_000.0;
 /// `ConversationNotFound`, `QueueDisabled`.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
-pub struct Receive<T> {
+pub struct Receive<T, S = Untyped> {
     queue: Queue<T>,
     conversation: Option<ConversationHandle>,
     timeout: Duration,
-    read: fn(&Row) -> Result<Event<T>>,
+    read: fn(&Row) -> Result<Event<T, S>>,
 }
 
-type Event<T> = Message<DialogEvent<T>>;
+type Event<T, S> = Message<DialogEvent<T>, S>;
 
-awaitable!(Receive<T> => Option<Message<DialogEvent<T>>>);
+awaitable!(Receive<T, S> => Option<Event<T, S>>);
 
-impl<T> Receive<T> {
+impl<T, S> Receive<T, S> {
     pub(super) fn new(queue: &Queue<T>, conversation: Option<ConversationHandle>) -> Self
     where
         T: DeserializeOwned,
     {
-        Self { queue: queue.clone(), conversation, timeout: Duration::ZERO, read: Row::message }
+        Self { queue: queue.clone(), conversation, timeout: Duration::ZERO, read: Row::read }
     }
 
     /// Waits so long for a message. `Duration::MAX` has no limit.
@@ -71,13 +72,13 @@ impl<T> Receive<T> {
     }
 }
 
-impl<T: 'static> Receive<T> {
-    async fn run(self) -> Result<Option<Event<T>>> {
+impl<T: 'static, S: 'static> Receive<T, S> {
+    async fn run(self) -> Result<Option<Event<T, S>>> {
         let Receiver(buffer) = &Receiver::new(&self.queue);
         platform::drive(self.next(buffer)).await
     }
 
-    async fn next(&self, buffer: &Rc<Buffer>) -> Result<Option<Event<T>>> {
+    async fn next(&self, buffer: &Rc<Buffer>) -> Result<Option<Event<T, S>>> {
         let deadline = self.queue.connection.core.host.clock.now() + millis(self.timeout);
         let (find, mut misses) = (|| buffer.find(|row| self.wanted(row)), 0);
         loop {
@@ -98,7 +99,7 @@ impl<T: 'static> Receive<T> {
     }
 
     /// The buffer may have messages of other conversations, or of a receive with another `T`.
-    fn wanted(&self, row: &Row) -> Option<Event<T>> {
+    fn wanted(&self, row: &Row) -> Option<Event<T, S>> {
         let is_meant = self.conversation.is_none_or(|own| own.text() == row.stored.conversation_handle);
         is_meant.then(|| (self.read)(row).ok())?
     }

@@ -18,7 +18,7 @@ use crate::client::transaction::Transaction;
 
 /// `Ok` holds the handler's result, or why that can't be serialized.
 type Output = Result<Result<Body>, HandlerError>;
-pub(super) type Untyped = Box<dyn for<'a> Fn(&'a [Row], &'a Transaction) -> LocalBoxFuture<'a, Output>>;
+pub(super) type RowHandler = Box<dyn for<'a> Fn(&'a [Row], &'a Transaction) -> LocalBoxFuture<'a, Output>>;
 
 /// What a worker's handle shares with its calls.
 #[derive(Default)]
@@ -33,7 +33,7 @@ pub(super) struct Caller {
     pub(super) connection: Rc<Connection>,
     pub(super) policy: Rc<RetryPolicy>,
     pub(super) timeout: f64,
-    pub(super) handler: Untyped,
+    pub(super) handler: RowHandler,
     pub(super) control: Rc<Control>,
 }
 

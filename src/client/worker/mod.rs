@@ -4,15 +4,17 @@ mod caller;
 mod handle;
 
 use std::cell::OnceCell;
+use std::marker::PhantomData;
 use std::rc::Rc;
 use std::time::Duration;
 
 use serde::Serialize;
 
-use self::caller::{Caller, Untyped};
+use self::caller::{Caller, RowHandler};
 pub use self::handle::{Drained, Worker};
 use super::body::encode;
 use super::connection::Connection;
+use super::contract::Untyped;
 use super::error::Result;
 use super::handler::{HandlerError, HandlerOutput, RetryPolicy};
 use super::message::{Message, Read};
@@ -50,15 +52,16 @@ pub enum Finally {
 /// after 10, 20 and 30 seconds. The counts are stored, so they hold across tabs and reloads.
 #[derive(Debug)]
 #[must_use = "call `activate`"]
-pub struct WorkerBuilder<T> {
+pub struct WorkerBuilder<T, S = Untyped> {
     connection: Rc<Connection>,
     contracts: Rc<OwnContracts>,
     read: Read<T>,
     settings: Settings,
     timeout: f64,
+    sends: PhantomData<fn() -> S>,
 }
 
-impl<T: 'static> WorkerBuilder<T> {
+impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
     pub(super) fn new(
         connection: &Rc<Connection>,
         queue: &Rc<str>,
@@ -73,7 +76,7 @@ impl<T: 'static> WorkerBuilder<T> {
             policy: Policy::default(),
             is_replay: false,
         };
-        Self { connection: Rc::clone(connection), contracts, read, settings, timeout: f64::INFINITY }
+        Self { connection: Rc::clone(connection), contracts, read, settings, timeout: f64::INFINITY, sends: PhantomData }
     }
 
     /// How many calls of the handler may run at once, each for other keys or conversations. The default and the minimum is 1.
@@ -133,7 +136,7 @@ impl<T: 'static> WorkerBuilder<T> {
     /// the handler adds to the transaction is committed only if it returns `Ok`.
     pub fn activate_with<R: Serialize>(
         self,
-        handler: impl AsyncFn(Message<T>, &Transaction) -> Result<R, HandlerError> + 'static,
+        handler: impl AsyncFn(Message<T, S>, &Transaction) -> Result<R, HandlerError> + 'static,
     ) -> Worker {
         self.start(async move |mut messages, tx| match messages.pop() {
             Some(message) => Ok(encode(&handler(message, tx).await?)),
@@ -151,7 +154,7 @@ impl<T: 'static> WorkerBuilder<T> {
     pub fn activate_across_keys<R: Serialize>(
         mut self,
         top: u32,
-        handler: impl AsyncFn(Vec<Message<T>>, &Transaction) -> Result<R, HandlerError> + 'static,
+        handler: impl AsyncFn(Vec<Message<T, S>>, &Transaction) -> Result<R, HandlerError> + 'static,
     ) -> Worker {
         self.settings.top = top.max(1);
         self.settings.across_keys = true;
@@ -163,12 +166,12 @@ impl<T: 'static> WorkerBuilder<T> {
     /// `handler` gets no message for a row that only says that its conversation is over.
     fn start(
         self,
-        handler: impl AsyncFn(Vec<Message<T>>, &Transaction) -> Result<Result<Body>, HandlerError> + 'static,
+        handler: impl AsyncFn(Vec<Message<T, S>>, &Transaction) -> Result<Result<Body>, HandlerError> + 'static,
     ) -> Worker {
         let handler = Rc::new(handler);
-        let Self { connection, contracts, read, settings, timeout } = self;
+        let Self { connection, contracts, read, settings, timeout, .. } = self;
         // Without its types, so that the caller is compiled once.
-        let handler: Untyped = Box::new(move |rows, tx| {
+        let handler: RowHandler = Box::new(move |rows, tx| {
             let handler = Rc::clone(&handler);
             let contracts = Rc::clone(&contracts);
             Box::pin(async move {

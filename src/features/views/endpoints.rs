@@ -9,6 +9,7 @@ use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page};
 use crate::base::ids::conversation_of;
 use crate::base::{EndpointId, Instant, Role, sort};
 use crate::context::Context;
+use crate::model::conversation::endpoint::LastError;
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::{Conversation, State};
@@ -76,6 +77,9 @@ pub struct Endpoint {
     /// Messages that wait for it.
     #[serde(skip)]
     pub(crate) ready: u64,
+    /// The last Error that has arrived.
+    #[serde(skip)]
+    pub(crate) error: Option<Rc<LastError>>,
 }
 
 impl Endpoint {
@@ -102,6 +106,7 @@ impl Endpoint {
             // A closed endpoint is in no group.
             is_alone: side.group.is_none() && side.state != State::Closed,
             ready: side.unread,
+            error: side.error.clone(),
         })
     }
 }

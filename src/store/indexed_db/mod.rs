@@ -48,6 +48,7 @@ use futures_util::future::LocalBoxFuture;
 
 use self::connection::{Connection, Fate};
 pub use self::open::delete_database;
+pub(crate) use self::open::delete_when_free;
 use self::session::IndexedDbSession;
 use super::{Durability, Key, Mode, Session, Store, StoreName};
 use crate::base::error::{Error, ErrorCode, Result};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_channel::oneshot;
 use futures_util::future::{Either, select};
-use idb::request::OpenDatabaseRequest;
+use idb::request::{OpenDatabaseRequest, RequestReadyState};
 use idb::{DatabaseEvent, Factory, KeyPath, ObjectStoreParams, Request, Transaction};
 use wasm_bindgen::JsValue;
 use wasm_bindgen_futures::spawn_local;
@@ -95,7 +95,7 @@ async fn opened(
 ) -> Result<Option<Database>> {
     let mut settled = settled(&mut request);
     let request = Rc::new(request);
-    let (sender, answer) = oneshot::channel();
+    let (sender, mut answer) = oneshot::channel();
     // A separate task: the request's handlers must live until it settles, even if the caller has given up.
     spawn_local(async move {
         let opened = if is_interrupted(&request, &mut settled).await { Ok(None) } else { conclude(&request).map(Some) };
@@ -103,7 +103,7 @@ async fn opened(
         let _ = sender.send(opened);
         let _ = settled.await;
     });
-    in_time(name, answer).await
+    in_time(name, &mut answer).await
 }
 
 /// A database that was opened, if it has the broker's object stores.
@@ -128,9 +128,20 @@ fn check_stores(database: &idb::Database) -> Result<()> {
 /// # Errors
 /// Within 10 seconds: `UpgradeBlocked` if a tab keeps it open, or `StorageUnavailable`. It may still be deleted later.
 pub async fn delete_database(name: &str) -> Result<()> {
+    delete(name, false).await
+}
+
+/// [`delete_database`], which waits for a tab that keeps it open. A request can't be withdrawn, so an error would be untrue.
+pub(crate) async fn delete_when_free(name: &str) -> Result<()> {
+    delete(name, true).await
+}
+
+async fn delete(name: &str, waits: bool) -> Result<()> {
     let mut request = factory()?.delete(name).map_err(|error| unopened(name, error))?;
     let settled = settled(&mut request);
-    let (sender, answer) = oneshot::channel();
+    let request = Rc::new(request);
+    let (sender, mut answer) = oneshot::channel();
+    let watched = Rc::clone(&request);
     let database = name.to_owned();
     spawn_local(async move {
         evict_until(settled).await;
@@ -142,7 +153,13 @@ pub async fn delete_database(name: &str) -> Result<()> {
         // The receiver is gone after a timeout.
         let _ = sender.send(deleted);
     });
-    in_time(name, answer).await
+    let deleted = in_time(name, &mut answer).await;
+    let is_blocked = deleted.as_ref().is_err_and(|error| error.code() == ErrorCode::UpgradeBlocked);
+    // A request that has ended without an event will never answer.
+    if waits && is_blocked && matches!(watched.ready_state(), Ok(RequestReadyState::Pending)) {
+        return answer.await.unwrap_or(deleted);
+    }
+    deleted
 }
 
 /// The upgrade transaction, which alone knows why an open was aborted.
@@ -224,7 +241,7 @@ fn settled(request: &mut impl Request) -> oneshot::Receiver<()> {
 }
 
 /// The answer, or what its absence means.
-async fn in_time<T>(name: &str, answer: oneshot::Receiver<Result<T>>) -> Result<T> {
+async fn in_time<T>(name: &str, answer: &mut oneshot::Receiver<Result<T>>) -> Result<T> {
     let answer = match select(answer, pin!(sleep(PATIENCE))).await {
         Either::Left((answer, _)) => answer,
         Either::Right(((), answer)) => match select(answer, pin!(is_alive())).await {

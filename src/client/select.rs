@@ -1,0 +1,99 @@
+//! The lists of a service's waiting and retained messages, and the filters that the archive shares with them.
+
+use std::rc::Rc;
+
+use super::conversation::Conversation;
+use super::id::{ConversationRef, GroupId};
+use super::list::List;
+use super::message::Row;
+use super::queue::Queue;
+use super::service::Service;
+use super::transaction::Transaction;
+use crate::features::views::Page;
+use crate::model::record::float;
+use crate::model::{self, Rows, Status};
+
+/// The filters of a [`List`] of [`Row`]s.
+#[derive(Clone, Debug, Default)]
+pub struct RowFilter(pub(super) model::RowFilter);
+
+impl<S> List<Row<S>, RowFilter> {
+    /// Only the rows of this end of a conversation.
+    pub fn conversation(mut self, conversation: impl ConversationRef) -> Self {
+        self.filter.0.conversation = Some(conversation.handle().text());
+        self
+    }
+
+    /// Only the rows of this group's conversations.
+    pub fn group(mut self, group: GroupId) -> Self {
+        self.filter.0.group = Some(group.text());
+        self
+    }
+
+    /// Only the messages of this type.
+    pub fn message_type(mut self, name: impl AsRef<str>) -> Self {
+        self.filter.0.message_type = Some(name.as_ref().into());
+        self
+    }
+
+    /// Only the rows with this [`status`](Row::status).
+    pub fn status(mut self, status: Status) -> Self {
+        self.filter.0.status = Some(vec![status.number().into()]);
+        self
+    }
+
+    /// Only the rows with a greater [`order`](Row::order).
+    pub fn after(mut self, order: u64) -> Self {
+        self.filter.0.after = Some(float(order));
+        self
+    }
+
+    /// Newest first.
+    pub fn reverse(mut self) -> Self {
+        self.filter.0.reverse = true;
+        self
+    }
+}
+
+impl<T, S: 'static> Service<T, S> {
+    /// The waiting and retained messages of all its conversations, oldest first.
+    pub fn select(&self) -> List<Row<S>, RowFilter> {
+        select(self.queue())
+    }
+}
+
+impl<T, S: 'static> Conversation<T, S> {
+    /// This end's waiting messages, oldest first. With [`retention`](super::ServiceBuilder::retention), also those that it
+    /// has received and sent.
+    ///
+    /// It shows only what is committed. In a handler, use [`Transaction::retained`].
+    pub fn select(&self) -> List<Row<S>, RowFilter> {
+        select(&self.queue).conversation(self)
+    }
+}
+
+impl Transaction {
+    /// [`Service::select`], as if this transaction had committed: with what it has sent, and without what it has received,
+    /// unless the service retains that. Calls after the first page don't change the list.
+    ///
+    /// # Errors
+    /// The error that the commit would meet.
+    pub fn select<T, S: 'static>(&self, service: &Service<T, S>) -> List<Row<S>, RowFilter> {
+        let engine = self.engine_for(service.queue());
+        let name = Rc::clone(&service.queue().name);
+        List::new(&service.queue().connection, async move |_, RowFilter(filter), position, extent| {
+            Ok(rows(engine.clone()?.select(&name, &filter, position, extent).await?))
+        })
+    }
+}
+
+fn select<T, S: 'static>(queue: &Queue<T>) -> List<Row<S>, RowFilter> {
+    let name = Rc::clone(&queue.name);
+    List::new(&queue.connection, async move |broker, RowFilter(filter), position, extent| {
+        Ok(rows(broker.select(&name, &filter, position, extent).await?))
+    })
+}
+
+pub(super) fn rows<S>(page: Page<Rows>) -> Page<Row<S>> {
+    Page { rows: Row::all_typed(&page.rows), next: page.next }
+}
