@@ -16,13 +16,8 @@ use crate::base::ErrorCode;
 use crate::verbs::Destination;
 
 /// The traits are not derived, because a derive would ask the same of the type parameter.
-macro_rules! uuid_type {
-    ($(#[$doc:meta])+ $name:ident $(<$sends:ident>)?) => {
-        $(#[$doc])+
-        ///
-        /// It is displayed, parsed and serialized as the text of a UUID.
-        pub struct $name$(<$sends = Untyped>)?(pub(super) Uuid $(, PhantomData<fn() -> $sends>)?);
-
+macro_rules! impl_uuid {
+    ($name:ident $(<$sends:ident>)?) => {
         impl$(<$sends>)? $name$(<$sends>)? {
             pub(super) fn new(uuid: Uuid) -> Self {
                 Self(uuid $(, PhantomData::<fn() -> $sends>)?)
@@ -108,22 +103,26 @@ macro_rules! uuid_type {
     };
 }
 
-uuid_type! {
-    /// The id of a message. It is the same at every attempt and after a reload, so it can be an idempotency key.
-    MessageId
-}
+/// The id of a message. It is the same at every attempt and after a reload, so it can be an idempotency key.
+///
+/// It is displayed, parsed and serialized as the text of a UUID.
+pub struct MessageId(pub(super) Uuid);
 
-uuid_type! {
-    /// The name of one end of a conversation. It stays valid after a reload. With a [`Contract`](super::Contract), `S` is
-    /// the enum that this end sends.
-    ConversationHandle<S>
-}
+/// The name of one end of a conversation. It stays valid after a reload. With a [`Contract`](super::Contract), `S` is the
+/// enum that this end sends.
+///
+/// It is displayed, parsed and serialized as the text of a UUID.
+pub struct ConversationHandle<S = Untyped>(pub(super) Uuid, PhantomData<fn() -> S>);
 
-uuid_type! {
-    /// The id of a group: conversations of one service whose messages are handled one at a time, and which share a
-    /// [state](super::Client::group_state). Any UUID of your own can name a new group.
-    GroupId
-}
+/// The id of a group: conversations of one service whose messages are handled one at a time, and which share a
+/// [state](super::Client::group_state).
+///
+/// It is displayed, parsed and serialized as the text of a UUID. Any UUID of your own can name a new group.
+pub struct GroupId(Uuid);
+
+impl_uuid!(MessageId);
+impl_uuid!(ConversationHandle<S>);
+impl_uuid!(GroupId);
 
 impl<S> ConversationHandle<S> {
     /// The same handle without its contract's type. [`Service::conversation`](super::Service::conversation) restores it.

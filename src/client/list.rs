@@ -35,7 +35,7 @@ use crate::features::views::{Extent, Page};
 #[must_use = "it does nothing until it is awaited or polled"]
 pub struct List<T, F = ()> {
     pub(super) filter: F,
-    read: Box<dyn Fn(F, Option<Position>, Extent) -> Reading<T>>,
+    read: Read<T, F>,
     extent: Extent,
     left: usize,
     rows: vec::IntoIter<T>,
@@ -43,6 +43,7 @@ pub struct List<T, F = ()> {
 }
 
 type Position = Vec<f64>;
+type Read<T, F> = Box<dyn Fn(F, Option<Position>, Extent) -> Reading<T>>;
 type Reading<T> = LocalBoxFuture<'static, Result<Page<T>>>;
 
 enum NextPage<T> {

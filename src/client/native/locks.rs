@@ -127,3 +127,30 @@ impl Drop for Ticket {
         self.table.released.notify();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::testing::block_on;
+
+    #[test]
+    fn a_lock_goes_to_a_thief_first_and_then_to_the_next_that_still_waits() {
+        let table = Rc::<LockTable>::default();
+        let [first, second] = [table.join(), table.join()];
+        let lost = Rc::new(RefCell::new(Vec::new()));
+        let log = Rc::clone(&lost);
+        first.on_lost(Rc::new(move |name| log.borrow_mut().push(name.to_owned())));
+        let robbed = block_on(first.lock("a"));
+        assert!(block_on(second.try_lock("a")).is_none());
+        let withdrawn = first.lock("a");
+        let mut waiting = first.lock("a");
+
+        let stolen = block_on(second.steal("a"));
+        drop((robbed, withdrawn));
+        assert_eq!(lost.take(), ["a"]);
+        assert_eq!(block_on(first.held()), [("a".to_owned(), "2".to_owned())]);
+        assert!((&mut waiting).now_or_never().is_none());
+        drop(stolen);
+        assert!(waiting.now_or_never().is_some());
+    }
+}
