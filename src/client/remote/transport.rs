@@ -1,0 +1,126 @@
+//! The application's transport, and its adapter to the engine's.
+
+use std::rc::{Rc, Weak};
+
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+
+use super::deliver::{load_types, verdict};
+use super::envelope::MessageEnvelope;
+use super::results::{AfterRefusal, Reply, SendResult};
+use crate::base::{Body, Error, ErrorCode};
+use crate::broker::Broker;
+use crate::client::body::encode;
+use crate::client::connection::Connection;
+use crate::client::time::millis;
+use crate::model::{self, Refusal, Verdict};
+
+/// Why a transport could not send. `?` converts any error, and `.into()` a text.
+pub type TransportError = Box<dyn std::error::Error>;
+
+/// Carries messages to another broker or a server. It may lose, repeat, delay and reorder them.
+///
+/// An `async` closure with the signature of [`send`](Self::send) is a transport: see [`Route`](super::Route).
+#[expect(async_fn_in_trait, reason = "its futures need not be `Send`")]
+pub trait Transport: 'static {
+    /// Sends messages of one conversation in their order, and returns a result for each. Messages without a result are
+    /// retried, and so are all of them after an error. Calls for different conversations run concurrently.
+    ///
+    /// The future is dropped after two minutes, when the route is removed, or when the page is frozen.
+    async fn send(&self, envelopes: Vec<MessageEnvelope>) -> Result<Vec<SendResult>, TransportError>;
+}
+
+impl<F> Transport for F
+where
+    F: AsyncFn(Vec<MessageEnvelope>) -> Result<Vec<SendResult>, TransportError> + 'static,
+{
+    async fn send(&self, envelopes: Vec<MessageEnvelope>) -> Result<Vec<SendResult>, TransportError> {
+        self(envelopes).await
+    }
+}
+
+pub(super) struct Adapter<T> {
+    pub(super) transport: Rc<T>,
+    /// Weak, because the broker owns the adapter.
+    pub(super) connection: Weak<Connection>,
+}
+
+impl<T: Transport> model::Transport for Adapter<T> {
+    fn send(
+        &self,
+        messages: Vec<model::MessageEnvelope>,
+    ) -> LocalBoxFuture<'static, Result<Vec<model::SendResult>, Error>> {
+        let (transport, connection) = (Rc::clone(&self.transport), Weak::clone(&self.connection));
+        async move {
+            let results = send(&*transport, &messages).await;
+            let results = results.map_err(|error| Error::new(ErrorCode::RemoteError, error.to_string()))?;
+            let connection = connection.upgrade().ok_or_else(Error::closed)?;
+            let replies = results.iter().filter_map(|result| match result {
+                SendResult::Acknowledged { reply, .. } => Some(reply.as_ref()?.message_type.clone()),
+                _ => None,
+            });
+            let types: Vec<_> = replies.collect();
+            // If this fails, the verdict on a reply of an unknown type says so.
+            let _ = connection.run(async move |broker| load_types(broker, &types).await).await;
+            Ok(results.into_iter().map(|result| for_engine(&connection, result)).collect())
+        }
+        .boxed_local()
+    }
+}
+
+/// Sends the messages before the first that can't be encoded. That one is refused when it comes first.
+async fn send(
+    transport: &impl Transport,
+    messages: &[model::MessageEnvelope],
+) -> Result<Vec<SendResult>, TransportError> {
+    let mut envelopes = Vec::new();
+    for message in messages {
+        match MessageEnvelope::new(message) {
+            Ok(envelope) => envelopes.push(envelope),
+            Err(problem) if envelopes.is_empty() => {
+                let description = format!("The body can't be sent: {problem}.");
+                return Ok(vec![SendResult::Refused { code: 0, description, then: AfterRefusal::End }]);
+            }
+            Err(_) => break,
+        }
+    }
+    let count = envelopes.len();
+    let mut results = transport.send(envelopes).await?;
+    results.truncate(count);
+    Ok(results)
+}
+
+fn for_engine(broker: &Broker, result: SendResult) -> model::SendResult {
+    match result {
+        SendResult::Acknowledged { up_to, from_broker, reply } => model::SendResult::Acknowledged {
+            up_to,
+            from_broker: from_broker.map(Into::into),
+            reply: reply.map(|reply| checked_reply(broker, reply)),
+        },
+        SendResult::Accepted { retry_after } => model::SendResult::Accepted(retry_after.map_or(60_000.0, millis)),
+        SendResult::Retry { after, reason } => {
+            model::SendResult::Retry { after: after.map(millis), reason: reason.into() }
+        }
+        SendResult::Refused { code, description, then } => model::SendResult::Refused(Refusal {
+            code: code.into(),
+            description: description.into(),
+            ends: then == AfterRefusal::End,
+            headers: Vec::new(),
+        }),
+    }
+}
+
+fn checked_reply(broker: &Broker, Reply { message_type, body }: Reply) -> model::Reply {
+    let (body, verdict) = match body.as_ref().map_or(Ok(Body::none()), encode) {
+        Ok(body) => {
+            let verdict = verdict(broker, &message_type, &body);
+            (body, verdict)
+        }
+        Err(error) => (Body::none(), Verdict::Invalid(error.to_string().into())),
+    };
+    let problem = match verdict {
+        Verdict::Fine => None,
+        Verdict::Invalid(problem) | Verdict::Unchecked(problem) => Some(problem),
+    };
+    model::Reply { message_type: message_type.into(), body, problem }
+}
