@@ -123,10 +123,15 @@ impl Enqueue {
         self
     }
 
-    async fn run(self) -> Result<MessageId> {
+    pub(super) fn finish(self) -> Result<(Scope, MessageId, verbs::Enqueue)> {
         let message = self.draft.finish(&*self.scope.connection.core.host.ids)?;
         let id = MessageId(message.id);
         let enqueue = verbs::Enqueue::new(self.queue, vec![message], (self.options, self.pending), self.after);
-        self.scope.store(id, Verb::Enqueue(enqueue)).await
+        Ok((self.scope, id, enqueue))
+    }
+
+    async fn run(self) -> Result<MessageId> {
+        let (scope, id, enqueue) = self.finish()?;
+        scope.store(id, Verb::Enqueue(enqueue)).await
     }
 }

@@ -37,8 +37,8 @@ pub(crate) const UNHANDLED: Why<'_> = Why(DropCause::UnhandledError, "no handler
 /// Why the conversation is over for an endpoint. `None`: it is open.
 pub(crate) fn why_over(side: &EndpointRecord) -> Option<Why<'static>> {
     match (side.state, side.error.as_ref().map(|error| error.code)) {
-        (State::Error, Some(code)) if code == LIFETIME_ENDED.into() => Some(LIFETIME),
-        (State::Error, Some(code)) if code == CONTRACT_NOT_ACCEPTED.into() => Some(NOT_ACCEPTED),
+        (State::Error, Some(code)) if code == i64::from(LIFETIME_ENDED) => Some(LIFETIME),
+        (State::Error, Some(code)) if code == i64::from(CONTRACT_NOT_ACCEPTED) => Some(NOT_ACCEPTED),
         (State::Error, _) => Some(FAILED),
         (State::DisconnectedInbound, _) => Some(HAS_ENDED),
         _ => None,

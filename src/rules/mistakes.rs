@@ -16,7 +16,9 @@ pub(crate) fn archive_without_retention(work: &Work<'_>, queue: &str) {
 pub(crate) fn check_unread_error(work: &Work<'_>, service: &str, side: &EndpointRecord) {
     // Only the commit knows whether the transaction has received it.
     let is_unread = !work.is_dry_run() && side.system.iter().any(|row| row.kind == System::Error);
-    if let Some(error) = side.error.as_deref().filter(|error| is_unread && error.code == CONTRACT_NOT_ACCEPTED.into()) {
+    if let Some(error) =
+        side.error.as_deref().filter(|error| is_unread && error.code == i64::from(CONTRACT_NOT_ACCEPTED))
+    {
         unhandled_error(work, service, error);
     }
 }
@@ -24,8 +26,10 @@ pub(crate) fn check_unread_error(work: &Work<'_>, service: &str, side: &Endpoint
 /// Says that a conversation ends although the application has not seen its Error.
 pub(crate) fn unhandled_error(work: &Work<'_>, service: &str, error: &LastError) {
     let fix = match error.code {
-        code if code == CONTRACT_NOT_ACCEPTED.into() => " Add it to that service's `contracts`.",
-        code if code == LIFETIME_ENDED.into() => " Check its `lifetime`, and the name of the service that it was for.",
+        code if code == i64::from(CONTRACT_NOT_ACCEPTED) => " Add it to that service's `contracts`.",
+        code if code == i64::from(LIFETIME_ENDED) => {
+            " Check its `lifetime`, and the name of the service that it was for."
+        }
         _ => "",
     };
     let text = format!(

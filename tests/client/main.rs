@@ -28,8 +28,11 @@ mod groups;
 mod lists;
 #[cfg(not(target_arch = "wasm32"))]
 mod native;
+#[cfg(target_arch = "wasm32")]
+mod outbox;
 mod queues;
 mod reader_cases;
+mod remote;
 mod saga;
 #[cfg(not(target_arch = "wasm32"))]
 mod tabs;

@@ -90,7 +90,7 @@ fn outcome(queue: usize, row: &MessageOutcome) -> Outcome {
 }
 
 fn compare_row(model: &Model, message: &Message, row: &PendingMessage, compares_after: bool) -> Check {
-    require(row.body.number() == Some(message.id.into()), || format!("has the body {:?}", row.body))?;
+    require(row.body.number() == Some(f64::from(message.id)), || format!("has the body {:?}", row.body))?;
     require(row.state == message.state(), || format!("is {:?}", row.state))?;
     let is_running = message.place == Place::Running;
     require(row.is_running() == is_running || message.is_abandoned, || format!("has running: {}", !is_running))?;
