@@ -35,7 +35,7 @@ pub(crate) struct DueMessages {
     bytes: f64,
     /// The last run of each sending endpoint.
     sides: Map<EndpointId, RunKey>,
-    /// The lookups of the runs that have a key.
+    /// The lookups of the runs whose messages were enqueued.
     lookups: Vec<Key>,
     /// The first and the last key.
     span: Option<(Key, Key)>,
