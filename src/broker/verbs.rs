@@ -57,6 +57,14 @@ macro_rules! shared_verbs {
                 self.call(send(to, messages, None), None$(.or($cancelled))?).await.map(drop)
             }
 
+            /// [`send`](Self::send) with all its options.
+            ///
+            /// # Errors
+            /// As `send`; `InvalidArgument` for a time to live on a conversation that is not within this broker.
+            pub async fn send_with(&self, send: Send) -> Result<()> {
+                self.call(Call::Verb(Verb::Send(send)), None).await.map(drop)
+            }
+
             /// `RECEIVE`. On a broker, the rows are consumed by the time this resolves. A [`Transaction`] is safer: it
             /// holds their group until it ends, and a rollback makes the rows ready again.
             ///
@@ -345,7 +353,7 @@ impl Transaction {
 }
 
 fn send(to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>, delay: Option<Delay>) -> Call {
-    Call::Verb(Verb::Send(Send { to, messages, delay, validated_by: None }))
+    Call::Verb(Verb::Send(Send { delay, ..Send::new(to, messages) }))
 }
 
 fn enqueue(queue: &str, messages: Vec<OutgoingMessage>, options: EnqueueOptions) -> Call {

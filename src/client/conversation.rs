@@ -214,13 +214,14 @@ pub struct SendMessage {
     handle: ConversationHandle,
     draft: Draft,
     delay: Option<Delay>,
+    time_to_live: Option<f64>,
 }
 
 awaitable!(SendMessage => MessageId);
 
 impl SendMessage {
     fn new(scope: Scope, handle: ConversationHandle, draft: Draft) -> Self {
-        Self { scope, handle, draft, delay: None }
+        Self { scope, handle, draft, delay: None, time_to_live: None }
     }
 
     /// A message type of the conversation's contract. The default is "DEFAULT".
@@ -245,10 +246,17 @@ impl SendMessage {
         Self { delay: Some(Delay::At(instant(time))), ..self }
     }
 
+    /// If no handler has had the message this long after the commit or the delay, it moves to the error queue, and the
+    /// conversation goes on without it. The send fails with `InvalidArgument` if the other service is not in this broker.
+    pub fn time_to_live(self, time: Duration) -> Self {
+        Self { time_to_live: Some(millis(time)), ..self }
+    }
+
     async fn run(self) -> Result<MessageId> {
         let message = self.draft.finish(&*self.scope.connection.core.host.ids)?;
         let (id, to) = (MessageId(message.id), vec![self.handle.text()]);
-        let send = verbs::Send { to, messages: vec![message], delay: self.delay, validated_by: None };
+        let send =
+            verbs::Send { delay: self.delay, time_to_live: self.time_to_live, ..verbs::Send::new(to, vec![message]) };
         self.scope.store(id, Verb::Send(send)).await
     }
 }

@@ -193,14 +193,22 @@ pub(super) fn read_event<T: DeserializeOwned>(row: &rows::Message) -> Result<Dia
 }
 
 pub(super) fn event<T: DeserializeOwned>(message_type: &str, body: &Value, packing: u32) -> Result<DialogEvent<T>> {
-    Ok(match message_type {
+    match system_event(message_type, body) {
+        Some(event) => Ok(event),
+        None => decode(message_type, body, packing).map(DialogEvent::Message),
+    }
+}
+
+/// `None` for an application's message.
+pub(super) fn system_event<T>(message_type: &str, body: &Value) -> Option<DialogEvent<T>> {
+    Some(match message_type {
         system::END_DIALOG => DialogEvent::Ended,
         system::DIALOG_TIMER => DialogEvent::Timer(body.field("name").text().unwrap_or_default()),
         system::ERROR => {
             let LastError { code, description } = LastError::of(body);
             DialogEvent::Error { code, description }
         }
-        _ => DialogEvent::Message(decode(message_type, body, packing)?),
+        _ => return None,
     })
 }
 

@@ -10,6 +10,7 @@ use super::body::{decode, headers};
 use super::dead_letter::DeadLetter;
 use super::error::{ClientError, Result};
 use super::id::{ConversationHandle, MessageId};
+use super::message::{DialogEvent, system_event};
 use super::time::system_time;
 use crate::base::ErrorCode;
 use crate::broker::Broker;
@@ -86,6 +87,8 @@ pub struct PendingMessage<T> {
     pub key: Option<String>,
     /// Its body, or why that is no `T`. JavaScript or an older version of the application may have stored it.
     pub body: Result<T>,
+    /// The conversation's timer, end or error that this is. Its `body` is then an `Err`. `None` for a message.
+    pub event: Option<DialogEvent<()>>,
     /// Its headers.
     pub headers: BTreeMap<String, String>,
     /// What it is waiting for.
@@ -115,8 +118,7 @@ impl<T> PendingMessage<T> {
 impl<T: DeserializeOwned> PendingMessage<T> {
     pub(super) fn read(row: &model::PendingMessage) -> Self {
         if row.is_system {
-            let text =
-                "This is a conversation's timer, end or error, which has no body. `Service::select` shows which.";
+            let text = "This is a conversation's timer, end or error, which has no body. `event` says which.";
             return Self::new(row, Err(ClientError::new(ErrorCode::InvalidState, text)));
         }
         Self::new(row, decode(row.message_type_name(), &row.body, row.packing))
@@ -130,6 +132,7 @@ impl<T: DeserializeOwned> PendingMessage<T> {
             message_type: row.message_type_name().into(),
             key: row.key.as_deref().map(String::from),
             body,
+            event: system_event(row.message_type_name(), &row.body),
             headers: headers(&row.headers),
             state: state(row),
             is_running: row.is_running(),

@@ -163,7 +163,8 @@ impl<T> Queue<T> {
     }
 
     /// Removes pending messages, by [`MessageId`] or [`Filter`], and returns how many. A message whose handler is running
-    /// stays, and so does a conversation's message, unless it has failed.
+    /// stays, and so does a conversation's message, unless it has failed. By its id, a failing timer is removed too, and a
+    /// failing `Ended` or `Error` ends this end of its conversation.
     pub async fn cancel(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, filter) = (Rc::clone(&self.name), filter.into());
         self.connection.run(async move |broker| cancel(broker, &name, &filter).await).await

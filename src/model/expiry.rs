@@ -1,6 +1,6 @@
-//! When the messages of a lane expire.
+//! When the messages of a lane or a dialog expire.
 //!
-//! Each row has its own expiry time, in its run. The lane's endpoint keeps only this summary, and has one due row for
+//! Each row has its own expiry time, in its run. The receiving endpoint keeps only this summary, and has one due row for
 //! it. Receiving or cancelling a message leaves the summary as it is, so the due row may fire early.
 
 use crate::base::{Error, Instant, Result, Value};

@@ -35,6 +35,8 @@ pub(crate) struct Consume {
     pub(crate) left: Option<u64>,
     /// The rows are in a lane, so they can be cancelled unless they are marked as in flight.
     pub(crate) is_lane: bool,
+    /// The endpoint has rows with a time to live, which expire unless they are marked as in flight.
+    pub(crate) may_expire: bool,
     /// The lane is one of those for messages whose order does not matter.
     pub(crate) is_unordered: bool,
     /// An earlier attempt at the endpoint never ended.

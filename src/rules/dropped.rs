@@ -8,7 +8,7 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Role, Value};
 use crate::model::archive::{DropCause, Origin};
 use crate::model::message::{self, ABOVE_ALL_ROWS, count, system};
-use crate::model::{Class, Conversation, Dropped, EndpointRecord, Row, Run, State, Status, record};
+use crate::model::{Class, Conversation, Dropped, EndpointRecord, Interval, Row, Run, State, Status, record};
 use crate::rules::archive::{self, Stretch, Term};
 use crate::store::Range;
 use crate::work::{VerbResult, Work};
@@ -103,9 +103,14 @@ impl Tail {
             return Ok(());
         }
         let status = if self.class == Class::Parked { Status::NotYetComplete } else { Status::RetainedSent };
+        let stretches = match conversation.side(self.side.role) {
+            // The rows in its gaps are in the error queue.
+            Some(side) if self.class == Class::Received => side.stretches(self.from, ABOVE_ALL_ROWS),
+            _ => vec![Interval { from: self.from, to: ABOVE_ALL_ROWS }],
+        };
         let pick = |run: &Run| {
-            let found = run.between(self.from, ABOVE_ALL_ROWS, status);
-            if run.class == self.class { found.into_iter().collect() } else { Vec::new() }
+            let found = stretches.iter().filter_map(|rows| run.between(rows.from, rows.to, status));
+            if run.class == self.class { found.collect() } else { Vec::new() }
         };
         let stretches = archive::collect(work, conversation, self.side.role, &[self.keys()], &pick)?;
         drop_stretches(work, &archive::origin(work, conversation, role), stretches, why)

@@ -79,6 +79,7 @@ impl Unread {
             ids: Vec::new(),
             left: None,
             is_lane: conversation.lane.is_some(),
+            may_expire: false,
             is_unordered: false,
             was_cut_off: false,
         };

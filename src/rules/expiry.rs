@@ -1,12 +1,12 @@
-//! Moves messages whose time to live is over to the error queue, from any place in their lane.
+//! Moves messages whose time to live is over to the error queue, from any place in their lane or dialog.
 //!
-//! The poller does it when the lane's due row fires. RECEIVE checks each row as well, so a late poller lets no expired
+//! The poller does it when the endpoint's due row fires. RECEIVE checks each row as well, so a late poller lets no expired
 //! message through: it is interrupted, and the runtime commits an [`Expire`] first.
 
 use std::rc::Rc;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, Instant};
+use crate::base::{EndpointId, Instant, Role};
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::{Class, Conversation, Due, DueKind, Expiry, FailedAt, InFlight, Lane, NEVER, Row, Thrown};
@@ -41,7 +41,7 @@ impl Expire {
         let Expired { side: id, row, is_locked } = self.0;
         // Another context may have emptied the lane since the RECEIVE.
         let Some(lane) = work.conversation(id.conversation)? else { return Ok(()) };
-        let in_flight = removal::in_flight(&lane, |group| Ok(is_locked || work.try_lock(group)?))?;
+        let in_flight = removal::in_flight(&lane, id.role, |group| Ok(is_locked || work.try_lock(group)?))?;
         if lane.side(id.role).is_some_and(|side| side.is_replaced(row)) {
             return if in_flight == InFlight::default() { replaced::end_all(work, &lane) } else { Ok(()) };
         }
@@ -70,7 +70,7 @@ pub(crate) fn when_due(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<()> {
         let found = match room {
             0 => Scan { rest: Some(expiry), ..Scan::default() },
             _ => {
-                let free = removal::first_free(work, &lane, Class::Received)?;
+                let free = removal::in_flight(&lane, id.role, |group| work.is_abandoned(group))?.received;
                 scan(work, &lane, id, (expiry.from, free), expiry.is_sorted())?
             }
         };
@@ -89,10 +89,11 @@ pub(crate) fn when_due(work: &mut Work<'_>, rows: &[Due]) -> VerbResult<()> {
     Ok(())
 }
 
-/// Whether a lane that this unit of work has changed has messages to expire now.
+/// Whether a conversation that this unit of work has changed has messages to expire now.
 pub(crate) fn is_due(work: &Work<'_>) -> bool {
-    let changed = work.changes.changed().map(|(_, cached)| cached);
-    changed.filter_map(|cached| cached.current.as_ref()?.target.as_ref()?.expiry).any(|expiry| expiry.at <= work.now)
+    let changed = work.changes.changed().filter_map(|(_, cached)| cached.current.as_ref());
+    let sides = changed.flat_map(|conversation| [Role::Initiator, Role::Target].map(|role| conversation.side(role)));
+    sides.filter_map(|side| side?.expiry).any(|expiry| expiry.at <= work.now)
 }
 
 /// Reads the unread rows from number `from` on. Those below `free` are in flight, and stay.
@@ -162,7 +163,7 @@ fn dead_letter(work: &mut Work<'_>, lane: &Conversation, id: EndpointId, expired
             }
         }
         let failed = FailedAt {
-            queue: Rc::clone(lane.service(id.role)),
+            queue: work.queue_of(side.service)?.name,
             handle: lane.handle(id.role),
             lane: Lane::of(lane).map(|lane| (lane.key, lane.priority)),
             sequence: number,

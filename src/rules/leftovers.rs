@@ -139,7 +139,7 @@ impl Leftovers<'_> {
                 let has_end = side.state == State::DisconnectedInbound || side.held.is_some_and(|held| held.ends);
                 let end = side.next_expected.saturating_sub(u64::from(has_end));
                 let system = side.system.iter().filter(|row| row.kind != System::DialogTimer && !taken.has(row));
-                end.saturating_sub(side.cursor.max(taken.cursor)) + count(system.count()) + side.parked
+                side.count_between(side.cursor.max(taken.cursor), end) + count(system.count()) + side.parked
             }
         };
         unread + if self.keeps_record() { record } else { 0 }

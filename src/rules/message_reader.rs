@@ -166,6 +166,7 @@ pub(crate) fn read_rows(
             runs: Vec::new(),
             left: None,
             is_lane: conversation.lane.is_some(),
+            may_expire: side.expiry.is_some(),
             is_unordered: conversation.is_unordered(),
             was_cut_off: side.attempt_counts.unfinished > 0,
         };

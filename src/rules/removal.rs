@@ -8,7 +8,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Map, Value};
+use crate::base::{EndpointId, Map, Role, Value};
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
 use crate::model::{AttemptCounts, Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, System, SystemRow};
@@ -47,12 +47,12 @@ impl Marks {
     }
 }
 
-/// The endpoints that a receive marks: all lanes, and the first dialog, whose record it writes anyway.
+/// The endpoints that a receive marks: all whose rows can be removed, and the first dialog, whose record it writes anyway.
 pub(crate) fn to_mark(consumes: &[Consume]) -> impl Iterator<Item = EndpointId> {
     consumes
         .iter()
         .enumerate()
-        .filter(|(index, consume)| *index == 0 || consume.is_lane)
+        .filter(|(index, consume)| *index == 0 || consume.is_lane || consume.may_expire)
         .map(|(_, consume)| consume.side)
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn mark_received(
     reader: u64,
 ) -> VerbResult<()> {
     for (index, own) in consumes.chunk_by(|one, next| one.side == next.side).enumerate() {
-        let Some(first) = own.first().filter(|first| index == 0 || first.is_lane) else { continue };
+        let Some(first) = own.first().filter(|first| index == 0 || first.is_lane || first.may_expire) else { continue };
         let mut taken = earlier.get(&first.side).cloned().unwrap_or_default();
         for consume in own {
             consume.add_to(&mut taken);
@@ -88,18 +88,19 @@ pub(crate) fn mark(work: &mut Work<'_>, id: EndpointId, taken: &Taken, reader: u
     Ok(())
 }
 
-/// The rows of a lane that a running handler has. `is_free` says whether no transaction holds the lane's group.
+/// The rows of an endpoint that a running handler has. `is_free` says whether no transaction holds its group.
 pub(crate) fn in_flight(
     lane: &Conversation,
+    role: Role,
     is_free: impl FnOnce(&Rc<str>) -> VerbResult<bool>,
 ) -> VerbResult<InFlight> {
-    let marked = lane.side(ROLE).map(|side| side.attempt_counts.in_flight).unwrap_or_default();
-    Ok(if marked == InFlight::default() || is_free(&lane.group(ROLE))? { InFlight::default() } else { marked })
+    let marked = lane.side(role).map(|side| side.attempt_counts.in_flight).unwrap_or_default();
+    Ok(if marked == InFlight::default() || is_free(&lane.group(role))? { InFlight::default() } else { marked })
 }
 
 /// The first row number of a class that is not in flight.
 pub(crate) fn first_free(work: &Work<'_>, lane: &Conversation, class: Class) -> VerbResult<u64> {
-    let in_flight = in_flight(lane, |group| work.is_abandoned(group))?;
+    let in_flight = in_flight(lane, ROLE, |group| work.is_abandoned(group))?;
     Ok(if class == Class::System { in_flight.returned } else { in_flight.received })
 }
 

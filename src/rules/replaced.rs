@@ -74,7 +74,7 @@ pub(crate) fn end_unmarked(work: &mut Work<'_>, sides: &[EndpointId]) -> VerbRes
 /// [`end_all`], unless a handler has the rows.
 pub(crate) fn end_abandoned(work: &mut Work<'_>, number: u64) -> VerbResult<()> {
     if let Some(lane) = work.conversation(number)?.filter(|lane| of(lane).is_some() || !cancelled(lane).is_empty())
-        && removal::in_flight(&lane, |group| work.is_abandoned(group))? == InFlight::default()
+        && removal::in_flight(&lane, ROLE, |group| work.is_abandoned(group))? == InFlight::default()
     {
         end_all(work, &lane)?;
     }

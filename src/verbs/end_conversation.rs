@@ -300,6 +300,7 @@ fn drop_held(work: &mut Work<'_>, conversation: &mut Conversation, peer: Role, w
     if let Some(held) = side.held.take() {
         let range = message::keys_between(id, Class::Received, held.from, side.next_expected);
         side.next_expected = held.from;
+        side.gaps.retain(|gap| gap.to <= held.from);
         if side.has_bodies {
             work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
         }

@@ -169,7 +169,7 @@ impl Verb {
     pub(crate) fn check(&self) -> Result<()> {
         match self {
             Self::Receive(_, options, _) => options.check(),
-            Self::Send(Send { delay: Some(delay), .. }) => delay.check(0.0),
+            Self::Send(send) => send.check(),
             Self::Enqueue(enqueue) => enqueue.check(),
             Self::Cancel(cancel) => cancel.check(),
             Self::Reschedule(reschedule) => reschedule.check(),

@@ -4,10 +4,12 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{EndpointId, Error, Instant, Role};
+use crate::base::{EndpointId, Error, Instant, Result, Role};
+use crate::model::expiry::check_time_to_live;
 use crate::model::message::{count, system};
 use crate::model::{Catalog, Conversation, Delay, EndpointRecord, FIRST_QUEUE, NEVER, OutgoingMessage, Row, To};
 use crate::rules::delayed::schedule::{check_lifetime, schedule};
+use crate::rules::local_delivery::is_local;
 use crate::rules::send::{is_late, send};
 use crate::verbs::errors;
 use crate::work::{VerbResult, Work};
@@ -21,6 +23,8 @@ pub struct Send {
     pub messages: Vec<OutgoingMessage>,
     /// When to send them; `None` is now.
     pub delay: Option<Delay>,
+    /// Milliseconds from the commit, or from the end of the delay, after which an unread message moves to the error queue.
+    pub time_to_live: Option<f64>,
     /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
@@ -29,6 +33,16 @@ pub struct Send {
 type Share<'a> = (EndpointId, &'a [OutgoingMessage]);
 
 impl Send {
+    /// Without a delay or a time to live.
+    pub fn new(to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>) -> Self {
+        Self { to, messages, delay: None, time_to_live: None, validated_by: None }
+    }
+
+    pub(crate) fn check(&self) -> Result<()> {
+        check_time_to_live(self.time_to_live)?;
+        self.delay.map_or(Ok(()), |delay| delay.check(0.0))
+    }
+
     /// All or none: every conversation is checked before the first effect. Returns the messages' ids if they were given a delay.
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Vec<Uuid>>> {
         // Checked again with the current time, which may push the due time beyond the range of a Date.
@@ -39,10 +53,10 @@ impl Send {
         match self.delay {
             // As a delayed message, it could be overtaken by the next one.
             Some(delay) if delay.is_over(work.now) => {
-                send_now(work, &shares).map(|()| Some(self.messages.iter().map(|message| message.id).collect()))
+                self.send_now(work, &shares).map(|()| Some(self.messages.iter().map(|message| message.id).collect()))
             }
             Some(delay) => self.send_later(work, delay, &shares).map(Some),
-            None => send_now(work, &shares).map(|()| None),
+            None => self.send_now(work, &shares).map(|()| None),
         }
     }
 
@@ -61,6 +75,9 @@ impl Send {
             let side = sending_side(work, &conversation, role)?;
             self.check_types(work, &conversation.contract, role, messages)?;
             check_retention(work, side.service)?;
+            if self.time_to_live() < NEVER {
+                check_local(work, &conversation, role)?;
+            }
             if let Some(delay) = self.delay {
                 check_lifetime(work, &conversation, handle, delay.due(work.now), "The message would be delivered")?;
             }
@@ -119,7 +136,22 @@ impl Send {
             let to = To::Conversation(handle);
             delayed.extend(messages.iter().map(|message| (to.clone(), Rc::clone(&message.message_type), message)));
         }
-        schedule(work, (delay, NEVER), None, delayed)
+        schedule(work, (delay, self.time_to_live()), None, delayed)
+    }
+
+    fn send_now(&self, work: &mut Work<'_>, shares: &[Share<'_>]) -> VerbResult<()> {
+        let (now, expires) = (work.now, work.now + self.time_to_live());
+        let row = |message: &OutgoingMessage| Row { expires, ..row(now, Rc::clone(&message.message_type), message) };
+        for (side, messages) in shares {
+            // Read again: two handles may be the two ends of one conversation.
+            let conversation = work.require_conversation(side.conversation)?;
+            send(work, conversation, side.role, messages.iter().map(row).collect())?;
+        }
+        Ok(())
+    }
+
+    fn time_to_live(&self) -> f64 {
+        self.time_to_live.map_or(NEVER, f64::ceil)
     }
 }
 
@@ -145,14 +177,16 @@ fn check_retention(work: &mut Work<'_>, service: u32) -> VerbResult<()> {
     work.reject(errors::cannot_retain(&queue.name))
 }
 
-fn send_now(work: &mut Work<'_>, shares: &[Share<'_>]) -> VerbResult<()> {
-    for (side, messages) in shares {
-        // Read again: two handles may be the two ends of one conversation.
-        let conversation = work.require_conversation(side.conversation)?;
-        let rows = messages.iter().map(|message| row(work.now, Rc::clone(&message.message_type), message)).collect();
-        send(work, conversation, side.role, rows)?;
+/// An envelope has no expiry time, and a remote broker waits for every sequence number. So only a local message can expire.
+fn check_local(work: &mut Work<'_>, conversation: &Conversation, role: Role) -> VerbResult<()> {
+    if conversation.local.map_or_else(|| is_local(work, conversation), Ok)? {
+        return Ok(());
     }
-    Ok(())
+    let far = conversation.service(role.other());
+    let problem = format!(
+        "works only within one broker, and this conversation with \"{far}\" goes through the transmission queue. Give the dialog a `lifetime` instead"
+    );
+    work.reject(Error::invalid_argument("timeToLive", &problem).with("handle", &*conversation.handle(role)))
 }
 
 pub(super) fn row(now: Instant, message_type: Rc<str>, message: &OutgoingMessage) -> Row {

@@ -9,7 +9,7 @@ impl Verb {
     /// Refuses a time in the wrong unit.
     pub(crate) fn check_units(&self, now: Instant) -> Result<()> {
         match self {
-            Self::Send(send) => check_delay(send.delay, now),
+            Self::Send(send) => check_delay(send.delay, now).and(check_duration("timeToLive", send.time_to_live, now)),
             Self::Enqueue(enqueue) => enqueue.check_units(now),
             Self::Reschedule(reschedule) => check_instant("to", Some(reschedule.to), now),
             Self::BeginTimer(timer) => check_duration("timeout", Some(timer.timeout), now),

@@ -34,7 +34,7 @@ pub(super) fn send(
     };
     let messages: Vec<_> = std::iter::repeat_with(message).take(to.len()).collect();
     let ids = ids(&messages);
-    Ok((Verb::Send(Send { to, messages, delay: delay(when)?, validated_by: Some(core.catalog()) }), ids))
+    Ok((Verb::Send(sending(core, to, messages, when)?), ids))
 }
 
 /// The columns of many messages, all of one length.
@@ -80,8 +80,12 @@ impl Columns {
 pub(super) fn send_many(core: &Core, handle: String, columns: Columns, when: &JsValue) -> Result<(Verb, JsValue)> {
     let messages = columns.messages(&mut || core.host.ids.uuid())?;
     let ids = ids(&messages);
-    let send = Send { to: vec![handle.into()], messages, delay: delay(when)?, validated_by: Some(core.catalog()) };
-    Ok((Verb::Send(send), ids))
+    Ok((Verb::Send(sending(core, vec![handle.into()], messages, when)?), ids))
+}
+
+fn sending(core: &Core, to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>, when: &JsValue) -> Result<Send> {
+    let when: RawWhen = read_or_default(when, "options")?;
+    Ok(Send { to, messages, delay: when.delay(), time_to_live: when.time_to_live, validated_by: Some(core.catalog()) })
 }
 
 /// `enqueue` of many messages with the same headers, and their ids.
@@ -114,12 +118,12 @@ struct RawEnqueue {
     dedupe_id: Option<Rc<str>>,
     dedupe_window: Option<f64>,
     replace: Option<bool>,
-    time_to_live: Option<f64>,
     after: Option<Vec<Dependency>>,
 }
 
 pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, PendingOptions, Vec<Dependency>)> {
     let raw: RawEnqueue = read_or_default(given, "options")?;
+    let when: RawWhen = read_or_default(given, "options")?;
     let usual = EnqueueOptions::default();
     let options = EnqueueOptions {
         key: raw.key,
@@ -127,9 +131,9 @@ pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, Pendin
         priority: raw.priority.unwrap_or(usual.priority),
         dedupe_id: raw.dedupe_id,
         dedupe_window: raw.dedupe_window,
-        delay: delay(given)?,
+        delay: when.delay(),
     };
-    let pending = PendingOptions { replace: raw.replace.unwrap_or_default(), time_to_live: raw.time_to_live };
+    let pending = PendingOptions { replace: raw.replace.unwrap_or_default(), time_to_live: when.time_to_live };
     Ok((options, pending, raw.after.unwrap_or_default()))
 }
 
@@ -138,12 +142,14 @@ pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, Pendin
 struct RawWhen {
     delay: Option<f64>,
     deliver_at: Option<f64>,
+    time_to_live: Option<f64>,
 }
 
-/// `None` means now.
-fn delay(options: &JsValue) -> Result<Option<Delay>> {
-    let RawWhen { delay, deliver_at } = read_or_default(options, "options")?;
-    Ok(delay.map(Delay::After).or(deliver_at.map(Delay::At)))
+impl RawWhen {
+    /// `None` means now.
+    fn delay(&self) -> Option<Delay> {
+        self.delay.map(Delay::After).or(self.deliver_at.map(Delay::At))
+    }
 }
 
 fn ids(messages: &[OutgoingMessage]) -> JsValue {

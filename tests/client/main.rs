@@ -20,6 +20,8 @@ mod contracts;
 mod conversations;
 mod delayed;
 mod delayed_records;
+mod expiring_sends;
+mod failing_events;
 mod failures;
 #[cfg(target_arch = "wasm32")]
 mod first_example;

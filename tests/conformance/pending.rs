@@ -12,6 +12,8 @@ mod custom_store;
 mod damage;
 mod dedupe;
 mod expiry;
+mod expiry_of_sends;
+mod failing_events;
 mod flat;
 mod hold;
 mod limits;

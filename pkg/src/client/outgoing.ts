@@ -22,15 +22,15 @@ function headers(value: unknown, argument: string): Headers {
   return Object.fromEntries(entries);
 }
 
-const sending = { signal: abortSignal, delay: finiteMilliseconds, deliverAt: instant };
+const sending = { signal: abortSignal, delay: finiteMilliseconds, deliverAt: instant, timeToLive: milliseconds };
 
 export interface Sending { headers?: Headers | undefined; signal?: AbortSignal | undefined; when?: RawWhen | undefined }
 const NOTHING: Sending = {};
 
-/** undefined: now. */
-function when({ delay, deliverAt }: RawWhen): RawWhen | undefined {
+/** undefined: now, and without a time to live. */
+function when({ delay, deliverAt, timeToLive }: RawWhen): RawWhen | undefined {
   if (delay !== undefined && deliverAt !== undefined) throw invalid("deliverAt", "and `delay` exclude each other: give one");
-  return delay === undefined && deliverAt === undefined ? undefined : { delay, deliverAt };
+  return (delay ?? deliverAt ?? timeToLive) === undefined ? undefined : { delay, deliverAt, timeToLive };
 }
 
 export function sendOptions(value: unknown): Sending {
@@ -65,7 +65,7 @@ export interface Enqueuing { raw: RawEnqueue; headers: Headers | undefined; sign
 /** `many`: one id can't be for several messages. */
 export function enqueueOptions(queue: string, value: unknown, many: boolean): Enqueuing {
   const { headers: own, signal, ...raw } = options(value, "options", {
-    ...sending, headers, key: keyText, replace: flag, timeToLive: milliseconds,
+    ...sending, headers, key: keyText, replace: flag,
     ordered: flag, priority: (priority: unknown, argument: string) => whole(priority, argument, 1, 10),
     dedupeId: (id: unknown, argument: string): string => {
       if (many) throw invalid(argument, "is for one message: give each its own with enqueue");

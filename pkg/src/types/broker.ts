@@ -315,6 +315,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   /**
    * Removes matching enqueued messages in any state, in one commit; {} means all. Without `running`, a message whose handler is running is not
    * counted: its attempt may commit, but there is no other. The call never waits for a handler. Resolves with the number removed.
+   * By `messageId`, it also removes a timer whose handler has failed, and for such an EndDialog or Error it ends this side of the conversation.
    * Without `state`, it also cancels messages that are staged. Those count if their store is that of `openOutbox` or was given to this broker's `relay`.
    * Errors: as `pending`; InvalidArgument for a field without a value.
    */

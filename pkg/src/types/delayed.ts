@@ -11,7 +11,7 @@ export interface DelayedMessage {
   time: Date;
   /** As they were given. */
   headers: Record<string, string>;
-  /** `messageType`. A message of `enqueue` also has `priority`, and may have `key`, `ordered`, `dedupeId`, `expiresAt` and `timeToLive`. */
+  /** `messageType`, and perhaps `expiresAt` and `timeToLive`. A message of `enqueue` also has `priority`, and may have `key`, `ordered` and `dedupeId`. */
   properties: Record<string, string>;
   /** Structured-clone value; `encodeBody` makes it JSON-safe. */
   body: any;

@@ -102,7 +102,7 @@ export interface PendingMessage<B = unknown> {
   messageId: MessageId;
   /** The dialog that it came on, also if it is in the error queue. Null if it was enqueued. */
   conversationHandle: Handle | null;
-  /** Its message type: "DEFAULT" if it was enqueued. */
+  /** Its message type: "DEFAULT" if it was enqueued. A conversation's timer, end or Error has one of `SystemMessage`, and that type's body. */
   messageTypeName: string;
   /** The key that it was enqueued with, as text; null if it has none. */
   key: string | null;

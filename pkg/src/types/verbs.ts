@@ -171,6 +171,11 @@ export interface SendOptions {
   delay?: number;
   /** When to send it, in place of `delay`. An instant in the past means now. */
   deliverAt?: Instant;
+  /**
+   * Milliseconds from the commit, or from the end of the delay. After that the message reaches no handler, and moves to the error queue with
+   * `exceptionType` "Expired". The conversation goes on without it. InvalidArgument if the other service is not in this broker. Default Infinity.
+   */
+  timeToLive?: number;
   /** Aborts until the storage transaction is issued: the call then rejects with the signal's reason. */
   signal?: AbortSignal;
 }

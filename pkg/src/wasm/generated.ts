@@ -90,7 +90,7 @@ export type RawDisabled = { queue: string; reason: string };
 export type RawDropped = { cause: DropCause; reason: string; message: Opaque; envelope: Opaque };
 export type RawEnqueue = { key?: string | undefined; ordered?: boolean | undefined; priority?: number | undefined;
   dedupeId?: string | undefined; dedupeWindow?: number | undefined; replace?: boolean | undefined;
-  timeToLive?: number | undefined; after?: Dependency[] | undefined };
+  after?: Dependency[] | undefined };
 export type RawEnvelope = { messageId: string; conversationId: string; fromInitiator: boolean; sequence: number;
   fromService: string; fromBroker: string; toService: string; toBroker: string | null; contract: string;
   messageType: string; lifetime: number | null; headers: Opaque | null; body: Opaque; packing: number };
@@ -146,7 +146,7 @@ export type RawTransmissionRow = { id: Opaque; headers: Opaque; conversationHand
   toBroker: string | null; fromService: string; contract: string; enqueueTime: number; messageSequenceNumber: number;
   messageType: string; isConversationError: boolean; isEndOfDialog: boolean; priority: number; attempts: number;
   nextAttempt: number | null; transmissionStatus: string; body: Opaque; packing: number };
-export type RawWhen = { delay?: number | undefined; deliverAt?: number | undefined };
+export type RawWhen = { delay?: number | undefined; deliverAt?: number | undefined; timeToLive?: number | undefined };
 export type Reason = { kind: string; status?: number | undefined; isPage?: boolean | undefined };
 export type ReceiveOptions = { top?: number | undefined; conversation?: string | undefined; group?: string | undefined;
   timeout?: number | undefined; activated?: boolean };

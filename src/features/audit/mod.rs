@@ -10,7 +10,7 @@
 //! | index entries, members, due rows | exactly those that conversations and dedupe keys name; a transmission's retry row may be gone |
 //! | a delayed message | is counted, by its endpoint too, and found by its id and its key |
 //! | a lane | has one endpoint, something in it, and a record that names it; a failed one is found by its key |
-//! | an unread row that expires | is covered by its lane's summary; only a lane has such rows, or gaps |
+//! | an unread row that expires | is covered by its endpoint's summary; a remote dialog has no such rows, and no gaps |
 //! | a node | leads to its message, and agrees with its lane and with the ranks that it waits for |
 //! | the holder of a dedupe key | is counted, and leads to a pending message; a key without a due row has one |
 //! | an outcome | is in its lists, in a queue that keeps outcomes |

@@ -283,8 +283,8 @@ fn check_ahead(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) 
 
 /// What cancelling and expiry rely on.
 fn check_removals(conversation: &Conversation, side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
-    if conversation.lane.is_none() && (!side.gaps.is_empty() || side.expiry.is_some()) {
-        problems.push("it is no lane, and has gaps or rows that expire".to_owned());
+    if conversation.local == Some(false) && (!side.gaps.is_empty() || side.expiry.is_some()) {
+        problems.push("its peer is remote, and it has gaps or rows that expire".to_owned());
     }
     let is_beyond = side.gaps.last().is_some_and(|gap| gap.to > side.next_expected);
     if is_beyond || side.skip_gap(side.visible_end()) != side.visible_end() {

@@ -68,9 +68,9 @@ pub(crate) struct EndpointRecord {
     /// The number of its delayed messages that have not been dispatched.
     pub(crate) delayed: u64,
     pub(crate) ahead: Ahead,
-    /// In a lane: the numbers above the cursor whose rows were removed unread.
+    /// The numbers above the cursor whose rows were removed unread.
     pub(crate) gaps: Vec<Interval>,
-    /// In a lane: set while an unread row may have a time to live.
+    /// Set while an unread row may have a time to live.
     pub(crate) expiry: Option<Expiry>,
     pub(crate) links: Option<Links>,
     /// For error texts, also after the Error's row is gone. Builds up to 0.4.0 do not store it.

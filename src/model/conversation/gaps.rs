@@ -1,4 +1,4 @@
-//! Gaps: the unread rows of a lane that were cancelled, replaced or expired.
+//! Gaps: the unread rows that have expired, or in a lane were cancelled or replaced.
 //!
 //! Stored runs never change, so such a row is removed by listing its number on the endpoint. Gaps are sorted and never
 //! adjacent. Neither the cursor nor the first held row is ever in a gap, and gaps behind the cursor are dropped.

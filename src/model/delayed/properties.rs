@@ -53,8 +53,8 @@ impl From<Delayed> for DelayedMessage {
 }
 
 impl DelayedMessage {
-    /// A property by name. Every message has `messageType`. One for a queue also has `priority`, and may have `key`,
-    /// `ordered`, `dedupeId`, `expiresAt` and `timeToLive`.
+    /// A property by name. Every message has `messageType`, and may have `expiresAt` and `timeToLive`. One for a queue
+    /// also has `priority`, and may have `key`, `ordered` and `dedupeId`.
     pub fn property(&self, name: &str) -> Option<&Rc<str>> {
         self.properties.iter().find(|(other, _)| &**other == name).map(|(_, value)| value)
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::{PAGE, Part, Scope, after_key, page};
+use super::{PAGE, Part, Scope, after_key, event, page};
 use crate::base::ids::text;
 use crate::model::delayed::run::Run;
 use crate::model::lane::ROLE;
@@ -73,8 +73,11 @@ pub(crate) fn remove_key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) 
     Ok(Removed { rows, delayed, left })
 }
 
-/// Removes one message, unless it came by a dialog or the scope leaves it in flight.
+/// Removes one failing event, or one message unless it came by a dialog or the scope leaves it in flight.
 pub(super) fn row(work: &mut Work<'_>, scope: &Scope<'_>, (id, (class, number)): RowAddress) -> VerbResult<u64> {
+    if event::cancel(work, (id, (class, number)))? {
+        return Ok(1);
+    }
     let lane = work.conversation(id.conversation)?.filter(|conversation| is_enqueued(conversation));
     let Some(lane) = lane else { return Ok(0) };
     note_running(work, scope, &lane, class, number..number + 1)?;

@@ -6,6 +6,7 @@
 //! A missing value never widens the filter of `cancel` or `retryNow`.
 
 pub(crate) mod cancel;
+mod event;
 mod retry;
 pub(crate) mod retry_with;
 
