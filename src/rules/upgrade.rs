@@ -19,9 +19,12 @@ pub(crate) const STORES: [StoreName; 3] = [StoreName::Conversations, StoreName::
 /// The records read at once.
 const PAGE: u32 = 128;
 
-/// Whether the records have an older format, given the database's birth record.
+/// The last format that added lookups. From it on, an upgrade changes only IndexedDB's version.
+const LAST_WITH_NEW_LOOKUPS: u32 = 6;
+
+/// Whether the records lack lookups, given the database's birth record.
 pub(crate) fn is_needed(birth: &Value) -> bool {
-    format(birth) < VERSION
+    format(birth) < LAST_WITH_NEW_LOOKUPS
 }
 
 /// The birth record of format 1 has no number.
