@@ -22,9 +22,7 @@ pub(crate) fn send(
 ) -> VerbResult<()> {
     let side = conversation.require_side(role)?.clone();
     work.changes.counts.sends += count(rows.len());
-    if conversation.local.is_none() {
-        conversation.local = Some(is_local(work, &conversation)?);
-    }
+    conversation.local = Some(has_local_peer(work, &conversation)?);
     let is_local = !conversation.transmits(role);
     if let Some(why) = dropped::why_over(&side) {
         // Detects a stale catalog. No other queue record is read on this path.
@@ -45,6 +43,11 @@ pub(crate) fn send(
     }
     work.save(conversation);
     Ok(())
+}
+
+/// Whether a SEND would stay in this broker. The conversation's first SEND settles that.
+pub(crate) fn has_local_peer(work: &mut Work<'_>, conversation: &Conversation) -> VerbResult<bool> {
+    conversation.local.map_or_else(|| is_local(work, conversation), Ok)
 }
 
 /// Stores rows at the sender if its queue retains copies (status 3) or they must be transmitted. One row serves both.

@@ -8,10 +8,10 @@ use crate::model::countdown::Countdown;
 use crate::model::delayed::Place;
 use crate::model::dependency::Node;
 use crate::model::message::count;
-use crate::model::{Delayed, EndpointRecord, FailedAt, Lane, Row, State, Thrown, To, due};
+use crate::model::{Delayed, EndpointRecord, FailedAt, Lane, NEVER, State, Thrown, To, due};
 use crate::rules::dependencies::{arrival, nodes};
 use crate::rules::repair::NO_BODY;
-use crate::rules::send::send;
+use crate::rules::send::{has_local_peer, send};
 use crate::rules::{clock_skew, error_queue};
 use crate::work::{Interrupt, VerbResult, Work, for_all};
 
@@ -94,15 +94,28 @@ fn on_conversation(work: &mut Work<'_>, handle: &Rc<str>, run: &[Delayed]) -> Ve
         }
         return Ok(0);
     }
-    let rows = rows(work, run);
-    send(work, conversation, role, rows)?;
-    work.changes.counts.delayed_dispatched += count(run.len());
-    Ok(count(run.len()))
+    let is_local = has_local_peer(work, &conversation)?;
+    let mut rows = Vec::with_capacity(run.len());
+    for delayed in run {
+        if delayed.expires < NEVER && !is_local {
+            // An envelope has no expiry time, so a route would transmit it however late.
+            fail_one(work, delayed, &service_dropped(&conversation.target_service), 1)?;
+        } else {
+            rows.push(delayed.row(work.now));
+        }
+    }
+    let sent = count(rows.len());
+    if sent > 0 {
+        send(work, conversation, role, rows)?;
+    }
+    work.changes.counts.delayed_dispatched += sent;
+    Ok(sent)
 }
 
 fn into_lane(work: &mut Work<'_>, to: &To, run: &[Delayed]) -> VerbResult<u64> {
     let (lane, service) = lane_of(work, to).ok_or_else(|| Error::internal("a queue is looked up before its lane"))?;
-    let (rows, nodes) = (rows(work, run), nodes_of(work, run)?);
+    let rows = run.iter().map(|delayed| delayed.row(work.now)).collect();
+    let nodes = nodes_of(work, run)?;
     arrival::arrive(work, (&lane, &service), rows, nodes)?;
     work.changes.counts.delayed_dispatched += count(run.len());
     Ok(count(run.len()))
@@ -125,11 +138,6 @@ pub(crate) fn lane_of(work: &Work<'_>, to: &To) -> Option<(Lane, Rc<str>)> {
     let To::Lane { queue, key, priority } = to else { return None };
     let service = work.catalog.service(queue).ok()?;
     Some((Lane { service: service.number, priority: *priority, key: key.clone() }, Rc::clone(&service.name)))
-}
-
-/// The rows to deliver. Their enqueue time is that of this commit.
-fn rows(work: &Work<'_>, run: &[Delayed]) -> Vec<Row> {
-    run.iter().map(|delayed| delayed.row(work.now)).collect()
 }
 
 /// Schedules a message again with exponential back-off, after the messages already due at the new time.
@@ -171,6 +179,13 @@ pub(crate) fn no_queue(code: ErrorCode, queue: &str) -> Error {
         "There is no queue \"{queue}\" for the delayed message: it was dropped, or never was. Define it, and then retry the message."
     );
     Error::new(code, text)
+}
+
+fn service_dropped(service: &str) -> Error {
+    let text = format!(
+        "The service \"{service}\" was dropped before the delayed message was due, and a time to live works only within one broker. Define it, and then retry the message."
+    );
+    Error::new(ErrorCode::ServiceNotFound, text)
 }
 
 fn ended_too_soon(handle: &str, side: &EndpointRecord) -> Error {

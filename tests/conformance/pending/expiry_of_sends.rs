@@ -8,7 +8,7 @@ use pocket_broker::{BeginDialog, Destination, EndOptions, Send};
 use super::super::custom_store::delivery::settings;
 use super::super::support::custom_store::settle;
 use super::super::support::remote::{Far, deliver_one};
-use super::super::support::shop::{begin, dialog_of, receive, refused, to_kitchen};
+use super::super::support::shop::{begin, definitions, dialog_of, receive, refused, to_kitchen};
 use super::*;
 
 fn note(shop: &Shop, handle: &Rc<str>, body: &str, ms: f64) -> Send {
@@ -197,6 +197,29 @@ async fn a_time_to_live_is_refused_unless_the_peer_is_in_this_broker(shop: &Shop
     }
     shop.pass(5.0).await;
     assert_eq!(shop.outside().await, ["Note 0 unlimited"; 3]);
+}
+
+#[apply(mount)]
+async fn a_delayed_send_with_a_time_to_live_fails_if_its_target_service_is_dropped(shop: &Shop) {
+    let (alone, mixed) = (shop.begin().await.handle, shop.begin().await.handle);
+    for (handle, body, ms) in [(&alone, "x", 100.0), (&mixed, "y", 100.0), (&mixed, "unlimited", f64::INFINITY)] {
+        shop.broker.send_with(delayed_by(5.0, note(shop, handle, body, ms))).await.expect("it is accepted");
+    }
+    // By then, this conversation goes through the transmission queue.
+    shop.broker.send_with(delayed_by(6.0, note(shop, &mixed, "z", 100.0))).await.expect("it is accepted");
+    shop.broker.drop_service("Kitchen").await.expect("it can be dropped");
+    shop.pass(5.0).await;
+    shop.pass(1.0).await;
+    assert_eq!(shop.outside().await, ["Note 0 unlimited"]);
+    let failed: Vec<_> = shop.notices().into_iter().flat_map(|notice| notice.failed).collect();
+    assert_eq!(Vec::from_iter(failed.iter().map(|one| one.error.code.as_deref())), [Some("ServiceNotFound"); 3]);
+    assert_eq!(shop.queue("error").await.ready, 3);
+
+    shop.broker.define(definitions()).await.expect("the service is back");
+    shop.pass(0.0).await;
+    shop.broker.send_with(delayed_by(1.0, note(shop, &alone, "later", 100.0))).await.expect("it is accepted");
+    shop.pass(1.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["unlimited ready", "later ready"]);
 }
 
 #[apply(mount)]
