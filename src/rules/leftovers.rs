@@ -4,7 +4,7 @@ use crate::base::{EndpointId, Role};
 use crate::model::archive::DropCause;
 use crate::model::message::{self, ABOVE_ALL_ROWS, count, system};
 use crate::model::visibility::segments;
-use crate::model::{Class, Conversation, EndpointRecord, Run, State, Status, System};
+use crate::model::{Class, Conversation, EndpointRecord, Run, Status, System};
 use crate::rules::archive::{self, Stretch, Term};
 use crate::rules::arrival;
 use crate::rules::dropped::{self, Tail, UNHANDLED, Why};
@@ -136,8 +136,7 @@ impl Leftovers<'_> {
             _ if self.is_asked => (side.unread + side.held_count() + side.parked).saturating_sub(taken.rows),
             Unread::Deleted => 0,
             Unread::Dropped(_) => {
-                let has_end = side.state == State::DisconnectedInbound || side.held.is_some_and(|held| held.ends);
-                let end = side.next_expected.saturating_sub(u64::from(has_end));
+                let end = side.messages_end();
                 let system = side.system.iter().filter(|row| row.kind != System::DialogTimer && !taken.has(row));
                 side.count_between(side.cursor.max(taken.cursor), end) + count(system.count()) + side.parked
             }

@@ -9,8 +9,7 @@ use crate::model::expiry::check_time_to_live;
 use crate::model::message::{count, system};
 use crate::model::{Catalog, Conversation, Delay, EndpointRecord, FIRST_QUEUE, NEVER, OutgoingMessage, Row, To};
 use crate::rules::delayed::schedule::{check_lifetime, schedule};
-use crate::rules::local_delivery::is_local;
-use crate::rules::send::{is_late, send};
+use crate::rules::send::{has_local_peer, is_late, send};
 use crate::verbs::errors;
 use crate::work::{VerbResult, Work};
 
@@ -179,7 +178,7 @@ fn check_retention(work: &mut Work<'_>, service: u32) -> VerbResult<()> {
 
 /// An envelope has no expiry time, and a remote broker waits for every sequence number. So only a local message can expire.
 fn check_local(work: &mut Work<'_>, conversation: &Conversation, role: Role) -> VerbResult<()> {
-    if conversation.local.map_or_else(|| is_local(work, conversation), Ok)? {
+    if has_local_peer(work, conversation)? {
         return Ok(());
     }
     let far = conversation.service(role.other());

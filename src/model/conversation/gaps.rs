@@ -3,8 +3,8 @@
 //! Stored runs never change, so such a row is removed by listing its number on the endpoint. Gaps are sorted and never
 //! adjacent. Neither the cursor nor the first held row is ever in a gap, and gaps behind the cursor are dropped.
 
-use super::Interval;
 use super::endpoint::EndpointRecord;
+use super::{Interval, State};
 
 impl EndpointRecord {
     /// The first number from `number` on that is not in a gap.
@@ -27,6 +27,12 @@ impl EndpointRecord {
     pub(crate) fn count_between(&self, from: u64, to: u64) -> u64 {
         let overlap = |gap: &Interval| gap.to.min(to).saturating_sub(gap.from.max(from));
         to.saturating_sub(from).saturating_sub(self.gaps.iter().map(overlap).sum())
+    }
+
+    /// The number after the last row that has arrived, without an EndDialog.
+    pub(crate) fn messages_end(&self) -> u64 {
+        let has_end = self.state == State::DisconnectedInbound || self.held.is_some_and(|held| held.ends);
+        self.next_expected.saturating_sub(u64::from(has_end))
     }
 
     /// Moves the cursor to the first row from `number` on.

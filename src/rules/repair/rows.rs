@@ -1,5 +1,5 @@
 //! Repairs unreadable or missing runs, and missing bodies. Unread rows of a dialog are taken out only once the cursor
-//! has reached them, because it cannot leave a gap.
+//! has reached them, unless its messages expire ([`cut_out`]).
 
 use super::lanes::cut_out;
 use super::{Lost, NO_BODY, lost_in, problem_of, raw_row, read_key};

@@ -3,12 +3,14 @@
 use pocket_broker::clock::Clock;
 use pocket_broker::definitions::{QueueLimits, Status};
 use pocket_broker::error::ErrorCode;
+use pocket_broker::store::{Mode, Range, StoreName};
 use pocket_broker::{BeginDialog, Destination, EndOptions, Send};
 
 use super::super::custom_store::delivery::settings;
 use super::super::support::custom_store::settle;
 use super::super::support::remote::{Far, deliver_one};
-use super::super::support::shop::{begin, definitions, dialog_of, receive, refused, to_kitchen};
+use super::super::support::shop::{begin, definitions, dialog_of, receive, refused, show_all, to_kitchen, top_of};
+use super::super::support::transact;
 use super::*;
 
 fn note(shop: &Shop, handle: &Rc<str>, body: &str, ms: f64) -> Send {
@@ -227,5 +229,36 @@ async fn a_time_to_live_that_is_no_duration_is_refused(shop: &Shop) {
     let handle = shop.begin().await.handle;
     for ms in [-1.0, f64::NAN, shop.clock().now() + 1_000.0] {
         refused(shop.broker.send_with(note(shop, &handle, "x", ms)).await, ErrorCode::InvalidArgument);
+    }
+}
+
+#[apply(mount)]
+async fn an_unreadable_run_behind_an_expired_message_blocks_neither_the_dialog_nor_its_end(shop: &Shop) {
+    let cases =
+        [(1, vec!["0 Note 2 last", "0 EndDialog 3"]), (3, vec!["0 Note 1 next", "0 Note 2 last", "0 EndDialog 3"])];
+    for (damaged, expected) in cases {
+        let begun = shop.begin().await;
+        send(shop, &begun.handle, "x", 1.0).await;
+        for body in ["next", "last"] {
+            shop.send(&begun.handle, "Note", body).await;
+        }
+        shop.end(&begun.handle).await;
+        let overwritten = transact(&*shop.store, &[StoreName::Messages], Mode::ReadWrite, async |tx| {
+            // This dialog's four runs are the last.
+            let keys = tx.get_keys(StoreName::Messages, &Range::all(), None).await?;
+            tx.put(StoreName::Messages, keys[keys.len() - 4 + damaged].clone(), "damaged".into());
+            Ok(())
+        });
+        overwritten.await.expect("it can be written");
+        shop.clock().advance(1.0);
+        let tab = shop.another_tab().await;
+        let mut received = Vec::new();
+        for _ in &expected {
+            received.extend(show_all(&tab.receive(QUEUE, top_of(1), None).await.expect("it is repaired")));
+        }
+        assert_eq!(received, expected);
+        assert_eq!(tab.discard_failed(&Default::default()).await.expect("it can be stored"), 2);
+        shop.assert_sound().await;
+        tab.close().await;
     }
 }
