@@ -96,7 +96,7 @@ $(MANIFEST): always
 $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
 	@.ci/tools wasm-target
 	@$(MAKE) --jobs=2 compile-engine prepare-tools TOOLS="$(TOOLS)"
-	$(BINDGEN) $(TARGET)/$(WASM32)/npm/pocket_broker.wasm $(TARGET)/bindgen --omit-default-module-path
+	$(BINDGEN) $(TARGET)/$(WASM32)/npm/pocket_broker.wasm $(TARGET)/bindgen --package
 	@echo "Optimizing the engine (under a minute)"
 	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
 	node pkg/order-wasm.mjs $(BOUND)

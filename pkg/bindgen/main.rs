@@ -1,20 +1,55 @@
 //! Writes the JavaScript glue of a wasm file, as `wasm-bindgen --target web --no-typescript --remove-producers-section` does.
 //! A build needs nothing else of wasm-bindgen-cli, which takes several times as long to compile.
+//! `--package` is for the npm package: it omits the default path of the wasm, and shortens the names of its imports.
 
-use anyhow::{Result, bail};
+use std::collections::HashMap;
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
 use wasm_bindgen_cli_support::Bindgen;
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let (input, folder, omit_path) = match arguments.as_slice() {
+    let (input, folder, is_package) = match arguments.as_slice() {
         [input, folder] => (input, folder, false),
-        [input, folder, flag] if flag == "--omit-default-module-path" => (input, folder, true),
-        _ => bail!("Usage: bindgen FILE.wasm FOLDER [--omit-default-module-path]"),
+        [input, folder, flag] if flag == "--package" => (input, folder, true),
+        _ => bail!("Usage: bindgen FILE.wasm FOLDER [--package]"),
     };
-    Bindgen::new()
+    let mut output = Bindgen::new()
         .input_path(input)
         .web(true)?
-        .omit_default_module_path(omit_path)
+        .omit_default_module_path(is_package)
         .remove_producers_section(true)
-        .generate(folder)
+        .generate_output()?;
+    if !is_package {
+        return output.emit(folder);
+    }
+    let names = shorten(output.wasm_mut().imports.iter_mut().map(|import| &mut import.name).collect());
+    output.emit(folder)?;
+    let path = Path::new(folder).join(Path::new(input).file_name().context("FILE has no name")?).with_extension("js");
+    let mut glue = fs::read_to_string(&path)?;
+    for (long, short) in names {
+        ensure!(glue.contains(&long), "The glue does not define the import {long}.");
+        glue = glue.replace(&long, &short);
+    }
+    Ok(fs::write(path, glue)?)
+}
+
+/// Replaces the hashes at the ends of the imports' names, which do not compress, by numbers. The first name gets one hash of
+/// them all, so the glue still refuses the wasm of another build. Returns the old and the new names.
+fn shorten(names: Vec<&mut String>) -> Vec<(String, String)> {
+    let mut hasher = DefaultHasher::new();
+    names.hash(&mut hasher);
+    let mut renamed = Vec::new();
+    let mut counts = HashMap::<String, u32>::new();
+    for name in names {
+        let Some((stem, _)) = name.rsplit_once('_').filter(|(_, hash)| u64::from_str_radix(hash, 16).is_ok() && hash.len() == 16) else { continue };
+        let count = counts.entry(stem.into()).or_default();
+        *count += 1;
+        let short = if renamed.is_empty() { format!("{stem}_{:x}", hasher.finish()) } else { format!("{stem}_{count}") };
+        renamed.push((std::mem::replace(name, short.clone()), short));
+    }
+    renamed
 }

@@ -2,12 +2,12 @@
 //! insert is linear.
 
 use std::borrow::Borrow;
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::RangeBounds;
 
-/// A `BTreeMap` that keeps its values beside the tree. So the wasm has the tree's code, about 8 KB, once for each type
-/// of key, and not again for each type of value.
+use super::sorted::Sorted;
+
+/// It keeps its values beside the keys. So the wasm has the code for the keys once for each type of key, and not again
+/// for each type of value.
 #[derive(Clone, Debug)]
 pub(crate) struct Map<K, V> {
     index: Index<K>,
@@ -17,18 +17,28 @@ pub(crate) struct Map<K, V> {
 /// The part of a [`Map`] that does not depend on its values.
 #[derive(Clone, Debug)]
 struct Index<K> {
-    slots: BTreeMap<K, usize>,
+    slots: Sorted<K>,
     /// The slots of removed keys.
     free: Vec<usize>,
 }
 
 impl<K: Ord> Index<K> {
-    /// The slot of a key. A new key gets a free slot, or else the one after the last.
-    fn assign(&mut self, key: K) -> usize {
-        let length = self.slots.len();
-        match self.slots.entry(key) {
-            Entry::Occupied(entry) => *entry.get(),
-            Entry::Vacant(entry) => *entry.insert(self.free.pop().unwrap_or(length)),
+    fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<usize>
+    where
+        K: Borrow<Q>,
+    {
+        Some(self.slots.at(self.slots.find(key).ok()?)?.1)
+    }
+
+    /// The slot of a key. A new key gets a free slot, or else `next`.
+    fn assign(&mut self, key: K, next: usize) -> usize {
+        match self.slots.find(&key) {
+            Ok(place) => self.slots.at(place).map_or(next, |(_, slot)| *slot),
+            Err(place) => {
+                let slot = self.free.pop().unwrap_or(next);
+                self.slots.insert(place, (key, slot));
+                slot
+            }
         }
     }
 
@@ -36,48 +46,56 @@ impl<K: Ord> Index<K> {
     where
         K: Borrow<Q>,
     {
-        self.slots.remove_entry(key).inspect(|(_, slot)| self.free.push(*slot))
+        let (key, slot) = self.slots.remove(self.slots.find(key).ok()?)?;
+        self.free.push(slot);
+        Some((key, slot))
     }
 
     fn retain(&mut self, keeps: &mut dyn FnMut(&K, usize) -> bool) {
-        self.free.extend(self.slots.extract_if(.., |key, slot| !keeps(key, *slot)).map(|(_, slot)| slot));
+        self.slots.retain(&mut |(key, slot)| {
+            let is_kept = keeps(key, *slot);
+            if !is_kept {
+                self.free.push(*slot);
+            }
+            is_kept
+        });
     }
 }
 
 impl<K, V> Default for Map<K, V> {
     fn default() -> Self {
-        Self { index: Index { slots: BTreeMap::new(), free: Vec::new() }, slots: Vec::new() }
+        Self { index: Index { slots: Sorted::new(), free: Vec::new() }, slots: Vec::new() }
     }
 }
 
 impl<K: Ord, V> Map<K, V> {
     pub(crate) fn len(&self) -> usize {
-        self.index.slots.len()
+        self.slots.len() - self.index.free.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.index.slots.is_empty()
+        self.len() == 0
     }
 
     pub(crate) fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
     {
-        self.index.slots.contains_key(key)
+        self.index.get(key).is_some()
     }
 
     pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
-        self.slots.get(*self.index.slots.get(key)?)?.as_ref()
+        self.slots.get(self.index.get(key)?)?.as_ref()
     }
 
     pub(crate) fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
     {
-        self.slots.get_mut(*self.index.slots.get(key)?)?.as_mut()
+        self.slots.get_mut(self.index.get(key)?)?.as_mut()
     }
 
     /// Changes the value of a key, which begins as the default.
@@ -103,7 +121,7 @@ impl<K: Ord, V> Map<K, V> {
 
     /// The slot of a key, which the caller must fill. Never `None`.
     fn slot(&mut self, key: K) -> Option<&mut Option<V>> {
-        let slot = self.index.assign(key);
+        let slot = self.index.assign(key, self.slots.len());
         if slot == self.slots.len() {
             self.slots.push(None);
         }
@@ -129,7 +147,7 @@ impl<K: Ord, V> Map<K, V> {
     where
         K: Clone,
     {
-        if let Some((first, _)) = self.index.slots.first_key_value() {
+        if let Some((first, _)) = self.index.slots.at((0, 0)) {
             self.remove(&first.clone());
         }
     }
@@ -149,7 +167,7 @@ impl<K: Ord, V> Map<K, V> {
     }
 
     pub(crate) fn keys(&self) -> impl DoubleEndedIterator<Item = &K> {
-        self.index.slots.keys()
+        self.index.slots.iter().map(|(key, _)| key)
     }
 
     pub(crate) fn into_keys(self) -> impl Iterator<Item = K> {
@@ -160,12 +178,11 @@ impl<K: Ord, V> Map<K, V> {
         self.index.slots.iter().filter_map(|entry| self.entry(entry))
     }
 
-    /// Like a `BTreeMap`, it panics if the range ends before it begins.
     pub(crate) fn range<R: RangeBounds<K>>(
         &self,
         range: R,
     ) -> impl DoubleEndedIterator<Item = (&K, &V)> + use<'_, K, V, R> {
-        self.index.slots.range(range).filter_map(|entry| self.entry(entry))
+        self.index.slots.range(range.start_bound(), range.end_bound()).filter_map(|entry| self.entry(entry))
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
@@ -177,13 +194,16 @@ impl<K: Ord, V> Map<K, V> {
         self.slots.iter_mut().flatten()
     }
 
-    fn entry<'a>(&'a self, (key, slot): (&'a K, &usize)) -> Option<(&'a K, &'a V)> {
+    fn entry<'a>(&'a self, (key, slot): &'a (K, usize)) -> Option<(&'a K, &'a V)> {
         Some((key, self.slots.get(*slot)?.as_ref()?))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+    use std::ops::Bound::{Excluded, Included};
+
     use super::*;
 
     #[test]
@@ -207,6 +227,9 @@ mod tests {
             }
             assert_eq!(map.get(&key), expected.get(&key));
             assert!(map.iter().eq(&expected) && map.range(key..).eq(expected.range(key..)));
+            for range in [(Excluded(key / 2), Included(key)), (Included(key / 2), Excluded(key + 1))] {
+                assert!(map.range(range).rev().eq(expected.range(range).rev()));
+            }
             assert_eq!((map.len(), map.values_mut().count()), (expected.len(), expected.len()));
             assert!(map.slots.len() <= 40);
         }

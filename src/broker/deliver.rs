@@ -2,10 +2,9 @@
 
 use std::rc::Rc;
 
-use futures_util::future::join_all;
 
 use super::Broker;
-use crate::base::{ErrorCode, Result};
+use crate::base::{join_all, ErrorCode, Result};
 use crate::model::{Counts, GivenEnvelope, Notification};
 use crate::runtime::call::{Call, unexpected};
 use crate::verbs::deliver::delivery::refuse_given;

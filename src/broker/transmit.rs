@@ -2,12 +2,11 @@
 
 use std::rc::Rc;
 
-use futures_util::future::join_all;
 use futures_util::future::{Either, select};
 use serde::Serialize;
 
 use super::Broker;
-use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::base::{join_all, Error, ErrorCode, Instant, Result};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
 use crate::features::views::{Extent, QueryResult, View};

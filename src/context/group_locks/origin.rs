@@ -3,10 +3,9 @@
 use std::rc::Rc;
 
 use futures_channel::oneshot;
-use futures_util::future::join_all;
 
 use super::{Assumed, GroupLocks, Holders};
-use crate::base::{Instant, Result};
+use crate::base::{join_all, Instant, Result};
 use crate::context::lease::{Holding, LIFE};
 use crate::context::locks::{NoLock, Sharing};
 use crate::store::Tx;

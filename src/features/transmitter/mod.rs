@@ -9,12 +9,11 @@ mod slots;
 
 use std::rc::{Rc, Weak};
 
-use futures_util::future::join_all;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
-use crate::base::{EndpointId, Error, Instant, Result, doubled};
+use crate::base::{join_all, EndpointId, Error, Instant, Result, doubled};
 use crate::context::route::{Route, role_of};
 use crate::context::route_claims::ASK_AGAIN;
 use crate::features::transmitter::slots::Slots;
