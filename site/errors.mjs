@@ -1,10 +1,10 @@
-// Generates the table of docs/errors.md from the one in src/base/error.rs: `node site/errors.mjs`.
+// Generates the table of docs/errors.md from the one in src/base/error_code.rs: `node site/errors.mjs`.
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 const PAGE = new URL("../docs/errors.md", import.meta.url);
-const SOURCE = new URL("../src/base/error.rs", import.meta.url);
-const MARK = "<!-- Generated from src/base/error.rs by `node site/errors.mjs`. Do not edit below. -->\n";
+const SOURCE = new URL("../src/base/error_code.rs", import.meta.url);
+const MARK = "<!-- Generated from src/base/error_code.rs by `node site/errors.mjs`. Do not edit below. -->\n";
 
 /** The page as it should be. A code's first doc line is its meaning, and the others say what to do. */
 export function errorsPage() {
@@ -14,7 +14,7 @@ export function errorsPage() {
     return `| \`${name}\` | ${meaning} ${advice.join(" ")} | ${retryable === "true" ? "Yes" : "No"} | ${number} |`;
   });
   const unread = rows.split("\n").filter((row) => row && !row.startsWith("|"));
-  if (unread.length > 0) throw new Error(`src/base/error.rs: each code needs a doc line of meaning and one of advice:\n${unread.join("\n")}`);
+  if (unread.length > 0) throw new Error(`src/base/error_code.rs: each code needs a doc line of meaning and one of advice:\n${unread.join("\n")}`);
   const [introduction] = readFileSync(PAGE, "utf8").split(MARK);
   return `${introduction}${MARK}\n| Code | Meaning, and what to do | Retryable | Number |\n|---|---|---|---:|\n${rows}`;
 }

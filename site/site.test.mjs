@@ -14,7 +14,7 @@ const WIDE = 1400;
 const NARROW = 375;
 const TYPEDOC = ["index", "functions/openBroker", "classes/BrokerError", "interfaces/Conversation", "type-aliases/SendResult"]
   .map((name) => `api/pocket-broker/${name}.html`);
-const RUSTDOC = ["index", "client/struct.Transaction"].map((name) => `rust/pocket_broker/${name}.html`);
+const RUSTDOC = ["index", "struct.Transaction"].map((name) => `rust/pocket_broker/${name}.html`);
 
 let browser, server, page;
 before(async () => {

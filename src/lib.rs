@@ -23,44 +23,49 @@
 //!
 //! | To | See |
 //! |---|---|
-//! | Open a broker, with options | [`Client`], [`ClientBuilder`](client::ClientBuilder) |
-//! | Store, list, cancel and retry messages | [`Queue`](client::Queue), [`Enqueue`](client::Enqueue) |
-//! | Handle messages, and retry after a failure | [`WorkerBuilder`](client::WorkerBuilder), [`HandlerError`](client::HandlerError) |
-//! | Commit several changes together | [`Transaction`](client::Transaction) |
-//! | Exchange messages between two services | [`Service`](client::Service), [`Conversation`](client::Conversation) |
-//! | Configure delayed delivery | [`DelayedDelivery`](client::DelayedDelivery), [`DelayedStore`](client::DelayedStore) |
+//! | Open a broker, with options | [`Client`], [`ClientBuilder`] |
+//! | Store, list, cancel and retry messages | [`Queue`], [`Enqueue`] |
+//! | Handle messages, and retry after a failure | [`WorkerBuilder`], [`HandlerError`] |
+//! | Commit several changes together | [`Transaction`] |
+//! | Exchange messages between two services | [`Service`], [`Conversation`] |
+//! | Configure delayed delivery | [`DelayedDelivery`], [`DelayedStore`] |
 //! | Test without a browser | [`testing`] |
 //!
 //! # Cargo features
 //!
 //! `npm`, which is on by default, exports to JavaScript what the npm package of the same name needs. A Rust application
-//! does not need it, and is smaller with `default-features = false`.
+//! does not need it, and is smaller with `default-features = false`. `engine` is for the tests of this crate.
 
-// Only the package's exports use some parts of the engine. The default build finds what nothing uses.
-#![cfg_attr(not(feature = "npm"), allow(dead_code))]
+// Only the package's exports use some parts of the engine. The build that has them finds what nothing uses.
+#![cfg_attr(
+    not(all(feature = "npm", any(target_arch = "wasm32", feature = "engine"))),
+    allow(dead_code, unused_imports)
+)]
+// The module `engine` is the only way to many public items.
+#![cfg_attr(not(feature = "engine"), allow(unreachable_pub))]
 
 mod activation;
 mod base;
 mod broker;
+// Its items are documented at the root.
+#[cfg_attr(doc, doc(hidden))]
 pub mod client;
 mod context;
 mod features;
 mod model;
 mod rules;
 mod runtime;
-#[doc(hidden)]
-pub mod store;
+mod store;
 mod verbs;
 // Code depends on the target only here and in the `mod.rs` of `base`, `base::body`, `store` and `client`.
 #[cfg(all(target_arch = "wasm32", feature = "npm"))]
-#[doc(hidden)]
-pub mod wasm;
+mod wasm;
 #[cfg(target_arch = "wasm32")]
 mod web;
 mod work;
 
-#[doc(no_inline)]
-pub use client::{Client, testing};
+#[doc(inline)]
+pub use client::*;
 
 /// What most applications need: `use pocket_broker::prelude::*;`.
 pub mod prelude {
@@ -75,8 +80,8 @@ pub mod prelude {
     };
 }
 
-/// The [`prelude`], and what a [`DelayedStore`](client::DelayedStore) needs: `use pocket_broker::store_prelude::*;`.
-// In `prelude`, these names would be ambiguous beside `use pocket_broker::*` or `use web_time::*`.
+/// The [`prelude`], and what a [`DelayedStore`] needs: `use pocket_broker::store_prelude::*;`.
+// In `prelude`, `SystemTime` would be ambiguous beside `use web_time::*`.
 pub mod store_prelude {
     #[doc(no_inline)]
     pub use std::time::SystemTime;
@@ -87,76 +92,68 @@ pub mod store_prelude {
     pub use crate::prelude::*;
 }
 
-// The engine's own API. These paths are released, so they stay public.
-#[doc(hidden)]
-pub use self::{
-    base::circuit_breaker::BreakerState,
-    base::{body, clock, error, ids},
-    broker::deliver::MAX_INBOUND_CONVERSATIONS,
-    broker::transmit::Transmitted,
-    broker::{Broker, LOCK_TIMEOUT},
-    context::host::Host,
-    context::locks::{Guard, Locks, Sharing},
-    features::views::endpoints::{Endpoint, EndpointFilter},
-    features::views::groups::{ConversationGroup, HeldBy},
-    features::views::outcomes::OutcomeChanges,
-    features::views::pending_changes::PendingChanges,
-    features::views::queues::QueueInfo,
-    features::views::stats::{BrokerStats, Gauges},
-    features::views::transmission::TransmissionRow,
-    features::views::{Extent, Page},
-    model::archive::DropCause,
-    model::delayed::Delay,
-    model::delayed::settings::DelayedSettings,
-    model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode},
-    model::dependency::Dependency,
-    model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown},
-    model::history::{Assessment, History, Outage, Pause, Precedents, Report},
-    model::message::OutgoingMessage,
-    model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Subjects},
-    model::outcome::{MessageOutcome, OutcomeState},
-    model::pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState},
-    model::reason::Reason,
-    model::relay::{Receipt, RelayCheckpoint},
-    model::row_filter::RowFilter,
-    model::rows::{Message, Rows},
-    model::stats::Counts,
-    model::transmission::envelope::{Acknowledgement, MessageEnvelope},
-    model::transmission::inbound::{GivenBody, GivenEnvelope},
-    model::transmission::transport::{Refusal, Reply, SendResult, Transport},
-    model::{conversation, definitions, message},
-    runtime::batch::Cancelled,
-    runtime::core::Listener,
-    runtime::transaction::Transaction,
-    verbs::begin_dialog::{BeginDialog, ConversationInfo},
-    verbs::deliver::delivery::{DeliverContext, Delivery},
-    verbs::end_conversation::{EndError, EndOptions, EndResult},
-    verbs::enqueue::{DEDUPE_WINDOW, EnqueueOptions, PendingOptions},
-    verbs::move_conversation::Destination,
-    verbs::receive::ReceiveOptions,
-    verbs::redrive::FailedFilter,
-    verbs::relay::{Relayed, StagedRecord},
-    verbs::send::Send,
-    verbs::timer::TimerOptions,
-};
-#[expect(deprecated)]
-#[doc(hidden)]
-pub use broker::deprecated::{MOST_FROM_OUTSIDE, Notice, RoleNotice};
-#[cfg(feature = "audit")]
-#[doc(hidden)]
-pub use features::audit::audit;
-#[cfg(target_arch = "wasm32")]
-#[doc(hidden)]
-pub use web::browser_broker::BrowserBroker;
+/// The untyped layer below [`Client`], for the tests of this crate. It may change in any release.
+#[cfg(feature = "engine")]
+pub mod engine {
+    #[cfg(all(target_arch = "wasm32", feature = "npm"))]
+    pub use crate::wasm::{RawBroker, RawTransaction};
+    #[cfg(target_arch = "wasm32")]
+    pub use crate::web::browser_broker::BrowserBroker;
+    pub use crate::{
+        base::circuit_breaker::BreakerState,
+        base::{body, clock, error, ids},
+        broker::deliver::MAX_INBOUND_CONVERSATIONS,
+        broker::test_verbs::SendOptions,
+        broker::transmit::Transmitted,
+        broker::{Broker, LOCK_TIMEOUT},
+        context::host::Host,
+        context::locks::{Guard, Locks, Sharing},
+        features::audit::audit,
+        features::views::endpoints::{Endpoint, EndpointFilter},
+        features::views::groups::{ConversationGroup, HeldBy},
+        features::views::outcomes::OutcomeChanges,
+        features::views::pending_changes::PendingChanges,
+        features::views::queues::QueueInfo,
+        features::views::stats::{BrokerStats, Gauges},
+        features::views::transmission::TransmissionRow,
+        features::views::{Extent, Page},
+        model::archive::DropCause,
+        model::delayed::Delay,
+        model::delayed::settings::DelayedSettings,
+        model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode},
+        model::dependency::Dependency,
+        model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown},
+        model::history::{Assessment, History, Outage, Pause, Precedents, Report},
+        model::message::OutgoingMessage,
+        model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Subjects},
+        model::outcome::{MessageOutcome, OutcomeState},
+        model::pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState},
+        model::reason::Reason,
+        model::relay::{Receipt, RelayCheckpoint},
+        model::row_filter::RowFilter,
+        model::rows::{Message, Rows},
+        model::stats::Counts,
+        model::transmission::envelope::{Acknowledgement, MessageEnvelope},
+        model::transmission::inbound::{GivenBody, GivenEnvelope},
+        model::transmission::transport::{Refusal, Reply, SendResult, Sending, Transport},
+        model::{conversation, definitions, message},
+        runtime::batch::Cancelled,
+        runtime::core::Listener,
+        runtime::poller::IDLE as POLLER_IDLE,
+        runtime::transaction::Transaction,
+        verbs::begin_dialog::{BeginDialog, ConversationInfo},
+        verbs::deliver::delivery::{DeliverContext, Delivery},
+        verbs::end_conversation::{EndError, EndOptions, EndResult},
+        verbs::enqueue::{DEDUPE_WINDOW, EnqueueOptions},
+        verbs::move_conversation::Destination,
+        verbs::receive::ReceiveOptions,
+        verbs::redrive::FailedFilter,
+        verbs::relay::{Relayed, StagedRecord},
+        verbs::timer::TimerOptions,
+    };
 
-/// Without the feature `npm`, only this released path is left.
-#[cfg(all(target_arch = "wasm32", not(feature = "npm")))]
-#[doc(hidden)]
-pub mod wasm {
-    pub use crate::BrowserBroker;
+    /// The storage port and its adapters.
+    pub mod store {
+        pub use crate::store::*;
+    }
 }
-
-/// For the host of the tests, which keeps this sleep apart from heartbeats.
-#[cfg(feature = "audit")]
-#[doc(hidden)]
-pub const POLLER_IDLE: f64 = runtime::poller::IDLE;

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{env, fs};
 
-use pocket_broker::conversation::State;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::conversation::State;
+use pocket_broker::engine::error::ErrorCode;
 use serde_derive_internals::ast::{Container, Data, Field, Style, Variant};
 use serde_derive_internals::attr::TagType;
 use serde_derive_internals::name::MultiName;

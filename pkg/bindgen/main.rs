@@ -45,10 +45,15 @@ fn shorten(names: Vec<&mut String>) -> Vec<(String, String)> {
     let mut renamed = Vec::new();
     let mut counts = HashMap::<String, u32>::new();
     for name in names {
-        let Some((stem, _)) = name.rsplit_once('_').filter(|(_, hash)| u64::from_str_radix(hash, 16).is_ok() && hash.len() == 16) else { continue };
+        let Some((stem, _)) =
+            name.rsplit_once('_').filter(|(_, hash)| u64::from_str_radix(hash, 16).is_ok() && hash.len() == 16)
+        else {
+            continue;
+        };
         let count = counts.entry(stem.into()).or_default();
         *count += 1;
-        let short = if renamed.is_empty() { format!("{stem}_{:x}", hasher.finish()) } else { format!("{stem}_{count}") };
+        let short =
+            if renamed.is_empty() { format!("{stem}_{:x}", hasher.finish()) } else { format!("{stem}_{count}") };
         renamed.push((std::mem::replace(name, short.clone()), short));
     }
     renamed

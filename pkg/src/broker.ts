@@ -226,7 +226,7 @@ export class PocketBroker extends Target implements Broker {
 
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
     const [name, which] = reading(() => [text(queue, "queue"), retryFilter(filter)] as const);
-    return this.#inTurn((raw) => raw.changePending(name, which, true));
+    return this.#inTurn((raw) => raw.retryNow(name, which));
   }
 
   async retryWith(queue: string, messageId: MessageId, body: unknown): Promise<boolean> {
@@ -235,12 +235,12 @@ export class PocketBroker extends Target implements Broker {
 
   async returnToSource(filter?: FailedFilter): Promise<number> {
     const which = reading(() => redriveFilter(filter));
-    return this.#inTurn((raw) => raw.unbury(which, false));
+    return this.#inTurn((raw) => raw.redrive(which, false));
   }
 
   async discardFailed(filter: FailedFilter): Promise<number> {
     const which = reading(() => discardFilter(filter));
-    return this.#inTurn((raw) => raw.unbury(which, true));
+    return this.#inTurn((raw) => raw.redrive(which, true));
   }
 
   async purgeArchive(before: Instant): Promise<number> {

@@ -259,7 +259,7 @@ impl Conclusion<'_> {
             let written = match failed.cloned() {
                 Some(Failed { failure, report, policy, .. }) => {
                     let policy = policy.unwrap_or_else(|| activation.settings.policy.clone());
-                    tx.count_failure(failure, policy.recoverability, report, policy.holds).await
+                    tx.recover(failure, policy.recoverability, report, policy.holds).await
                 }
                 None => tx.commit().await.map(|()| None),
             };

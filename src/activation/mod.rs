@@ -79,6 +79,7 @@ pub(crate) struct Call {
     /// They were received in a commit, whose notification has told the live views.
     pub(crate) is_announced: bool,
     /// Of a retry: the [`Handled::context`] of the call that it repeats, or null for a half of that.
+    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "only the package recalls requests"))]
     pub(crate) earlier: Value,
 }
 

@@ -43,7 +43,3 @@ impl fmt::Debug for RealTime {
 
 /// How many milliseconds the clocks of two contexts on one machine may differ, because browsers blur them.
 pub(crate) const BLUR: f64 = 1_000.0;
-
-/// The released name of [`RealTime`].
-#[deprecated(note = "renamed to `RealTime`")]
-pub type Pulse = RealTime;

@@ -87,18 +87,7 @@ pub struct EndpointId {
     pub role: Role,
 }
 
-/// The released name of [`EndpointId`].
-#[deprecated(note = "renamed to `EndpointId`")]
-pub type SideId = EndpointId;
-
 impl EndpointId {
-    /// The released name of [`EndpointId::peer`].
-    #[deprecated(note = "renamed to `peer`")]
-    #[must_use]
-    pub fn far(self) -> Self {
-        self.peer()
-    }
-
     /// The number used in keys: 2 × conversation, plus 1 for the target.
     pub fn number(self) -> u64 {
         self.conversation * 2 + u64::from(self.role == Role::Target)

@@ -28,7 +28,8 @@ impl<K> Sorted<K> {
         K: Borrow<Q>,
     {
         let chunk = self.chunks.partition_point(|chunk| chunk.last().is_some_and(|(last, _)| last.borrow() < key));
-        match self.chunks.get(chunk).map_or(Err(0), |keys| keys.binary_search_by(|(other, _)| other.borrow().cmp(key))) {
+        match self.chunks.get(chunk).map_or(Err(0), |keys| keys.binary_search_by(|(other, _)| other.borrow().cmp(key)))
+        {
             Ok(index) => Ok((chunk, index)),
             Err(index) => Err((chunk, index)),
         }

@@ -22,8 +22,16 @@ use crate::features::custom_store::api::initialize_store;
 use crate::rules::definitions::load::check_codec;
 use crate::runtime::core::Core;
 
-#[doc(hidden)]
 impl Broker {
+    /// Opens the broker of a database. An empty database gets its instance id and the built-in definitions.
+    ///
+    /// # Errors
+    /// Storage errors; `StorageCorrupt`.
+    #[cfg(any(feature = "engine", not(target_arch = "wasm32")))]
+    pub async fn open(host: Host) -> Result<Self> {
+        Self::open_with_codec(host, Value::undefined()).await
+    }
+
     /// As [`Broker::open`]. A new database stores `codec`, and an existing one refuses another.
     pub async fn open_with_codec(host: Host, codec: Value) -> Result<Self> {
         let (core, due) = Core::open(host, codec).await?;

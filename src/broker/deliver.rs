@@ -2,9 +2,8 @@
 
 use std::rc::Rc;
 
-
 use super::Broker;
-use crate::base::{join_all, ErrorCode, Result};
+use crate::base::{ErrorCode, Result, join_all};
 use crate::model::{Counts, GivenEnvelope, Notification};
 use crate::runtime::call::{Call, unexpected};
 use crate::verbs::deliver::delivery::refuse_given;
@@ -14,13 +13,6 @@ use crate::verbs::{Answer, Deliver, DeliverContext, Delivery, Verb};
 pub const MAX_INBOUND_CONVERSATIONS: u64 = 10_000;
 
 impl Broker {
-    /// Sets the limit, per queue, on unfinished conversations that remote brokers began.
-    #[must_use]
-    pub fn with_max_inbound_conversations(mut self, max: u64) -> Self {
-        self.max_inbound = max;
-        self
-    }
-
     /// Accepts envelopes from remote brokers. Returns one [`Delivery`] per envelope, in order, after the commit. A
     /// malformed or forbidden envelope is refused with a reason. One that can't be stored now gets [`Delivery::Later`]
     /// and must be delivered again.
@@ -36,8 +28,7 @@ impl Broker {
                 Ok(envelope) => {
                     let (shown, context) = (given.shown(), Rc::clone(&context));
                     let is_early = given.has_flag("early");
-                    let refuses_early = given.has_flag("refusesEarly");
-                    Ok(Deliver { envelope, is_early, refuses_early, shown, context, max: self.max_inbound })
+                    Ok(Deliver { envelope, is_early, shown, context, max: self.max_inbound })
                 }
                 Err(refusal) => Err(refuse_given(&given, &refusal, &mut notification)),
             })

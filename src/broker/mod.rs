@@ -15,12 +15,15 @@ macro_rules! extract {
 
 mod codec;
 pub(crate) mod deliver;
-pub(crate) mod deprecated;
 mod lifecycle;
 mod outcomes;
 mod pending;
 mod relay;
 mod signals;
+#[cfg(feature = "engine")]
+mod test_calls;
+#[cfg(feature = "engine")]
+pub(crate) mod test_verbs;
 pub(crate) mod transmit;
 mod verbs;
 mod views;
@@ -29,13 +32,12 @@ use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
-use crate::base::{Error, Result, Value};
+use crate::base::{Error, Result};
 use crate::broker::deliver::MAX_INBOUND_CONVERSATIONS;
-use crate::context::host::Host;
 use crate::features::custom_store::leader::keep_polling_store;
 use crate::features::custom_store::poller::poll_store;
 use crate::features::transmitter::keep_transmitting;
-use crate::model::{Definitions, Limits, QueueLimits, QueueOptions, ServiceChange, Tally, Validation};
+use crate::model::{Definitions, Tally, Validation};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, unexpected, with_groups};
 use crate::runtime::core::{Core, Listener};
@@ -71,14 +73,6 @@ impl fmt::Debug for Broker {
 }
 
 impl Broker {
-    /// Opens the broker of a database. An empty database gets its instance id and the built-in definitions.
-    ///
-    /// # Errors
-    /// Storage errors; `StorageCorrupt`.
-    pub async fn open(host: Host) -> Result<Self> {
-        Self::open_with_codec(host, Value::undefined()).await
-    }
-
     /// Another broker that shares this one's connection, cached definitions and group commits.
     #[must_use]
     pub fn another(&self) -> Self {
@@ -125,7 +119,6 @@ impl Broker {
     }
 
     /// Calls `listener` with the notifications of this context's commits, until the broker is closed.
-    /// `BrowserBroker::on_change` covers other tabs too.
     pub fn listen(&self, listener: Listener) {
         self.listeners.borrow_mut().push(self.core.listen(listener));
     }
@@ -135,24 +128,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`, `DefinitionConflict`, `QueueNotFound`, `ContractNotFound`, `MessageTypeNotFound`.
     pub async fn define(&self, definitions: Definitions) -> Result<()> {
-        self.call(Call::Verb(Verb::Define(definitions, Vec::new())), None).await.map(drop)
-    }
-
-    /// `ALTER QUEUE`: sets the options that are given.
-    ///
-    /// # Errors
-    /// `QueueNotFound`.
-    pub async fn alter_queue(&self, name: &str, options: QueueOptions) -> Result<()> {
-        self.call(Call::Verb(Verb::AlterQueue(name.into(), options, Limits::default())), None).await.map(drop)
-    }
-
-    /// Sets the default time to live of a queue's messages, or its maximum length.
-    ///
-    /// # Errors
-    /// `QueueNotFound`, `InvalidArgument`.
-    pub async fn limit_queue(&self, name: &str, limits: QueueLimits) -> Result<()> {
-        let limits = Limits { time_to_live: limits.time_to_live, max_length: limits.max_length, keep_outcomes: None };
-        self.call(Call::Verb(Verb::AlterQueue(name.into(), QueueOptions::default(), limits)), None).await.map(drop)
+        self.call(Call::Verb(Verb::Define(definitions)), None).await.map(drop)
     }
 
     /// `DROP QUEUE`. Also drops the queue's own service.
@@ -161,14 +137,6 @@ impl Broker {
     /// `QueueNotFound`; `InUse` while another service is on it or an endpoint is left; `InvalidArgument` for "error".
     pub async fn drop_queue(&self, name: &str) -> Result<()> {
         self.call(Call::Verb(Verb::DropQueue(name.into())), None).await.map(drop)
-    }
-
-    /// `ALTER SERVICE`: changes its contracts or its queue. Its endpoints and rows move with it.
-    ///
-    /// # Errors
-    /// `ServiceNotFound`, `QueueNotFound`, `ContractNotFound`, `InvalidArgument` for a queue's own service.
-    pub async fn alter_service(&self, name: &str, change: ServiceChange) -> Result<()> {
-        self.call(Call::Verb(Verb::AlterService(name.into(), change)), None).await.map(drop)
     }
 
     /// `DROP SERVICE`: deletes its endpoints and their rows, and sends an Error to each peer.
@@ -185,16 +153,6 @@ impl Broker {
     /// Storage errors.
     pub async fn purge_archive(&self, before: f64) -> Result<u64> {
         extract!(self.call(Call::Verb(Verb::PurgeArchive(before)), None).await?, Answer::Count(rows) => rows)
-    }
-
-    /// Moves messages from the error queue back to where they failed, ahead of the messages there. A message stays if
-    /// its source has since been dropped or ended. Those that handlers have left on hold are retried in their place.
-    /// Returns how many were moved or retried.
-    ///
-    /// # Errors
-    /// `InvalidArgument`; storage errors.
-    pub async fn return_to_source(&self, filter: &FailedFilter) -> Result<u64> {
-        self.redrive(filter, None, None, false).await
     }
 
     /// Deletes messages from the error queue, and those that handlers have left on hold. Returns how many.

@@ -22,26 +22,12 @@ use crate::verbs::{Answer, Verb};
 
 impl Broker {
     /// The messages of a queue that are not done: first those in the error queue, then those in the queue, then the
-    /// delayed ones. With a key, the cost does not depend on the other keys.
+    /// delayed ones. With a key, the cost does not depend on the other keys. With `state`, only the messages in that state.
     ///
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`; `NotSupported` if a custom delayed message store can't list its messages;
     /// `DelayedStoreFailed` if it fails, and is known to have a message of the queue.
     pub async fn pending(
-        &self,
-        queue: &str,
-        filter: &PendingFilter,
-        position: Option<&[f64]>,
-        extent: Extent,
-    ) -> Result<Page<PendingMessage>> {
-        self.pending_with(queue, filter, None, position, extent).await
-    }
-
-    /// [`pending`](Self::pending), with `state` only for the messages in that state.
-    ///
-    /// # Errors
-    /// As `pending`.
-    pub async fn pending_with(
         &self,
         queue: &str,
         filter: &PendingFilter,
@@ -57,7 +43,7 @@ impl Broker {
         self.query_pending(PendingQuery { listed, ..PendingQuery::new(queue, filter, state) }, position, extent).await
     }
 
-    /// The length of the list of [`pending_with`](Self::pending_with). Without a filter, a state and a custom delayed
+    /// The length of the list of [`pending`](Self::pending). Without a filter, a state and a custom delayed
     /// message store, it reads counters and no message.
     ///
     /// # Errors
@@ -71,10 +57,10 @@ impl Broker {
         {
             return Ok(known);
         }
-        Ok(count(self.pending_with(queue, filter, state, None, Extent::All).await?.rows.len()))
+        Ok(count(self.pending(queue, filter, state, None, Extent::All).await?.rows.len()))
     }
 
-    /// What has changed in the list of [`pending_with`](Self::pending_with). `since` is the
+    /// What has changed in the list of [`pending`](Self::pending). `since` is the
     /// [`version`](PendingChanges::version) of the last call with the same arguments, or empty for the whole list.
     /// It reads only the keys that have changed, unless those are many or the broker has a custom delayed message store.
     ///
@@ -107,50 +93,22 @@ impl Broker {
         extract!(result, QueryResult::PendingChanges(changes) => changes)
     }
 
-    /// Removes enqueued messages in any state, and returns how many. A message that a transaction has received is not
-    /// counted, and the call does not wait for it: its attempt may commit, but there is no other. Messages of dialogs are left.
+    /// Removes enqueued messages, and returns how many. Messages of dialogs are left.
+    ///
+    /// The call does not wait for a message that a transaction has received. Without `running`, that message is not counted:
+    /// its attempt may commit, but there is no other. With `running`, the transaction's commit fails with
+    /// `TransactionClosed`, unless it comes first. `Transaction::check_received` tells it earlier.
     ///
     /// # Errors
     /// As [`Broker::pending`].
-    pub async fn cancel_pending(&self, queue: &str, filter: &PendingFilter) -> Result<u64> {
-        self.cancel_pending_with(queue, filter, None).await
-    }
-
-    /// [`cancel_pending`](Self::cancel_pending), with `state` only for the messages in that state.
-    ///
-    /// # Errors
-    /// As `cancel_pending`.
-    pub async fn cancel_pending_with(
+    pub async fn cancel_pending(
         &self,
         queue: &str,
         filter: &PendingFilter,
         state: Option<PendingState>,
+        running: bool,
     ) -> Result<u64> {
-        self.cancel_as(queue, filter, state, Action::Cancel).await
-    }
-
-    /// [`cancel_pending_with`](Self::cancel_pending_with), also for messages that a transaction has received. That
-    /// transaction's commit fails with `TransactionClosed`; it learns of it earlier from
-    /// [`Transaction::check_received`](crate::Transaction::check_received). If it commits first, its messages are not counted.
-    ///
-    /// # Errors
-    /// As `cancel_pending`.
-    pub async fn cancel_running(
-        &self,
-        queue: &str,
-        filter: &PendingFilter,
-        state: Option<PendingState>,
-    ) -> Result<u64> {
-        self.cancel_as(queue, filter, state, Action::CancelRunning).await
-    }
-
-    async fn cancel_as(
-        &self,
-        queue: &str,
-        filter: &PendingFilter,
-        state: Option<PendingState>,
-        action: Action,
-    ) -> Result<u64> {
+        let action = if running { Action::CancelRunning } else { Action::Cancel };
         let count = self.change_pending(queue, filter, state, action).await?;
         if self.core.host.delayed_store.is_none()
             || !PendingState::Delayed.matches(state)
@@ -194,20 +152,7 @@ impl Broker {
     ///
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
-    pub async fn retry_now(&self, queue: &str, filter: &PendingFilter) -> Result<u64> {
-        self.retry_now_with(queue, filter, None).await
-    }
-
-    /// [`retry_now`](Self::retry_now), with `state` only for the messages in that state.
-    ///
-    /// # Errors
-    /// As `retry_now`.
-    pub async fn retry_now_with(
-        &self,
-        queue: &str,
-        filter: &PendingFilter,
-        state: Option<PendingState>,
-    ) -> Result<u64> {
+    pub async fn retry_now(&self, queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Result<u64> {
         self.change_pending(queue, filter, state, Action::Retry).await
     }
 
@@ -312,7 +257,7 @@ impl Broker {
         let mut count = 0;
         let mut position = None;
         loop {
-            let page = self.pending_with(queue, filter, state, position.as_deref(), Extent::Page).await?;
+            let page = self.pending(queue, filter, state, position.as_deref(), Extent::Page).await?;
             let mut addresses = Vec::new();
             for message in page.rows.iter().filter(|message| ids.binary_search(&message.message_id).is_ok()) {
                 addresses.extend(message.address);

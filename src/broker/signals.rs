@@ -3,17 +3,28 @@
 use std::rc::Rc;
 
 use super::Broker;
-use crate::model::{ElectionMessage, Thrown};
+use crate::model::{Notification, Resumed, Thrown};
 
 impl Broker {
-    /// Reports that another context committed changes to these queues.
-    pub fn on_commit(&self, queues: &[Rc<str>]) {
-        self.core.on_commit(queues, None);
-    }
-
-    /// Reports that another context released a group.
-    pub fn on_release(&self) {
-        self.core.locks.wake();
+    /// Wakes whatever a notification of another context concerns.
+    pub fn on_notification(&self, notification: &Notification) {
+        let core = &self.core;
+        if notification.released {
+            core.locks.wake();
+        }
+        if let Some(message) = &notification.role {
+            core.on_election_message(message);
+        }
+        if let Some(Resumed { queue: None, .. }) = notification.resumed {
+            core.resume_running(&[]);
+            core.transmission.resume_running();
+        }
+        if notification.is_of_commit() {
+            core.note_other_context(&notification.queues);
+            core.wake.notify(&notification.queues, notification.subjects.names());
+        }
+        core.tell_observers(notification);
+        core.wake_tasks(notification);
     }
 
     /// Wakes waiting calls, so that they check whether they were cancelled.
@@ -40,26 +51,6 @@ impl Broker {
         self.core.store_poller.close();
         self.core.transmission.close();
         self.core.unrouted.closing.notify();
-    }
-
-    /// Reports that another context committed work that is due at a time.
-    pub fn on_due(&self, at: f64) {
-        self.core.poll_by(at);
-    }
-
-    /// Reports that another context committed work for the custom delayed message store.
-    pub fn on_handoff(&self) {
-        self.core.wake_store_poller();
-    }
-
-    /// Reports that another context committed messages to transmit.
-    pub fn on_outgoing(&self) {
-        self.core.transmit_by();
-    }
-
-    /// Passes on another context's leader election message.
-    pub fn on_election_message(&self, message: &ElectionMessage) {
-        self.core.on_election_message(message);
     }
 
     /// Publishes a critical error, one that no message caused, to the open brokers of all contexts.

@@ -6,7 +6,7 @@ use futures_util::future::{Either, select};
 use serde::Serialize;
 
 use super::Broker;
-use crate::base::{join_all, Error, ErrorCode, Instant, Result};
+use crate::base::{Error, ErrorCode, Instant, Result, join_all};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
 use crate::features::views::{Extent, QueryResult, View};
@@ -91,15 +91,6 @@ impl Broker {
         extract!(result, QueryResult::Transmittable(is_transmittable) => is_transmittable)
     }
 
-    /// Ends the waits of messages that handlers have postponed, except those that a server asked for. A message
-    /// whose attempt is running skips the wait that would follow it.
-    ///
-    /// # Errors
-    /// Storage errors.
-    pub async fn resume(&self) -> Result<()> {
-        self.end_waits(Resume::All { failed_in: Vec::new() }).await
-    }
-
     /// [`resume`](Self::resume) for the conversations with these handles. A handle that names none is ignored.
     ///
     /// # Errors
@@ -123,7 +114,7 @@ impl Broker {
     /// `InvalidArgument`, `QueueNotFound`; storage errors.
     pub async fn pause_destination(&self, queue: &str, destination: &str, until: Instant) -> Result<()> {
         if !until.is_finite() {
-            return Err(Error::invalid_argument("until", "must be a finite number of epoch milliseconds"));
+            return Err(Error::invalid_instant("until"));
         }
         let pause = Pause { destination: destination.into(), since: self.core.host.clock.now(), until };
         self.call(Call::Verb(Verb::Pause(BeginPause { queue: queue.into(), pause })), None).await.map(drop)

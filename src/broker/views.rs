@@ -5,14 +5,11 @@ use std::rc::Rc;
 use super::Broker;
 use crate::base::{Instant, Result};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter};
-use crate::features::views::groups::ConversationGroup;
-use crate::features::views::queues::QueueInfo;
 use crate::features::views::stats::BrokerStats;
 use crate::features::views::transmission::TransmissionRow;
 use crate::features::views::{Extent, Page, QueryResult, View, query};
-use crate::model::{DelayedFilter, DelayedMessage, RowFilter, RowQuery, Rows};
+use crate::model::{DelayedFilter, DelayedMessage, RowFilter, Rows};
 use crate::runtime::breakers::Operation;
-use crate::verbs::FailedFilter;
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.
@@ -30,38 +27,6 @@ impl Broker {
         extract!(result, QueryResult::Rows(page) => page)
     }
 
-    /// [`select`](Self::select) for the rows that were enqueued with a key, also in an error queue. The cost does not
-    /// depend on the other keys.
-    ///
-    /// # Errors
-    /// `QueueNotFound`, `InvalidArgument`.
-    pub async fn select_by_key(
-        &self,
-        queue: &str,
-        key: &str,
-        filter: &RowFilter,
-        position: Option<&[f64]>,
-        extent: Extent,
-    ) -> Result<Page<Rows>> {
-        let view = View::Select(queue.into(), RowQuery { filter: filter.clone(), key: Some(key.into()) });
-        extract!(self.see(&view, position, extent).await?, QueryResult::Rows(page) => page)
-    }
-
-    /// The rows of all error queues: the configured one, "error", and any other that holds failed messages. Then the
-    /// messages that handlers have left on hold, oldest first, to which `limit` and `reverse` do not apply.
-    ///
-    /// # Errors
-    /// `InvalidArgument`.
-    pub async fn select_failed(
-        &self,
-        filter: &RowFilter,
-        position: Option<&[f64]>,
-        extent: Extent,
-    ) -> Result<Page<Rows>> {
-        let result = self.see(&View::SelectFailed(filter.into(), FailedFilter::default()), position, extent).await?;
-        extract!(result, QueryResult::Rows(page) => page)
-    }
-
     /// How many rows [`Broker::select`] would return.
     ///
     /// # Errors
@@ -69,14 +34,6 @@ impl Broker {
     pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
         let result = self.see(&View::Count(queue.into(), filter.into()), None, Extent::All).await?;
         extract!(result, QueryResult::Count(count) => count)
-    }
-
-    /// Every queue.
-    ///
-    /// # Errors
-    /// Storage errors.
-    pub async fn queues(&self) -> Result<Vec<QueueInfo>> {
-        extract!(self.see(&View::Queues, None, Extent::All).await?, QueryResult::Queues(queues) => queues)
     }
 
     /// What this broker has done since it was opened, and what the database holds.
@@ -99,20 +56,6 @@ impl Broker {
     ) -> Result<Page<Endpoint>> {
         let result = self.see(&View::Conversations(filter.clone()), position, extent).await?;
         extract!(result, QueryResult::Endpoints(page) => page)
-    }
-
-    /// The conversation groups of one service or of all, and whether they are locked.
-    ///
-    /// # Errors
-    /// Storage errors.
-    pub async fn groups(
-        &self,
-        service: Option<&str>,
-        position: Option<&[f64]>,
-        extent: Extent,
-    ) -> Result<Page<ConversationGroup>> {
-        let result = self.see(&View::Groups(service.map(Rc::from)), position, extent).await?;
-        extract!(result, QueryResult::Groups(page) => page)
     }
 
     /// One endpoint; `None` when it is gone.
@@ -159,22 +102,6 @@ impl Broker {
     ) -> Result<Page<DelayedMessage>> {
         let view = View::Delayed(filter.clone(), Vec::new());
         extract!(self.see(&view, position, extent).await?, QueryResult::Delayed(page) => page)
-    }
-
-    /// How many delayed messages are waiting.
-    ///
-    /// # Errors
-    /// Storage errors.
-    pub async fn count_delayed(&self) -> Result<u64> {
-        extract!(self.see(&View::CountDelayed, None, Extent::All).await?, QueryResult::Count(count) => count)
-    }
-
-    /// When the first delayed message is due.
-    ///
-    /// # Errors
-    /// Storage errors.
-    pub async fn next_delayed(&self) -> Result<Option<Instant>> {
-        extract!(self.see(&View::NextDelayed, None, Extent::All).await?, QueryResult::Next(next) => next)
     }
 
     /// When something is due next: a delayed message, a timer, a lifetime, a retry.

@@ -31,7 +31,7 @@ pub(super) async fn cancel(broker: &Broker, queue: &str, filter: &Filter) -> Res
     }
     #[cfg(target_arch = "wasm32")]
     super::outbox::cancel_staged(broker, queue, filter).await;
-    let count = broker.cancel_pending_with(queue, &filter.messages, filter.state).await?;
+    let count = broker.cancel_pending(queue, &filter.messages, filter.state, false).await?;
     let PendingFilter { key, message_id } = filter.messages.clone();
     if key.is_some() || !PendingState::Failed.matches(filter.state) || (message_id.is_some() && count > 0) {
         return Ok(count);
@@ -52,15 +52,15 @@ async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter) -> Result
     }
     let mut count = 0;
     if filter.state.is_none() {
-        count += broker.cancel_pending_with(queue, &filter.messages, None).await?;
+        count += broker.cancel_pending(queue, &filter.messages, None, false).await?;
     }
-    let left = broker.pending_with(queue, &filter.messages, None, None, Extent::All).await?;
+    let left = broker.pending(queue, &filter.messages, None, None, Extent::All).await?;
     for row in filter.listed(&left.rows) {
         let message_id = Some(Rc::clone(&row.message_id));
         count += if row.failed.is_some() {
             discard(message_id).await?
         } else {
-            broker.cancel_pending_with(queue, &PendingFilter { key: None, message_id }, None).await?
+            broker.cancel_pending(queue, &PendingFilter { key: None, message_id }, None, false).await?
         };
     }
     Ok(count)

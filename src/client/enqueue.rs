@@ -12,7 +12,7 @@ use super::id::MessageId;
 use super::scope::Scope;
 use super::time::{instant, millis};
 use crate::model::{Delay, Dependency};
-use crate::verbs::{self, EnqueueOptions, PendingOptions, Verb};
+use crate::verbs::{self, EnqueueOptions, Verb};
 
 /// A message for a queue. Awaiting it stores the message and gives its [`MessageId`].
 ///
@@ -37,16 +37,13 @@ pub struct Enqueue {
     queue: Rc<str>,
     draft: Draft,
     options: EnqueueOptions,
-    pending: PendingOptions,
-    after: Vec<Dependency>,
 }
 
 awaitable!(Enqueue => MessageId);
 
 impl Enqueue {
     pub(super) fn new(scope: Scope, queue: &Rc<str>, body: &impl Serialize) -> Self {
-        let (options, pending, after) = Default::default();
-        Self { scope, queue: Rc::clone(queue), draft: Draft::new(body), options, pending, after }
+        Self { scope, queue: Rc::clone(queue), draft: Draft::new(body), options: EnqueueOptions::default() }
     }
 
     /// Messages with the same key are handled in order, and do not hold up other keys. All messages without a key share
@@ -83,7 +80,7 @@ impl Enqueue {
     /// Removes the pending messages of its [`key`](Self::key) in the same commit. One whose handler is running gets no
     /// further attempt.
     pub fn replace(mut self) -> Self {
-        self.pending.replace = true;
+        self.options.replace = true;
         self
     }
 
@@ -96,14 +93,14 @@ impl Enqueue {
 
     /// [`after`](Self::after) for a key of another queue.
     pub fn after_in(mut self, queue: impl AsRef<str>, key: impl Display) -> Self {
-        self.after.push(Dependency { queue: queue.as_ref().into(), key: key.to_string().into() });
+        self.options.after.push(Dependency { queue: queue.as_ref().into(), key: key.to_string().into() });
         self
     }
 
     /// If the message is not handled within this time, it expires and moves to the error queue. The time counts from the
     /// end of its delay. `Duration::MAX` means never.
     pub fn time_to_live(mut self, time: Duration) -> Self {
-        self.pending.time_to_live = Some(millis(time));
+        self.options.time_to_live = Some(millis(time));
         self
     }
 
@@ -126,7 +123,7 @@ impl Enqueue {
     pub(super) fn finish(self) -> Result<(Scope, MessageId, verbs::Enqueue)> {
         let message = self.draft.finish(&*self.scope.connection.core.host.ids)?;
         let id = MessageId(message.id);
-        let enqueue = verbs::Enqueue::new(self.queue, vec![message], (self.options, self.pending), self.after);
+        let enqueue = verbs::Enqueue::new(self.queue, vec![message], self.options);
         Ok((self.scope, id, enqueue))
     }
 

@@ -3,17 +3,36 @@
 use std::cell::Cell;
 use std::fmt;
 
-use crate::base::{Error, ErrorCode};
+use num_traits::ToPrimitive;
+
+use super::id::{ConversationHandle, MessageId};
+use crate::base::error::words_of;
+use crate::base::{Error, ErrorCode, Means};
 
 /// The result of a call.
 pub type Result<T, E = ClientError> = std::result::Result<T, E>;
 
 /// Why a call has failed. Besides the codes that it lists, any call can fail with `Closed` or an error of the storage.
+///
+/// Decide by [`code`](Self::code) and by facts such as [`queue`](Self::queue). The text is for people, and may change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientError {
     code: ErrorCode,
     message: String,
-    operation: Option<Box<str>>,
+    facts: Box<Facts>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Facts {
+    operation: Option<String>,
+    argument: Option<String>,
+    queue: Option<String>,
+    service: Option<String>,
+    contract: Option<String>,
+    message_type: Option<String>,
+    conversation: Option<ConversationHandle>,
+    message_id: Option<MessageId>,
+    limit: Option<u64>,
 }
 
 thread_local! {
@@ -31,17 +50,18 @@ impl ClientError {
     }
 
     pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), operation: None }
+        Self { code, message: message.into(), facts: Box::default() }
     }
 
-    pub(super) fn during(self, operation: &str) -> Self {
-        Self { operation: Some(operation.into()), ..self }
+    pub(super) fn during(mut self, operation: &str) -> Self {
+        self.facts.operation = Some(operation.into());
+        self
     }
 
     /// In [`on_critical_error`](super::ClientBuilder::on_critical_error): what keeps failing, as the `source` of
     /// JavaScript's `critical-error`. The circuit breakers give "store", "fetch", "dispatch" or "recovery".
     pub fn operation(&self) -> Option<&str> {
-        self.operation.as_deref()
+        self.facts.operation.as_deref()
     }
 
     /// The kind of error. JavaScript has the same codes.
@@ -53,12 +73,67 @@ impl ClientError {
     pub fn is_retryable(&self) -> bool {
         self.code.is_retryable()
     }
+
+    /// With `InvalidArgument`: the argument or option at fault, such as "time_to_live".
+    pub fn argument(&self) -> Option<&str> {
+        self.facts.argument.as_deref()
+    }
+
+    /// The queue that is missing, full, off or in use.
+    pub fn queue(&self) -> Option<&str> {
+        self.facts.queue.as_deref()
+    }
+
+    /// The service that is missing or in use, or that uses the queue.
+    pub fn service(&self) -> Option<&str> {
+        self.facts.service.as_deref()
+    }
+
+    /// The contract that is missing or invalid, or that does not allow the message.
+    pub fn contract(&self) -> Option<&str> {
+        self.facts.contract.as_deref()
+    }
+
+    /// The message type that is missing, or may not be sent.
+    pub fn message_type(&self) -> Option<&str> {
+        self.facts.message_type.as_deref()
+    }
+
+    /// The conversation that is missing, or whose state or lifetime does not allow the call.
+    pub fn conversation(&self) -> Option<ConversationHandle> {
+        self.facts.conversation
+    }
+
+    /// The message that could not be changed.
+    pub fn message_id(&self) -> Option<MessageId> {
+        self.facts.message_id
+    }
+
+    /// With `QueueFull`: the most messages that the queue holds.
+    pub fn limit(&self) -> Option<u64> {
+        self.facts.limit
+    }
 }
 
 #[doc(hidden)]
 impl From<Error> for ClientError {
     fn from(error: Error) -> Self {
-        Self::new(error.code(), with_rust_names(&error.to_string()))
+        let detail = |name| error.details().iter().find(|(other, _)| *other == name).map(|(_, value)| value);
+        let text = |name| detail(name)?.text();
+        let definition = |name, missing| text(if error.code() == missing { "name" } else { name });
+        let facts = Facts {
+            operation: None,
+            argument: text("argument").as_deref().map(name_of),
+            queue: definition("queue", ErrorCode::QueueNotFound),
+            service: definition("service", ErrorCode::ServiceNotFound),
+            contract: definition("contract", ErrorCode::ContractNotFound),
+            message_type: definition("messageType", ErrorCode::MessageTypeNotFound),
+            conversation: text("handle").and_then(|handle| handle.parse().ok()),
+            message_id: text("messageId").and_then(|id| id.parse().ok()),
+            limit: detail("maxLength").and_then(|limit| limit.number()?.to_u64()),
+        };
+        let message = error.worded(|key| format!("`{}`", name_of(key)), ending);
+        Self { code: error.code(), message, facts: Box::new(facts) }
     }
 }
 
@@ -71,63 +146,70 @@ impl fmt::Display for ClientError {
 
 impl std::error::Error for ClientError {}
 
-/// The engine's texts name the functions, options and units of the npm package.
-pub(super) fn with_rust_names(text: &str) -> String {
-    const NAMES: &[(&str, &str)] = &[
-        (" openBroker.", " `Client::builder`."),
-        ("with define or alterQueue", "with `Client::queue`"),
-        ("limit with alterQueue", "limit with `Client::queue`"),
-        ("with broker.define,", "with `Client::queue`, `Client::service` or `ServiceBuilder::contract`,"),
-        ("with deleteBroker", "with `Client::delete`"),
-        ("with retryNow,", "with `retry_now`,"),
-        ("`ordered: false`", "`unordered`"),
-        ("that service's `contracts`", "that service with `ServiceBuilder::contract`"),
-        ("handle `SystemMessage.Error`", "activate the `Service`, and handle `DialogEvent::Error`"),
-        ("define the service, or add a route with `broker.route`", "or define the service with `Client::service`"),
-        ("Give epoch milliseconds, not seconds or a duration.", "Check the unit of the `SystemTime`."),
-        ("a duration in milliseconds, not an instant", "the `Duration` from now"),
-        ("`purgeArchive`", "`purge_archive`"),
-        ("`retention: true`", "`retention(true)`"),
-        ("`dedupeId`", "`dedupe_id`"),
-        ("`dedupeWindow`", "`window`"),
-        ("`deliverAt`", "`deliver_at`"),
-        ("`keepOutcomes`", "`keep_outcomes`"),
-        ("`lockTimeout`", "`lock_timeout`"),
-        ("`maxLength`", "`max_length`"),
-        ("`timeToLive`", "`time_to_live`"),
-        ("`storage: \"memory\"`", "`in_memory`"),
-        ("`error` can't be given together with `cleanup`", "`with_error` can't be given together with `with_cleanup`"),
-        ("END WITH CLEANUP removes", "`end().with_cleanup()` removes"),
-        ("`message` is not one of the messages", "`id` is not that of one of the messages"),
-        ("`message` can't fail alone", "The message can't fail alone"),
-        ("the function given to `transaction` has settled", "it is committed or dropped, or its handler returns"),
-        ("one \"initiator\" or \"any\"", "one `SentBy::Initiator` or `SentBy::Any`"),
-        ("is sent by \"initiator\"", "is `SentBy::Initiator`"),
-        ("is sent by \"target\"", "is `SentBy::Target`"),
-        ("is sent by \"any\"", "is `SentBy::Any`"),
-        // Delayed delivery.
-        ("`delayedDelivery`", "`delayed_delivery`"),
-        ("`delayedDelivery.store`", "`delayed_store`"),
-        ("`delayedDelivery.errorQueue`", "`DelayedDelivery::error_queue`"),
-        ("`transactionMode` \"transaction-scope\"", "`TransactionMode::TransactionScope`"),
-        ("give \"sends-atomic-with-receive\"", "give `TransactionMode::SendsAtomicWithReceive`"),
-        ("`setupInfrastructure`", "`setup_infrastructure`"),
-        ("`incrementFailureCount`", "`increment_failure_count`"),
-        ("`fetchNextDueTimeout", "`fetch_next_due"),
-        ("messages whose `time`", "messages whose `due_at`"),
-        ("has not answered `select`", "has not answered `list`"),
-        // Only JavaScript can do these.
-        (" on with alterQueue", " on from JavaScript, with `alterQueue`"),
-        ("`codec` must be the codec", "Rust can't open an encrypted database. Only JavaScript can give the codec"),
-        // Times.
-        ("the last instant that a Date has", "the year 275760"),
-        ("must be a valid Date or a finite number of epoch milliseconds", "is beyond the year 275760"),
-        ("is not an instant, or beyond the last one that a Date has", "is beyond the year 275760"),
-        // A `Duration` is never negative, so only one bound can be at fault.
-        ("is not a number of milliseconds from 0 on", "is too long"),
-        ("is neither a number of milliseconds from 0 on nor null, which cancels the timer", "is too long"),
-        ("is not a number of milliseconds from 0 to 3 155 760 000 000,", "is longer than"),
-        ("Give milliseconds from 1 to 2 147 483 647 000 (68 years)", "Give a time from 1 ms to 68 years"),
-    ];
-    NAMES.iter().fold(text.to_owned(), |text, (js, rust)| text.replace(js, rust))
+/// This API's name for an argument or a method of the engine.
+fn name_of(key: &str) -> String {
+    let name = match key {
+        "dedupeWindow" => "window",
+        "delayedDelivery.store" => "delayed_store",
+        "error" => "with_error",
+        "fetchNextDueTimeout" => "fetch_next_due",
+        "maxAge" => "retain_for",
+        "maxRows" => "retain_at_most",
+        "message" => "id",
+        "select" => "list",
+        _ => return words_of(key, '_'),
+    };
+    name.into()
+}
+
+fn ending(means: Means) -> &'static str {
+    match means {
+        Means::Open => " with `Client::builder`",
+        Means::Delete => " with `Client::delete`",
+        Means::Define => " with `Client::queue`, `Client::service` or `ServiceBuilder::contract`",
+        Means::LimitQueue => " with `Client::queue`",
+        Means::SwitchQueueOn => " from JavaScript, with `alterQueue`",
+        Means::MoveService => " from JavaScript, with `alterService`",
+        Means::EmptyQueue => ": see `Queue::cancel` and `EndConversation::with_cleanup`",
+        Means::Retention => " (`retention(true)`)",
+        Means::Cleanup => " (`end().with_cleanup()`)",
+        Means::TransactionEnd => ", which is when it is committed or dropped, or its handler returns",
+        Means::AtomicSends => " (`TransactionMode::SendsAtomicWithReceive`)",
+        Means::Codec => ". Only JavaScript can give a codec, so Rust can't open an encrypted database",
+        #[cfg(target_arch = "wasm32")]
+        Means::Memory | Means::Substitute => " (`ClientBuilder::in_memory`)",
+        // Their types have no unit.
+        Means::Duration | Means::Instant => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Catalog;
+
+    #[test]
+    fn a_missing_definition_is_a_fact_of_its_own_kind() {
+        let catalog = Catalog::default();
+        let errors = [
+            catalog.queue("a").err(),
+            catalog.service("a").err(),
+            catalog.contract("a").err(),
+            catalog.message_type("a").err(),
+        ];
+        for (kind, error) in errors.into_iter().enumerate() {
+            let error = ClientError::from(error.expect("nothing is defined"));
+            let facts = [error.queue(), error.service(), error.contract(), error.message_type()];
+            assert_eq!(facts, [0, 1, 2, 3].map(|other| (other == kind).then_some("a")));
+        }
+    }
+
+    #[test]
+    fn only_the_argument_is_renamed() {
+        let engine = Error::invalid_argument("timeToLive", "is wrong for the queue `timeToLive`");
+        assert_eq!(engine.to_string(), "\"time to live\" is wrong for the queue `timeToLive`.");
+        let error = ClientError::from(engine);
+        assert_eq!(error.argument(), Some("time_to_live"));
+        assert_eq!(error.to_string(), "`time_to_live` is wrong for the queue `timeToLive`.");
+    }
 }

@@ -8,7 +8,7 @@
 //!
 //! <!-- This layer converts types and calls `broker`. It must not contain broker rules, or use `wasm`. -->
 
-// A method or an option is in the file of its type. The engine's own API is public too, but `lib.rs` hides it from rustdoc.
+// A method or an option is in the file of its type.
 
 /// Makes a builder awaitable, through its `async fn run(self)`.
 macro_rules! awaitable {

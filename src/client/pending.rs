@@ -12,6 +12,7 @@ use super::error::{ClientError, Result};
 use super::id::{ConversationHandle, MessageId};
 use super::message::{DialogEvent, system_event};
 use super::time::system_time;
+use crate::activation::backoff::EVERYWHERE;
 use crate::base::ErrorCode;
 use crate::broker::Broker;
 use crate::context::lease;
@@ -160,6 +161,13 @@ fn last_error(row: &model::PendingMessage) -> Option<String> {
             Some(format!(
                 "Another tab holds the lock of its key. If that tab has closed, the lock ends within {seconds} s."
             ))
+        }
+        Some(obstacles) if row.last_error.is_none() && row.blocked_by().is_none() => {
+            if obstacles.pauses.iter().any(|pause| *pause.destination == *EVERYWHERE) {
+                return Some("Not handled yet: a handler has paused the queue.".into());
+            }
+            let outage = obstacles.outages.iter().find(|outage| *outage.destination == *EVERYWHERE)?;
+            Some(outage.reason.to_string())
         }
         _ => row.last_error.as_deref().map(String::from),
     }

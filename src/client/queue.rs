@@ -27,7 +27,7 @@ use super::watch::Watch;
 use super::worker::{Worker, WorkerBuilder};
 use crate::base::ErrorCode;
 use crate::features::views::Page;
-use crate::model::{Definitions, Limits, PendingState, QueueOptions};
+use crate::model::{Definitions, PendingState, QueueOptions};
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
@@ -36,14 +36,14 @@ use crate::verbs::Verb;
 #[must_use = "it does nothing until it is awaited"]
 pub struct QueueBuilder<T> {
     queue: Queue<T>,
-    limits: Limits,
+    limits: QueueOptions,
 }
 
 awaitable!(QueueBuilder<T> => Queue<T>);
 
 impl<T> QueueBuilder<T> {
     pub(super) fn new(connection: &Rc<Connection>, name: String) -> Self {
-        Self { queue: Queue::new(connection, name.into()), limits: Limits::default() }
+        Self { queue: Queue::new(connection, name.into()), limits: QueueOptions::default() }
     }
 
     /// The default of [`Enqueue::time_to_live`]. `Duration::MAX` removes it.
@@ -65,8 +65,8 @@ impl<T> QueueBuilder<T> {
     }
 
     async fn run(self) -> Result<Queue<T>> {
-        let queues = vec![(self.queue.name.to_string(), QueueOptions::default())];
-        let define = Verb::Define(Definitions { queues, ..Definitions::default() }, vec![self.limits]);
+        let queues = vec![(self.queue.name.to_string(), self.limits)];
+        let define = Verb::Define(Definitions { queues, ..Definitions::default() });
         Scope::new(&self.queue.connection, None).call(Call::Verb(define)).await?;
         self.queue.warn_of_limit("time_to_live", self.limits.time_to_live);
         self.queue.warn_of_limit("max_length", self.limits.max_length);
@@ -175,7 +175,7 @@ impl<T> Queue<T> {
     /// whose conversation has ended can only be cancelled.
     pub async fn retry_now(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
-        self.connection.run(async move |broker| broker.retry_now_with(&name, &messages, state).await).await
+        self.connection.run(async move |broker| broker.retry_now(&name, &messages, state).await).await
     }
 
     /// Gives a failed message another body and retries it, in one commit. A message that is on hold keeps its place, and
@@ -256,7 +256,7 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
         let (name, filter) = (Rc::clone(&self.name), filter.into());
         List::new(&self.connection, async move |broker, (), position, extent| {
             let state = filter.engine_state(broker, &name);
-            let Page { rows, next } = broker.pending_with(&name, &filter.messages, state, position, extent).await?;
+            let Page { rows, next } = broker.pending(&name, &filter.messages, state, position, extent).await?;
             Ok(Page { rows: filter.listed(&rows).map(PendingMessage::read).collect(), next })
         })
     }

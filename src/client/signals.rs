@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use futures_util::future::{Either, select};
 
-use super::error::{ClientError, with_rust_names};
+use super::error::ClientError;
 use crate::base::{ErrorCode, Notifier};
 use crate::runtime::wait_for::QueueNotifier;
 
@@ -66,7 +66,7 @@ impl Signals {
 
     pub(super) fn critical(&self, source: &str, code: Option<&str>, message: &str) {
         let code = code.and_then(ErrorCode::named).unwrap_or(ErrorCode::StorageUnavailable);
-        self.report(ClientError::new(code, with_rust_names(message)).during(source));
+        self.report(ClientError::new(code, message).during(source));
     }
 
     pub(super) fn report(&self, error: ClientError) {

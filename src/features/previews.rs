@@ -156,7 +156,7 @@ fn check_retained(filter: &RowFilter) -> Result<()> {
         (None, Some(group)) if is_id(group) => return Ok(()),
         (Some(_), None) => ("conversation", "is not the handle of a conversation"),
         (None, Some(_)) => ("group", "is neither a group id nor a handle: both are UUIDs"),
-        _ => ("filter", "must have either `conversation` or `group`"),
+        _ => ("filter", "must have either a conversation or a group"),
     };
     Err(Error::invalid_argument(argument, problem))
 }

@@ -70,8 +70,8 @@ impl Expiry {
 
 /// Validates a `timeToLive` option.
 pub(crate) fn check_time_to_live(time_to_live: Option<f64>) -> Result<()> {
-    if time_to_live.is_none_or(|ms| ms >= 0.0) {
-        return Ok(());
+    match time_to_live {
+        Some(ms) if ms.is_nan() || ms < 0.0 => Err(Error::invalid_duration("timeToLive", ms)),
+        _ => Ok(()),
     }
-    Err(Error::invalid_argument("timeToLive", "is not a number of milliseconds from 0 on"))
 }

@@ -265,7 +265,7 @@ pub struct Recovered {
 }
 
 impl Recovered {
-    /// Whether the message was put on hold: see [`Transaction::recover_or_hold`](crate::runtime::transaction::Transaction::recover_or_hold).
+    /// Whether the message was put on hold: see [`Transaction::recover`](crate::runtime::transaction::Transaction::recover).
     pub fn is_on_hold(&self) -> bool {
         self.next == Next::Delayed && self.retry_at.is_none()
     }

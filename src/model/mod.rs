@@ -57,8 +57,8 @@ pub(crate) use conversation::reorder::Ahead;
 pub(crate) use conversation::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
 pub(crate) use definitions::catalog::{Catalog, Contract, Kind, MessageType, QueueDefinition, ServiceDefinition};
 pub(crate) use definitions::{
-    DEFAULT, Definitions, ERROR_QUEUE, FIRST_QUEUE, Limits, MAX_NAME, PriorityRule, QueueLimits, QueueOptions, SentBy,
-    ServiceChange, ServiceOptions, Validation,
+    DEFAULT, Definitions, ERROR_QUEUE, FIRST_QUEUE, MAX_NAME, PriorityRule, QueueOptions, SentBy, ServiceChange,
+    ServiceOptions, Validation,
 };
 pub(crate) use delayed::run::RunKey;
 pub(crate) use delayed::settings::DelayedSettings;
@@ -82,11 +82,11 @@ pub(crate) use reason::Reason;
 pub(crate) use record::{Fields, Read, Unreadable};
 pub(crate) use row_filter::{RowFilter, RowQuery};
 pub(crate) use rows::{Owner, RowAddress, Rows};
-#[cfg(feature = "audit")]
+#[cfg(feature = "engine")]
 pub(crate) use sequences::DelayedCounts;
 pub(crate) use sequences::{CONVERSATIONS, Number, Numbers};
 pub(crate) use stats::{Counts, Tally};
 pub(crate) use transmission::Services;
 pub(crate) use transmission::envelope::{Acknowledgement, MessageEnvelope};
 pub(crate) use transmission::inbound::{Envelope, GivenEnvelope, Verdict};
-pub(crate) use transmission::transport::{Refusal, Reply, SendResult, Transport};
+pub(crate) use transmission::transport::{Refusal, Reply, SendResult, Sending, Transport};

@@ -81,6 +81,12 @@ pub struct Subjects {
 }
 
 impl Subjects {
+    /// Without names, any may have changed.
+    #[cfg(target_arch = "wasm32")]
+    pub(crate) fn of(names: Vec<Rc<str>>) -> Self {
+        Self { names, is_incomplete: false }
+    }
+
     pub(crate) fn add(&mut self, name: &Rc<str>) {
         self.is_incomplete |= self.names.len() >= SUBJECTS;
         if !self.is_incomplete && !self.names.iter().rev().take(8).any(|other| other == name) {
@@ -207,6 +213,11 @@ impl Notification {
         }
     }
 
+    /// Whether it is of a kind that may be merged, and that listeners get.
+    pub(crate) fn is_of_commit(&self) -> bool {
+        !self.released && self.role.is_none() && self.resumed.is_none()
+    }
+
     /// Whether there is nothing to publish.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -251,23 +262,6 @@ pub enum RoleKind {
     Ping,
     /// The leader's answer.
     Pong,
-}
-
-impl RoleKind {
-    /// The name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Hidden => "hidden",
-            Self::Wanted => "wanted",
-            Self::Ping => "ping",
-            Self::Pong => "pong",
-        }
-    }
-
-    /// The kind with this name.
-    pub fn named(name: &str) -> Option<Self> {
-        [Self::Hidden, Self::Wanted, Self::Ping, Self::Pong].into_iter().find(|kind| kind.name() == name)
-    }
 }
 
 /// A message whose handler failed, and what comes next.

@@ -46,7 +46,7 @@ impl PendingFilter {
         if self.message_id.as_deref().is_none_or(is_id) {
             return Ok(());
         }
-        Err(Error::invalid_argument("messageId", "is not the id of a message: pass the UUID that `enqueue` returned"))
+        Err(Error::invalid_argument("messageId", "is not the id of a message: pass the UUID that an enqueue returned"))
     }
 
     pub(crate) fn has(&self, message: &PendingMessage) -> bool {

@@ -57,7 +57,7 @@ impl DelayedCounts {
         }
     }
 
-    #[cfg(feature = "audit")]
+    #[cfg(feature = "engine")]
     pub(crate) fn total(&self) -> u64 {
         self.0.iter().map(|(_, count)| count).sum()
     }

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use crate::base::{Error, Instant, Result};
+use crate::base::{Error, Instant, Means, Result};
 
 /// September 2001. A clock before this is a test's, whose times may be of any size.
 const REAL_TIMES: Instant = 1e12;
@@ -19,14 +19,14 @@ pub(crate) fn check_instant(argument: &str, at: Option<Instant>, now: Instant) -
         return Ok(());
     }
     let mistake = if SECONDS_OR_DURATION.contains(&at) {
-        "long past. Give epoch milliseconds, not seconds or a duration"
+        "long past. It may be in seconds, or a duration"
     } else if (at / MICROSECONDS_PER_MS - now).abs() < 20.0 * YEAR {
-        "thousands of years away. Give epoch milliseconds, not microseconds"
+        "thousands of years away. It may be in microseconds"
     } else {
         return Ok(());
     };
     let problem = format!("is {at} ms after 1970, which is {mistake}");
-    Err(Error::invalid_argument(argument, &problem))
+    Err(Error::invalid_argument(argument, &problem).by(Means::Instant))
 }
 
 /// Refuses a duration that, as an instant, would lie between a year ago and five years from now.
@@ -34,6 +34,6 @@ pub(crate) fn check_duration(argument: &str, ms: Option<f64>, now: Instant) -> R
     let Some(ms) = ms.filter(|ms| now >= REAL_TIMES && (-YEAR..5.0 * YEAR).contains(&(ms - now))) else {
         return Ok(());
     };
-    let problem = format!("is {ms} ms, which is decades. Give a duration in milliseconds, not an instant");
-    Err(Error::invalid_argument(argument, &problem))
+    let problem = format!("is {ms} ms, which is decades. It may be an instant. Give a duration");
+    Err(Error::invalid_argument(argument, &problem).by(Means::Duration))
 }

@@ -145,7 +145,7 @@ pub(crate) fn read(record: &Value) -> Read<DedupeRecord> {
 }
 
 /// A record and the key of its due row, for the audit. `None` if it can't be read.
-#[cfg(feature = "audit")]
+#[cfg(feature = "engine")]
 pub(crate) fn audited(key: &Key, record: &Value) -> Option<(DedupeRecord, Option<Key>)> {
     let record = read(record).ok()?;
     Some((record, DedupeKey::of(key)?.due(&record).map(|due| due.key())))

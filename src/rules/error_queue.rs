@@ -147,7 +147,7 @@ fn service(work: &mut Work<'_>) -> VerbResult<(ServiceDefinition, Option<Critica
     };
     let service = work.look_up(|catalog| catalog.service(ERROR_QUEUE))?;
     let message = format!(
-        "There is no queue \"{name}\", which `delayedDelivery.errorQueue` names: what fails goes to the queue \"error\". Define it."
+        "There is no queue \"{name}\", which the settings of delayed delivery name as the error queue: what fails goes to the queue \"error\". Define it."
     );
     let error = Thrown { message: message.into(), ..Thrown::from(&error) };
     Ok((service, Some(Critical { source: "recovery".into(), error })))

@@ -154,7 +154,7 @@ fn dead_letter(work: &mut Work<'_>, lane: &Conversation, id: EndpointId, expired
         }
     }
     for (number, mut row) in expired {
-        let mut message = "The message expired: its `timeToLive` was over before it was handled.".to_owned();
+        let mut message = "The message expired: its time to live was over before it was handled.".to_owned();
         let retry = side.retry_of((Class::Received, number));
         if let Some(retry) = retry {
             row = row.with_headers(&retry.headers);

@@ -7,7 +7,7 @@ use crate::work::Work;
 
 pub(crate) fn archive_without_retention(work: &Work<'_>, queue: &str) {
     let text = format!(
-        "The queue \"{queue}\" has no retention, so `archive: true` at the end finds no sent or received message. Define the queue with `archive: true` or `retention: true`."
+        "The queue \"{queue}\" has no retention, so archiving at the end finds no sent or received message. Define the queue with its option archive or retention."
     );
     work.context.warnings.once("archive", &text);
 }
@@ -26,14 +26,14 @@ pub(crate) fn check_unread_error(work: &Work<'_>, service: &str, side: &Endpoint
 /// Says that a conversation ends although the application has not seen its Error.
 pub(crate) fn unhandled_error(work: &Work<'_>, service: &str, error: &LastError) {
     let fix = match error.code {
-        code if code == i64::from(CONTRACT_NOT_ACCEPTED) => " Add it to that service's `contracts`.",
+        code if code == i64::from(CONTRACT_NOT_ACCEPTED) => " Add it to that service's contracts.",
         code if code == i64::from(LIFETIME_ENDED) => {
-            " Check its `lifetime`, and the name of the service that it was for."
+            " Check its lifetime, and the name of the service that it was for."
         }
         _ => "",
     };
     let text = format!(
-        "A conversation of \"{service}\" has failed with {error}{fix} No handler took that Error, so the conversation ends, and its messages go to the archive. To compensate, handle `SystemMessage.Error`."
+        "A conversation of \"{service}\" has failed with {error}{fix} No handler took that Error, so the conversation ends, and its messages go to the archive. To compensate, give the service a handler for the Error message."
     );
     work.context.warnings.once(&format!("error {}", error.code), &text);
 }

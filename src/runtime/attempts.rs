@@ -6,7 +6,7 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use litemap::LiteMap;
 
-use crate::base::{EndpointId, Error, ErrorCode, Result};
+use crate::base::{EndpointId, Error, ErrorCode, Means, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Catalog, Notification};
 use crate::rules::consume::Consume;
@@ -169,9 +169,9 @@ impl Attempts {
         core.keep_catalog(begun.catalog);
         core.announce(&begun.notification);
         let text = format!(
-            "The queue was switched off: {ROLLBACKS} attempts in a row to handle the next messages of one conversation have failed, or {UNFINISHED} have begun and never ended. Look at them with select, mend the handler or END the conversation, then switch the queue on with alterQueue."
+            "The queue was switched off: {ROLLBACKS} attempts in a row to handle the next messages of one conversation have failed, or {UNFINISHED} have begun and never ended. Look at them, mend the handler or END the conversation, then switch the queue on."
         );
-        Err(Error::new(ErrorCode::QueueDisabled, text).with("reason", "poison"))
+        Err(Error::new(ErrorCode::QueueDisabled, text).with("reason", "poison").by(Means::SwitchQueueOn))
     }
 
     /// Records the attempt that a `ReceiveNext` on `queue` has stored.

@@ -27,7 +27,7 @@ use crate::store::{Key, Mode, StoreName, Tx, transact};
 /// Receives every notification.
 pub type Listener = Rc<dyn Fn(&Notification)>;
 
-/// Follows the notifications of all contexts. Of another context's, it gets only `queues`, `enqueued` and `resumed`.
+/// Follows the notifications of all contexts. Those of others have only the fields that wake something.
 pub(crate) trait Observer {
     fn notified(&self, notification: &Notification);
 }
@@ -250,21 +250,6 @@ impl Core {
         self.tell_observers(&notification);
     }
 
-    /// Another context has ended back-offs.
-    pub(crate) fn on_resumed(&self, resumed: Resumed) {
-        if resumed.queue.is_none() {
-            self.resume_running(&[]);
-            self.transmission.resume_running();
-        }
-        self.tell_observers(&Notification { resumed: Some(resumed), ..Notification::default() });
-    }
-
-    /// Wakes the calls that another context's commit concerns.
-    pub(crate) fn on_commit(&self, queues: &[Rc<str>], subjects: Option<&[Rc<str>]>) {
-        self.note_other_context(queues);
-        self.wake.notify(queues, subjects);
-    }
-
     /// Delivers a notification to this context's waiting readers and listeners.
     pub(crate) fn publish_locally(&self, notification: &Notification) {
         self.speculation.forget();
@@ -288,15 +273,19 @@ impl Core {
         if !notification.is_empty() {
             (self.host.wake)(notification);
             self.publish_locally(notification);
-            if let Some(at) = notification.due {
-                self.poll_by(at);
-            }
-            if notification.hop {
-                self.wake_store_poller();
-            }
-            if notification.outgoing {
-                self.transmit_by();
-            }
+            self.wake_tasks(notification);
+        }
+    }
+
+    pub(crate) fn wake_tasks(self: &Rc<Self>, notification: &Notification) {
+        if let Some(at) = notification.due {
+            self.poll_by(at);
+        }
+        if notification.hop {
+            self.wake_store_poller();
+        }
+        if notification.outgoing {
+            self.transmit_by();
         }
     }
 

@@ -27,7 +27,7 @@ const SHORTEST: f64 = 10.0;
 /// The longest sleep. It bounds how long a changed clock or a missed notification goes unnoticed.
 const LONGEST: f64 = 60_000.0;
 /// The sleep when nothing is scheduled.
-pub(crate) const IDLE: f64 = 50_000.0;
+pub const IDLE: f64 = 50_000.0;
 
 #[derive(Debug, Default)]
 pub(crate) struct Poller {

@@ -12,7 +12,7 @@ use crate::context::test_host::{NOW, test_host};
 use crate::model::{DEFAULT, Definitions, Delay, Kind, OutgoingMessage, QueueOptions, Run};
 use crate::runtime::core::Core;
 use crate::store::{Change, Direction, Mode, Range, StoreName, transact};
-use crate::verbs::{Answer, Enqueue, EnqueueOptions, PendingOptions, Verb};
+use crate::verbs::{Answer, Enqueue, EnqueueOptions, Verb};
 use crate::work::Purpose;
 
 const QUEUE: &str = "mail";
@@ -36,7 +36,7 @@ fn with_core(test: impl AsyncFnOnce(Rc<Core>)) {
     pool.run_until(async {
         let core = open(host).await;
         let queues = vec![(QUEUE.into(), QueueOptions::default())];
-        let define = Verb::Define(Definitions { queues, ..Definitions::default() }, Vec::new());
+        let define = Verb::Define(Definitions { queues, ..Definitions::default() });
         commit(&core, define).await.expect("the queue is valid");
         test(core).await;
     });
@@ -53,8 +53,8 @@ async fn commit(core: &Rc<Core>, verb: Verb) -> Result<Answer, Error> {
 fn enqueue(core: &Core, delay: Option<Delay>) -> Verb {
     let message =
         OutgoingMessage { message_type: DEFAULT.into(), id: core.host.ids.uuid(), headers: None, body: Body::none() };
-    let options = (EnqueueOptions { delay, ..EnqueueOptions::default() }, PendingOptions::default());
-    Verb::Enqueue(Enqueue::new(QUEUE.into(), vec![message], options, Vec::new()))
+    let options = EnqueueOptions { delay, ..EnqueueOptions::default() };
+    Verb::Enqueue(Enqueue::new(QUEUE.into(), vec![message], options))
 }
 
 /// The name of the queue of each stored row.

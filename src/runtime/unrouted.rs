@@ -16,7 +16,7 @@ use crate::work::{ChangeSet, Purpose};
 
 /// The milliseconds that an application has to add the route.
 const GRACE: f64 = 3_000.0;
-/// A ping for this role, followed by a service's name, asks who has a route to the service. Older builds ignore it.
+/// A ping for this role, followed by a service's name, asks who has a route to the service.
 const ASKED: &str = "routed:";
 /// The most services that are watched at once.
 const WATCHED: usize = 16;

@@ -1,10 +1,11 @@
 //! The storage port and its adapters: transactions over object stores.
 //!
 //! A [`Store`] is IndexedDB (`IndexedDbStore`, in browsers), memory that follows IndexedDB's rules ([`MemoryStore`]),
-//! or a wrapper that injects faults ([`FaultStore`]). All pass one conformance suite. Higher layers reach storage only
+//! or a wrapper that injects faults (`FaultStore`). All pass one conformance suite. Higher layers reach storage only
 //! through this port. It must not interpret records, or use any layer but `base`.
 
 mod failure;
+#[cfg(feature = "engine")]
 mod fault;
 #[cfg(target_arch = "wasm32")]
 mod indexed_db;
@@ -13,11 +14,14 @@ mod schema;
 mod transact;
 
 pub use crate::base::key::{Bound, Key, Range};
+#[cfg(feature = "engine")]
 pub use fault::{Fault, FaultStore, Faults, Operation};
+#[cfg(all(target_arch = "wasm32", feature = "engine"))]
+pub use indexed_db::delete_database;
 #[cfg(target_arch = "wasm32")]
 pub(crate) use indexed_db::delete_when_free;
 #[cfg(target_arch = "wasm32")]
-pub use indexed_db::{CloseReason, IndexedDbOptions, IndexedDbStore, delete_database};
+pub use indexed_db::{CloseReason, IndexedDbOptions, IndexedDbStore};
 pub use memory::MemoryStore;
 pub(crate) use memory::overlay::Overlay;
 pub use schema::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Error};
 use crate::model::definitions::Status;
 use crate::model::{
-    FIRST_QUEUE, HeldEntry, Limits, Queue, QueueDefinition, QueueOptions, ReadyEntry, ServiceChange, ServiceDefinition,
+    FIRST_QUEUE, HeldEntry, Queue, QueueDefinition, QueueOptions, ReadyEntry, ServiceChange, ServiceDefinition,
 };
 use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
@@ -14,13 +14,13 @@ use crate::verbs::errors;
 use crate::work::{VerbResult, Work};
 
 /// `ALTER QUEUE`: only the options that are given change.
-pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOptions, limits: Limits) -> VerbResult<()> {
+pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOptions) -> VerbResult<()> {
     // Flush earlier verbs first, so that no run is half in the queue and half held.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let before = work.look_up(|catalog| catalog.queue(name))?;
     let mut after = before.clone();
-    set_options(&mut after, options, limits)?;
+    set_options(&mut after, options)?;
     if let Some(status) = options.status {
         (after.receive_enabled, after.enqueue_enabled) = (status == Status::On, status == Status::On);
     }
@@ -82,7 +82,7 @@ fn contracts(work: &mut Work<'_>, service: &ServiceDefinition, change: &ServiceC
         work.look_up(|catalog| catalog.contract(contract))?;
     }
     if let Some(both) = change.add_contracts.iter().find(|contract| change.drop_contracts.contains(contract)) {
-        let problem = format!("names the contract \"{both}\", and so does `addContracts`: give it in one of the two");
+        let problem = format!("names the contract \"{both}\", which is also to be added");
         return Err(Error::invalid_argument("dropContracts", &problem).into());
     }
     let mut contracts = service.contracts.clone();

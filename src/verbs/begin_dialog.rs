@@ -89,7 +89,7 @@ impl BeginDialog {
         check_name("service", &self.to)?;
         check_name("contract", self.contract())?;
         if self.related_conversation.is_some() && self.related_group.is_some() {
-            let problem = "can't be given together with `relatedConversation`: one of the two names the group";
+            let problem = "can't be given together with a related conversation: one of the two names the group";
             return Err(Error::invalid_argument("relatedGroup", problem));
         }
         if self.related_group.as_deref().is_some_and(|group| !is_id(group)) {

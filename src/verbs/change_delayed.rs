@@ -34,7 +34,7 @@ fn check_id(id: &str) -> Result<()> {
     if is_id(id) {
         Ok(())
     } else {
-        Err(Error::invalid_argument("id", "must be the UUID that `send` or `enqueue` returned for the message"))
+        Err(Error::invalid_argument("id", "must be the UUID that the message got when it was sent or enqueued"))
     }
 }
 
@@ -81,7 +81,7 @@ impl Reschedule {
         check_id(&self.id)?;
         match Delay::At(self.to).check(0.0) {
             Ok(()) => Ok(()),
-            Err(_) => Err(Error::invalid_argument("to", "is not an instant, or beyond the last one that a Date has")),
+            Err(_) => Err(Error::invalid_instant("to")),
         }
     }
 

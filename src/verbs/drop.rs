@@ -48,7 +48,7 @@ pub(crate) fn drop_queue(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
         return Err(Error::invalid_argument("name", "is the queue \"error\", which is always there").into());
     }
     if *name == *work.context.host.delayed.error_queue {
-        let problem = "is the queue that this broker's failed messages go to, as `delayedDelivery.errorQueue` says";
+        let problem = "is the queue that the settings of delayed delivery name as the error queue";
         return Err(Error::invalid_argument("name", problem).into());
     }
     if let Some(service) = work.catalog.services_on(queue.number).find(|service| *service.name != *name) {

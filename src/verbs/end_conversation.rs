@@ -73,19 +73,19 @@ impl EndOptions {
     pub(crate) fn check(&self) -> Result<()> {
         let Some(error) = &self.error else { return Ok(()) };
         if self.cleanup {
-            let problem = "can't be given together with `cleanup`: with cleanup the far side is not told anything";
+            let problem = "can't be given together with cleanup, which tells the far side nothing";
             return Err(Error::invalid_argument("error", problem));
         }
         let refuse = |argument, number, problem| Err(errors::invalid_end_error(argument, number, problem));
         let length = error.description.chars().take(MAX_DESCRIPTION + 1).count();
         if error.code.is_nan() && length == 0 {
-            return refuse("error", 8424, "a `code` and a `description`");
+            return refuse("error", 8424, "a code and a description");
         }
         if !(error.code >= 1.0 && error.code <= f64::from(i32::MAX) && error.code.fract() == 0.0) {
-            return refuse("error.code", 8419, "a `code` that is a whole number from 1 to 2 147 483 647");
+            return refuse("error.code", 8419, "a code that is a whole number from 1 to 2 147 483 647");
         }
         if !(1..=MAX_DESCRIPTION).contains(&length) {
-            return refuse("error.description", 8422, "a `description` of 1 to 3 000 characters");
+            return refuse("error.description", 8422, "a description of 1 to 3 000 characters");
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! The verbs' errors, one constructor each. Callers see the texts, codes, numbers and details, and the details' order.
 
-use crate::base::{Error, ErrorCode, Role};
+use crate::base::{Error, ErrorCode, Means, Role};
 use crate::model::record::float;
 use crate::model::{Conversation, QueueDefinition, SentBy, State};
 use crate::work::Work;
@@ -17,8 +17,8 @@ pub(super) fn may_not_send(conversation: &Conversation, role: Role, state: State
 }
 
 pub(super) fn may_not_end(conversation: &Conversation, role: Role, state: State) -> Error {
-    let advice = "It goes by itself once the far side has been told; END WITH CLEANUP removes it now.";
-    wrong_state("END", conversation, role, state, advice).numbered(8427)
+    let advice = "It goes by itself once the far side has been told. An END with cleanup removes it now.";
+    wrong_state("END", conversation, role, state, advice).numbered(8427).by(Means::Cleanup)
 }
 
 pub(super) fn may_not_move(conversation: &Conversation, role: Role, state: State) -> Error {
@@ -33,7 +33,7 @@ pub(super) fn may_not_have_timer(conversation: &Conversation, role: Role, state:
 pub(super) fn send_on_lane(conversation: &Conversation, role: Role, state: State) -> Error {
     let handle = conversation.handle(role);
     let text = format!(
-        "The conversation {handle} is a lane of the queue \"{}\": nobody is at its other end, so nothing can be sent on it. Put messages into it with enqueue; answer by a queue or a dialog that the message names.",
+        "The conversation {handle} is a lane of the queue \"{}\": nobody is at its other end, so nothing can be sent on it. Only an enqueue puts messages into it; answer by a queue or a dialog that the message names.",
         conversation.service(role)
     );
     invalid_state(text, "SEND", state, &handle)
@@ -87,27 +87,27 @@ fn about_type(code: ErrorCode, text: String, contract: &str, message_type: &str)
 // ── queues and services ──
 
 pub(super) fn queue_is_off(queue: &str) -> Error {
-    let text = format!("The queue \"{queue}\" is off: nothing can be received from it. Switch it on with alterQueue.");
-    about_queue(ErrorCode::QueueDisabled, text, queue)
+    let text = format!("The queue \"{queue}\" is off: nothing can be received from it. Switch it on.");
+    about_queue(ErrorCode::QueueDisabled, text, queue).by(Means::SwitchQueueOn)
 }
 
 pub(super) fn activation_is_off(queue: &str) -> Error {
-    let text = format!("The activation of the queue \"{queue}\" is off. Switch it on with alterQueue.");
-    about_queue(ErrorCode::QueueDisabled, text, queue).with("activation", false)
+    let text = format!("The activation of the queue \"{queue}\" is off. Switch it on.");
+    about_queue(ErrorCode::QueueDisabled, text, queue).by(Means::SwitchQueueOn).with("activation", false)
 }
 
 pub(crate) fn no_retention(queue: &str) -> Error {
     let text = format!(
-        "The queue \"{queue}\" keeps no sent or received messages, so `retained` has nothing to list. Define it with `retention: true`."
+        "The queue \"{queue}\" keeps no sent or received messages, so none are retained. Define it with retention."
     );
-    Error::new(ErrorCode::InvalidArgument, text).with("argument", "retention").with("queue", queue)
+    Error::new(ErrorCode::InvalidArgument, text).with("argument", "retention").with("queue", queue).by(Means::Retention)
 }
 
 pub(super) fn cannot_retain(queue: &str) -> Error {
     let text = format!(
-        "The queue \"{queue}\" of the sending service is off and has retention on, so the sent message can't be kept. Switch the queue on with alterQueue."
+        "The queue \"{queue}\" of the sending service is off and has retention on, so the sent message can't be kept. Switch the queue on."
     );
-    about_queue(ErrorCode::QueueDisabled, text, queue).numbered(9618).with("retention", true)
+    about_queue(ErrorCode::QueueDisabled, text, queue).numbered(9618).with("retention", true).by(Means::SwitchQueueOn)
 }
 
 pub(super) fn altered_since_validation(queue: &str) -> Error {
@@ -118,17 +118,16 @@ pub(super) fn altered_since_validation(queue: &str) -> Error {
 }
 
 pub(super) fn queue_has_service(name: &str, service: &str) -> Error {
-    let text = format!(
-        "The service \"{service}\" is on the queue \"{name}\". Move it to another queue with alterService, or drop it, first."
-    );
-    about_queue(ErrorCode::InUse, text, name).with("service", service)
+    let text =
+        format!("The service \"{service}\" is on the queue \"{name}\". First drop it, or move it to another queue.");
+    about_queue(ErrorCode::InUse, text, name).with("service", service).by(Means::MoveService)
 }
 
 pub(super) fn queue_has_endpoints(name: &str, endpoints: u64) -> Error {
     let text = format!(
-        "The queue \"{name}\" still has messages or conversations ({endpoints} keys and endpoints). Remove enqueued messages with cancel(queue, {{}}). End the conversations first, with `cleanup: true` if they wait for transmission."
+        "The queue \"{name}\" still has messages or conversations ({endpoints} keys and endpoints). First cancel its messages and end its conversations, with cleanup if they wait for transmission."
     );
-    about_queue(ErrorCode::InUse, text, name).with("conversations", float(endpoints))
+    about_queue(ErrorCode::InUse, text, name).with("conversations", float(endpoints)).by(Means::EmptyQueue)
 }
 
 fn about_queue(code: ErrorCode, text: String, queue: &str) -> Error {
@@ -197,13 +196,16 @@ fn about_group(code: ErrorCode, text: String, group: &str) -> Error {
 // ── beginning and ending a dialog ──
 
 pub(super) fn invalid_lifetime(max: f64) -> Error {
-    let text = "`lifetime` is out of range. Give milliseconds from 1 to 2 147 483 647 000 (68 years), or leave it out for no limit.";
-    Error::new(ErrorCode::InvalidLifetime, text).with("min", 1.0).with("max", max)
+    let problem = " is out of range. Leave it out for no limit, or give a duration from 1 ms to 68 years.";
+    Error::naming(ErrorCode::InvalidLifetime, "", "lifetime", problem)
+        .by(Means::Duration)
+        .with("min", 1.0)
+        .with("max", max)
 }
 
 pub(super) fn reuse_conflict(reuse: &str, handle: &str) -> Error {
     let text = format!(
-        "A dialog with `reuse` \"{reuse}\" was begun elsewhere before the transaction committed. It was rolled back; run it again and it gets that one."
+        "A dialog to reuse as \"{reuse}\" was begun elsewhere before the transaction committed. It was rolled back; run it again and it gets that one."
     );
     Error::new(ErrorCode::Conflict, text).with("handle", handle)
 }
@@ -238,15 +240,16 @@ fn delayed_conflict(work: &Work<'_>, text: String, id: &str) -> Error {
 
 pub(super) fn queue_is_full(queue: &QueueDefinition, ready: u64, added: u64) -> Error {
     let (name, max) = (&queue.name, num_traits::ToPrimitive::to_u64(&queue.max_length).unwrap_or_default());
-    let text = format!(
-        "The queue \"{name}\" has no room for {added} more: it holds {ready}, and its `maxLength` is {max}. Nothing was enqueued. Try again once messages were handled or cancelled, or raise the limit with alterQueue."
+    let before = format!("The queue \"{name}\" has no room for {added} more: it holds {ready}, and its ");
+    let after = format!(
+        " is {max}. Nothing was enqueued. Try again once messages were handled or cancelled, or raise the limit."
     );
-    Error::new(ErrorCode::QueueFull, text).with("queue", &**name).with("maxLength", queue.max_length)
+    let error = Error::naming(ErrorCode::QueueFull, &before, "maxLength", &after).by(Means::LimitQueue);
+    error.with("queue", &**name).with("maxLength", queue.max_length)
 }
 
 pub(crate) fn store_lacks(method: &str) -> Error {
-    let text = format!(
-        "This call needs the method `{method}`, which the custom delayed message store does not have. Nothing was changed. Add the method to the store."
-    );
-    Error::new(ErrorCode::NotSupported, text).with("method", method)
+    let after =
+        ", which the custom delayed message store does not have. Nothing was changed. Add the method to the store.";
+    Error::naming(ErrorCode::NotSupported, "This call needs the method ", method, after).with("method", method)
 }

@@ -45,7 +45,7 @@ pub(crate) use change_delayed::{Cancel, Reschedule};
 pub(crate) use deliver::Deliver;
 pub(crate) use deliver::delivery::{DeliverContext, Delivery};
 pub(crate) use end_conversation::{End, EndError, EndOptions, EndResult};
-pub(crate) use enqueue::{Enqueue, EnqueueOptions, PendingOptions};
+pub(crate) use enqueue::{Enqueue, EnqueueOptions};
 pub(crate) use group_state::StateRead;
 pub(crate) use move_conversation::{Destination, Move};
 pub(crate) use poll::{Poll, Polled, Which};
@@ -61,9 +61,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Error, Result};
-use crate::model::{
-    Definitions, Dependency, Finally, Limits, Loss, MessageRef, OutcomeState, QueueOptions, ServiceChange,
-};
+use crate::model::{Definitions, Dependency, Finally, Loss, MessageRef, OutcomeState, QueueOptions, ServiceChange};
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
 use crate::rules::dependencies::link;
@@ -113,8 +111,8 @@ pub(crate) enum Verb {
     SetGroupState(Rc<str>, Body),
     /// Checks that a group state that a transaction read is unchanged.
     CheckGroupState(StateRead),
-    Define(Definitions, Vec<Limits>),
-    AlterQueue(Rc<str>, QueueOptions, Limits),
+    Define(Definitions),
+    AlterQueue(Rc<str>, QueueOptions),
     AlterService(Rc<str>, ServiceChange),
     DropService(Rc<str>),
     DropQueue(Rc<str>),
@@ -258,10 +256,8 @@ impl Verb {
             }
             Self::CheckGroupState(read) => read.check(work).map(|()| Answer::Done),
             Self::SetGroupState(group, state) => GroupState(group).set(work, state).map(|()| Answer::Done),
-            Self::Define(definitions, limits) => define::define(work, definitions, limits).map(|()| Answer::Done),
-            Self::AlterQueue(name, options, limits) => {
-                alter::alter_queue(work, name, options, *limits).map(|()| Answer::Done)
-            }
+            Self::Define(definitions) => define::define(work, definitions).map(|()| Answer::Done),
+            Self::AlterQueue(name, options) => alter::alter_queue(work, name, options).map(|()| Answer::Done),
             Self::AlterService(name, change) => alter::alter_service(work, name, change).map(|()| Answer::Done),
             Self::DropService(name) => drop::drop_service(work, name).map(|()| Answer::Done),
             Self::DropQueue(name) => drop::drop_queue(work, name).map(|()| Answer::Done),
@@ -296,13 +292,13 @@ impl Verb {
     }
 
     fn after(&self) -> &[Dependency] {
-        if let Self::Enqueue(enqueue) = self { &enqueue.after } else { &[] }
+        if let Self::Enqueue(enqueue) = self { &enqueue.options.after } else { &[] }
     }
 
     /// Whether it finds messages through records that earlier verbs of the batch may have changed without a flush.
     fn reads_lookups(&self) -> bool {
         match self {
-            Self::Enqueue(enqueue) => enqueue.pending.replace,
+            Self::Enqueue(enqueue) => enqueue.options.replace,
             other => matches!(other, Self::Cancel(_) | Self::Reschedule(_) | Self::Custom(_)),
         }
     }
@@ -349,7 +345,7 @@ impl Verb {
             Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
             Self::Enqueue(enqueue) => {
-                enqueue.options.delay.is_none() && !enqueue.pending.replace && enqueue.after.is_empty()
+                enqueue.options.delay.is_none() && !enqueue.options.replace && enqueue.options.after.is_empty()
             }
             Self::Relay(relay) => relay.records.iter().all(Staged::is_plain),
             Self::Define(..) | Self::AlterQueue(..) | Self::AlterService(..) => false,

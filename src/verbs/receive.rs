@@ -40,7 +40,7 @@ impl ReceiveOptions {
         }
         check_timeout(self.timeout)?;
         if self.conversation.is_some() && self.group.is_some() {
-            let problem = "can't be given together with `conversation`: one of the two names what to receive";
+            let problem = "can't be given together with a conversation: one of the two names what to receive";
             return Err(Error::invalid_argument("group", problem));
         }
         Ok(())
@@ -48,8 +48,8 @@ impl ReceiveOptions {
 }
 
 pub(crate) fn check_timeout(timeout: Option<f64>) -> Result<()> {
-    if timeout.is_some_and(|timeout| timeout.is_nan() || timeout < 0.0) {
-        return Err(Error::invalid_argument("timeout", "is not a number of milliseconds from 0, or infinity"));
+    if let Some(ms) = timeout.filter(|ms| ms.is_nan() || *ms < 0.0) {
+        return Err(Error::invalid_duration("timeout", ms));
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use crate::base::{ErrorCode, Instant, sort};
 use crate::model::dependency::Node;
 use crate::model::relay::{Receipt, RelayCheckpoint, SourceRecord};
 use crate::model::{
-    Catalog, Class, Delay, Dependency, MessageRef, NEVER, OutgoingMessage, QueueDefinition, Reason, Thrown, Unreadable,
+    Catalog, Class, Delay, MessageRef, NEVER, OutgoingMessage, QueueDefinition, Reason, Thrown, Unreadable,
 };
 use crate::rules::delayed::handoff;
 use crate::rules::dependencies::relayed::FromRelay;
@@ -25,7 +25,7 @@ use crate::rules::{by_key, finish, placeholder, removal};
 use crate::store::{Change, StoreName};
 use crate::verbs::pending::{Scope, cancel};
 use crate::verbs::relay_failures::{Cause, dead_letter, fail, is_refusal};
-use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, errors};
+use crate::verbs::{Enqueue, EnqueueOptions, errors};
 use crate::work::{Interrupt, Purpose, VerbResult, Work, for_all};
 
 /// From this many keys of one queue on, their lookups are read by ranges.
@@ -42,10 +42,8 @@ pub struct StagedRecord {
     pub queue: Rc<str>,
     /// The message, which keeps its id.
     pub message: OutgoingMessage,
-    /// As for [`Broker::enqueue_with`](crate::broker::Broker::enqueue_with).
+    /// As for an `enqueue`.
     pub options: EnqueueOptions,
-    /// As for [`Broker::enqueue_with`](crate::broker::Broker::enqueue_with).
-    pub pending: PendingOptions,
     /// Why the relay has found it invalid. It goes to the error queue, and can't be redriven from there
     /// unless the code is `MessageTooLarge`.
     pub problem: Option<Thrown>,
@@ -93,7 +91,6 @@ pub(crate) enum Step {
 #[derive(Debug)]
 pub(crate) struct Staged {
     pub(crate) record: StagedRecord,
-    pub(crate) after: Vec<Dependency>,
     pub(crate) step: Step,
     /// When it was staged, by the staging clock.
     pub(crate) at: Instant,
@@ -104,8 +101,8 @@ pub(crate) struct Staged {
 impl Staged {
     /// Whether it needs no more than the object stores of an ordinary `enqueue`.
     pub(crate) fn is_plain(&self) -> bool {
-        let Self { record, after, step, .. } = self;
-        *step == Step::Enqueue && after.is_empty() && record.options.delay.is_none() && !record.pending.replace
+        let options = &self.record.options;
+        self.step == Step::Enqueue && options.after.is_empty() && options.delay.is_none() && !options.replace
     }
 }
 
@@ -151,19 +148,14 @@ impl Relay {
         let together = |a: &Staged, b: &Staged| is_plain(a) && is_plain(b) && a.record.goes_with(&b.record, &catalog);
         work.for_all_verbs(self.records.chunk_by(together), &mut |work, chunk| {
             let Some(first) = chunk.first().filter(|first| !full.contains(&first.record.queue)) else { return Ok(()) };
-            let Staged { record, after, .. } = first;
+            let record = &first.record;
             let cancelled_at = cancelled.at(first);
             let step = if cancelled_at.is_some() { Step::Drop } else { first.step };
             let messages = chunk.iter().map(|staged| staged.record.message.clone()).collect();
-            let enqueue = Enqueue::new(
-                Rc::clone(&record.queue),
-                messages,
-                (record.options.clone(), record.pending),
-                after.clone(),
-            );
+            let enqueue = Enqueue::new(Rc::clone(&record.queue), messages, record.options.clone());
             let message = enqueue.message(record.message.id);
             let is_taken = match step {
-                _ if after.iter().any(|key| full.contains(&key.queue)) => false,
+                _ if record.options.after.iter().any(|key| full.contains(&key.queue)) => false,
                 Step::Enqueue | Step::Placeholder => self.take(work, first, enqueue)?,
                 Step::Fill => self.fill(work, record, enqueue, &mut source.placeholders)?,
                 Step::Cancel => cancel_key(work, first, &enqueue)?,
@@ -215,7 +207,7 @@ impl Relay {
             // `replace` needs the names for each key.
             handoff::names(work).and(by_key::read_near(work.reads, service.number, &keys))?;
         }
-        let awaited: Vec<_> = self.records.iter().flat_map(|staged| &staged.after).collect();
+        let awaited: Vec<_> = self.records.iter().flat_map(|staged| &staged.record.options.after).collect();
         for key in &awaited {
             cancellations::prefetch(work, &key.queue);
         }
@@ -322,7 +314,7 @@ impl StagedRecord {
     /// Whether one `enqueue` of two plain records has the result of one each.
     fn goes_with(&self, next: &Self, catalog: &Catalog) -> bool {
         let is_simple = |record: &Self| {
-            let has_own_limit = record.pending.time_to_live.is_some() || record.options.dedupe_id.is_some();
+            let has_own_limit = record.options.time_to_live.is_some() || record.options.dedupe_id.is_some();
             !has_own_limit && record.problem.is_none()
         };
         let has_no_limit = |queue: &QueueDefinition| queue.max_length == f64::INFINITY && queue.time_to_live == NEVER;

@@ -15,15 +15,15 @@ use crate::work::{VerbResult, Work};
 
 /// SEND: many messages on one conversation, or one message, with an id each, on several.
 #[derive(Clone, Debug)]
-pub struct Send {
+pub(crate) struct Send {
     /// Handles, all different.
-    pub to: Vec<Rc<str>>,
+    pub(crate) to: Vec<Rc<str>>,
     /// As many as handles, or any number for one handle.
-    pub messages: Vec<OutgoingMessage>,
+    pub(crate) messages: Vec<OutgoingMessage>,
     /// When to send them; `None` is now.
-    pub delay: Option<Delay>,
+    pub(crate) delay: Option<Delay>,
     /// Milliseconds from the commit, or from the end of the delay, after which an unread message moves to the error queue.
-    pub time_to_live: Option<f64>,
+    pub(crate) time_to_live: Option<f64>,
     /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
@@ -33,7 +33,7 @@ type Share<'a> = (EndpointId, &'a [OutgoingMessage]);
 
 impl Send {
     /// Without a delay or a time to live.
-    pub fn new(to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>) -> Self {
+    pub(crate) fn new(to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>) -> Self {
         Self { to, messages, delay: None, time_to_live: None, validated_by: None }
     }
 

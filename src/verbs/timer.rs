@@ -46,12 +46,8 @@ impl BeginTimer {
     }
 
     pub(crate) fn check(&self) -> Result<()> {
-        if !(self.timeout >= 0.0 && self.timeout.is_finite()) {
-            let problem = "is neither a number of milliseconds from 0 on nor null, which cancels the timer";
-            return Err(Error::invalid_argument("timeout", problem));
-        }
-        if self.at.is_some_and(|at| at > LATEST) {
-            return Err(Error::invalid_argument("timeout", "leads beyond the last instant that a Date has"));
+        if !(self.timeout >= 0.0 && self.timeout.is_finite()) || self.at.is_some_and(|at| at > LATEST) {
+            return Err(Error::invalid_duration("timeout", self.timeout));
         }
         if self.options.name.chars().take(MAX_NAME + 1).count() > MAX_NAME {
             return Err(Error::invalid_argument("name", "is longer than 128 characters"));

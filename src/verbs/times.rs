@@ -2,7 +2,7 @@
 
 use crate::base::{Instant, Result};
 use crate::model::time_units::{check_duration, check_instant};
-use crate::model::{Delay, Limits};
+use crate::model::{Delay, QueueOptions};
 use crate::verbs::{Enqueue, EnqueueOptions, Send, Verb};
 
 impl Verb {
@@ -18,15 +18,9 @@ impl Verb {
             }
             Self::Redrive(redrive) => check_instant("failedBefore", redrive.filter.failed_before, now),
             Self::PurgeArchive(before) => check_instant("before", Some(*before), now),
-            Self::AlterQueue(_, options, limits) => {
-                check_duration("maxAge", options.max_age, now)?;
-                check_limits(limits, now)
-            }
-            Self::Define(definitions, limits) => {
-                for (_, options) in &definitions.queues {
-                    check_duration("maxAge", options.max_age, now)?;
-                }
-                limits.iter().try_for_each(|limits| check_limits(limits, now))
+            Self::AlterQueue(_, options) => check_queue(options, now),
+            Self::Define(definitions) => {
+                definitions.queues.iter().try_for_each(|(_, options)| check_queue(options, now))
             }
             _ => Ok(()),
         }
@@ -47,7 +41,7 @@ impl Verb {
 impl Enqueue {
     pub(super) fn check_units(&self, now: Instant) -> Result<()> {
         check_delay(self.options.delay, now)?;
-        check_duration("timeToLive", self.pending.time_to_live, now)?;
+        check_duration("timeToLive", self.options.time_to_live, now)?;
         check_duration("dedupeWindow", self.options.dedupe_window, now)
     }
 }
@@ -60,7 +54,8 @@ fn check_delay(delay: Option<Delay>, now: Instant) -> Result<()> {
     }
 }
 
-fn check_limits(limits: &Limits, now: Instant) -> Result<()> {
-    check_duration("timeToLive", limits.time_to_live, now)?;
-    check_duration("keepOutcomes", limits.keep_outcomes, now)
+fn check_queue(options: &QueueOptions, now: Instant) -> Result<()> {
+    check_duration("maxAge", options.max_age, now)?;
+    check_duration("timeToLive", options.time_to_live, now)?;
+    check_duration("keepOutcomes", options.keep_outcomes, now)
 }

@@ -19,7 +19,7 @@ pub(super) fn explain(work: &mut Work<'_>, handle: &str) -> VerbResult<Option<Rc
     let is_remote = conversation.far_broker.is_some() || work.catalog.services.contains_key(service);
     let problem = if is_remote { "is in another broker" } else { "is not defined" };
     let text = format!(
-        "The service \"{service}\" {problem}, and no open tab or worker has a route to it.{guess} Correct the name, define the service, or add a route with `broker.route`."
+        "The service \"{service}\" {problem}, and no open tab or worker has a route to it.{guess} Correct the name, define the service, or add a route."
     );
     Ok(Some(text.into()))
 }

@@ -10,11 +10,10 @@ use wasm_bindgen_futures::JsFuture;
 use super::error::{checked, promise, to_js};
 use super::settings::{given, size_limit};
 use super::transaction::RawTransaction;
-use super::{BrowserBroker, input, output};
+use super::{input, output};
 use crate::base::Value;
 use crate::features::views::{Extent, QueryResult, View};
 use crate::model::{OutcomeState, Thrown};
-use crate::runtime::core::Core;
 use crate::verbs::Verb;
 use crate::web::convert::{read, read_or_default, write};
 use crate::web::registry::{self, Member};
@@ -24,18 +23,9 @@ use crate::web::settings::{Callbacks, Settings};
 #[wasm_bindgen(js_name = deleteBroker)]
 pub fn delete_broker(name: String) -> Promise {
     promise(async move {
-        BrowserBroker::delete(&name).await?;
+        registry::delete(&name).await?;
         Ok(JsValue::UNDEFINED)
     })
-}
-
-/// Only the first call for a broker has an effect.
-pub(super) fn set_next_task(core: &Core, next_task: Function) {
-    let next_task = move || {
-        let next = Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default());
-        JsFuture::from(next).map(drop).boxed_local()
-    };
-    core.commits.next_task.get_or_init(|| Rc::new(next_task));
 }
 
 /// A broker.
@@ -110,16 +100,13 @@ impl RawBroker {
 
     /// Adds definitions.
     pub fn define(&self, definitions: JsValue) -> Promise {
-        checked(|| Ok(self.verb(input::define(&definitions)?)))
+        checked(|| Ok(self.verb(Verb::Define(read_or_default(&definitions, "definitions")?))))
     }
 
     /// ALTER QUEUE.
     #[wasm_bindgen(js_name = alterQueue)]
     pub fn alter_queue(&self, name: String, options: JsValue) -> Promise {
-        checked(|| {
-            let limits = read_or_default(&options, "options")?;
-            Ok(self.verb(Verb::AlterQueue(name.into(), read_or_default(&options, "options")?, limits)))
-        })
+        checked(|| Ok(self.verb(Verb::AlterQueue(name.into(), read_or_default(&options, "options")?))))
     }
 
     /// DROP QUEUE.
@@ -157,10 +144,14 @@ impl RawBroker {
         checked(|| Ok(self.see(View::Count(queue.into(), input::row_query(&filter)?), JsValue::NULL, true)))
     }
 
-    /// Gives the engine a function that resolves in a later task, and never fails.
+    /// Gives the engine a function that resolves in a later task, and never fails. Only the first call has an effect.
     #[wasm_bindgen(js_name = setNextTask)]
     pub fn set_next_task(&self, next_task: Function) {
-        set_next_task(&self.member.core, next_task);
+        let next_task = move || {
+            let next = Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default());
+            JsFuture::from(next).map(drop).boxed_local()
+        };
+        self.member.core.commits.next_task.get_or_init(|| Rc::new(next_task));
     }
 
     /// The outcomes of a queue's messages.
@@ -206,27 +197,23 @@ impl RawBroker {
         self.member.core.catalog().keeps_outcomes(queue)
     }
 
-    /// Cancels pending messages, or with `retry` makes them ready. Resolves to how many.
-    #[wasm_bindgen(js_name = changePending)]
-    pub fn change_pending(&self, queue: String, filter: JsValue, retry: bool) -> Promise {
+    /// Cancels pending messages, with `running` also those that a handler has. Resolves to how many.
+    #[wasm_bindgen(js_name = cancelPending)]
+    pub fn cancel_pending(&self, queue: String, filter: JsValue, running: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
             let (filter, state) = input::pending_filter(&filter)?;
-            let count = match retry {
-                true => member.retry_now_with(&queue, &filter, state).await?,
-                false => member.cancel_pending_with(&queue, &filter, state).await?,
-            };
-            write(&count)
+            write(&member.cancel_pending(&queue, &filter, state, running).await?)
         })
     }
 
-    /// Cancels pending messages, running ones too. Resolves to how many.
-    #[wasm_bindgen(js_name = cancelRunning)]
-    pub fn cancel_running(&self, queue: String, filter: JsValue) -> Promise {
+    /// Makes retrying and failed messages ready. Resolves to how many.
+    #[wasm_bindgen(js_name = retryNow)]
+    pub fn retry_now(&self, queue: String, filter: JsValue) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
             let (filter, state) = input::pending_filter(&filter)?;
-            write(&member.cancel_running(&queue, &filter, state).await?)
+            write(&member.retry_now(&queue, &filter, state).await?)
         })
     }
 
@@ -296,7 +283,6 @@ impl RawBroker {
     }
 
     /// Moves messages from the error queue back to where they failed, or with `discard` deletes them. Resolves to how many.
-    #[wasm_bindgen(js_name = unbury)]
     pub fn redrive(&self, filter: JsValue, discard: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
@@ -334,13 +320,5 @@ impl RawBroker {
             member.close().await;
             Ok(JsValue::UNDEFINED)
         })
-    }
-}
-
-impl RawBroker {
-    /// The released name of [`RawBroker::redrive`].
-    #[deprecated(note = "renamed to `redrive`")]
-    pub fn unbury(&self, filter: JsValue, discard: bool) -> Promise {
-        self.redrive(filter, discard)
     }
 }

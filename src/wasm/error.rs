@@ -9,7 +9,7 @@ use serde::Serialize;
 use wasm_bindgen::JsValue;
 use wasm_bindgen_futures::future_to_promise;
 
-use crate::base::{Error, Result, Value};
+use crate::base::{Error, Means, Result, Value};
 use crate::web::convert::{Opaque, write};
 
 #[derive(Serialize)]
@@ -25,7 +25,7 @@ struct RawError {
 pub(super) fn to_js(error: &Error) -> JsValue {
     let raw = RawError {
         code: if error.is_aborted() { "Aborted" } else { error.code().name() },
-        message: error.to_string(),
+        message: error.worded(|key| format!("`{key}`"), ending),
         number: error.number(),
         retryable: error.is_retryable(),
         details: Opaque(Value::object(error.details().to_vec()).0),
@@ -33,6 +33,26 @@ pub(super) fn to_js(error: &Error) -> JsValue {
     };
     // It holds no `u64`, so writing cannot fail.
     write(&raw).unwrap_or_default()
+}
+
+fn ending(means: Means) -> &'static str {
+    match means {
+        Means::Open => " with openBroker",
+        Means::Delete => " with deleteBroker",
+        Means::Define => " with broker.define",
+        Means::LimitQueue | Means::SwitchQueueOn => " with alterQueue",
+        Means::MoveService => " with alterService",
+        Means::EmptyQueue => ": see cancel(queue, {}) and `cleanup: true`",
+        Means::Retention => " (`retention: true`)",
+        Means::Cleanup => " (`cleanup: true`)",
+        Means::TransactionEnd => ", which is when the function given to `transaction` settles",
+        Means::AtomicSends => " (`transactionMode: \"sends-atomic-with-receive\"`)",
+        Means::Codec => "",
+        Means::Memory => " (`storage: \"memory\"`)",
+        Means::Substitute => " (`storage: \"memory\"`). In Node, import \"fake-indexeddb/auto\"",
+        Means::Duration => ", in milliseconds",
+        Means::Instant => ". Give a Date or epoch milliseconds",
+    }
 }
 
 /// Runs a future as a promise, which rejects with the plain object of its error.

@@ -6,10 +6,7 @@ use serde::Deserialize;
 use wasm_bindgen::JsValue;
 
 use crate::base::{Body, Result, Value};
-use crate::model::{
-    Failure, FailureKind, Finally, Limits, PendingFilter, PendingState, Recoverability, RowQuery, Thrown,
-};
-use crate::verbs::Verb;
+use crate::model::{Failure, FailureKind, Finally, PendingFilter, PendingState, Recoverability, RowQuery, Thrown};
 use crate::web::convert::{Opaque, read, read_or_default};
 
 /// A body that the package has packed and measured.
@@ -55,17 +52,6 @@ pub(super) fn pending_filter(filter: &JsValue) -> Result<(PendingFilter, Option<
     }
     let InState { state } = read_or_default(filter, "filter")?;
     Ok((read_or_default(filter, "filter")?, state))
-}
-
-pub(super) fn define(definitions: &JsValue) -> Result<Verb> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Queues {
-        queues: Vec<(String, Limits)>,
-    }
-    let Queues { queues } = read_or_default(definitions, "definitions")?;
-    let limits = queues.into_iter().map(|(_, limits)| limits).collect();
-    Ok(Verb::Define(read_or_default(definitions, "definitions")?, limits))
 }
 
 #[derive(Deserialize)]

@@ -15,6 +15,7 @@
 
 mod activation;
 mod backoffs;
+#[expect(unreachable_pub, reason = "JavaScript calls its function")]
 mod broker;
 mod codec;
 mod delayed_store;
@@ -26,6 +27,7 @@ mod input;
 mod inspector;
 mod outgoing;
 mod output;
+#[expect(unreachable_pub, reason = "JavaScript calls its function")]
 mod panic;
 mod pending;
 mod relay;
@@ -38,8 +40,5 @@ mod transport;
 mod verbs;
 mod warnings;
 
-pub use crate::web::browser_broker::BrowserBroker;
-pub use broker::{RawBroker, delete_broker};
-#[doc(hidden)]
-pub use panic::on_panic;
+pub use broker::RawBroker;
 pub use transaction::RawTransaction;

@@ -11,7 +11,7 @@ use super::output;
 use crate::base::{Body, Part, Result, Value};
 use crate::model::{Delay, Dependency, OutgoingMessage};
 use crate::runtime::core::Core;
-use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, Send, Verb};
+use crate::verbs::{Enqueue, EnqueueOptions, Send, Verb};
 use crate::web::convert::{read, read_or_default};
 
 /// SEND of one message on several conversations, and the ids of the messages.
@@ -104,8 +104,7 @@ pub(super) fn enqueue(
     let ids = ids(&messages);
     // If the context has defined the queue itself, another release's change to the stored validation must not fail the call.
     let is_own = Value(options.clone()).field("hasOwnValidation").boolean() == Some(true);
-    let (options, pending, after) = enqueue_options(options)?;
-    let enqueue = Enqueue::new(queue.into(), messages, (options, pending), after);
+    let enqueue = Enqueue::new(queue.into(), messages, enqueue_options(options)?);
     Ok((Verb::Enqueue(Enqueue { validated_by: (!is_own).then(|| core.catalog()), ..enqueue }), ids))
 }
 
@@ -121,20 +120,21 @@ struct RawEnqueue {
     after: Option<Vec<Dependency>>,
 }
 
-pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, PendingOptions, Vec<Dependency>)> {
+pub(super) fn enqueue_options(given: &JsValue) -> Result<EnqueueOptions> {
     let raw: RawEnqueue = read_or_default(given, "options")?;
     let when: RawWhen = read_or_default(given, "options")?;
     let usual = EnqueueOptions::default();
-    let options = EnqueueOptions {
+    Ok(EnqueueOptions {
         key: raw.key,
         ordered: raw.ordered.unwrap_or(usual.ordered),
         priority: raw.priority.unwrap_or(usual.priority),
         dedupe_id: raw.dedupe_id,
         dedupe_window: raw.dedupe_window,
         delay: when.delay(),
-    };
-    let pending = PendingOptions { replace: raw.replace.unwrap_or_default(), time_to_live: when.time_to_live };
-    Ok((options, pending, raw.after.unwrap_or_default()))
+        replace: raw.replace.unwrap_or_default(),
+        time_to_live: when.time_to_live,
+        after: raw.after.unwrap_or_default(),
+    })
 }
 
 #[derive(Default, Deserialize)]

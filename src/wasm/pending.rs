@@ -50,7 +50,7 @@ impl RawBroker {
         promise(async move {
             let extent = if all { Extent::All } else { Extent::Page };
             let ((filter, state), position) = (input::pending_filter(&filter)?, position(&token)?);
-            let page = member.pending_with(&queue, &filter, state, position.as_deref(), extent).await?;
+            let page = member.pending(&queue, &filter, state, position.as_deref(), extent).await?;
             write(&RawPage { rows: in_slices(page.rows, &member.core).await?, next: page.next })
         })
     }

@@ -111,20 +111,14 @@ fn records(messages: Vec<OutgoingMessage>, numbers: &[f64], targets: &Array) -> 
         records.push(match records.last().filter(|_| target.is_undefined()) {
             Some(previous) => {
                 let record = StagedRecord { key, staged_at, message, ..previous.record.clone() };
-                Staged {
-                    record,
-                    after: previous.after.clone(),
-                    step: previous.step,
-                    at,
-                    reason: previous.reason.clone(),
-                }
+                Staged { record, step: previous.step, at, reason: previous.reason.clone() }
             }
             None => {
                 let RawTarget { queue, step, problem, reason } = read(&target, "target")?;
                 let problem = problem.map(|Problem { name, message, code }| Thrown { name, message, code });
-                let (options, pending, after) = enqueue_options(&target)?;
-                let record = StagedRecord { key, staged_at, queue, message, options, pending, problem };
-                Staged { record, after, step: step.unwrap_or(Step::Enqueue), at, reason }
+                let options = enqueue_options(&target)?;
+                let record = StagedRecord { key, staged_at, queue, message, options, problem };
+                Staged { record, step: step.unwrap_or(Step::Enqueue), at, reason }
             }
         });
     }

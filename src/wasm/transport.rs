@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 use wasm_bindgen::JsValue;
 
@@ -12,10 +11,8 @@ use super::{given, input};
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Result};
 use crate::model::record::float;
-use crate::model::{History, MessageEnvelope, Refusal, Reply, Report, SendResult, Transport};
+use crate::model::{History, MessageEnvelope, Refusal, Reply, SendResult, Sending, Transport};
 use crate::web::convert::{Opaque, read, write};
-
-type Sending = LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>>;
 
 /// The package's wrapper around the transport. It checks arguments and results.
 #[derive(Clone, Debug)]
@@ -42,11 +39,7 @@ impl GivenTransport {
 }
 
 impl Transport for GivenTransport {
-    fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>> {
-        self.send_with_history(envelopes, History::default()).map(|sent| Ok(sent?.0)).boxed_local()
-    }
-
-    fn send_with_history(&self, envelopes: Vec<MessageEnvelope>, earlier: History) -> Sending {
+    fn send(&self, envelopes: Vec<MessageEnvelope>, earlier: History) -> Sending {
         self.call("send", &envelopes, &earlier)
     }
 

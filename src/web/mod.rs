@@ -10,6 +10,7 @@
 
 pub(crate) mod abort;
 pub(crate) mod blobs;
+#[cfg(feature = "engine")]
 pub(crate) mod browser_broker;
 pub(crate) mod clock;
 pub(crate) mod convert;

@@ -10,27 +10,41 @@ use wasm_bindgen::JsValue;
 use super::convert::{Opaque, read, write};
 use crate::base::Value;
 use crate::model::archive::DropCause;
+use crate::model::notification::Subjects;
 use crate::model::record::float;
-use crate::model::{Critical, Dropped, Failed, Notification, RoleKind, Thrown};
+use crate::model::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Thrown};
 
 /// The fields of a received notification that the Rust side acts on.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Received {
-    pub(crate) queues: Vec<Rc<str>>,
-    pub(crate) subjects: Option<Vec<Rc<str>>>,
-    pub(crate) enqueued: Vec<Rc<str>>,
-    pub(crate) outgoing: bool,
-    pub(crate) due: Option<f64>,
-    pub(crate) hop: bool,
-    pub(crate) role: Option<(Rc<str>, RoleKind)>,
-    pub(crate) released: bool,
-    pub(crate) resumed: Option<(Option<Rc<str>>, Option<Rc<str>>)>,
+struct Received {
+    queues: Vec<Rc<str>>,
+    subjects: Option<Vec<Rc<str>>>,
+    enqueued: Vec<Rc<str>>,
+    outgoing: bool,
+    due: Option<f64>,
+    hop: bool,
+    role: Option<(Rc<str>, RoleKind)>,
+    released: bool,
+    resumed: Option<(Option<Rc<str>>, Option<Rc<str>>)>,
 }
 
 /// `None`: the message is not a notification. Any script of the origin can post to the channel.
-pub(crate) fn from_js(message: &JsValue) -> Option<Received> {
-    read(message, "notification").ok()
+pub(crate) fn from_js(message: &JsValue) -> Option<Notification> {
+    let Received { queues, subjects, enqueued, outgoing, due, hop, role, released, resumed } =
+        read(message, "notification").ok()?;
+    Some(Notification {
+        queues,
+        subjects: Subjects::of(subjects.unwrap_or_default()),
+        enqueued,
+        outgoing,
+        due,
+        hop,
+        role: role.map(|(role, kind)| ElectionMessage { role, kind }),
+        released,
+        resumed: resumed.map(|(queue, destination)| Resumed { queue, destination }),
+        ..Notification::default()
+    })
 }
 
 pub(crate) fn to_js(notification: &Notification) -> JsValue {

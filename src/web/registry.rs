@@ -145,6 +145,12 @@ pub(crate) fn close_all(name: &str, reason: &str) {
     }
 }
 
+/// Deletes a database, if it exists. Brokers that have it open close first, in every tab. It waits for a frozen one.
+pub(crate) async fn delete(name: &str) -> Result<()> {
+    close_all(name, "deleted");
+    crate::store::delete_when_free(name).await
+}
+
 impl Connection {
     async fn open(name: &str, settings: &Settings, given: Given, page: &Page) -> Result<Self> {
         let store: Rc<dyn Store> = if settings.storage == Storage::Memory {

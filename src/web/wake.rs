@@ -63,7 +63,7 @@ impl Wake {
     }
 
     pub(crate) fn notify(&self, notification: &Notification, now: Instant) {
-        if notification.released || notification.role.is_some() || notification.resumed.is_some() {
+        if !notification.is_of_commit() {
             // Another context is waiting for this, and it can't be merged with a commit's notification.
             self.send(&(self.outbox.to_js)(notification));
             return;

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, ErrorCode};
+use crate::base::{EndpointId, Error, ErrorCode, Means};
 use crate::model::Class;
 use crate::store::StoreName;
 
@@ -64,10 +64,13 @@ impl From<Interrupt> for Error {
                 ErrorCode::StorageUnavailable,
                 "The broker was interrupted and could not finish the call. Nothing was written: try again, and report it if it goes on.",
             ),
-            Interrupt::GroupHeld(group) | Interrupt::NeedsLock(group) => Self::new(
+            Interrupt::GroupHeld(group) | Interrupt::NeedsLock(group) => Self::naming(
                 ErrorCode::GroupLocked,
-                format!("Another reader holds the conversation group {group}. In a handler, make the call on `tx`. Otherwise try again, or raise `lockTimeout` in openBroker."),
+                &format!("Another reader holds the conversation group {group}. In a handler, make the call on `tx`. Otherwise try again, or raise "),
+                "lockTimeout",
+                ".",
             )
+            .by(Means::Open)
             .with("group", &**group),
         }
     }
@@ -124,7 +127,7 @@ mod tests {
     #[test]
     fn an_interrupt_that_escapes_is_retryable_and_advises_no_deletion() {
         for error in [Interrupt::NeedsRead, Interrupt::NeedsFlush, Interrupt::StaleRecords].map(Error::from) {
-            assert!(error.is_retryable() && !error.to_string().contains("deleteBroker"), "{error}");
+            assert!(error.is_retryable() && !error.to_string().contains("delete the broker"), "{error}");
         }
         assert!(!Error::from(Interrupt::StaleCatalog).to_string().contains("deleteBroker"));
     }

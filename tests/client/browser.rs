@@ -45,7 +45,7 @@ async fn no_value_of_javascript_stops_a_worker(shop: Shop) -> Result<()> {
     let name = random_name();
     let client = Client::builder(&name).on_critical_error(shop.errors.writer()).open().await?;
     let orders = client.queue::<Order>("orders").keep_outcomes(secs(60)).await?;
-    let (_worker, raw) = (orders.activate(async |_| {}), pocket_broker::BrowserBroker::open(&name).await?);
+    let (_worker, raw) = (orders.activate(async |_| {}), pocket_broker::engine::BrowserBroker::open(&name).await?);
     for (body, problem) in [
         ("undefined", "expected struct Order"),
         ("{ ids: [2 ** 53] }", "expected u64. JavaScript must send a safe integer or a BigInt."),
@@ -57,7 +57,7 @@ async fn no_value_of_javascript_stops_a_worker(shop: Shop) -> Result<()> {
     ] {
         let message = raw.message("DEFAULT", js(body, &JsValue::NULL));
         let id = message.id.to_string().parse()?;
-        raw.enqueue("orders", vec![message], Default::default(), None).await?;
+        raw.enqueue("orders", vec![message], Default::default()).await?;
         let OutcomeState::<()>::Failed(error) = orders.outcome(id).await?.state else { panic!("{body} was handled") };
         assert_has(error, problem);
     }

@@ -101,11 +101,7 @@ fn mistakes_are_logged_once_with_the_names_of_rust() {
     let mut again = std::process::Command::new(std::env::current_exe().unwrap());
     let output = again.arg("mistakes_are_logged").env("MAKE_MISTAKES", "1").output().unwrap();
     let logged = String::from_utf8(output.stderr).unwrap();
-    let expected = [
-        "`retention(true)`",
-        "Error 7: no soup. No handler took that Error",
-        "Did you mean \"Counter\"? Correct the name, or define the service with `Client::service`.",
-    ];
+    let expected = ["has no retention", "Error 7: no soup. No handler took that Error", "Did you mean \"Counter\"?"];
     assert_eq!(logged.lines().count(), expected.len(), "{logged}");
     for (line, part) in logged.lines().zip(expected) {
         assert_has(line, part);

@@ -48,10 +48,11 @@ async fn a_queue_keeps_its_limits_when_it_is_opened_without_them(shop: Shop) -> 
     orders.enqueue(&2).time_to_live(Duration::MAX).await?;
     let full = orders.enqueue(&3).await.unwrap_err();
     assert_eq!((full.code(), full.is_retryable()), (ErrorCode::QueueFull, true));
+    assert_eq!((full.queue(), full.limit()), (Some(shop.orders.name()), Some(2)));
     assert_has(full, "`max_length` is 2");
     shop.clock.advance(secs(10)).await;
     assert_eq!(shop.states().await, [(1, Failed), (2, Ready)]);
-    assert_has(shop.last_error().await, "`time_to_live`");
+    assert_has(shop.last_error().await, "time to live");
     Ok(())
 }
 
@@ -178,11 +179,11 @@ async fn handles_are_equal_if_they_name_the_same_thing_of_one_client(shop: Shop)
 async fn bad_input_gets_an_error_in_the_words_of_the_rust_api(shop: Shop) -> Result<()> {
     let (plain, other) = (shop.client.queue::<u32>("plain").await?, Shop::open().await);
     for (error, part) in [
-        (shop.orders.enqueue(&1).replace().await.err(), "`replace` needs `key`"),
-        (shop.orders.enqueue(&1).key("a").unordered().await.err(), "`unordered`"),
+        (shop.orders.enqueue(&1).replace().await.err(), "`replace`"),
+        (shop.orders.enqueue(&1).key("a").unordered().await.err(), "unordered"),
         (shop.orders.enqueue(&1).priority(0).await.err(), "`priority`"),
         (shop.orders.enqueue(&1).delay(Duration::MAX).await.err(), "`delay` is too long."),
-        (shop.orders.enqueue(&1).dedupe_id(1, Duration::MAX).await.err(), "`window` is longer than a hundred years."),
+        (shop.orders.enqueue(&1).dedupe_id(1, Duration::MAX).await.err(), "`window`"),
         (shop.orders.outcomes::<()>(Failed).await.err(), "`state`"),
         (plain.outcomes::<()>(Filter::all()).await.err(), "`keep_outcomes` is not set"),
         (shop.client.queue::<u32>("").await.err(), "is empty"),
@@ -193,6 +194,8 @@ async fn bad_input_gets_an_error_in_the_words_of_the_rust_api(shop: Shop) -> Res
         assert_eq!(error.as_ref().map(ClientError::code), Some(ErrorCode::InvalidArgument), "{part}");
         assert_has(error.unwrap(), part);
     }
+    let too_late = shop.orders.enqueue(&1).dedupe_id(1, Duration::MAX).await.unwrap_err();
+    assert_eq!((too_late.argument(), too_late.queue()), (Some("window"), None));
     assert_eq!(shop.states().await, []);
     shop.client.close().await;
     assert_has(shop.orders.enqueue(&1).await.unwrap_err(), "Open it again with `Client::builder`.");

@@ -1,15 +1,12 @@
 //! What `RawBroker` does with an argument of the wrong type. The package checks first, so `tests/js` can't show it.
 
 use js_sys::{Array, Function, JSON, Promise};
-use pocket_broker::body::Value;
-use pocket_broker::wasm::{RawBroker, RawTransaction};
+use pocket_broker::engine::RawBroker;
+use pocket_broker::engine::body::Value;
 use wasm_bindgen::convert::TryFromJsValue;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 use wasm_bindgen_test::wasm_bindgen_test;
-
-#[expect(deprecated, reason = "a released signature")]
-const _: fn(&RawTransaction, &RawTransaction, String, f64, Function) -> Promise = RawTransaction::receive_after;
 
 fn json(text: &str) -> JsValue {
     JSON::parse(text).expect("the text is JSON")

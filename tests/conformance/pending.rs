@@ -34,11 +34,11 @@ mod verdicts;
 
 use std::rc::Rc;
 
-use pocket_broker::body::Body;
-use pocket_broker::error::Result;
-use pocket_broker::{
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::{
     Broker, Delay, Dependency, EnqueueOptions, Extent, FailureKind, Finally, OutgoingMessage, PendingFilter,
-    PendingMessage, PendingOptions, Recoverability, Recovered, Report, Transaction,
+    PendingMessage, Recoverability, Recovered, Report, Transaction,
 };
 use uuid::Uuid;
 
@@ -62,55 +62,37 @@ async fn id_of(broker: &Broker, body: &str) -> PendingFilter {
     PendingFilter { message_id: Some(found.expect("it is pending").message_id), ..all() }
 }
 
-/// All options of an `enqueue`.
-#[derive(Clone)]
-struct Options(EnqueueOptions, PendingOptions, Vec<Dependency>);
-
-impl From<EnqueueOptions> for Options {
-    fn from(options: EnqueueOptions) -> Self {
-        Self(options, PendingOptions::default(), Vec::new())
-    }
+fn replacing(options: EnqueueOptions) -> EnqueueOptions {
+    EnqueueOptions { replace: true, ..options }
 }
 
-fn replacing(options: impl Into<Options>) -> Options {
-    let Options(options, pending, after) = options.into();
-    Options(options, PendingOptions { replace: true, ..pending }, after)
+fn expiring(ms: f64, options: EnqueueOptions) -> EnqueueOptions {
+    EnqueueOptions { time_to_live: Some(ms), ..options }
 }
 
-fn expiring(ms: f64, options: impl Into<Options>) -> Options {
-    let Options(options, pending, after) = options.into();
-    Options(options, PendingOptions { time_to_live: Some(ms), ..pending }, after)
+fn after(keys: &[&str], options: EnqueueOptions) -> EnqueueOptions {
+    let after = keys.iter().map(|key| Dependency { queue: QUEUE.into(), key: (*key).into() }).collect();
+    EnqueueOptions { after, ..options }
 }
 
-fn after(keys: &[&str], options: impl Into<Options>) -> Options {
-    let Options(options, pending, _) = options.into();
-    Options(options, pending, keys.iter().map(|key| Dependency { queue: QUEUE.into(), key: (*key).into() }).collect())
+async fn enqueue_on(broker: &Broker, messages: Vec<OutgoingMessage>, options: EnqueueOptions) -> Result<Vec<Uuid>> {
+    broker.enqueue(QUEUE, messages, options).await
 }
 
-async fn enqueue_on(broker: &Broker, messages: Vec<OutgoingMessage>, options: impl Into<Options>) -> Result<Vec<Uuid>> {
-    let Options(options, pending, after) = options.into();
-    broker.enqueue_after(QUEUE, messages, options, pending, after).await
+async fn enqueue_in(transaction: &Transaction, message: OutgoingMessage, options: EnqueueOptions) -> Result<Vec<Uuid>> {
+    transaction.enqueue(QUEUE, vec![message], options).await
 }
 
-async fn enqueue_in(
-    transaction: &Transaction,
-    message: OutgoingMessage,
-    options: impl Into<Options>,
-) -> Result<Vec<Uuid>> {
-    let Options(options, pending, after) = options.into();
-    transaction.enqueue_after(QUEUE, vec![message], options, pending, after).await
-}
-
-async fn try_enqueue(shop: &Shop, body: &str, options: impl Into<Options>) -> Result<Vec<Uuid>> {
+async fn try_enqueue(shop: &Shop, body: &str, options: EnqueueOptions) -> Result<Vec<Uuid>> {
     enqueue_on(&shop.broker, vec![shop.message("DEFAULT", body)], options).await
 }
 
-async fn enqueue(shop: &Shop, body: &str, options: impl Into<Options>) {
+async fn enqueue(shop: &Shop, body: &str, options: EnqueueOptions) {
     try_enqueue(shop, body, options).await.expect("it can be enqueued");
 }
 
 /// Numbered messages in one call.
-async fn enqueue_many(shop: &Shop, numbers: std::ops::Range<usize>, options: impl Into<Options>) {
+async fn enqueue_many(shop: &Shop, numbers: std::ops::Range<usize>, options: EnqueueOptions) {
     let messages = numbers.map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     enqueue_on(&shop.broker, messages, options).await.expect("they can be enqueued");
 }
@@ -120,7 +102,7 @@ fn delayed(key: &str, ms: f64) -> EnqueueOptions {
 }
 
 async fn list(broker: &Broker, filter: &PendingFilter) -> Vec<PendingMessage> {
-    broker.pending(QUEUE, filter, None, Extent::All).await.expect("it can be listed").rows
+    broker.pending(QUEUE, filter, None, None, Extent::All).await.expect("it can be listed").rows
 }
 
 /// The pending messages, each as "body state".
@@ -137,11 +119,11 @@ async fn count(broker: &Broker, filter: &PendingFilter) -> usize {
 }
 
 async fn cancel(broker: &Broker, filter: &PendingFilter) -> u64 {
-    broker.cancel_pending(QUEUE, filter).await.expect("it can be cancelled")
+    broker.cancel_pending(QUEUE, filter, None, false).await.expect("it can be cancelled")
 }
 
 async fn retry_now(broker: &Broker, filter: &PendingFilter) -> u64 {
-    broker.retry_now(QUEUE, filter).await.expect("it can be retried")
+    broker.retry_now(QUEUE, filter, None).await.expect("it can be retried")
 }
 
 /// Receives until the queue has nothing ready, and returns the bodies.
@@ -177,8 +159,8 @@ async fn fail_with(transaction: &Transaction, kind: FailureKind, then: Then, rep
         ..Recoverability::default()
     };
     let recovered = match then {
-        Then::ErrorQueue => transaction.recover_with(failure(kind), policy, report).await,
-        Then::Hold => transaction.recover_or_hold(failure(kind), policy, report).await,
+        Then::ErrorQueue => transaction.recover(failure(kind), policy, report, false).await,
+        Then::Hold => transaction.recover(failure(kind), policy, report, true).await,
     };
     recovered.expect("it can be stored").expect("it counts")
 }
@@ -204,7 +186,7 @@ async fn one_in_each_state(shop: &Shop, key: &str) {
 }
 
 /// Enqueues messages whose bodies get records of their own.
-async fn enqueue_large(shop: &Shop, bodies: &[&str], options: impl Into<Options>) {
+async fn enqueue_large(shop: &Shop, bodies: &[&str], options: EnqueueOptions) {
     let large = |body: &&str| shop.message_of("DEFAULT", Body { size: 70_000.0, ..Body::small((*body).into()) });
     enqueue_on(&shop.broker, bodies.iter().map(large).collect(), options).await.expect("it can be enqueued");
 }

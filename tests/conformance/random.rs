@@ -17,9 +17,9 @@ mod transactions;
 
 use std::rc::Rc;
 
-use pocket_broker::Broker;
-use pocket_broker::definitions::Definitions;
-use pocket_broker::error::{ErrorCode, Result};
+use pocket_broker::engine::Broker;
+use pocket_broker::engine::definitions::Definitions;
+use pocket_broker::engine::error::{ErrorCode, Result};
 
 use self::model::{End, Queue, World};
 use self::seen::Handles;

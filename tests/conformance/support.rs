@@ -18,9 +18,9 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use futures_util::future::poll_fn;
-use pocket_broker::body::Value;
-use pocket_broker::error::Result;
-use pocket_broker::store::{FaultStore, Faults, Key, MemoryStore, Mode, Store, StoreName, Tx};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::store::{FaultStore, Faults, Key, MemoryStore, Mode, Store, StoreName, Tx};
 
 /// A test with an async body: natively on a local pool, in a browser on its event loop.
 macro_rules! async_test {
@@ -91,7 +91,7 @@ impl Bench {
             Place::Memory(store) => Rc::new(store.clone()),
             #[cfg(target_arch = "wasm32")]
             Place::IndexedDb(name) => {
-                use pocket_broker::store::{Durability, IndexedDbOptions, IndexedDbStore};
+                use pocket_broker::engine::store::{Durability, IndexedDbOptions, IndexedDbStore};
                 // A flush of the disk shows nothing here and takes most of the time. That "strict" reaches the transaction has its own test.
                 let options = IndexedDbOptions { durability: Durability::Relaxed, ..IndexedDbOptions::default() };
                 Rc::new(IndexedDbStore::open(name, options).await.expect("IndexedDB opens"))
@@ -106,7 +106,7 @@ impl Bench {
             Place::Memory(_) => {}
             #[cfg(target_arch = "wasm32")]
             Place::IndexedDb(name) => {
-                pocket_broker::store::delete_database(&name).await.expect("the database can be deleted")
+                pocket_broker::engine::store::delete_database(&name).await.expect("the database can be deleted")
             }
         }
     }
@@ -118,14 +118,14 @@ pub(crate) fn random_name() -> String {
     format!("test-{}-{}", js_sys::Date::now(), js_sys::Math::random())
 }
 
-/// [`pocket_broker::store::transact`] for closures that fail with an [`pocket_broker::error::Error`].
+/// [`pocket_broker::engine::store::transact`] for closures that fail with an [`pocket_broker::engine::error::Error`].
 pub(crate) async fn transact<T>(
     store: &dyn Store,
     scope: &[StoreName],
     mode: Mode,
     work: impl AsyncFnOnce(&Tx) -> Result<T>,
 ) -> Result<T> {
-    pocket_broker::store::transact(store, scope, mode, work).await
+    pocket_broker::engine::store::transact(store, scope, mode, work).await
 }
 
 /// Puts one value in a transaction of its own.
@@ -157,7 +157,7 @@ pub(crate) fn show(value: &Value) -> String {
 }
 
 /// The text of a detail of an error.
-pub(crate) fn detail(error: &pocket_broker::error::Error, name: &str) -> Option<String> {
+pub(crate) fn detail(error: &pocket_broker::engine::error::Error, name: &str) -> Option<String> {
     error.details().iter().find(|(detail, _)| *detail == name).and_then(|(_, value)| value.text())
 }
 

@@ -6,9 +6,9 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use futures_util::future::join;
 
-use pocket_broker::clock::{Clock, Timer};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::{
+use pocket_broker::engine::clock::{Clock, Timer};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::{
     Broker, FailedFilter, FailureKind, Finally, Message, PendingFilter, Recoverability, Recovered, Report, Transaction,
 };
 
@@ -236,9 +236,9 @@ impl Actor {
         let recover = async {
             let is_open = transaction.is_open();
             let recovered = if holds {
-                transaction.recover_or_hold(failure, policy, Report::default()).await?
+                transaction.recover(failure, policy, Report::default(), true).await?
             } else {
-                transaction.recover(failure, policy).await?
+                transaction.recover(failure, policy, Default::default(), false).await?
             };
             if is_open && recovered.is_some() {
                 origin.readers.readings.clear(number, origin.journal.len());
@@ -249,7 +249,7 @@ impl Actor {
             }
             if origin.breaks(Sabotage::NoHold) && recovered.as_ref().is_some_and(Recovered::is_on_hold) {
                 let message_id = Some(Rc::clone(&message.message_id));
-                self.broker.retry_now(PLACES[queue], &PendingFilter { message_id, key: None }).await?;
+                self.broker.retry_now(PLACES[queue], &PendingFilter { message_id, key: None }, None).await?;
             }
             Ok(recovered.map_or(Answer::Done, Answer::Recovered))
         };
@@ -360,7 +360,7 @@ fn first_of_each_queue(done: &[Done]) -> Vec<Rc<str>> {
 fn brief(answer: &Result<Answer, Error>) -> String {
     match answer {
         Ok(Answer::Received(messages)) => {
-            let shown = |message: &pocket_broker::Message| {
+            let shown = |message: &pocket_broker::engine::Message| {
                 let handle = &message.conversation_handle;
                 format!("{handle} {}", crate::conformance::support::shop::show_message(message))
             };

@@ -4,12 +4,12 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{Definitions, QueueOptions, ServiceChange, ServiceOptions, Status};
-use pocket_broker::error::{Error, Result};
-use pocket_broker::{
-    BeginDialog, Broker, ConversationInfo, Destination, EndResult, EnqueueOptions, FailedFilter, Message,
-    OutgoingMessage, ReceiveOptions, Recovered, Rows, Transaction,
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{Definitions, QueueOptions, ServiceChange, ServiceOptions, Status};
+use pocket_broker::engine::error::{Error, Result};
+use pocket_broker::engine::{
+    BeginDialog, Broker, ConversationInfo, Destination, EndResult, FailedFilter, Message, OutgoingMessage,
+    ReceiveOptions, Recovered, Rows, Transaction,
 };
 use uuid::Uuid;
 
@@ -110,9 +110,10 @@ impl Call {
     pub(crate) async fn make(&self, origin: &Origin, broker: &Broker) -> Result<Answer> {
         match self {
             Self::Begin(begin) => broker.begin_dialog(begin.options(origin)).await.map(Answer::Begun),
-            Self::Send(ends, kind, bodies) => {
-                broker.send(origin.handles(ends), messages(origin, kind, bodies), None).await.map(|()| Answer::Done)
-            }
+            Self::Send(ends, kind, bodies) => broker
+                .send(origin.handles(ends), messages(origin, kind, bodies), Default::default())
+                .await
+                .map(|_| Answer::Done),
             Self::End(end, how, archive) => {
                 broker.end_conversation(&origin.handle(end), how.options(*archive)).await.map(Answer::Ended)
             }
@@ -138,17 +139,13 @@ impl Call {
             }
             Self::Poll => broker.poll().await.map(|_| Answer::Done),
             Self::Enqueue(enqueue) => {
-                let (messages, options) = (enqueue.messages(), enqueue.options());
+                let (messages, options) = (enqueue.messages(), enqueue.options(origin));
                 if origin.breaks(Sabotage::Double) {
                     let (messages, options) = (messages.clone(), options.clone());
-                    broker.enqueue(PLACES[enqueue.queue], messages, options, None).await?;
+                    broker.enqueue(PLACES[enqueue.queue], messages, options).await?;
                 }
-                if let Some(pending) = enqueue.pending(origin) {
-                    let ids = broker.enqueue_with(enqueue.place(), messages, options, pending).await?;
-                    return Ok(Answer::Seen(ids[0] != enqueue.messages[0].0));
-                }
-                let seen = broker.enqueue(PLACES[enqueue.queue], messages, options, None).await;
-                seen.map(|seen| Answer::Seen(seen.is_some()))
+                let ids = broker.enqueue(enqueue.place(), messages, options).await?;
+                Ok(Answer::Seen(ids[0] != enqueue.messages[0].0))
             }
             Self::Later(later) => later.make(origin, broker).await,
             Self::Pending(pending) => pending.make(origin, broker).await,
@@ -195,9 +192,10 @@ impl Call {
     pub(crate) async fn make_in(&self, origin: &Origin, transaction: &Transaction) -> Result<Answer> {
         match self {
             Self::Begin(begin) => transaction.begin_dialog(begin.options(origin)).await.map(Answer::Begun),
-            Self::Send(ends, kind, bodies) => {
-                transaction.send(origin.handles(ends), messages(origin, kind, bodies)).await.map(|()| Answer::Done)
-            }
+            Self::Send(ends, kind, bodies) => transaction
+                .send(origin.handles(ends), messages(origin, kind, bodies), Default::default())
+                .await
+                .map(|_| Answer::Done),
             Self::End(end, how, archive) => {
                 transaction.end_conversation(&origin.handle(end), how.options(*archive)).await.map(Answer::Ended)
             }
@@ -224,11 +222,8 @@ impl Call {
             }
             Self::GetState(end) => transaction.get_group_state(&origin.handle(end)).await.map(state),
             Self::Enqueue(enqueue) => {
-                let (messages, options) = (enqueue.messages(), enqueue.options());
-                match enqueue.pending(origin) {
-                    Some(pending) => _ = transaction.enqueue_with(enqueue.place(), messages, options, pending).await?,
-                    None => transaction.enqueue(enqueue.place(), messages, options).await?,
-                }
+                let (messages, options) = (enqueue.messages(), enqueue.options(origin));
+                transaction.enqueue(enqueue.place(), messages, options).await?;
                 Ok(Answer::Done)
             }
             Self::Later(later) => later.make_in(origin, transaction).await,
@@ -308,17 +303,6 @@ impl Enqueue {
 
     fn place(&self) -> &'static str {
         PLACES[self.queue]
-    }
-
-    fn options(&self) -> EnqueueOptions {
-        EnqueueOptions {
-            key: self.key.map(Rc::from),
-            ordered: self.ordered,
-            priority: self.priority.into(),
-            dedupe_id: self.dedupe.map(|(id, _)| id.into()),
-            dedupe_window: self.dedupe.map(|(_, window)| window),
-            delay: None,
-        }
     }
 }
 

@@ -5,8 +5,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use pocket_broker::clock::Clock;
-use pocket_broker::{DelayedMessage, DelayedMessageStore, Fetched};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::{DelayedMessage, DelayedMessageStore, Fetched};
 
 use crate::conformance::support::chance::Chance;
 use crate::executor::TabId;

@@ -1,6 +1,6 @@
 //! Definitions that change while everybody works, in the model.
 
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use crate::conformance::random::model::{BIN, End, Ending, OWN, Queue};
 use crate::model::Model;

@@ -3,7 +3,7 @@
 //! The journal says which tab committed when, and who was told by that commit. So most calls have one place only; those whose outcome nobody
 //! knows may have one or none, and what is there decides.
 
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use crate::calls::{Answer, Call, Later, Pending};
 use crate::history::{Outcome, Record};

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::{Failure, FailureKind, Finally, Message, Next, Recoverability, Recovered, Thrown};
+use pocket_broker::engine::{Failure, FailureKind, Finally, Message, Next, Recoverability, Recovered, Thrown};
 
 use crate::calls::Differs;
 use crate::conformance::random::due::Retry;

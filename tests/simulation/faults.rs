@@ -1,7 +1,7 @@
 //! The storage faults that a tab can meet.
 
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation};
 
 /// A random fault and the operation that meets it. `below` gives a random number under its argument.
 pub(crate) fn any_fault(below: impl Fn(usize) -> usize) -> (Operation, Fault) {

@@ -2,8 +2,8 @@
 
 use std::cell::RefCell;
 
-use pocket_broker::body::Value;
-use pocket_broker::error::{Error, ErrorCode};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::{Error, ErrorCode};
 
 use crate::calls::{Answer, Call};
 use crate::executor::{TabId, TaskId};

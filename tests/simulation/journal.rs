@@ -7,10 +7,10 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
-use pocket_broker::body::Value;
-use pocket_broker::clock::Clock;
-use pocket_broker::error::Result;
-use pocket_broker::store::{Bound, Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::store::{Bound, Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
 
 use crate::executor::{TabId, TaskId, Tasks};
 use crate::time::Wall;

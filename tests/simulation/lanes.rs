@@ -3,8 +3,8 @@
 
 use std::rc::Rc;
 
-use pocket_broker::Message;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::Message;
+use pocket_broker::engine::error::ErrorCode;
 use uuid::Uuid;
 
 use crate::conformance::random::lane::{Lane, LaneKey};

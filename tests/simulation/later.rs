@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{Delay, DelayedMessage, PendingState};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{Delay, DelayedMessage, PendingState};
 
 use crate::conformance::random::due::Relative;
 use crate::conformance::random::lane::{FailedAt, LaneKey};

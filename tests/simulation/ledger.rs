@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use pocket_broker::Message;
+use pocket_broker::engine::Message;
 
-use pocket_broker::Delay;
+use pocket_broker::engine::Delay;
 
 use crate::calls::{Answer, Call, Later, Pending};
 use crate::conformance::random::model::{ERROR, End, Ending, PLACES, SERVICES, other};

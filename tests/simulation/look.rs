@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use pocket_broker::body::Value;
-use pocket_broker::error::Error;
-use pocket_broker::store::{Direction, Key, MemoryStore, Mode, Range, Store, StoreName};
-use pocket_broker::{Broker, DelayedFilter, DelayedMessage, EndpointFilter, Extent, Locks, Message, RowFilter, Rows};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::Error;
+use pocket_broker::engine::store::{Direction, Key, MemoryStore, Mode, Range, Store, StoreName};
+use pocket_broker::engine::{
+    Broker, DelayedFilter, DelayedMessage, EndpointFilter, Extent, Locks, Message, RowFilter, Rows,
+};
 
 use crate::accounts::Found;
 use crate::conformance::random::model::{PLACES, Queue};
@@ -79,11 +81,11 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<(Look, Found)
     block_on(async {
         let unsound = |text: String| Violation { kind: Kind::Unsound, text };
         let store: Rc<dyn Store> = Rc::new(store.clone());
-        let found = pocket_broker::audit(&*store).await.map_err(|error| unsound(format!("{error:?}")))?;
+        let found = pocket_broker::engine::audit(&*store).await.map_err(|error| unsound(format!("{error:?}")))?;
         if !found.is_empty() && !origin.is_trusting {
             return Err(unsound(found.join("\n")));
         }
-        let failed = |error: pocket_broker::error::Error| unsound(format!("{error:?}"));
+        let failed = |error: pocket_broker::engine::error::Error| unsound(format!("{error:?}"));
         let mut host = host(Rc::clone(&store), origin.below(1 << 30) as u64);
         // Somebody else leads: this one does nothing but look.
         let _lead = host.locks.of_tab(u64::MAX).lock("role:poller").await;

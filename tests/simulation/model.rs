@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use crate::conformance::random::model::{ELSEWHERE, End, PLACES, Row, SERVICES, Side, World};
 use crate::conformance::random::seen::{Handles, group_of, own_group};

@@ -5,10 +5,10 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::QueueOptions;
-use pocket_broker::ids::{Decoded, EndpointId, Ids, Role, text};
-use pocket_broker::{ConversationInfo, Message, Notification};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::ids::{Decoded, EndpointId, Ids, Role, text};
+use pocket_broker::engine::{ConversationInfo, Message, Notification};
 use uuid::Uuid;
 
 use crate::calls::Under;

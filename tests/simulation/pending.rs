@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use crate::conformance::random::lane::{FailedAt, LaneKey};
 use crate::conformance::random::model::{ERROR, End, Row, Side};

@@ -88,5 +88,5 @@ fn a_record_relayed_from_an_aborted_transaction_is_noticed() {
 
 #[test]
 fn a_batch_that_replaces_nothing_is_noticed() {
-    assert!((1..=SABOTAGED).any(|seed| batch::compare(seed, |record| record.pending.replace = false, false).is_err()));
+    assert!((1..=SABOTAGED).any(|seed| batch::compare(seed, |record| record.options.replace = false, false).is_err()));
 }

@@ -4,10 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use pocket_broker::clock::{RealTime, Timer};
-use pocket_broker::definitions::{Definitions, QueueOptions};
-use pocket_broker::store::{FaultStore, Faults, MemoryStore, Store};
-use pocket_broker::{Broker, DelayedSettings, Host, Locks, Sharing};
+use pocket_broker::engine::clock::{RealTime, Timer};
+use pocket_broker::engine::definitions::{Definitions, QueueOptions};
+use pocket_broker::engine::store::{FaultStore, Faults, MemoryStore, Store};
+use pocket_broker::engine::{Broker, DelayedSettings, Host, Locks, Sharing};
 
 use crate::accounts::Accounts;
 use crate::actor::Actor;
@@ -279,18 +279,7 @@ impl Run {
             // A hint may get lost.
             let broker = tab.broker.borrow().clone().filter(|_| !self.origin.one_in(10));
             if let Some(broker) = broker {
-                if notice.released {
-                    broker.on_release();
-                }
-                broker.on_commit(&notice.queues);
-                notice.due.into_iter().for_each(|at| broker.on_due(at));
-                if notice.hop {
-                    broker.on_handoff();
-                }
-                notice.role.iter().for_each(|role| broker.on_election_message(role));
-                if notice.outgoing {
-                    broker.on_outgoing();
-                }
+                broker.on_notification(&notice);
             }
         }
     }

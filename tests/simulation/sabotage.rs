@@ -6,10 +6,10 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, ready};
-use pocket_broker::body::Value;
-use pocket_broker::error::Result;
-use pocket_broker::store::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
-use pocket_broker::{Guard, Locks};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::store::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
+use pocket_broker::engine::{Guard, Locks};
 
 use crate::calls::{Call, Pending};
 use crate::conformance::support::chance::Chance;

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use pocket_broker::Transaction;
-use pocket_broker::clock::Clock;
+use pocket_broker::engine::Transaction;
+use pocket_broker::engine::clock::Clock;
 
 use crate::actor::Actor;
 use crate::calls::{Answer, Call, Done, Wanted, received};

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use pocket_broker::clock::{Clock, Instant, Timer};
+use pocket_broker::engine::clock::{Clock, Instant, Timer};
 
 use crate::executor::TabId;
 

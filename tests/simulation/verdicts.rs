@@ -1,7 +1,7 @@
 //! A handler that fails single messages of its batch, and what its commit then does to the model.
 
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{FailureKind, Message, Next, Recovered, Report, Transaction};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{FailureKind, Message, Next, Recovered, Report, Transaction};
 
 use crate::actor::Actor;
 use crate::calls::Later;

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use pocket_broker::store::{Change, Key};
+use pocket_broker::engine::store::{Change, Key};
 
 /// The longest sleep of a poller.
 pub(crate) const LONGEST: f64 = 60_000.0;

@@ -35,7 +35,7 @@ export async function cancel(
     // `cancel` must work when the storage has no room for the note.
     const note = (): Promise<number> => raw.cancelStaged(queue, key, messageId, at).catch(() => 0);
     const inQueue = async (): Promise<number> => {
-      const count = await (running ? raw.cancelRunning(queue, filter) : raw.changePending(queue, filter, false));
+      const count = await raw.cancelPending(queue, filter, running);
       if (running && count > 0) core.hints.cancelled();
       if (count > 0) await deleteStagedBodies(core, queue);
       return count;

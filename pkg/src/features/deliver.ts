@@ -13,7 +13,7 @@ import { validate } from "../client/validation.js";
 
 const FIELDS = [
   "v", "kind", "messageId", "conversationId", "fromInitiator", "sequence", "fromService", "fromBroker", "toService", "toBroker", "contract", "messageType", "lifetime", "headers",
-  "bodyEncoding", "bodyType", "early", "refusesEarly",
+  "bodyEncoding", "bodyType", "early",
 ];
 
 const SYSTEM: readonly string[] = Object.values(SystemMessage);

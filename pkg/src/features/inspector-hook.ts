@@ -41,6 +41,6 @@ export function inspectorHook(core: Core, reporter: Reporter): InspectorHook {
       return count;
     },
     changeFailed: (ids, failedBefore, action): Promise<number> =>
-      call((raw) => raw.unbury({ ids: [...ids].sort(), failedBefore }, action === "discard")),
+      call((raw) => raw.redrive({ ids: [...ids].sort(), failedBefore }, action === "discard")),
   };
 }

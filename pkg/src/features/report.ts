@@ -17,10 +17,10 @@ export interface Report {
   stats: BrokerStats;
   /** Running handlers, one entry per activation. */
   readers: [queue: string, count: number][];
-  /** The services that it has routes for, "*" included. Absent from builds up to 0.4.0. */
-  routes?: string[];
-  /** Why messages were dropped, in any tab, while it was open: the last time for each cause. Absent from builds up to 0.4.0. */
-  drops?: Drop[];
+  /** The services that it has routes for, "*" included. */
+  routes: string[];
+  /** Why messages were dropped, in any tab, while it was open: the last time for each cause. */
+  drops: Drop[];
 }
 
 /** Nothing of a dropped message is stored, and its conversation may be gone before anyone opens an inspector. */

@@ -226,8 +226,7 @@ export class RecordCache {
     // An open channel would keep Node running.
     (this.#channel as { unref?(): void }).unref?.();
     this.#channel.onmessage = ({ data }: MessageEvent<Notification>): void => {
-      // An older build, which can no longer open the database, sends other messages.
-      if (Array.isArray(data[0])) this.#note(data);
+      this.#note(data);
       if (data[2]) this.#database.revive();
       this.notify();
       this.#onChange();

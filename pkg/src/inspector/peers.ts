@@ -50,7 +50,7 @@ export class Peers {
 
   /** Also those that Brokers have reported before they closed. */
   drops(): Drop[] {
-    return this.#all().flatMap(({ report }) => report.drops ?? []);
+    return this.#all().flatMap(({ report }) => report.drops);
   }
 
   /** Whether an open Broker has activated the queue. */
@@ -58,9 +58,9 @@ export class Peers {
     return this.open().some(({ readers }) => readers.some(([name]) => name === queue));
   }
 
-  /** Whether an open Broker has a route to the service. An older build does not say, so it may have one. */
+  /** Whether an open Broker has a route to the service. */
   hasRoute(service: string): boolean {
-    return this.open().some(({ routes = ["*"] }) => routes.includes(service) || routes.includes("*"));
+    return this.open().some(({ routes }) => routes.includes(service) || routes.includes("*"));
   }
 
   /** The work done since the inspector started, including that of Brokers that have closed. */

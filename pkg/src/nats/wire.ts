@@ -10,7 +10,6 @@ export const isEarly = (envelope: Envelope): boolean => (envelope as { early?: u
 
 export function encode(envelope: Envelope): string {
   if (envelope.kind === "acknowledgement") return JSON.stringify({ ...envelope, takesEarly: true });
-  // An older broker refuses an unknown kind. A "message" that has overtaken the first, it would acknowledge and drop.
   return JSON.stringify(isEarly(envelope) ? { ...envelope, kind: "early", early: undefined } : envelope);
 }
 
@@ -23,14 +22,13 @@ export function decode(text: string): unknown {
     return text;
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
-  const { takesEarly, ...fields } = value as Fields;
+  const fields = value as Fields;
   // The broker ignores the case of ids, so claims must too.
   for (const name of ["conversationId", "fromBroker", "toBroker"]) {
     const id = fields[name];
     if (typeof id === "string") fields[name] = id.toLowerCase();
   }
-  if (fields["kind"] === "early") return { ...fields, kind: "message", early: true };
-  return fields["kind"] === "acknowledgement" && takesEarly !== true ? { ...fields, refusesEarly: true } : fields;
+  return fields["kind"] === "early" ? { ...fields, kind: "message", early: true } : fields;
 }
 
 /** Whether it is an initiator's message to a service, as far as it concerns where it goes. */

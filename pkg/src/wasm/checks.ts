@@ -40,7 +40,6 @@ none<Options<Omit<Verbs.ReceiveOptions, "signal"> & { activated?: boolean }, Rus
 none<Options<Verbs.BeginDialog, Rust.BeginDialog>>();
 none<Options<Definitions, Rust.Definitions>>();
 none<Options<QueueOptions & Extract<QueueOptions["retention"], object>, Raw.RawQueueOptions>>();
-none<Options<Pick<Definitions, "queues">, Rust.Queues>>();
 none<Options<Omit<ServiceOptions, "initiates">, Rust.ServiceOptions>>();
 none<Options<ServiceChange, Rust.ServiceChange>>();
 none<Options<Filter<"archive">, Raw.RawArchiveFilter>>();

@@ -55,8 +55,6 @@ export type InspectedSide = { endpoint: Endpoint; queue: string | null; ready: n
   isBlocked: boolean; isOnHold: boolean; handling: LastFailure | null; transmission: LastFailure | null;
   similarService: string | null; error: [number, string] | null; timers: [string, number][] };
 export type LastFailure = { error: string; retryAt: number | null };
-export type Limits = { timeToLive?: number | undefined; maxLength?: number | undefined;
-  keepOutcomes?: number | undefined };
 export type Objects = { store?: Opaque | undefined; codec?: Opaque };
 export type Opaque = unknown;
 export type Outage = { destination: string; reason: string };
@@ -71,11 +69,10 @@ export type Problem = { name: string; message: string; code?: string | undefined
 export type QueueInfo = { name: string; isReceiveEnabled: boolean; isEnqueueEnabled: boolean;
   isRetentionEnabled: boolean; isPoisonMessageHandlingEnabled: boolean; isActivationEnabled: boolean; ready: number;
   retained: number; consecutiveRollbacks: number };
-export type QueueLimits = { timeToLive?: number | undefined; maxLength?: number | undefined };
 export type QueueOptions = { status?: Status | undefined; retention?: boolean | undefined;
   maxRows?: number | undefined; maxAge?: number | undefined; poisonMessageHandling?: boolean | undefined;
-  archive?: boolean | undefined; activation?: Status | undefined; body?: Validation | undefined };
-export type Queues = { queues?: [string, Limits][] };
+  archive?: boolean | undefined; activation?: Status | undefined; body?: Validation | undefined;
+  timeToLive?: number | undefined; maxLength?: number | undefined; keepOutcomes?: number | undefined };
 export type RawAnswer = { results: RawSendResult[] };
 export type RawAwaited = { queue: string; key: string; messageIds: string[] };
 export type RawBody = { body?: Opaque; packing: number; size: number };

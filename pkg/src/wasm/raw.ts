@@ -30,9 +30,9 @@ export type Headers = Record<string, string>;
 export type Token = unknown;
 export interface Page<R> { rows: R[]; next: Token }
 
-export type RawQueueOptions = Rust.QueueOptions & Rust.Limits;
+export type RawQueueOptions = Rust.QueueOptions;
 /** Every list in the user's own order. */
-export type RawDefinitions = Required<Narrow<Rust.Definitions, { queues: [name: string, options: RawQueueOptions][] }>>;
+export type RawDefinitions = Required<Rust.Definitions>;
 export type RawArchiveFilter = Rust.RowFilter & Pick<Rust.Selection, "key">;
 export type RawFilter = Omit<RawArchiveFilter, "queue" | "conversationId">;
 export type RawPendingFilter = Rust.PendingFilter & Rust.InState;
@@ -249,12 +249,11 @@ export interface RawBroker extends RawVerbs {
   keepsOutcomes(queue: string): boolean;
   outcomes(queue: string, filter: Rust.PendingFilter, token: Token, all: boolean): Promise<Rust.Page<RawOutcome>>;
   outcomeChanges(queue: string, key: string | undefined, since: number[] | null): Promise<RawOutcomeChanges>;
-  /** `retry`: `retryNow`; otherwise `cancel`. */
-  changePending(queue: string, filter: RawPendingFilter, retry: boolean): Promise<number>;
+  retryNow(queue: string, filter: RawPendingFilter): Promise<number>;
   /** An enqueued message has no type. */
   findFailed(queue: string, filter: RawPendingFilter): Promise<[key: string | null, messageType: string | null] | null>;
   retryWith(queue: string, filter: RawPendingFilter, body: unknown, packing: number, size: number): Promise<boolean>;
-  cancelRunning(queue: string, filter: RawPendingFilter): Promise<number>;
+  cancelPending(queue: string, filter: RawPendingFilter, running: boolean): Promise<number>;
   /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */
   relay(
     source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | RawFailedTarget | undefined)[],
@@ -278,7 +277,7 @@ export interface RawBroker extends RawVerbs {
   nextDue(): Promise<number | null>;
   poll(): Promise<number>;
   /** Messages of the error queue go back to where they failed; `discard`: they are deleted. */
-  unbury(filter: RawFailedFilter & Pick<Rust.Selection, "ids">, discard: boolean): Promise<number>;
+  redrive(filter: RawFailedFilter & Pick<Rust.Selection, "ids">, discard: boolean): Promise<number>;
   inspect(handles: string[]): Promise<(Rust.InspectedConversation | null)[]>;
   groupStates(groups: string[]): Promise<Rust.RawGroupState[]>;
   changeListed(queue: string, filter: RawPendingFilter & Pick<Rust.Selection, "ids">, retry: boolean): Promise<number>;

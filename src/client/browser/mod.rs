@@ -21,7 +21,6 @@ use super::error::ClientError;
 use super::settings::Settings;
 use super::signals::Signals;
 use crate::base::{ErrorCode, Result, Value};
-use crate::web::browser_broker::BrowserBroker;
 use crate::web::registry::{self, Member};
 use crate::web::settings::{self, Callbacks, Given, Storage};
 
@@ -87,7 +86,7 @@ fn on_close(signals: &Signals, reason: &Value) {
 }
 
 pub(super) async fn delete(name: String) -> Result<()> {
-    BrowserBroker::delete(&name).await
+    registry::delete(&name).await
 }
 
 /// The event loop runs the tasks by itself.

@@ -69,22 +69,7 @@ impl Tab {
     fn hear(&self, notification: &Notification) {
         let Some((broker, signals)) = self.0.borrow().clone() else { return };
         let Some(broker) = broker.upgrade().filter(|broker| !broker.is_closed()) else { return };
-        if notification.released {
-            return broker.on_release();
-        }
-        if let Some(message) = &notification.role {
-            return broker.on_election_message(message);
-        }
-        broker.core.on_commit(&notification.queues, notification.subjects.names());
-        if let Some(at) = notification.due {
-            broker.on_due(at);
-        }
-        if notification.hop {
-            broker.on_handoff();
-        }
-        if notification.outgoing {
-            broker.on_outgoing();
-        }
+        broker.on_notification(notification);
         notify(&signals, notification);
     }
 }

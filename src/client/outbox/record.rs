@@ -17,7 +17,7 @@ use crate::client::platform::format;
 use crate::client::remote::validation::validate;
 use crate::model::{Catalog, DEFAULT, Delay, Dependency, OutgoingMessage, Thrown, Verdict};
 use crate::verbs::relay::{Staged, StagedRecord, Step};
-use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions};
+use crate::verbs::{Enqueue, EnqueueOptions};
 use crate::web::convert::Opaque;
 
 /// The name of the channel that wakes relays, and of the global with the last staging time.
@@ -82,15 +82,16 @@ pub(super) fn cancel_time() -> Instant {
 }
 
 pub(super) fn of_message(enqueue: &Enqueue) -> Result<(MessageId, Value)> {
-    let Enqueue { queue, messages, options, pending, after, .. } = enqueue;
+    let Enqueue { queue, messages, options, .. } = enqueue;
+    let after = &options.after;
     let message = messages.first().ok_or_else(|| Error::internal("an enqueue has a message"))?;
     let usual = EnqueueOptions::default();
     let mut staged = Options {
         key: options.key.clone(),
-        replace: pending.replace.then_some(true),
+        replace: options.replace.then_some(true),
         ordered: (options.ordered != usual.ordered).then_some(options.ordered),
         priority: (options.priority != usual.priority).then_some(options.priority),
-        time_to_live: pending.time_to_live,
+        time_to_live: options.time_to_live,
         dedupe_id: options.dedupe_id.clone(),
         dedupe_window: options.dedupe_window,
         headers: message.headers.as_ref().map(|stored| headers(&stored.value())).unwrap_or_default(),
@@ -252,12 +253,13 @@ impl Record {
                 dedupe_id,
                 dedupe_window,
                 delay: delay.map(Delay::After).or(deliver_at.map(Delay::At)),
+                replace: replace.unwrap_or_default(),
+                time_to_live,
+                after: after.iter().cloned().map(|Awaited { queue, key }| Dependency { queue, key }).collect(),
             },
-            pending: PendingOptions { replace: replace.unwrap_or_default(), time_to_live },
             problem: problem.map(|problem| Thrown::from(&Error::new(problem.code(), problem.to_string()))),
         };
-        let after = after.iter().cloned().map(|Awaited { queue, key }| Dependency { queue, key }).collect();
-        Ok(Staged { record, after, step, at: self.staged_at, reason: None })
+        Ok(Staged { record, step, at: self.staged_at, reason: None })
     }
 
     fn body(&self) -> Result<Body> {

@@ -129,7 +129,12 @@ impl<T: 'static, S: 'static> Receive<T, S> {
                 let failure = error.failure(row.stored.message_id, &queue, &host.name);
                 // Without a worker, nothing would tell the caller why the conversation gives no more messages.
                 tx.engine
-                    .recover(failure, Recoverability { finally: Finally::ErrorQueue, ..Default::default() })
+                    .recover(
+                        failure,
+                        Recoverability { finally: Finally::ErrorQueue, ..Default::default() },
+                        Default::default(),
+                        false,
+                    )
                     .await?;
             } else {
                 // Real time counts too, because a test's clock may stand still.

@@ -116,7 +116,7 @@ impl MessageEnvelope {
         let body = body.map_err(|problem| {
             ClientError::new(ErrorCode::ValidationFailed, format!("The body can't be read: {problem}."))
         })?;
-        decode(&body.value.value(), body.packing)
+        decode(&self.message_type, &body.value.value(), body.packing)
     }
 
     /// The `Idempotency-Key` that JavaScript's `httpTransport` sends with this message.

@@ -3,7 +3,6 @@
 use std::rc::{Rc, Weak};
 
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
 
 use super::deliver::{load_types, verdict};
 use super::envelope::MessageEnvelope;
@@ -46,10 +45,7 @@ pub(super) struct Adapter<T> {
 }
 
 impl<T: Transport> model::Transport for Adapter<T> {
-    fn send(
-        &self,
-        messages: Vec<model::MessageEnvelope>,
-    ) -> LocalBoxFuture<'static, Result<Vec<model::SendResult>, Error>> {
+    fn send(&self, messages: Vec<model::MessageEnvelope>, _: model::History) -> model::Sending {
         let (transport, connection) = (Rc::clone(&self.transport), Weak::clone(&self.connection));
         async move {
             let results = send(&*transport, &messages).await;
@@ -62,7 +58,7 @@ impl<T: Transport> model::Transport for Adapter<T> {
             let types: Vec<_> = replies.collect();
             // If this fails, the verdict on a reply of an unknown type says so.
             let _ = connection.run(async move |broker| load_types(broker, &types).await).await;
-            Ok(results.into_iter().map(|result| for_engine(&connection, result)).collect())
+            Ok((results.into_iter().map(|result| for_engine(&connection, result)).collect(), model::Report::default()))
         }
         .boxed_local()
     }

@@ -76,7 +76,14 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
             policy: Policy::default(),
             is_replay: false,
         };
-        Self { connection: Rc::clone(connection), contracts, read, settings, timeout: f64::INFINITY, sends: PhantomData }
+        Self {
+            connection: Rc::clone(connection),
+            contracts,
+            read,
+            settings,
+            timeout: f64::INFINITY,
+            sends: PhantomData,
+        }
     }
 
     /// How many calls of the handler may run at once, each for other keys or conversations. The default and the minimum is 1.

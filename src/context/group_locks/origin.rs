@@ -5,7 +5,7 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 
 use super::{Assumed, GroupLocks, Holders};
-use crate::base::{join_all, Instant, Result};
+use crate::base::{Instant, Result, join_all};
 use crate::context::lease::{Holding, LIFE};
 use crate::context::locks::{NoLock, Sharing};
 use crate::store::Tx;

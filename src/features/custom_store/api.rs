@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::calls::{ask, commit_step};
 use super::views::find;
-use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::base::{Error, ErrorCode, Instant, Means, Result};
 use crate::model::{DelayedMessage, TransactionMode};
 use crate::runtime::call::{Call, unexpected};
 use crate::runtime::core::Core;
@@ -18,8 +18,8 @@ use crate::verbs::custom_store::{Step, StepResult};
 pub(crate) async fn initialize_store(core: &Rc<Core>) -> Result<()> {
     let (Some(store), mode) = (core.host.delayed_store.clone(), core.host.delayed.mode) else { return Ok(()) };
     if mode == TransactionMode::TransactionScope {
-        let text = "A delayed message store of your own can't take part in a commit of the broker, so `transactionMode` \"transaction-scope\" is for the built-in store only. Leave it out, or give \"sends-atomic-with-receive\".";
-        return Err(unsupported(text.into(), mode));
+        let text = "A delayed message store of your own can't take part in a commit of the broker, so a transaction scope is for the built-in store only. Leave out the transaction mode, or make sends atomic with the receive.";
+        return Err(unsupported(text.into(), mode).by(Means::AtomicSends));
     }
     let name = Rc::clone(&core.host.name);
     ask(core, "setupInfrastructure", store.setup_infrastructure(&name, mode, &core.instance_id)).await?;

@@ -67,10 +67,11 @@ async fn limited(core: &Rc<Core>, method: &str, limit: f64, call: Call<'_>) -> R
         Either::Left(_) => Ok(()),
         Either::Right(_) => {
             let seconds = (limit / 1_000.0).to_u32().unwrap_or_default();
-            let text = format!(
-                "The delayed message store has not answered `{method}` for {seconds} s. Nothing is lost by that."
-            );
-            Err(Error::new(ErrorCode::DelayedStoreFailed, text).with("method", method).with("timeout", limit))
+            let after = format!(" for {seconds} s. Nothing is lost by that.");
+            let before = "The delayed message store has not answered ";
+            Err(Error::naming(ErrorCode::DelayedStoreFailed, before, method, &after)
+                .with("method", method)
+                .with("timeout", limit))
         }
     }
 }

@@ -109,14 +109,14 @@ fn read(core: &Core, fetched: Fetched) -> Option<(Incoming, DelayedMessage)> {
 
 fn unidentified(problem: &str) -> Error {
     let text = format!(
-        "The delayed message store goes on giving something that is no message and has no UUID as its `messageId`: {problem}. It lies in the error queue as it is; take it out of the store."
+        "The delayed message store goes on giving something that is no message and has no UUID as its id: {problem}. It lies in the error queue as it is; take it out of the store."
     );
     Error::new(ErrorCode::DelayedStoreFailed, text)
 }
 
 fn early(message: &DelayedMessage) -> Error {
     let text = format!(
-        "The delayed message store has given the message {} before its time. `fetchNextDueTimeout(at)` must give messages whose `time` is not after `at`.",
+        "The delayed message store has given the message {} before its time. It must give only messages that are due at the time that it is asked for.",
         message.message_id
     );
     Error::new(ErrorCode::DelayedStoreFailed, text).with("messageId", &*message.message_id)

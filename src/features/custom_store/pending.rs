@@ -51,6 +51,7 @@ async fn has_forwarded(core: &Core, queue: &str) -> Result<bool> {
 }
 
 fn report(core: &Rc<Core>, error: &Error) {
-    let message = format!("`pending` leaves out any delayed messages that other devices have stored. {error}");
+    let message =
+        format!("The list of pending messages leaves out any delayed messages that other devices have stored. {error}");
     core.warn("fetch", Thrown { message: message.into(), ..error.into() });
 }

@@ -13,7 +13,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
-use crate::base::{join_all, EndpointId, Error, Instant, Result, doubled};
+use crate::base::{EndpointId, Error, Instant, Result, doubled, join_all};
 use crate::context::route::{Route, role_of};
 use crate::context::route_claims::ASK_AGAIN;
 use crate::features::transmitter::slots::Slots;
@@ -291,7 +291,7 @@ fn call(core: &Core, route: &Route, handed: Handed) -> LocalBoxFuture<'static, C
     let sending = if handed.is_early {
         route.transport.send_early(handed.envelopes, handed.history)
     } else {
-        route.transport.send_with_history(handed.envelopes, handed.history)
+        route.transport.send(handed.envelopes, handed.history)
     };
     let (transport, timer) = (Rc::clone(&route.transport), Rc::clone(&core.host.pulse.timer));
     let clock = Rc::clone(&core.host.clock);

@@ -6,6 +6,7 @@ use num_traits::ToPrimitive;
 
 use super::{Extent, Page};
 use crate::base::Error;
+use crate::base::Means;
 use crate::model::change_log::Changed;
 use crate::model::message::count;
 use crate::model::outcome::{Entry, OutcomeKeys};
@@ -31,6 +32,7 @@ pub struct OutcomeChanges {
 
 impl OutcomeChanges {
     /// Updates the list whose version was passed as `since`, and returns its new version.
+    #[cfg(feature = "engine")]
     pub fn apply(self, list: &mut Vec<MessageOutcome>) -> Vec<f64> {
         list.retain(|outcome| self.deleted.as_ref().is_some_and(|deleted| !deleted.contains(&outcome.stamp)));
         list.extend(self.added);
@@ -68,9 +70,11 @@ pub(super) fn outcomes(
     let keys = OutcomeKeys(work.look_up(|catalog| catalog.queue(queue))?.number);
     work.queue(keys.0)?;
     if !work.catalog.keeps_outcomes(queue) {
-        let problem =
-            format!("is not set for the queue \"{queue}\", so it stores no outcomes. Set it with define or alterQueue");
-        return Err(Error::invalid_argument("keepOutcomes", &problem).into());
+        let problem = format!("is not set for the queue \"{queue}\", so it stores no outcomes. Set it");
+        return Err(Error::invalid_argument("keepOutcomes", &problem)
+            .with("queue", queue)
+            .by(Means::LimitQueue)
+            .into());
     }
     let mut rows = Vec::new();
     if let Some(id) = &filter.message_id {

@@ -8,7 +8,7 @@ use litemap::LiteMap;
 use num_traits::ToPrimitive;
 
 use super::{PriorityRule, SentBy, Validation};
-use crate::base::{Error, ErrorCode, Result, Value};
+use crate::base::{Error, ErrorCode, Means, Result, Value};
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::Key;
 
@@ -326,6 +326,6 @@ impl PriorityRule {
 
 fn not_found(code: ErrorCode, what: &'static str, name: &str) -> Error {
     let shown: String = name.chars().take(128).collect();
-    Error::new(code, format!("There is no {what} \"{shown}\" here. Define it with broker.define, or look at the spelling: names are compared character by character."))
-        .with("name", shown.as_str())
+    Error::new(code, format!("There is no {what} \"{shown}\" here. Names are compared character by character: check the spelling, or define it."))
+        .with("name", shown.as_str()).by(Means::Define)
 }

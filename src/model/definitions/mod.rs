@@ -148,26 +148,13 @@ pub struct QueueOptions {
     pub activation: Option<Status>,
     /// The validation of bodies given to `enqueue`. Default: none.
     pub body: Option<Validation>,
-}
-
-/// The limits of a queue, for [`Broker::limit_queue`](crate::broker::Broker::limit_queue). What is absent is left as it
-/// is, and infinity removes a limit. A new queue has none.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct QueueLimits {
-    /// The default of [`PendingOptions::time_to_live`](crate::verbs::PendingOptions::time_to_live).
+    /// The default of [`EnqueueOptions::time_to_live`](crate::verbs::EnqueueOptions::time_to_live). Default: infinity.
     pub time_to_live: Option<f64>,
-    /// `enqueue` fails with `QueueFull` rather than exceed this many rows of status 1.
+    /// `enqueue` fails with `QueueFull` rather than exceed this many rows of status 1. Default: infinity.
     pub max_length: Option<f64>,
-}
-
-/// [`QueueLimits`], and the options that the public types lack.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct Limits {
-    pub(crate) time_to_live: Option<f64>,
-    pub(crate) max_length: Option<f64>,
-    pub(crate) keep_outcomes: Option<f64>,
+    /// Keeps the outcome of each enqueued message for so many milliseconds, and longer while a pending message has its key
+    /// or names that in `after`. Default 0, which keeps none.
+    pub keep_outcomes: Option<f64>,
 }
 
 /// Options of a service.

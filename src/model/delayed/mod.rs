@@ -54,19 +54,10 @@ impl Delay {
     /// Validates the delay, without reading storage. `now` is the time of the call.
     pub(crate) fn check(self, now: Instant) -> Result<()> {
         match self {
-            Self::After(delay) if !(delay >= 0.0 && delay.is_finite()) => {
-                Err(Error::invalid_argument("delay", "is not a number of milliseconds from 0 on"))
+            Self::After(delay) if !(delay >= 0.0 && self.due(now) <= LATEST) => {
+                Err(Error::invalid_duration("delay", delay))
             }
-            Self::At(at) if !at.is_finite() => Err(Error::invalid_argument(
-                "deliverAt",
-                "must be a valid Date or a finite number of epoch milliseconds",
-            )),
-            Self::After(_) if self.due(now) > LATEST => {
-                Err(Error::invalid_argument("delay", "leads beyond the last instant that a Date has"))
-            }
-            Self::At(at) if at.abs() > LATEST => {
-                Err(Error::invalid_argument("deliverAt", "is beyond the last instant that a Date has"))
-            }
+            Self::At(at) if !(-LATEST..=LATEST).contains(&at) => Err(Error::invalid_instant("deliverAt")),
             _ => Ok(()),
         }
     }

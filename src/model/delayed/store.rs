@@ -179,7 +179,7 @@ impl DelayedFilter {
             return Err(Error::invalid_argument("limit", "is not a whole number from 0 on"));
         }
         if self.before.is_some_and(f64::is_nan) {
-            return Err(Error::invalid_argument("before", "is not an instant"));
+            return Err(Error::invalid_instant("before"));
         }
         Ok(())
     }

@@ -8,22 +8,15 @@ use super::envelope::MessageEnvelope;
 use crate::base::{Body, Result};
 use crate::model::history::{History, Report};
 
+/// A call of a [`Transport`].
+pub type Sending = LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>>;
+
 /// Carries envelopes to another broker, or to a server. It may lose, repeat, delay and reorder them.
 pub trait Transport {
     /// Sends envelopes of one conversation in order, and returns one result for each. After an error all of them are
     /// retried. The broker drops the future when it no longer waits for the answer.
-    fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>>;
-
-    /// [`send`](Self::send) for a transport that needs to know about earlier attempts. This is the method that the broker
-    /// calls. The report is about the first result that is a retry, and becomes the next history.
-    fn send_with_history(
-        &self,
-        envelopes: Vec<MessageEnvelope>,
-        _history: History,
-    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
-        let sending = self.send(envelopes);
-        Box::pin(async move { Ok((sending.await?, Report::default())) })
-    }
+    /// The report is about the first result that is a retry, and becomes the next history.
+    fn send(&self, envelopes: Vec<MessageEnvelope>, history: History) -> Sending;
 
     /// Whether the transport takes *early* messages: those that follow a conversation's first before it is acknowledged.
     /// It must bring them to the broker that gets the first, with the field `early: true`. See spec/wire.md.
@@ -31,13 +24,9 @@ pub trait Transport {
         false
     }
 
-    /// [`send_with_history`](Self::send_with_history) for early messages.
-    fn send_early(
-        &self,
-        envelopes: Vec<MessageEnvelope>,
-        history: History,
-    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
-        self.send_with_history(envelopes, history)
+    /// [`send`](Self::send) for early messages.
+    fn send_early(&self, envelopes: Vec<MessageEnvelope>, history: History) -> Sending {
+        self.send(envelopes, history)
     }
 
     /// Whether the history is to include [`History::pauses`]. That costs a read for each call.

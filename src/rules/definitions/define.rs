@@ -10,7 +10,7 @@ use crate::model::definitions::{Status, check_name};
 use crate::model::expiry::check_time_to_live;
 use crate::model::message::system;
 use crate::model::{
-    Catalog, Contract, DEFAULT, Definitions, FIRST_QUEUE, Kind, Limits, MessageType, Number, PriorityRule, Queue,
+    Catalog, Contract, DEFAULT, Definitions, FIRST_QUEUE, Kind, MessageType, Number, PriorityRule, Queue,
     QueueDefinition, QueueOptions, SentBy, ServiceDefinition, ServiceOptions, Validation,
 };
 use crate::rules::local_delivery::deliver_later;
@@ -18,8 +18,8 @@ use crate::rules::outcomes;
 use crate::store::{Change, StoreName};
 use crate::work::{Cached, Interrupt, VerbResult, Work};
 
-/// `CREATE` for every definition that does not exist yet. `limits` are those of its queues, in their order.
-pub(crate) fn define(work: &mut Work<'_>, definitions: &Definitions, limits: &[Limits]) -> VerbResult<()> {
+/// `CREATE` for every definition that does not exist yet.
+pub(crate) fn define(work: &mut Work<'_>, definitions: &Definitions) -> VerbResult<()> {
     // Messages sent by earlier verbs may be waiting for a service defined here.
     work.after_others()?;
     // Detects a stale catalog before comparing with it.
@@ -31,8 +31,8 @@ pub(crate) fn define(work: &mut Work<'_>, definitions: &Definitions, limits: &[L
     for (name, entries) in &definitions.contracts {
         defining.contract(name, entries)?;
     }
-    for (index, (name, options)) in definitions.queues.iter().enumerate() {
-        defining.queue(work, name, options, limits.get(index).copied().unwrap_or_default())?;
+    for (name, options) in &definitions.queues {
+        defining.queue(work, name, options)?;
     }
     for (name, options) in &definitions.services {
         defining.service(work, name, options)?;
@@ -104,7 +104,7 @@ impl Defining {
         }
         if !entries.iter().any(|(_, sent_by)| *sent_by != SentBy::Target) {
             let text = format!(
-                "The contract \"{name}\" has no message type that its initiator may send. Give at least one \"initiator\" or \"any\"."
+                "The contract \"{name}\" has no message type that its initiator may send. Add one that the initiator or any side sends."
             );
             return Err(Error::new(ErrorCode::InvalidArgument, text)
                 .numbered(8492)
@@ -131,11 +131,11 @@ impl Defining {
         Ok(())
     }
 
-    fn queue(&mut self, work: &mut Work<'_>, name: &str, options: &QueueOptions, limits: Limits) -> VerbResult<()> {
+    fn queue(&mut self, work: &mut Work<'_>, name: &str, options: &QueueOptions) -> VerbResult<()> {
         check_name("queue", name)?;
         if let Some(known) = self.catalog.queues.get(name) {
             let mut queue = known.clone();
-            set_options(&mut queue, options, limits)?;
+            set_options(&mut queue, options)?;
             let changed = queue != *known;
             self.put_queue(&queue, changed);
             return Ok(());
@@ -150,7 +150,7 @@ impl Defining {
         }
         let number = work.claim(Number::Queue, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?;
         let mut queue = new_queue(name, number);
-        set_options(&mut queue, options, limits)?;
+        set_options(&mut queue, options)?;
         if options.status == Some(Status::Off) {
             (queue.receive_enabled, queue.enqueue_enabled) = (false, false);
         }
@@ -170,11 +170,9 @@ impl Defining {
         let queue = match &options.queue {
             Some(queue) => self.catalog.queue(queue)?.number,
             None => {
-                return Err(Error::invalid_argument(
-                    "services",
-                    &format!("has no queue for the service \"{name}\": give `queue`"),
-                )
-                .into());
+                return Err(
+                    Error::invalid_argument("services", &format!("has no queue for the service \"{name}\"")).into()
+                );
             }
         };
         let contracts: Vec<Rc<str>> = options.contracts.iter().map(|contract| contract.as_str().into()).collect();
@@ -309,22 +307,22 @@ pub(crate) fn implicit_service(queue: &QueueDefinition, number: u32) -> ServiceD
 /// 2^53, up to which a JavaScript number holds every integer exactly.
 const MAX_BOUND: f64 = 9_007_199_254_740_992.0;
 
-pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions, limits: Limits) -> Result<()> {
+pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions) -> Result<()> {
     for (argument, bound) in [("maxRows", options.max_rows), ("maxAge", options.max_age)] {
         if bound.is_some_and(|bound| !(0.0..=MAX_BOUND).contains(&bound)) {
             return Err(Error::invalid_argument(argument, "is not a number from 0 to 2^53"));
         }
     }
-    check_time_to_live(limits.time_to_live)?;
-    if limits.max_length.is_some_and(|length| !(length >= 0.0 && length.floor() == length)) {
+    check_time_to_live(options.time_to_live)?;
+    if options.max_length.is_some_and(|length| !(length >= 0.0 && length.floor() == length)) {
         return Err(Error::invalid_argument("maxLength", "is not a whole number from 0 on"));
     }
-    if limits.keep_outcomes.is_some_and(|ms| ms.is_nan() || ms < 0.0) {
-        return Err(Error::invalid_argument("keepOutcomes", "is not a number of milliseconds from 0 on"));
+    if let Some(ms) = options.keep_outcomes.filter(|ms| ms.is_nan() || *ms < 0.0) {
+        return Err(Error::invalid_duration("keepOutcomes", ms));
     }
-    queue.keep_outcomes = limits.keep_outcomes.unwrap_or(queue.keep_outcomes);
-    queue.time_to_live = limits.time_to_live.unwrap_or(queue.time_to_live);
-    queue.max_length = limits.max_length.unwrap_or(queue.max_length);
+    queue.keep_outcomes = options.keep_outcomes.unwrap_or(queue.keep_outcomes);
+    queue.time_to_live = options.time_to_live.unwrap_or(queue.time_to_live);
+    queue.max_length = options.max_length.unwrap_or(queue.max_length);
     if let Some(retention) = options.retention {
         queue.retention = retention;
         queue.max_rows = options.max_rows.and_then(|rows| rows.to_u64());

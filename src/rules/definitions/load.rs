@@ -6,7 +6,7 @@ use num_traits::ToPrimitive;
 
 use super::define::{implicit_service, new_queue};
 use crate::base::ids::text;
-use crate::base::{Error, ErrorCode, Ids, Result, Value};
+use crate::base::{Error, ErrorCode, Ids, Means, Result, Value};
 use crate::model::{
     Catalog, Contract, DEFAULT, ERROR_QUEUE, FIRST_QUEUE, Kind, MessageType, Number, Numbers, Queue, SentBy,
     Unreadable, Validation,
@@ -21,7 +21,7 @@ pub(crate) fn check_codec(stored: &Value, given: &Value) -> Result<()> {
         Some(id) => &format!("must be the codec \"{id}\", which this database was created with"),
         None => "can't be added to a database that was created without one. Open a broker with a new name",
     };
-    Err(Error::invalid_argument("codec", problem))
+    Err(Error::invalid_argument("codec", problem).by(Means::Codec))
 }
 
 /// Returns the instance id, the birth record and the definitions. Stores them first if the database is new.
@@ -93,10 +93,10 @@ fn pass_over(problem: Unreadable, key: Option<&Key>) -> Result<()> {
         Some(kind @ (Kind::Queue | Kind::Service)) if error.is_corrupt() => {
             let what = if kind == Kind::Queue { "queue" } else { "service" };
             let text = format!(
-                "The definition of the {what} \"{name}\" can't be read, and nothing else says what it was. Its messages are still there. Put the record of the object store \"definitions\" back if there is a copy of it, or delete the broker with deleteBroker to begin anew."
+                "The definition of the {what} \"{name}\" can't be read, and nothing else says what it was. Its messages are still there. Put the record of the object store \"definitions\" back if there is a copy of it, or begin anew: delete the broker."
             );
             let named = Error::new(ErrorCode::StorageCorrupt, text).with("store", StoreName::Definitions.name());
-            Err(named.with("key", key.to_value()).with(what, &**name))
+            Err(named.with("key", key.to_value()).with(what, &**name).by(Means::Delete))
         }
         _ => Err(error),
     }

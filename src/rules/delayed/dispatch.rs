@@ -218,11 +218,7 @@ pub(crate) fn fail_one(work: &mut Work<'_>, delayed: &Delayed, error: &Error, at
         lane,
         sequence: 0,
         attempts,
-        error: Thrown {
-            name: "BrokerError".into(),
-            message: error.to_string().into(),
-            code: Some(error.code().name().into()),
-        },
+        error: Thrown::from(error),
         stack: "".into(),
         endpoint: Rc::clone(&work.context.host.name),
         at: work.now,

@@ -76,7 +76,7 @@ pub(crate) fn check_lifetime(
     let error = Error::new(
         ErrorCode::TimerBeyondLifetime,
         format!(
-            "{what} after the lifetime of the conversation {handle} is over. Give a shorter time, or begin the dialog with a longer `lifetime`."
+            "{what} after the lifetime of the conversation {handle} is over. Give a shorter time, or begin the dialog with a longer lifetime."
         ),
     );
     Err(work.at_commit(error.with("handle", handle).with("lifetime", end)))

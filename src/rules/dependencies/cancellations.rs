@@ -108,7 +108,7 @@ pub(crate) fn hold(work: &mut Work<'_>, waits: &[Wait], staged_at: Instant) -> V
             doubt = Some(&dependency.queue);
         }
     }
-    Ok(doubt.map(|queue| format!("DependencyCancelled: More than {LENGTH} keys of the queue \"{queue}\" were cancelled while this message was staged, perhaps also one that it waited for. Run it anyway with retryNow, or cancel it.").into()))
+    Ok(doubt.map(|queue| format!("DependencyCancelled: More than {LENGTH} keys of the queue \"{queue}\" were cancelled while this message was staged, perhaps also one that it waited for. Retry it to run it anyway, or cancel it.").into()))
 }
 
 pub(crate) fn prefetch(work: &mut Work<'_>, queue: &str) {

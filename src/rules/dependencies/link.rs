@@ -117,6 +117,6 @@ fn unranked(work: &mut Work<'_>, key: &Dependency, pending: &KeyMessages) -> Ver
 pub(crate) fn in_custom_store() -> Error {
     Error::new(
         ErrorCode::NotSupported,
-        "A message in a custom delayed message store can't wait or be waited for with `after`. Nothing was changed. Leave out its delay, or use the built-in store.",
+        "A message in a custom delayed message store can't wait for another, or be waited for. Nothing was changed. Leave out its delay, or use the built-in store.",
     )
 }

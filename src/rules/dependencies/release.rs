@@ -104,7 +104,7 @@ fn announce(work: &mut Work<'_>, node: &Node) -> VerbResult<()> {
 }
 
 pub(crate) fn hold_reason(Dependency { queue, key }: &Dependency) -> Rc<str> {
-    format!("{CANCELLED}: This message waited for one with the key \"{key}\" in the queue \"{queue}\", which was cancelled or discarded. Run it anyway with retryNow, or cancel it.").into()
+    format!("{CANCELLED}: This message waited for one with the key \"{key}\" in the queue \"{queue}\", which was cancelled or discarded. Retry it to run it anyway, or cancel it.").into()
 }
 
 /// Ends the holds of these rows of the lanes, for `retryNow`. Returns how many.

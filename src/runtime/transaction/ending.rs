@@ -110,42 +110,13 @@ impl Transaction {
     /// was received, the transaction is lost, or its commit failed with a storage error. If the error's code is that of a
     /// refusal that can't succeed later, this attempt is the last.
     ///
+    /// `report` is that of a handler that sends messages to a server. It becomes the next attempt's
+    /// [`Rows::history`](crate::model::Rows::history). With `holds`, a message that the policy would move to the error queue is
+    /// put *on hold*: it stays first in its conversation, which no reader gets until the message is retried, cancelled or expired.
+    ///
     /// # Errors
     /// Storage errors; the failure is not counted then.
-    pub async fn recover(&self, failure: Failure, policy: Recoverability) -> Result<Option<Recovered>> {
-        self.recover_with(failure, policy, Report::default()).await
-    }
-
-    /// [`recover`](Self::recover) for a handler that sends messages to a server. The report becomes the next attempt's
-    /// [`Rows::history`](crate::model::Rows::history).
-    ///
-    /// # Errors
-    /// As `recover`.
-    pub async fn recover_with(
-        &self,
-        failure: Failure,
-        policy: Recoverability,
-        report: Report,
-    ) -> Result<Option<Recovered>> {
-        self.count_failure(failure, policy, report, false).await
-    }
-
-    /// [`recover_with`](Self::recover_with), but any message that the policy would move to the error queue is put *on hold*:
-    /// it stays first in its conversation, which no reader gets until [`Broker::retry_now`](crate::broker::Broker::retry_now),
-    /// or until the message is cancelled or expires.
-    ///
-    /// # Errors
-    /// As `recover`.
-    pub async fn recover_or_hold(
-        &self,
-        failure: Failure,
-        policy: Recoverability,
-        report: Report,
-    ) -> Result<Option<Recovered>> {
-        self.count_failure(failure, policy, report, true).await
-    }
-
-    pub(crate) async fn count_failure(
+    pub async fn recover(
         &self,
         failure: Failure,
         policy: Recoverability,

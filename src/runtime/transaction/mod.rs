@@ -32,7 +32,7 @@ use uuid::Uuid;
 use self::circumstances::Circumstances;
 pub(crate) use self::preview::{Preview, Replay};
 use self::verdicts::FirstReceive;
-use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, Notifier, Result};
+use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, Means, Notifier, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Class, Loss, Tally};
 use crate::rules::consume::Consume;
@@ -231,10 +231,10 @@ impl Transaction {
             Phase::Open => Ok(()),
             Phase::Closed => Err(Error::closed()),
             Phase::Lost(loss) => Err(loss.error()),
-            Phase::Committing | Phase::Over | Phase::Refused(_) => Err(Error::new(
-                ErrorCode::TransactionClosed,
-                "The transaction is over. Make every call before the function given to `transaction` has settled, or begin another one.",
-            )),
+            Phase::Committing | Phase::Over | Phase::Refused(_) => {
+                let text = "The transaction is over. Begin another one, or make every call before it ends.";
+                Err(Error::new(ErrorCode::TransactionClosed, text).by(Means::TransactionEnd))
+            }
         }
     }
 

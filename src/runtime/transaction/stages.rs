@@ -114,7 +114,7 @@ fn save_again(work: &mut Work<'_>, lanes: &[u64]) -> VerbResult<()> {
 
 fn conflict(queue: &str) -> Error {
     let text = format!(
-        "A message that `cancel` had counted in the queue \"{queue}\" was received, moved or removed before the transaction committed. Run the transaction again: it sees what is there now."
+        "A message that a cancel had counted in the queue \"{queue}\" was received, moved or removed before the transaction committed. Run the transaction again: it sees what is there now."
     );
     Error::new(ErrorCode::Conflict, text).with("queue", queue).with("at", "commit")
 }

@@ -66,9 +66,8 @@ impl Transaction {
         Ok(later.iter().take_while(|later| item.holds_up(&later.row)).count())
     }
 
-    /// Makes the commit count a failure of the message `failure.message_id`, as [`recover_with`](Self::recover_with) would,
-    /// or with `holds` as [`recover_or_hold`](Self::recover_or_hold). The later messages of its key or conversation stay
-    /// in the queue, and all others are done.
+    /// Makes the commit count a failure of the message `failure.message_id`, as [`recover`](Self::recover) would.
+    /// The later messages of its key or conversation stay in the queue, and all others are done.
     ///
     /// If one of those later messages has not failed itself and the transaction has other verbs, these may be for that
     /// message, and would be repeated with it. `commit` then fails with `InvalidArgument` and leaves the transaction open.

@@ -5,6 +5,7 @@ use wasm_bindgen::JsValue;
 use web_sys::IdbTransaction;
 
 use super::super::failure::{connection_lost, outcome_unknown, refused};
+use crate::base::Means;
 use crate::base::body::Value;
 use crate::base::error::{Error, ErrorCode};
 
@@ -77,10 +78,10 @@ pub(super) fn from_opening(database: &str, exception: JsValue) -> Error {
     let advice = if needs_reload {
         "Reload the page; what was stored is still there"
     } else {
-        "Allow this site to store data, or leave private browsing, and try again; `storage: \"memory\"` works without"
+        "Allow this site to store data, or leave private browsing, and try again. Or keep the broker in memory"
     };
     let said = text.trim_end_matches('.');
-    Error::new(
+    let error = Error::new(
         ErrorCode::StorageUnavailable,
         format!("The browser refuses the database \"{database}\" ({name}: {said}). {advice}."),
     )
@@ -88,7 +89,8 @@ pub(super) fn from_opening(database: &str, exception: JsValue) -> Error {
     .with("exception", &*name)
     .with("text", &*text)
     .with("needsReload", needs_reload)
-    .caused_by(Value(exception))
+    .caused_by(Value(exception));
+    if needs_reload { error } else { error.by(Means::Memory) }
 }
 
 /// What an error of `idb` means.

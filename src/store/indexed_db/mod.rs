@@ -47,6 +47,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use self::connection::{Connection, Fate};
+#[cfg(feature = "engine")]
 pub use self::open::delete_database;
 pub(crate) use self::open::delete_when_free;
 use self::session::IndexedDbSession;

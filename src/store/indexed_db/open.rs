@@ -17,6 +17,7 @@ use web_sys::IdbDatabase;
 use super::super::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
 use super::cached_pages::{evict_until, is_interrupted};
 use super::error::{exception_of, from_idb, from_opening, is_loss};
+use crate::base::Means;
 use crate::base::body::Value;
 use crate::base::browser::close;
 use crate::base::browser::sleep;
@@ -218,8 +219,8 @@ fn factory() -> Result<Factory> {
     Factory::new().map_err(|error| {
         let unavailable = Error::new(
             ErrorCode::StorageUnavailable,
-            "There is no IndexedDB here. In a browser, allow the site to store data or leave private browsing. In Node, import \"fake-indexeddb/auto\". `storage: \"memory\"` needs neither.",
-        );
+            "There is no IndexedDB here. Allow this site to store data, or leave private browsing, and try again. Or keep the broker in memory.",
+        ).by(Means::Substitute);
         match error {
             idb::Error::IndexedDbNotFound(cause) if cause.is_object() => unavailable.caused_by(Value(cause)),
             _ => unavailable,

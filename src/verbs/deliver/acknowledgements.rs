@@ -11,7 +11,7 @@ use crate::rules::remote::name::find;
 use crate::work::{VerbResult, Work};
 
 /// Early messages are offered again so many milliseconds after the first acknowledgement, if they are still
-/// unacknowledged. An older build in another tab of the receiver may have refused them.
+/// unacknowledged. A receiver may discard those that have waited too long for the first.
 const EARLY_WAIT: f64 = 600_000.0;
 
 impl Deliver {
@@ -51,7 +51,7 @@ impl Deliver {
             && let Some(outgoing) = conversation.side_mut(role).as_mut().and_then(|side| side.outgoing.as_mut())
         {
             clock_skew::begin(work)?;
-            outgoing.offer_again_by(if self.refuses_early { work.now } else { work.now + EARLY_WAIT });
+            outgoing.offer_again_by(work.now + EARLY_WAIT);
         }
         work.save(conversation);
         Ok(if is_new { Delivery::Stored(None) } else { Delivery::Repeated(None) })

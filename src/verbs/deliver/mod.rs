@@ -33,8 +33,6 @@ pub(crate) struct Deliver {
     pub(crate) envelope: Envelope,
     /// Of a message: it was sent before its conversation's first was acknowledged, and may have overtaken it.
     pub(crate) is_early: bool,
-    /// Of an acknowledgement: its sender is a broker that refuses early messages.
-    pub(crate) refuses_early: bool,
     /// The envelope as it is reported if it is dropped.
     pub(crate) shown: Value,
     pub(crate) context: Rc<DeliverContext>,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use self::store::Mode;
-use crate::base::{Error, Result};
+use crate::base::{Error, Means, Result};
 use crate::context::Context;
 use crate::model::dependency::MAX_DEPENDENCIES;
 use crate::model::expiry::check_time_to_live;
@@ -46,17 +46,6 @@ pub struct EnqueueOptions {
     pub dedupe_window: Option<f64>,
     /// When the messages enter the queue; `None` is now.
     pub delay: Option<Delay>,
-}
-
-impl Default for EnqueueOptions {
-    fn default() -> Self {
-        Self { key: None, ordered: true, priority: 5.0, dedupe_id: None, dedupe_window: None, delay: None }
-    }
-}
-
-/// The further options of [`Broker::enqueue_with`](crate::broker::Broker::enqueue_with).
-#[derive(Clone, Copy, Debug, Default)]
-pub struct PendingOptions {
     /// In the same commit, first removes what [`Broker::cancel_pending`](crate::broker::Broker::cancel_pending) would
     /// for the key, which it needs. With a delay this is a debounce. A duplicate removes nothing.
     /// A running message is removed when its attempt ends, unless that commits.
@@ -64,6 +53,25 @@ pub struct PendingOptions {
     /// Milliseconds from the commit, or from the end of the delay. After that the message reaches no reader, and moves
     /// to the error queue with the error name "Expired". Infinity: never. Default: that of the queue.
     pub time_to_live: Option<f64>,
+    /// Up to 64 keys. The messages reach no reader until all messages are done that these keys have pending at the commit.
+    /// If one of those is cancelled, they are put on hold.
+    pub after: Vec<Dependency>,
+}
+
+impl Default for EnqueueOptions {
+    fn default() -> Self {
+        Self {
+            key: None,
+            ordered: true,
+            priority: 5.0,
+            dedupe_id: None,
+            dedupe_window: None,
+            delay: None,
+            replace: false,
+            time_to_live: None,
+            after: Vec::new(),
+        }
+    }
 }
 
 /// The result of `enqueue`.
@@ -85,8 +93,6 @@ pub(crate) struct Enqueue {
     pub(crate) queue: Rc<str>,
     pub(crate) messages: Vec<OutgoingMessage>,
     pub(crate) options: EnqueueOptions,
-    pub(crate) pending: PendingOptions,
-    pub(crate) after: Vec<Dependency>,
     /// How much of its time to live a relayed message has used up, unless it has to wait.
     pub(crate) lived: f64,
     /// How long a relayed message has been staged. Its dedupe window counts from then.
@@ -97,44 +103,38 @@ pub(crate) struct Enqueue {
 }
 
 impl Enqueue {
-    pub(crate) fn new(
-        queue: Rc<str>,
-        messages: Vec<OutgoingMessage>,
-        (options, pending): (EnqueueOptions, PendingOptions),
-        after: Vec<Dependency>,
-    ) -> Self {
-        let from_relay = FromRelay::default();
-        Self { queue, messages, options, pending, after, lived: 0.0, age: 0.0, from_relay, validated_by: None }
+    pub(crate) fn new(queue: Rc<str>, messages: Vec<OutgoingMessage>, options: EnqueueOptions) -> Self {
+        Self { queue, messages, options, lived: 0.0, age: 0.0, from_relay: FromRelay::default(), validated_by: None }
     }
 
     pub(crate) fn check(&self) -> Result<()> {
         let options = &self.options;
         if !options.ordered && options.key.is_some() {
-            let problem = "can't be given together with `ordered: false`: a key is there to keep an order";
+            let problem = "can't be given for an unordered message: a key is there to keep an order";
             return Err(Error::invalid_argument("key", problem));
         }
-        if self.pending.replace && options.key.is_none() {
-            return Err(Error::invalid_argument("replace", "needs `key`, which says what to replace"));
+        if options.replace && options.key.is_none() {
+            return Err(Error::invalid_argument("replace", "needs a key, which says what to replace"));
         }
-        check_time_to_live(self.pending.time_to_live)?;
+        check_time_to_live(options.time_to_live)?;
         if !((1.0..=10.0).contains(&options.priority) && options.priority.fract() == 0.0) {
             return Err(Error::invalid_argument("priority", "is not a whole number from 1 to 10"));
         }
-        if self.after.len() > MAX_DEPENDENCIES {
+        if options.after.len() > MAX_DEPENDENCIES {
             return Err(Error::invalid_argument("after", "has more than 64 dependencies"));
         }
-        let keys = self.after.iter().map(|dependency| ("after", Some(&dependency.key)));
+        let keys = options.after.iter().map(|dependency| ("after", Some(&dependency.key)));
         for (argument, text) in keys.chain([("key", options.key.as_ref()), ("dedupeId", options.dedupe_id.as_ref())]) {
             if text.is_some_and(|text| text.chars().take(MAX_TEXT + 1).count() > MAX_TEXT) {
                 return Err(Error::invalid_argument(argument, "is longer than 1 024 characters"));
             }
         }
         if options.dedupe_id.is_some() && self.messages.len() > 1 {
-            return Err(Error::invalid_argument("dedupeId", "is for one message: give each its own with enqueue"));
+            return Err(Error::invalid_argument("dedupeId", "is for one message: enqueue each with its own"));
         }
         if options.dedupe_window.is_some_and(|window| !(0.0..=MAX_WINDOW).contains(&window)) {
-            let problem = "is not a number of milliseconds from 0 to 3 155 760 000 000, a hundred years";
-            return Err(Error::invalid_argument("dedupeWindow", problem));
+            let problem = "is not a duration from 0 to a hundred years";
+            return Err(Error::invalid_argument("dedupeWindow", problem).by(Means::Duration));
         }
         if let Some(delay) = options.delay {
             delay.check(0.0)?;
@@ -149,7 +149,7 @@ impl Enqueue {
             delay.check(work.now)?;
         }
         self.check_dependencies(work)?;
-        match self.store(work, &queue, if self.pending.replace { Mode::Replace } else { Mode::Append })? {
+        match self.store(work, &queue, if self.options.replace { Mode::Replace } else { Mode::Append })? {
             Enqueued::Now if self.options.delay.is_some() => {
                 Ok(Enqueued::Later(self.messages.iter().map(|message| message.id).collect()))
             }
@@ -171,10 +171,10 @@ impl Enqueue {
     }
 
     fn check_dependencies(&self, work: &mut Work<'_>) -> VerbResult<()> {
-        for dependency in &self.after {
+        for dependency in &self.options.after {
             work.look_up(|catalog| catalog.queue(&dependency.queue))?;
         }
-        if !self.after.is_empty() {
+        if !self.options.after.is_empty() {
             self.check_store(work)?;
         }
         Ok(())
@@ -202,7 +202,7 @@ impl Enqueue {
         let catalog = context.catalog();
         let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
         reads.want_queue(queue.number);
-        for key in &self.after {
+        for key in &self.options.after {
             if let Some(of) = catalog.services.get(&key.queue) {
                 by_key::prefetch(reads, of.number, key);
             }

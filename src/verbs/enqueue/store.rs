@@ -141,7 +141,7 @@ impl Enqueue {
                 return Ok(Enqueued::Before(original));
             }
             // The transaction's later calls must find the dedupe keys as its commit will.
-            if let Some(key) = self.message(first.id).dependency().filter(|_| self.pending.replace) {
+            if let Some(key) = self.message(first.id).dependency().filter(|_| self.options.replace) {
                 holders::free_key(work, &key)?;
             }
             self.take_dedupe_key(work, queue, first.id)?;
@@ -166,7 +166,7 @@ impl Enqueue {
     /// Resolves `after`, and takes over the dependencies and dependents of the replaced messages.
     fn link(&self, work: &mut Work<'_>, first: &MessageRef, running: &[Conversation]) -> VerbResult<Links> {
         let replaced = std::mem::take(&mut work.changes.finished);
-        let (mut node, inherited) = link::node(work, first.clone(), &self.after, &replaced)?;
+        let (mut node, inherited) = link::node(work, first.clone(), &self.options.after, &replaced)?;
         // A custom store refuses a message with a node, so there it gets one only if dependents need it.
         if !running.is_empty() && (!self.goes_to_custom_store(work) || self.is_awaited(work)?) {
             node.get_or_insert(Node::new(first.clone())).replaces_running = true;
@@ -252,7 +252,7 @@ impl Enqueue {
     }
 
     fn time_to_live(&self, queue: &QueueDefinition) -> f64 {
-        self.pending.time_to_live.unwrap_or(queue.time_to_live).ceil()
+        self.options.time_to_live.unwrap_or(queue.time_to_live).ceil()
     }
 
     fn time_left(&self, queue: &QueueDefinition) -> f64 {

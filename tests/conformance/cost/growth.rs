@@ -5,11 +5,10 @@
 use std::rc::Rc;
 
 use futures_util::future::{LocalBoxFuture, join_all};
-use pocket_broker::body::Body;
-use pocket_broker::store::Operation;
-use pocket_broker::{
-    BeginDialog, Delay, Dependency, Destination, EndOptions, EnqueueOptions, PendingOptions, ReceiveOptions, RowFilter,
-    Transaction,
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::store::Operation;
+use pocket_broker::engine::{
+    BeginDialog, Delay, Dependency, Destination, EndOptions, EnqueueOptions, ReceiveOptions, RowFilter, Transaction,
 };
 
 use super::super::support::custom_store::settle;
@@ -91,7 +90,7 @@ const ROWS: &[Row] = &[
     row!("send", Dialogs, |it| it.send(it.name()).await),
     row!("send in a group", Group, |it| it.send(it.name()).await),
     row!("send with a delay", Dialogs, |it| {
-        on!(it.send_later(vec![it.name().into()], vec![it.shop.message("Note", "m")], LATER; None))
+        on!(it.send(vec![it.name().into()], vec![it.shop.message("Note", "m")], LATER.into()))
     }),
     row!("enqueue to new keys", Nothing, |it| it.enqueue(keyed(&it.key()), false, None).await),
     row!("enqueue", Lanes, |it| it.enqueue(keyed(&it.key()), false, None).await),
@@ -163,7 +162,7 @@ impl Item<'_> {
     }
 
     async fn send(&self, handle: &str) {
-        on!(self.send(vec![handle.into()], vec![self.shop.message("Note", "m")]; None));
+        on!(self.send(vec![handle.into()], vec![self.shop.message("Note", "m")], Default::default()));
     }
 
     async fn begin_and_send(&self, options: BeginDialog) -> Rc<str> {
@@ -176,9 +175,8 @@ impl Item<'_> {
     async fn enqueue(&self, options: EnqueueOptions, replace: bool, after: Option<usize>) -> Rc<str> {
         let after =
             Vec::from_iter(after.map(|key| Dependency { queue: "kitchen".into(), key: key.to_string().into() }));
-        let (messages, pending) =
-            (vec![self.shop.message("DEFAULT", "m")], PendingOptions { replace, time_to_live: None });
-        on!(self.enqueue_after("kitchen", messages, options, pending, after))[0].to_string().into()
+        let options = EnqueueOptions { replace, after, ..options };
+        on!(self.enqueue("kitchen", vec![self.shop.message("DEFAULT", "m")], options))[0].to_string().into()
     }
 
     async fn receive(&self, queue: &str, options: ReceiveOptions) {

@@ -3,13 +3,13 @@
 use std::rc::Rc;
 
 use futures_util::future::{Either, LocalBoxFuture, join_all, select};
-use pocket_broker::body::Body;
-use pocket_broker::definitions::{Definitions, QueueOptions};
-use pocket_broker::error::Result;
-use pocket_broker::store::Operation;
-use pocket_broker::{
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::definitions::{Definitions, QueueOptions};
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::store::Operation;
+use pocket_broker::engine::{
     Broker, Delay, DelayedFilter, Dependency, Destination, EndpointFilter, EnqueueOptions, Extent, FailedFilter,
-    FailureKind, Finally, PendingFilter, PendingOptions, PendingState, ReceiveOptions, Recoverability, RowFilter,
+    FailureKind, Finally, PendingFilter, PendingState, ReceiveOptions, Recoverability, RowFilter,
 };
 
 use super::super::failures::recoverability::failure;
@@ -75,32 +75,32 @@ const DIALOG: &[Given] = &[Given::Dialog];
 
 fn table() -> Vec<Row> {
     rows! { s;
-        READY => s.enqueue(PendingOptions::default(), Vec::new());
-        PENDING => s.enqueue(PendingOptions { replace: true, ..PendingOptions::default() }, Vec::new());
-        READY => s.enqueue(PendingOptions::default(), vec![Dependency { queue: OTHER.into(), key: "0".into() }]);
+        READY => s.enqueue(false, Vec::new());
+        PENDING => s.enqueue(true, Vec::new());
+        READY => s.enqueue(false, vec![Dependency { queue: OTHER.into(), key: "0".into() }]);
         READY => s.broker.receive(OWN, top_of(1), None);
         READY => s.handle();
         READY => s.fail(Finally::ErrorQueue, FailureKind::Unrecoverable);
         DELAYED => s.broker.cancel(&s.id);
         DELAYED => s.broker.reschedule(&s.id, 9e12);
-        PENDING => s.broker.cancel_pending(OWN, &s.by_id());
-        &[Given::Keyless] => s.broker.cancel_pending(OWN, &s.by_id());
-        PENDING => s.broker.cancel_pending(OWN, &s.by_key());
-        FAILED => s.broker.cancel_pending_with(OWN, &PendingFilter::default(), Some(PendingState::Failed));
-        ALONE => s.broker.cancel_pending(EMPTY, &PendingFilter::default());
-        PENDING => s.broker.retry_now(OWN, &s.by_id());
-        NOTHING => s.broker.retry_now(OWN, &s.by_id());
-        WAITING => s.broker.retry_now(OWN, &s.by_key());
-        WAITING => s.broker.retry_now(OWN, &PendingFilter::default());
+        PENDING => s.broker.cancel_pending(OWN, &s.by_id(), None, false);
+        &[Given::Keyless] => s.broker.cancel_pending(OWN, &s.by_id(), None, false);
+        PENDING => s.broker.cancel_pending(OWN, &s.by_key(), None, false);
+        FAILED => s.broker.cancel_pending(OWN, &PendingFilter::default(), Some(PendingState::Failed), false);
+        ALONE => s.broker.cancel_pending(EMPTY, &PendingFilter::default(), None, false);
+        PENDING => s.broker.retry_now(OWN, &s.by_id(), None);
+        NOTHING => s.broker.retry_now(OWN, &s.by_id(), None);
+        WAITING => s.broker.retry_now(OWN, &s.by_key(), None);
+        WAITING => s.broker.retry_now(OWN, &PendingFilter::default(), None);
         FAILED => s.broker.retry_with(OWN, &s.id, Body::none());
         FAILED => s.broker.return_to_source(&s.failed_by_id());
         FAILED => s.broker.discard_failed(&s.failed_by_id());
         NOTHING => s.broker.discard_failed(&s.failed_by_id());
         FAILED => s.broker.return_to_source(&FailedFilter { failed_queue: Some(OWN.into()), ..FailedFilter::default() });
-        PENDING => s.broker.pending(OWN, &s.by_id(), None, ALL);
-        PENDING => s.broker.pending(OWN, &s.by_key(), None, ALL);
-        ALONE => s.broker.pending(EMPTY, &PendingFilter::default(), None, ALL);
-        ALONE => s.broker.pending(EMPTY, &PendingFilter::default(), None, Extent::Page);
+        PENDING => s.broker.pending(OWN, &s.by_id(), None, None, ALL);
+        PENDING => s.broker.pending(OWN, &s.by_key(), None, None, ALL);
+        ALONE => s.broker.pending(EMPTY, &PendingFilter::default(), None, None, ALL);
+        ALONE => s.broker.pending(EMPTY, &PendingFilter::default(), None, None, Extent::Page);
         PENDING => s.broker.count_pending(OWN, &PendingFilter::default(), None);
         FAILED => s.broker.count_pending(OWN, &PendingFilter::default(), Some(PendingState::Failed));
         WAITING => s.broker.count_pending(OWN, &PendingFilter::default(), Some(PendingState::Retrying));
@@ -121,7 +121,7 @@ fn table() -> Vec<Row> {
         NOTHING => s.broker.define(definitions());
         NOTHING => s.broker.purge_archive(0.0);
         NOTHING => s.broker.begin_dialog(to_kitchen());
-        DIALOG => s.broker.send(vec![s.dialog.target.clone()], vec![s.shop.message("Confirm", "m")], None);
+        DIALOG => s.broker.send(vec![s.dialog.target.clone()], vec![s.shop.message("Confirm", "m")], Default::default());
         DIALOG => s.broker.receive("kitchen", of(&s.dialog.target), None);
         DIALOG => s.broker.begin_conversation_timer(&s.dialog.target, Some(1e6), named("timer", None));
         DIALOG => s.move_to_another();
@@ -162,7 +162,15 @@ async fn fail(shop: &Shop, queue: &str, finally: Finally, kind: FailureKind) -> 
     let transaction = begin(shop);
     transaction.receive(queue, top_of(1)).await?;
     let policy = Recoverability { immediate_retries: 0, finally, ..Recoverability::default() };
-    transaction.recover(pocket_broker::Failure { queue: queue.into(), ..failure(kind) }, policy).await.map(drop)
+    transaction
+        .recover(
+            pocket_broker::engine::Failure { queue: queue.into(), ..failure(kind) },
+            policy,
+            Default::default(),
+            false,
+        )
+        .await
+        .map(drop)
 }
 
 /// Gives a key a message in this state, and returns its id. Its priority puts it before the unrelated ones.
@@ -178,7 +186,7 @@ async fn put(shop: &Shop, given: Given, key: &str) -> (&'static str, Rc<str>) {
     let delay = matches!(given, Given::Delayed(_)).then_some(Delay::After(1e6));
     let options = EnqueueOptions { priority: 10.0, delay, ..keyed(key) };
     let options = if given == Given::Keyless { EnqueueOptions::default() } else { options };
-    let ids = shop.broker.enqueue_with(queue, vec![shop.message("DEFAULT", "m")], options, Default::default()).await;
+    let ids = shop.broker.enqueue(queue, vec![shop.message("DEFAULT", "m")], options).await;
     if let Some((finally, kind)) = failure {
         fail(shop, queue, finally, kind).await.expect("it can fail");
     }
@@ -191,7 +199,7 @@ async fn dialog(shop: &Shop, given: Given) -> Dialog {
         shop.broker.end_conversation(&dialog.target, archived()).await.expect("it ends");
     } else {
         let (to, later) = (vec![dialog.initiator.clone()], vec![shop.message("Order", "later")]);
-        shop.broker.send_later(to, later, Delay::After(1e6), None).await.expect("it can be sent");
+        shop.broker.send(to, later, Delay::After(1e6).into()).await.expect("it can be sent");
     }
     dialog
 }
@@ -217,8 +225,9 @@ impl Subject<'_> {
         RowFilter { group: Some(self.group.clone()), ..RowFilter::default() }
     }
 
-    async fn enqueue(&self, options: PendingOptions, after: Vec<Dependency>) -> Result<Vec<uuid::Uuid>> {
-        self.broker.enqueue_after(OWN, vec![self.shop.message("DEFAULT", "m")], keyed(&self.key), options, after).await
+    async fn enqueue(&self, replace: bool, after: Vec<Dependency>) -> Result<Vec<uuid::Uuid>> {
+        let options = EnqueueOptions { replace, after, ..keyed(&self.key) };
+        self.broker.enqueue(OWN, vec![self.shop.message("DEFAULT", "m")], options).await
     }
 
     async fn move_to_another(&self) -> Result<()> {
@@ -240,7 +249,10 @@ impl Subject<'_> {
 /// Stores `count` unrelated things of each kind. Returns the dialogs that nobody answers.
 async fn fill(shop: &Shop, count: usize) -> Vec<Dialog> {
     shop.broker.define(definitions()).await.expect("the queues can be defined");
-    shop.broker.keep_outcomes(OWN, 1e9).await.expect("the queue is there");
+    shop.broker
+        .alter_queue(OWN, QueueOptions { keep_outcomes: Some(1e9), ..Default::default() })
+        .await
+        .expect("the queue is there");
     let mut dialogs = Vec::new();
     for number in 0..count {
         let kinds = [Given::Retrying, Given::OnHold, Given::InErrorQueue, Given::Delayed];
@@ -271,7 +283,7 @@ async fn measure(shop: &Shop, call: Call, given: Given, key: Rc<str>) -> Cost {
     let cost = [shop.faults.calls(Operation::Begin) as usize, records];
     tab.close().await;
     let filter = if given == Given::Keyless { subject.by_id() } else { subject.by_key() };
-    shop.broker.cancel_pending(queue, &filter).await.expect("it can be cancelled");
+    shop.broker.cancel_pending(queue, &filter, None, false).await.expect("it can be cancelled");
     for handle in [&subject.dialog.initiator, &subject.dialog.target] {
         drop(shop.broker.end_conversation(handle, cleanup()).await);
     }

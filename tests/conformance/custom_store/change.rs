@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use futures_util::future::join;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::ids::text;
-use pocket_broker::{Broker, DelayedFilter, EndOptions, EnqueueOptions, Extent};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::ids::text;
+use pocket_broker::engine::{Broker, DelayedFilter, EndOptions, EnqueueOptions, Extent};
 use uuid::Uuid;
 
 use super::super::delayed::delivery::at;
@@ -40,7 +40,7 @@ async fn shown(tab: &Broker, filter: DelayedFilter) -> Vec<String> {
 async fn l14_views_include_the_built_in_store_the_handoff_and_the_custom_store(shop: &Shop) {
     let built_in = EnqueueOptions { delay: Some(at(2_000.0)), ..EnqueueOptions::default() };
     let message = shop.message("DEFAULT", "m2");
-    shop.broker.enqueue_later("kitchen", vec![message], built_in).await.expect("it can be enqueued later");
+    shop.broker.enqueue("kitchen", vec![message], built_in).await.expect("it can be enqueued later");
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     send_at(shop, &tab, &dialog.initiator, "m3", at(3_000.0)).await;
@@ -100,7 +100,7 @@ async fn l14_a_broker_without_the_store_lists_the_handoff_but_does_not_deliver_i
     elsewhere.always("store", Trouble::Fails);
     let large = Body { value: Value::from("m1").into(), packing: 0, size: 70_000.0 };
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
-    let ids = tab.enqueue_later("kitchen", vec![shop.message_of("DEFAULT", large)], options).await;
+    let ids = tab.enqueue("kitchen", vec![shop.message_of("DEFAULT", large)], options).await;
     let first = text(ids.expect("it can be enqueued later")[0]);
     let second = send_at(shop, &tab, &dialog.initiator, "m2", at(3_000.0)).await;
     settle().await;
@@ -108,7 +108,7 @@ async fn l14_a_broker_without_the_store_lists_the_handoff_but_does_not_deliver_i
 
     let all = DelayedFilter::default;
     let own = EnqueueOptions { delay: Some(at(2_000.0)), ..EnqueueOptions::default() };
-    shop.broker.enqueue_later("kitchen", vec![shop.message("DEFAULT", "own")], own).await.expect("it can be enqueued");
+    shop.broker.enqueue("kitchen", vec![shop.message("DEFAULT", "own")], own).await.expect("it can be enqueued");
     let broker = &shop.broker;
     assert_eq!(shown(broker, all()).await, ["m1", "own", "m2"]);
     assert_eq!(shown(broker, DelayedFilter { limit: Some(2.0), ..all() }).await, ["m1", "own"]);
@@ -171,7 +171,7 @@ async fn l14_when_cancel_races_with_dispatch_exactly_one_succeeds(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let mut cancelled = 0;
     for head_start in 0..14_usize {
-        let id = enqueue_at(shop, &tab, "m1", pocket_broker::Delay::After(1_000.0)).await;
+        let id = enqueue_at(shop, &tab, "m1", pocket_broker::engine::Delay::After(1_000.0)).await;
         settle().await;
         shop.clock().advance(1_000.0);
         let late = async {
@@ -290,7 +290,7 @@ async fn l14_cancel_and_reschedule_in_a_transaction_take_effect_at_the_commit(sh
 async fn l14_a_cancel_or_reschedule_committed_after_dispatch_is_a_conflict(shop: &Shop) {
     let (tab, _elsewhere) = open(shop).await;
     for is_cancel in [true, false] {
-        let id = enqueue_at(shop, &tab, "m1", pocket_broker::Delay::After(1_000.0)).await;
+        let id = enqueue_at(shop, &tab, "m1", pocket_broker::engine::Delay::After(1_000.0)).await;
         settle().await;
         let transaction = tab.begin().expect("it is open");
         if is_cancel {

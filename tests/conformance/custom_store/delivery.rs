@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use futures_util::future::join;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::ids::text;
-use pocket_broker::{
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::ids::text;
+use pocket_broker::engine::{
     Broker, Delay, DelayedFilter, DelayedSettings, EnqueueOptions, Extent, Fetched, RowFilter, TransactionMode,
 };
 
@@ -25,12 +25,12 @@ pub(crate) async fn enqueue_at(shop: &Shop, broker: &Broker, body: &str, delay: 
 
 pub(super) async fn enqueue_as(shop: &Shop, broker: &Broker, body: &str, options: EnqueueOptions) -> Rc<str> {
     let message = shop.message("DEFAULT", body);
-    text(broker.enqueue_later("kitchen", vec![message], options).await.expect("it can be enqueued later")[0])
+    text(broker.enqueue("kitchen", vec![message], options).await.expect("it can be enqueued later")[0])
 }
 
 pub(super) async fn send_at(shop: &Shop, broker: &Broker, handle: &str, body: &str, delay: Delay) -> Rc<str> {
     let message = shop.message("Note", body);
-    text(broker.send_later(vec![handle.into()], vec![message], delay, None).await.expect("it can be sent later")[0])
+    text(broker.send(vec![handle.into()], vec![message], delay.into()).await.expect("it can be sent later")[0])
 }
 
 /// Lets time pass, and does what is due then. Gives how many messages came of it.
@@ -106,12 +106,12 @@ async fn l05_a_rollback_leaves_nothing_in_the_handoff(shop: &Shop) {
     let transaction = tab.begin().expect("it is open");
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
     let message = shop.message("DEFAULT", "m1");
-    transaction.enqueue_later("kitchen", vec![message.clone()], options.clone()).await.expect("it can be enqueued");
+    transaction.enqueue("kitchen", vec![message.clone()], options.clone()).await.expect("it can be enqueued");
     transaction.rollback();
     settle().await;
     assert_eq!((elsewhere.calls().len(), tab.count_delayed().await.expect("it can be counted")), (0, 0));
     let transaction = tab.begin().expect("it is open");
-    transaction.enqueue_later("kitchen", vec![message], options).await.expect("it can be enqueued");
+    transaction.enqueue("kitchen", vec![message], options).await.expect("it can be enqueued");
     settle().await;
     assert!(elsewhere.bodies().is_empty(), "the commit gives it away, and nobody before");
     transaction.commit().await.expect("it can be committed");
@@ -139,14 +139,15 @@ async fn l05_a_stored_message_keeps_its_body_headers_key_and_priority(shop: &Sho
     let (tab, elsewhere) = open(shop).await;
     let headers = Value::object(vec![("trace", Value::from("7"))]);
     let large = Body { value: Value::from("m1").into(), packing: 0, size: 70_000.0 };
-    let message = pocket_broker::OutgoingMessage { headers: Some(headers.into()), ..shop.message_of("DEFAULT", large) };
+    let message =
+        pocket_broker::engine::OutgoingMessage { headers: Some(headers.into()), ..shop.message_of("DEFAULT", large) };
     let keyed = EnqueueOptions {
         delay: Some(at(1_000.0)),
         key: Some("table 4".into()),
         priority: 8.0,
         ..EnqueueOptions::default()
     };
-    let id = text(tab.enqueue_later("kitchen", vec![message], keyed).await.expect("it can be enqueued later")[0]);
+    let id = text(tab.enqueue("kitchen", vec![message], keyed).await.expect("it can be enqueued later")[0]);
     let loose = EnqueueOptions { delay: Some(at(1_000.0)), ordered: false, ..EnqueueOptions::default() };
     enqueue_as(shop, &tab, "m2", loose).await;
     settle().await;

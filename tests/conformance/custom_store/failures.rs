@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{Definitions, QueueOptions, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Key, Mode, Operation, Range, StoreName};
-use pocket_broker::{
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{Definitions, QueueOptions, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Key, Mode, Operation, Range, StoreName};
+use pocket_broker::engine::{
     BreakerState, Broker, DelayedSettings, ElectionMessage, EnqueueOptions, FailedFilter, Fetched, Notification,
     RoleKind, RowFilter,
 };
@@ -64,7 +64,7 @@ async fn jobs(shop: &Shop) {
 
 async fn job_at(shop: &Shop, tab: &Broker, body: &str) {
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
-    tab.enqueue_later("jobs", vec![shop.message("DEFAULT", body)], options).await.expect("it can be enqueued later");
+    tab.enqueue("jobs", vec![shop.message("DEFAULT", body)], options).await.expect("it can be enqueued later");
 }
 
 /// p40.
@@ -89,7 +89,7 @@ async fn a_message_without_its_body_is_not_given_to_the_store(shop: &Shop) {
     elsewhere.once("store", Trouble::Fails);
     let dialog = shop.order("m0").await;
     let message = shop.message_of("Note", Body { size: 70_000.0, ..Body::small("large".into()) });
-    tab.send_later(vec![dialog.initiator], vec![message], at(MINUTE), None).await.expect("it can be sent later");
+    tab.send(vec![dialog.initiator], vec![message], at(MINUTE).into()).await.expect("it can be sent later");
     settle().await;
     transact(&*shop.store, &[StoreName::Bodies], Mode::ReadWrite, async |tx| {
         tx.delete_range(StoreName::Bodies, Range::all());
@@ -127,7 +127,7 @@ async fn l05_after_a_failed_store_call_the_forwarder_pauses_and_then_stores_all(
 async fn l09_a_failing_dispatch_is_dead_lettered_after_number_of_retries(shop: &Shop) {
     for number in [0, 2] {
         let (tab, elsewhere) = open(shop, retries(number)).await;
-        enqueue_at(shop, &tab, "m1", pocket_broker::Delay::After(1_000.0)).await;
+        enqueue_at(shop, &tab, "m1", pocket_broker::engine::Delay::After(1_000.0)).await;
         settle().await;
         elsewhere.calls();
         shop.clock().advance(1_000.0);
@@ -181,7 +181,7 @@ async fn l09_a_failing_dispatch_backs_off_without_delaying_other_messages(shop: 
 }
 
 fn pocket_broker_now(shop: &Shop) -> f64 {
-    pocket_broker::clock::Clock::now(shop.clock())
+    pocket_broker::engine::clock::Clock::now(shop.clock())
 }
 
 #[apply(mount)]
@@ -227,7 +227,7 @@ async fn l09_a_message_waits_in_the_built_in_store_while_its_senders_queue_is_of
     send_at(shop, &tab, &dialog.initiator, "m2", at(1_000.0)).await;
     let large = Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 };
     let to = vec![Rc::clone(&dialog.initiator)];
-    tab.send_later(to, vec![shop.message_of("Note", large)], at(1_000.0), None).await.expect("it can be sent later");
+    tab.send(to, vec![shop.message_of("Note", large)], at(1_000.0).into()).await.expect("it can be sent later");
     settle().await;
     shop.switch("counter", Status::Off).await;
     assert_eq!(pass(shop, &tab, 1_000.0).await, 0);
@@ -476,10 +476,10 @@ async fn l07_one_tab_is_leader_and_another_replaces_it_when_it_closes(shop: &Sho
     settle().await;
     elsewhere.calls();
     enqueue_at(shop, &second, "m1", at(1_000.0)).await;
-    second.on_handoff();
+    second.on_notification(&Notification { hop: true, ..Default::default() });
     settle().await;
     assert!(elsewhere.bodies().is_empty(), "the other leads, and nobody has told it in this test");
-    first.on_handoff();
+    first.on_notification(&Notification { hop: true, ..Default::default() });
     settle().await;
     assert_eq!(elsewhere.bodies(), ["m1"]);
     first.close().await;
@@ -511,7 +511,8 @@ async fn l07_the_poller_backs_off_while_another_instance_holds_the_due_message(s
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
     shop.clock().advance(1_000.0);
-    let held = pocket_broker::DelayedMessageStore::fetch_next_due_timeout(&elsewhere.of(99), pocket_broker_now(shop));
+    let held =
+        pocket_broker::engine::DelayedMessageStore::fetch_next_due_timeout(&elsewhere.of(99), pocket_broker_now(shop));
     held.await.expect("it can be fetched");
     elsewhere.calls();
     let mut sleeps = Vec::new();
@@ -558,7 +559,7 @@ async fn d34_a_hidden_leader_gives_its_role_to_a_visible_tab(shop: &Shop) {
     };
     let wanted = ElectionMessage { role: "poller".into(), kind: RoleKind::Wanted };
     assert_eq!(said(shop.notices()).last(), Some(&RoleKind::Wanted), "it can be seen, and asks");
-    first.on_election_message(&wanted);
+    first.on_notification(&Notification { role: Some(wanted.clone()), ..Default::default() });
     enqueue_at(shop, &first, "m1", at(1_000.0)).await;
     settle().await;
     assert_eq!(elsewhere.bodies(), ["m1"], "who can be seen does not hand over");
@@ -566,7 +567,7 @@ async fn d34_a_hidden_leader_gives_its_role_to_a_visible_tab(shop: &Shop) {
     second.wake();
     settle().await;
     assert_eq!(said(shop.notices()), [RoleKind::Wanted]);
-    first.on_election_message(&wanted);
+    first.on_notification(&Notification { role: Some(wanted.clone()), ..Default::default() });
     settle().await;
     elsewhere.calls();
     enqueue_at(shop, &second, "m2", at(1_000.0)).await;
@@ -574,7 +575,7 @@ async fn d34_a_hidden_leader_gives_its_role_to_a_visible_tab(shop: &Shop) {
     assert_eq!(elsewhere.bodies(), ["m1", "m2"], "the second leads now");
     shop.hide(3, true);
     shop.hide(2, false);
-    second.on_election_message(&wanted);
+    second.on_notification(&Notification { role: Some(wanted.clone()), ..Default::default() });
     settle().await;
     enqueue_at(shop, &first, "m3", at(1_000.0)).await;
     settle().await;

@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use futures_util::future::join;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::store::{Mode, StoreName};
-use pocket_broker::{DelayedSettings, EnqueueOptions, Fetched, TransactionMode};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::store::{Mode, StoreName};
+use pocket_broker::engine::{DelayedSettings, EnqueueOptions, Fetched, TransactionMode};
 
 use super::super::delayed::delivery::at;
 use super::super::support::custom_store::{Trouble, settle};
@@ -144,7 +144,7 @@ async fn messages_due_at_the_same_time_keep_their_order_when_storing_fails(shop:
     elsewhere.always("store", Trouble::Fails);
     let options = EnqueueOptions { delay: Some(at(60_000.0)), ..EnqueueOptions::default() };
     let messages = vec![shop.message("DEFAULT", "m1"), shop.message("DEFAULT", "m2")];
-    tab.enqueue_later("kitchen", messages, options).await.expect("it can be done");
+    tab.enqueue("kitchen", messages, options).await.expect("it can be done");
     settle().await;
     wake(shop, 1_000.0).await;
     elsewhere.is_well();
@@ -370,12 +370,16 @@ async fn a_leader_that_becomes_hidden_sends_an_election_message(shop: &Shop) {
     first.wake();
     settle().await;
     let said: Vec<_> = shop.notices().into_iter().filter_map(|notice| Some(notice.role?.kind)).collect();
-    assert_eq!(said, [pocket_broker::RoleKind::Hidden], "a tab that was visible all along would not ask otherwise");
+    assert_eq!(
+        said,
+        [pocket_broker::engine::RoleKind::Hidden],
+        "a tab that was visible all along would not ask otherwise"
+    );
 }
 
 #[apply(mount)]
 async fn repairing_a_conversation_with_a_message_in_the_store_passes_the_audit(shop: &Shop) {
-    use pocket_broker::store::Range;
+    use pocket_broker::engine::store::Range;
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let dialog = shop.order("m0").await;
@@ -394,8 +398,8 @@ async fn repairing_a_conversation_with_a_message_in_the_store_passes_the_audit(s
     })
     .await
     .expect("broken");
-    let _ = shop.broker.receive("kitchen", pocket_broker::ReceiveOptions::default(), None).await;
-    let _ = tab.send(vec![dialog.initiator.clone()], vec![shop.message("Note", "x")], None).await;
+    let _ = shop.broker.receive("kitchen", pocket_broker::engine::ReceiveOptions::default(), None).await;
+    let _ = tab.send(vec![dialog.initiator.clone()], vec![shop.message("Note", "x")], Default::default()).await;
     shop.assert_sound().await;
 }
 
@@ -407,7 +411,7 @@ async fn a_message_in_the_handoff_does_not_make_next_due_return_now(shop: &Shop)
     elsewhere.always("store", Trouble::Fails);
     let dialog = shop.order("m0").await;
     enqueue_at(shop, &tab, "m1", at(60_000.0)).await;
-    tab.begin_conversation_timer(&dialog.initiator, Some(5_000.0), pocket_broker::TimerOptions::default())
+    tab.begin_conversation_timer(&dialog.initiator, Some(5_000.0), pocket_broker::engine::TimerOptions::default())
         .await
         .expect("it can be done");
     settle().await;
@@ -445,10 +449,10 @@ async fn a_message_rescheduled_in_the_handoff_keeps_its_large_body(shop: &Shop) 
     elsewhere.always("store", Trouble::Fails);
     let dialog = shop.order("m0").await;
     let id = tab
-        .send_later(vec![Rc::clone(&dialog.initiator)], vec![shop.message_of("Note", large())], at(60_000.0), None)
+        .send(vec![Rc::clone(&dialog.initiator)], vec![shop.message_of("Note", large())], at(60_000.0).into())
         .await
         .expect("it can be done")[0];
-    let id = pocket_broker::ids::text(id);
+    let id = pocket_broker::engine::ids::text(id);
     settle().await;
     assert!(tab.reschedule(&id, T0 + 70_000.0).await.expect("it can be done"));
     shop.assert_sound().await;
@@ -473,10 +477,10 @@ async fn a_message_rescheduled_in_the_store_keeps_its_large_body(shop: &Shop) {
     settle().await;
     let dialog = shop.order("m0").await;
     let id = tab
-        .send_later(vec![Rc::clone(&dialog.initiator)], vec![shop.message_of("Note", large())], at(60_000.0), None)
+        .send(vec![Rc::clone(&dialog.initiator)], vec![shop.message_of("Note", large())], at(60_000.0).into())
         .await
         .expect("it can be done")[0];
-    let id = pocket_broker::ids::text(id);
+    let id = pocket_broker::engine::ids::text(id);
     settle().await;
     let transaction = tab.begin().expect("open");
     assert!(transaction.reschedule(&id, T0 + 70_000.0).await.expect("it can be done"));
@@ -488,10 +492,10 @@ async fn a_message_rescheduled_in_the_store_keeps_its_large_body(shop: &Shop) {
     assert!(tab.reschedule(&id, T0 + 75_000.0).await.expect("it can be done"));
     settle().await;
     shop.retain("counter", true).await;
-    shop.switch("counter", pocket_broker::definitions::Status::Off).await;
+    shop.switch("counter", pocket_broker::engine::definitions::Status::Off).await;
     pass(shop, &tab, 75_000.0).await;
     shop.assert_sound().await;
-    shop.switch("counter", pocket_broker::definitions::Status::On).await;
+    shop.switch("counter", pocket_broker::engine::definitions::Status::On).await;
     pass(shop, &tab, 60_000.0).await;
     assert_eq!(arrived(shop).await, ["m0", "large"]);
 }

@@ -1,7 +1,7 @@
 //! A custom delayed message store whose `remove` fails, finds nothing, or is still running at `close`.
 
 use futures_util::FutureExt;
-use pocket_broker::{BreakerState, Broker};
+use pocket_broker::engine::{BreakerState, Broker};
 
 use super::super::delayed::delivery::at;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};

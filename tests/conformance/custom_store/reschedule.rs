@@ -1,8 +1,8 @@
 //! Delayed messages in a store of the application's own: that several contexts move at a time, that the store shows as they were, that were fetched long ago.
 
 use futures_util::future::join;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{Broker, DelayedFilter, DelayedMessageStore, Fetched};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{Broker, DelayedFilter, DelayedMessageStore, Fetched};
 
 use super::super::delayed::delivery::at;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
@@ -36,7 +36,7 @@ async fn l06_a_fetch_that_outlasts_the_tombstone_is_repeated_before_dispatch(sho
     elsewhere.then_passes(40.0 * MINUTE);
     assert_eq!(pass(shop, &tab, 1_000.0).await, 0);
     assert_eq!(arrived(shop).await, ["m1"]);
-    enqueue_at(shop, &tab, "m2", pocket_broker::Delay::After(1_000.0)).await;
+    enqueue_at(shop, &tab, "m2", pocket_broker::engine::Delay::After(1_000.0)).await;
     settle().await;
     elsewhere.then_passes(40.0 * MINUTE);
     assert_eq!(pass(shop, &tab, 1_000.0).await, 1, "one that is still there comes all the same");

@@ -1,8 +1,8 @@
 //! Delayed messages in a store of the application's own: what the lower modes give, and what an end in the middle leaves.
 
 use futures_util::future::join;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{Broker, Delay, DelayedSettings, TransactionMode};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{Broker, Delay, DelayedSettings, TransactionMode};
 
 use super::super::delayed::delivery::at;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
@@ -88,7 +88,7 @@ async fn p57_a_crash_in_mode_none_or_receive_only_redelivers_with_the_same_id(sh
         tab.close().await;
         let other = shop.tab_with(DelayedSettings { mode, ..settings() }, &elsewhere).await;
         pass(shop, &other, 120_000.0).await;
-        let rows = shop.messages("kitchen", pocket_broker::RowFilter::default()).await;
+        let rows = shop.messages("kitchen", pocket_broker::engine::RowFilter::default()).await;
         assert_eq!(rows.iter().map(|row| &row.message_id).collect::<Vec<_>>(), [&id, &id], "as documented");
         shop.receive("kitchen").await;
         other.close().await;

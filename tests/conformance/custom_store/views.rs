@@ -1,8 +1,10 @@
 //! The views leave out what a custom store still has, but the broker will not deliver.
 
 use futures_util::future::join;
-use pocket_broker::clock::Clock;
-use pocket_broker::{Broker, DelayedFilter, DelayedSettings, Extent, PendingFilter, PendingState, TransactionMode};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::{
+    Broker, DelayedFilter, DelayedSettings, Extent, PendingFilter, PendingState, TransactionMode,
+};
 
 use super::super::delayed::delivery::at;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
@@ -31,7 +33,7 @@ async fn assert_waiting(tab: &Broker, expected: &[f64]) {
     assert_eq!(usize::try_from(tab.count_delayed().await.expect("it can be counted")), Ok(expected.len()));
     assert_eq!(tab.next_delayed().await.expect("it can be read"), Some(T0 + expected[0]));
     let (all, state) = (PendingFilter::default(), Some(PendingState::Delayed));
-    let pending = tab.pending_with("kitchen", &all, state, None, Extent::All).await.expect("it can be listed");
+    let pending = tab.pending("kitchen", &all, state, None, Extent::All).await.expect("it can be listed");
     assert_eq!(Vec::from_iter(pending.rows.iter().map(|row| row.due_at.expect("it is delayed") - T0)), expected);
 }
 
@@ -71,7 +73,7 @@ async fn l14_a_delivered_message_can_be_neither_seen_nor_cancelled_during_its_re
     assert!(!tx.cancel(&id).await.expect("it can be asked"));
     tx.commit().await.expect("it commits");
     let (all, state) = (PendingFilter::default(), Some(PendingState::Delayed));
-    assert_eq!(tab.cancel_pending_with("kitchen", &all, state).await.expect("it can be cancelled"), 1);
+    assert_eq!(tab.cancel_pending("kitchen", &all, state, false).await.expect("it can be cancelled"), 1);
     elsewhere.answer();
     tab.close().await;
 }

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::definitions::{Definitions, PriorityRule, QueueOptions, SentBy, ServiceChange, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{BeginDialog, ReceiveOptions};
+use pocket_broker::engine::definitions::{Definitions, PriorityRule, QueueOptions, SentBy, ServiceChange, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{BeginDialog, ReceiveOptions};
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send, to_kitchen};
@@ -87,7 +87,7 @@ async fn b109_members_of_a_group_stay_together_in_the_new_queue(shop: &Shop) {
     alter(shop, "Counter", to("house")).await;
     assert_eq!(shop.receive_top("house", 2).await, ["0 Confirm 0 Back", "0 Confirm 0 Kitchen"]);
     shop.broker
-        .move_conversation(&first.handle, pocket_broker::Destination::Named(first.handle.clone()))
+        .move_conversation(&first.handle, pocket_broker::engine::Destination::Named(first.handle.clone()))
         .await
         .expect("it is there");
     shop.end(&first.handle).await;
@@ -215,7 +215,10 @@ async fn another_tab_sees_the_move_at_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     alter(shop, "Kitchen", to("house")).await;
     assert_eq!(other.receive("kitchen", ReceiveOptions::default(), None).await.expect("the queue is on").len(), 0);
-    other.send(vec![dialog.initiator.clone()], vec![shop.message("Note", "m2")], None).await.expect("it may send");
+    other
+        .send(vec![dialog.initiator.clone()], vec![shop.message("Note", "m2")], Default::default())
+        .await
+        .expect("it may send");
     assert_eq!(shop.rows("house").await, ["1 Order 0 m1", "1 Note 1 m2"]);
     assert_eq!(other.count("house", &Default::default()).await.expect("it is there"), 2);
 }
@@ -251,7 +254,7 @@ async fn an_unknown_service_queue_or_contract_or_an_invalid_change_is_refused(sh
 #[apply(mount)]
 async fn a_failed_move_moves_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
-    let full = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "No space.");
+    let full = pocket_broker::engine::error::Error::new(ErrorCode::QuotaExceeded, "No space.");
     shop.faults.plan(Operation::Commit, 1, Fault::Abort(full));
     refused(shop.broker.alter_service("Kitchen", to("house")).await, ErrorCode::QuotaExceeded);
     shop.send(&dialog.initiator, "Note", "m2").await;

@@ -3,9 +3,11 @@
 use std::cell::Cell;
 
 use futures_util::future::join;
-use pocket_broker::definitions::{Definitions, PriorityRule, QueueOptions, SentBy, ServiceOptions, Status, Validation};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::{BeginDialog, QueueInfo};
+use pocket_broker::engine::definitions::{
+    Definitions, PriorityRule, QueueOptions, SentBy, ServiceOptions, Status, Validation,
+};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::{BeginDialog, QueueInfo};
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, definitions, dialog_of, refused};
@@ -335,7 +337,10 @@ async fn another_tab_sees_new_definitions_at_once(shop: &Shop) {
     assert_eq!(other.count("late", &Default::default()).await.expect("it is there"), 0);
     shop.send(&begun.handle, "Order", "m1").await;
     let transaction = shop.broker.begin().expect("the broker is open");
-    transaction.send(vec![begun.handle.clone()], vec![shop.message("Note", "m2")]).await.expect("it may send");
+    transaction
+        .send(vec![begun.handle.clone()], vec![shop.message("Note", "m2")], Default::default())
+        .await
+        .expect("it may send");
     other.define(queues("later", QueueOptions::default())).await.expect("a new queue");
     other.define(services("Later", "later", &["Ordering"])).await.expect("a new service");
     transaction.begin_dialog(dialog_of("Later", "Kitchen")).await.expect("a transaction looks it up, too");
@@ -365,7 +370,7 @@ async fn calls_succeed_while_another_tab_keeps_changing_the_definitions(shop: &S
             assert_eq!(shop.queue("kitchen").await.ready, number + 2);
             let transaction = shop.broker.begin().expect("the broker is open");
             let to = vec![dialog.target.clone()];
-            transaction.send(to, vec![shop.message("Confirm", "r")]).await.expect("it may send");
+            transaction.send(to, vec![shop.message("Confirm", "r")], Default::default()).await.expect("it may send");
             transaction.commit().await.expect("it commits");
         }
         is_over.set(true);

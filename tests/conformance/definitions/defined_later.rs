@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::definitions::{Definitions, QueueOptions, ServiceOptions, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{BeginDialog, Broker};
+use pocket_broker::engine::definitions::{Definitions, QueueOptions, ServiceOptions, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{BeginDialog, Broker};
 
 use super::super::support::shop::{Shop, archived, dialog_of, refused};
 
@@ -244,7 +244,7 @@ async fn many_waiting_messages_arrive_in_several_storage_transactions(shop: &Sho
     shop.faults.reset_counts();
     assert_eq!(shop.pass(0.0).await, 141 + 150);
     assert!(shop.faults.calls(Operation::Begin) >= 4, "a bounded share in each");
-    let options = pocket_broker::ReceiveOptions { top: Some(141.0), ..Default::default() };
+    let options = pocket_broker::engine::ReceiveOptions { top: Some(141.0), ..Default::default() };
     let rows = shop.broker.receive("kitchen", options, None).await.expect("they are here");
     let rows = super::super::support::shop::show_all(&rows);
     assert_eq!((rows.len(), &*rows[1], &*rows[140]), (141, "0 Note 1 0", "0 Note 140 139"));

@@ -1,9 +1,9 @@
 //! DROP QUEUE.
 
-use pocket_broker::BeginDialog;
-use pocket_broker::definitions::{Definitions, PriorityRule, QueueOptions, ServiceChange};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::BeginDialog;
+use pocket_broker::engine::definitions::{Definitions, PriorityRule, QueueOptions, ServiceChange};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, definitions, dialog_of, refused};
@@ -77,7 +77,7 @@ async fn a_dropped_queue_is_gone_in_every_tab(shop: &Shop) {
     refused(other.receive("spare", Default::default(), None).await, ErrorCode::QueueNotFound);
     refused(open.receive("spare", Default::default()).await, ErrorCode::QueueNotFound);
     refused(
-        third.select("spare", &Default::default(), None, pocket_broker::Extent::All).await,
+        third.select("spare", &Default::default(), None, pocket_broker::engine::Extent::All).await,
         ErrorCode::QueueNotFound,
     );
     let fourth = shop.another_tab().await;

@@ -4,11 +4,11 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use futures_util::future::{Either, join, select};
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{Definitions, PriorityRule, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{BeginDialog, EndpointFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{Definitions, PriorityRule, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{BeginDialog, EndpointFilter};
 
 use super::super::support::detail;
 use super::super::support::host::tick;
@@ -99,7 +99,7 @@ async fn b108_many_rows_are_swept(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let body = || Body { value: Value::from(1.0).into(), packing: 0, size: 60_000.0 };
     let messages = (0..600).map(|_| shop.message_of("Note", body())).collect();
-    shop.broker.send(vec![dialog.initiator.clone()], messages, None).await.expect("they can be sent");
+    shop.broker.send(vec![dialog.initiator.clone()], messages, Default::default()).await.expect("they can be sent");
     drop_it(shop, "Kitchen").await;
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
     for _ in 0..2_000 {
@@ -207,11 +207,11 @@ async fn a_dropped_service_is_gone_in_every_tab(shop: &Shop) {
     drop_it(shop, "Kitchen").await;
     refused(other.begin_dialog(dialog_of("Kitchen", "Back")).await, ErrorCode::ServiceNotFound);
     refused(other.drop_service("Kitchen").await, ErrorCode::ServiceNotFound);
-    let answer = other.send(vec![dialog.target.clone()], vec![shop.message("Confirm", "r1")], None).await;
+    let answer = other.send(vec![dialog.target.clone()], vec![shop.message("Confirm", "r1")], Default::default()).await;
     refused(answer, ErrorCode::ConversationNotFound);
     assert_eq!(other.receive("kitchen", Default::default(), None).await.expect("the queue is on").len(), 0);
     let begun = other.begin_dialog(dialog_of("Counter", "Kitchen")).await.expect("the dialog begins");
-    other.send(vec![begun.handle], vec![shop.message("Order", "m2")], None).await.expect("it may send");
+    other.send(vec![begun.handle], vec![shop.message("Order", "m2")], Default::default()).await.expect("it may send");
     assert_eq!(shop.outside().await, ["Order 0 m2"]);
 }
 

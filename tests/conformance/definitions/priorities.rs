@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use pocket_broker::definitions::{Definitions, PriorityRule, ServiceChange, ServiceOptions, Status};
-use pocket_broker::{BeginDialog, Broker, ConversationInfo, Destination, ReceiveOptions};
+use pocket_broker::engine::definitions::{Definitions, PriorityRule, ServiceChange, ServiceOptions, Status};
+use pocket_broker::engine::{BeginDialog, Broker, ConversationInfo, Destination, ReceiveOptions};
 
 use super::super::support::shop::{
     Dialog, Shop, begin, dialog_of, receive, show_all, show_message, to_kitchen, top_of,
@@ -114,7 +114,7 @@ async fn each_endpoint_gets_its_level_from_its_own_matching_rule(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.target, "Confirm", "r1").await;
     assert_eq!(levels(shop, &dialog).await, (9, 2), "the local service is the endpoint's own");
-    let shown = |rows: Vec<pocket_broker::Message>| -> Vec<String> {
+    let shown = |rows: Vec<pocket_broker::engine::Message>| -> Vec<String> {
         rows.iter().map(|row| format!("{} {}", row.priority, show_message(row))).collect()
     };
     assert_eq!(shown(shop.messages("counter", Default::default()).await), ["9 3 Order 0 m1", "9 1 Confirm 0 r1"]);
@@ -129,7 +129,7 @@ async fn a_rule_may_name_a_contract_and_services_that_are_not_defined_yet(shop: 
     define(shop, [("late", rule(Some("Late"), Some("Late"), Some("Elsewhere"), 7))]).await;
     let options = ServiceOptions { queue: Some("house".into()), contracts: Vec::new() };
     let late = Definitions {
-        contracts: vec![("Late".into(), vec![("Note".into(), pocket_broker::definitions::SentBy::Any)])],
+        contracts: vec![("Late".into(), vec![("Note".into(), pocket_broker::engine::definitions::SentBy::Any)])],
         services: vec![("Late".into(), options)],
         ..Definitions::default()
     };
@@ -150,7 +150,9 @@ async fn b94_a_later_rule_does_not_change_the_level_of_existing_endpoints(shop: 
     define(shop, [("all", rule(None, None, None, 10)), ("kitchen", rule(None, Some("Kitchen"), None, 9))]).await;
     shop.send(&dialog.initiator, "Order", "m2").await;
     let tab = shop.another_tab().await;
-    tab.send(vec![dialog.initiator.clone()], vec![shop.message("Order", "m3")], None).await.expect("it may send");
+    tab.send(vec![dialog.initiator.clone()], vec![shop.message("Order", "m3")], Default::default())
+        .await
+        .expect("it may send");
     tab.close().await;
     assert_eq!(levels(shop, &dialog).await, (3, 3));
     let later = shop.order("later").await;

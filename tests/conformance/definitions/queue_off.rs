@@ -1,8 +1,8 @@
 //! D12: what is sent to a queue that is off waits in the transmission queue.
 
-use pocket_broker::EndResult;
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::EndResult;
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::super::support::shop::{Shop, refused};
 
@@ -65,7 +65,7 @@ async fn the_transmission_queue_is_filtered_by_the_senders_handle(shop: &Shop) {
         let handle = handle.to_owned();
         async move {
             shop.broker
-                .transmission_queue(Some(&handle), None, pocket_broker::Extent::All)
+                .transmission_queue(Some(&handle), None, pocket_broker::engine::Extent::All)
                 .await
                 .expect("it can be looked at")
                 .rows

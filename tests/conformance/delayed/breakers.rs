@@ -1,8 +1,8 @@
 //! The circuit breakers of the built-in store.
 
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{BreakerState, Broker, Delay, DelayedSettings, EnqueueOptions};
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{BreakerState, Broker, Delay, DelayedSettings, EnqueueOptions};
 
 use super::super::support::shop::{Shop, refused};
 use super::super::verbs::poller::{settle, until_ready, until_sleeping, wake};
@@ -23,7 +23,7 @@ async fn breakers(tab: &Broker) -> [BreakerState; 3] {
 
 async fn enqueue(shop: &Shop, tab: &Broker, queue: &str, delay: Option<f64>) -> Result<()> {
     let options = EnqueueOptions { delay: delay.map(Delay::After), ..EnqueueOptions::default() };
-    tab.enqueue(queue, vec![shop.message("DEFAULT", "m1")], options, None).await.map(drop)
+    tab.enqueue(queue, vec![shop.message("DEFAULT", "m1")], options).await.map(drop)
 }
 
 #[apply(mount_with_locks)]

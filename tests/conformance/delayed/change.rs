@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::ids::text;
-use pocket_broker::store::StoreName;
-use pocket_broker::{BeginDialog, Delay, DelayedFilter, EnqueueOptions, Extent, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::ids::text;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{BeginDialog, Delay, DelayedFilter, EnqueueOptions, Extent, RowFilter};
 
 use super::super::support::shop::{Shop, begin, refused, to_kitchen};
 use super::delivery::{at, bodies, count, enqueue_later, later};
@@ -50,12 +50,14 @@ async fn l14_a_cancel_in_a_transaction_applies_at_the_commit_or_conflicts(shop: 
 
     let transaction = begin(shop);
     assert!(transaction.cancel(&id).await.expect("it can be cancelled"));
-    let own =
-        transaction.send_later(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "m3")], at(9_000.0)).await;
+    let own = transaction
+        .send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "m3")], at(9_000.0).into())
+        .await;
     let own = text(own.expect("it can be sent")[0]);
     assert!(transaction.reschedule(&own, 1_700_000_000_500.0).await.expect("its own, too"));
-    let gone =
-        transaction.send_later(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "m4")], at(9_000.0)).await;
+    let gone = transaction
+        .send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "m4")], at(9_000.0).into())
+        .await;
     assert!(transaction.cancel(&text(gone.expect("it can be sent")[0])).await.expect("its own, too"));
     transaction.commit().await.expect("it commits");
     assert_eq!(bodies(shop).await, ["m3"]);
@@ -101,12 +103,8 @@ async fn l14_a_rescheduled_message_is_delivered_only_at_its_new_time(shop: &Shop
     assert!(!shop.broker.reschedule(&one, 1_700_000_099_000.0).await.expect("it can be asked"));
     refused(shop.broker.reschedule(&one, f64::NAN).await, ErrorCode::InvalidArgument);
     let large = Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 };
-    let ids = shop.broker.send_later(
-        vec![Rc::clone(&dialog.initiator)],
-        vec![shop.message_of("Note", large)],
-        at(99_000.0),
-        None,
-    );
+    let ids =
+        shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message_of("Note", large)], at(99_000.0).into());
     let id = text(ids.await.expect("it can be sent later")[0]);
     assert!(shop.broker.reschedule(&id, 1_700_000_050_000.0).await.expect("it can be moved"));
     shop.assert_sound().await;
@@ -145,7 +143,7 @@ async fn l18_a_delay_beyond_the_lifetime_is_refused(shop: &Shop) {
     let options = BeginDialog { lifetime: Some(10_000.0), ..to_kitchen() };
     let begun = shop.broker.begin_dialog(options).await.expect("it can be begun");
     let send =
-        |delay| shop.broker.send_later(vec![Rc::clone(&begun.handle)], vec![shop.message("Order", "x")], delay, None);
+        |delay: Delay| shop.broker.send(vec![Rc::clone(&begun.handle)], vec![shop.message("Order", "x")], delay.into());
     refused(send(Delay::After(10_001.0)).await, ErrorCode::TimerBeyondLifetime);
     refused(send(at(10_001.0)).await, ErrorCode::TimerBeyondLifetime);
     let ids = send(at(10_000.0)).await.expect("just in time");
@@ -164,14 +162,14 @@ async fn l18_end_conversation_discards_the_delayed_messages_of_its_endpoint(shop
     later(shop, &dialog.target, "of the other side", at(1_000.0)).await;
     let transaction = begin(shop);
     let to = vec![Rc::clone(&dialog.initiator)];
-    transaction.send_later(to.clone(), vec![shop.message("Note", "4")], at(1_000.0)).await.expect("it can be sent");
+    transaction.send(to.clone(), vec![shop.message("Note", "4")], at(1_000.0).into()).await.expect("it can be sent");
     transaction.commit().await.expect("it commits");
     let large = Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 };
-    shop.broker.send_later(to.clone(), vec![shop.message_of("Note", large)], at(1_000.0), None).await.expect("it can");
+    shop.broker.send(to.clone(), vec![shop.message_of("Note", large)], at(1_000.0).into()).await.expect("it can");
     assert_eq!(count(shop).await, 6);
 
     let transaction = begin(shop);
-    transaction.send_later(to, vec![shop.message("Note", "5")], at(1_000.0)).await.expect("it can be sent");
+    transaction.send(to, vec![shop.message("Note", "5")], at(1_000.0).into()).await.expect("it can be sent");
     let ended = transaction.end_conversation(&dialog.initiator, Default::default()).await.expect("it can be ended");
     assert_eq!(ended.discarded, 6);
     transaction.commit().await.expect("it commits");
@@ -189,7 +187,7 @@ async fn l18_overdue_messages_are_dispatched_before_a_later_lifetime_expiry(shop
     let begun = shop.broker.begin_dialog(options).await.expect("it can be begun");
     let messages = (0..300).map(|number| shop.message("Order", &number.to_string())).collect();
     let to = vec![Rc::clone(&begun.handle)];
-    shop.broker.send_later(to, messages, Delay::After(9_000.0), None).await.expect("they can be sent later");
+    shop.broker.send(to, messages, Delay::After(9_000.0).into()).await.expect("they can be sent later");
     // Nobody was there at either time.
     assert_eq!(shop.pass(60_000.0).await, 302, "the messages, and an Error for each side");
     assert_eq!((shop.rows("error").await.len(), shop.rows("kitchen").await.len()), (0, 301));

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::{Definitions, ServiceOptions, Status};
-use pocket_broker::store::StoreName;
-use pocket_broker::{Delay, EnqueueOptions, FailureKind, Next, Recoverability, Recovered, TimerOptions};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::{Definitions, ServiceOptions, Status};
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{Delay, EnqueueOptions, FailureKind, Next, Recoverability, Recovered, TimerOptions};
 
 use super::super::failures::recoverability::failure;
 use super::super::support::shop::{Shop, begin, dialog_of, keyed, top_of};
@@ -23,7 +23,7 @@ async fn fails(shop: &Shop, kind: FailureKind) -> Option<Recovered> {
         return None;
     }
     let policy = Recoverability { immediate_retries: 0, ..Recoverability::default() };
-    transaction.recover(failure(kind), policy).await.expect("it can be stored")
+    transaction.recover(failure(kind), policy, Default::default(), false).await.expect("it can be stored")
 }
 
 #[apply(mount)]
@@ -166,7 +166,7 @@ async fn l19_a_message_that_waited_for_a_newly_defined_service_is_still_delivere
 
 #[apply(mount)]
 async fn l19_a_retry_behind_many_due_rows_is_found(shop: &Shop) {
-    let expiring = || pocket_broker::BeginDialog { lifetime: Some(5_000.0), ..dialog_of("Counter", "Kitchen") };
+    let expiring = || pocket_broker::engine::BeginDialog { lifetime: Some(5_000.0), ..dialog_of("Counter", "Kitchen") };
     let begun = futures_util::future::try_join_all((0..1_030).map(|_| shop.broker.begin_dialog(expiring()))).await;
     begun.expect("they can be begun");
     shop.order("m1").await;
@@ -184,7 +184,7 @@ async fn three_waits(shop: &Shop, ms: f64) {
     let mut large = shop.message("DEFAULT", "m3");
     large.body.size = 70_000.0;
     let options = EnqueueOptions { delay: Some(Delay::After(ms)), ..keyed("k") };
-    shop.broker.enqueue_later("kitchen", vec![large], options).await.expect("it can be enqueued");
+    shop.broker.enqueue("kitchen", vec![large], options).await.expect("it can be enqueued");
     shop.broker.begin_conversation_timer(&handle, Some(ms), TimerOptions::default()).await.expect("it can be begun");
 }
 

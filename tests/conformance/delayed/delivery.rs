@@ -2,11 +2,13 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Part, Value};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::ids::text;
-use pocket_broker::store::StoreName;
-use pocket_broker::{Broker, Delay, DelayedFilter, DelayedMessage, EnqueueOptions, Extent, OutgoingMessage, RowFilter};
+use pocket_broker::engine::body::{Body, Part, Value};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::ids::text;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{
+    Broker, Delay, DelayedFilter, DelayedMessage, EnqueueOptions, Extent, OutgoingMessage, RowFilter,
+};
 
 use super::super::support::shop::{Shop, begin, keyed, refused};
 
@@ -16,15 +18,14 @@ pub(crate) fn at(ms: f64) -> Delay {
 
 pub(super) async fn later(shop: &Shop, handle: &str, body: &str, delay: Delay) -> Rc<str> {
     let message = shop.message("Note", body);
-    let ids =
-        shop.broker.send_later(vec![handle.into()], vec![message], delay, None).await.expect("it can be sent later");
+    let ids = shop.broker.send(vec![handle.into()], vec![message], delay.into()).await.expect("it can be sent later");
     text(ids[0])
 }
 
 pub(super) async fn enqueue_later(shop: &Shop, queue: &str, body: &str, delay: Delay) -> Rc<str> {
     let options = EnqueueOptions { delay: Some(delay), ..EnqueueOptions::default() };
     let message = shop.message("DEFAULT", body);
-    let ids = shop.broker.enqueue_later(queue, vec![message], options).await.expect("it can be enqueued later");
+    let ids = shop.broker.enqueue(queue, vec![message], options).await.expect("it can be enqueued later");
     text(ids[0])
 }
 
@@ -58,10 +59,10 @@ async fn l01_an_invalid_delay_is_refused(shop: &Shop) {
         Delay::At(8.64e15 + 2.0),
     ] {
         let message = || vec![shop.message("Note", "x")];
-        let sent = shop.broker.send_later(vec![Rc::clone(&dialog.initiator)], message(), delay, None).await;
+        let sent = shop.broker.send(vec![Rc::clone(&dialog.initiator)], message(), delay.into()).await;
         refused(sent, ErrorCode::InvalidArgument);
         let options = EnqueueOptions { delay: Some(delay), ..EnqueueOptions::default() };
-        refused(shop.broker.enqueue_later("kitchen", message(), options).await, ErrorCode::InvalidArgument);
+        refused(shop.broker.enqueue("kitchen", message(), options).await, ErrorCode::InvalidArgument);
     }
     assert_eq!(count(shop).await, 0);
     for delay in [0.25, 1.0, 3_600_000.0, 2_160_000_000.0, 2_592_000_000.0, 4_294_972_296.0, 315_576_000_000.0] {
@@ -114,17 +115,16 @@ async fn l01_nothing_is_stored_by_a_rollback(shop: &Shop) {
     let transaction = begin(shop);
     let to = vec![Rc::clone(&dialog.initiator)];
     let delay = Delay::After(1_000.0);
-    transaction.send_later(to.clone(), vec![shop.message("Note", "m2")], delay).await.expect("it can be sent later");
+    transaction.send(to.clone(), vec![shop.message("Note", "m2")], delay.into()).await.expect("it can be sent later");
     let options = EnqueueOptions { delay: Some(delay), ..keyed("k") };
-    transaction.enqueue_later("kitchen", vec![shop.message("DEFAULT", "m3")], options.clone()).await.expect("it can");
+    transaction.enqueue("kitchen", vec![shop.message("DEFAULT", "m3")], options.clone()).await.expect("it can");
     assert_eq!(count(shop).await, 0, "not before the commit");
     transaction.rollback();
     assert_eq!((shop.pass(2_000.0).await, count(shop).await), (0, 0));
 
     let transaction = begin(shop);
-    let ids = transaction.send_later(to, vec![shop.message("Note", "m2")], delay).await.expect("it can be sent later");
-    let more =
-        transaction.enqueue_later("kitchen", vec![shop.message("DEFAULT", "m3")], options).await.expect("it can");
+    let ids = transaction.send(to, vec![shop.message("Note", "m2")], delay.into()).await.expect("it can be sent later");
+    let more = transaction.enqueue("kitchen", vec![shop.message("DEFAULT", "m3")], options).await.expect("it can");
     transaction.commit().await.expect("it commits");
     let found: Vec<_> = waiting(&shop.broker).await.iter().map(|message| Rc::clone(&message.message_id)).collect();
     assert_eq!(found, [text(ids[0]), text(more[0])]);
@@ -140,8 +140,8 @@ async fn l02_a_delay_counts_from_the_commit(shop: &Shop) {
     let transaction = begin(shop);
     let after = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
     let then = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
-    transaction.enqueue_later("kitchen", vec![shop.message("DEFAULT", "after")], after).await.expect("it can");
-    transaction.enqueue_later("kitchen", vec![shop.message("DEFAULT", "then")], then).await.expect("it can");
+    transaction.enqueue("kitchen", vec![shop.message("DEFAULT", "after")], after).await.expect("it can");
+    transaction.enqueue("kitchen", vec![shop.message("DEFAULT", "then")], then).await.expect("it can");
     shop.clock().advance(700.0);
     transaction.commit().await.expect("it commits");
     assert_eq!(bodies(shop).await, ["then", "after"]);
@@ -156,7 +156,7 @@ async fn l02_messages_due_at_the_same_time_arrive_in_the_order_stored(shop: &Sho
     }
     let messages = ["5", "4"].map(|body| shop.message("DEFAULT", body)).into();
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
-    shop.broker.enqueue_later("kitchen", messages, options).await.expect("they can be enqueued");
+    shop.broker.enqueue("kitchen", messages, options).await.expect("they can be enqueued");
     enqueue_later(shop, "kitchen", "0", at(999.0)).await;
     assert_eq!(shop.pass(1_000.0).await, 6);
     assert_eq!(
@@ -237,7 +237,7 @@ async fn a_delayed_message_with_a_large_body_is_delivered_intact(shop: &Shop) {
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
     for _ in 0..3 {
         let message = shop.message_of("DEFAULT", large.clone());
-        shop.broker.enqueue_later("kitchen", vec![message], options.clone()).await.expect("it can be enqueued");
+        shop.broker.enqueue("kitchen", vec![message], options.clone()).await.expect("it can be enqueued");
     }
     shop.assert_sound().await;
     assert_eq!((bodies(shop).await.len(), shop.records_in(StoreName::Bodies).await), (3, 3));
@@ -255,7 +255,7 @@ async fn a_dedupe_id_applies_from_enqueue_later_and_is_freed_by_cancel(shop: &Sh
         EnqueueOptions { delay: Some(at(1_000.0)), dedupe_id: Some("once".into()), ..EnqueueOptions::default() };
     let enqueue = async || {
         let message = shop.message("DEFAULT", "m1");
-        shop.broker.enqueue_later("kitchen", vec![message], options.clone()).await.expect("it can be enqueued")
+        shop.broker.enqueue("kitchen", vec![message], options.clone()).await.expect("it can be enqueued")
     };
     let first = enqueue().await;
     assert_eq!((enqueue().await, count(shop).await), (first.clone(), 1));
@@ -267,7 +267,7 @@ async fn a_dedupe_id_applies_from_enqueue_later_and_is_freed_by_cancel(shop: &Sh
 
     let other = EnqueueOptions { dedupe_id: Some("other".into()), delay: Some(at(2_000.0)), ..options.clone() };
     let message = shop.message("DEFAULT", "m2");
-    let ids = shop.broker.enqueue_later("kitchen", vec![message], other.clone()).await.expect("it can be enqueued");
+    let ids = shop.broker.enqueue("kitchen", vec![message], other.clone()).await.expect("it can be enqueued");
     assert!(shop.broker.cancel(&text(ids[0])).await.expect("it can be cancelled"));
     shop.assert_sound().await;
     let other = EnqueueOptions { delay: None, ..other };
@@ -281,7 +281,7 @@ async fn a_delayed_message_keeps_its_headers_priority_and_key(shop: &Shop) {
     let headers = Some(Part::from(Value::object(vec![("trace", Value::from("t1"))])));
     let message = OutgoingMessage { headers, ..shop.message("DEFAULT", "m1") };
     let options = EnqueueOptions { delay: Some(at(1_000.0)), priority: 8.0, ..keyed("table 4") };
-    shop.broker.enqueue_later("kitchen", vec![message], options).await.expect("it can be enqueued");
+    shop.broker.enqueue("kitchen", vec![message], options).await.expect("it can be enqueued");
     let seen = waiting(&shop.broker).await.remove(0);
     let property = |name: &str| seen.property(name).map(|value| &**value);
     assert_eq!((property("key"), property("priority"), &*seen.destination), (Some("table 4"), Some("8"), "kitchen"));
@@ -293,7 +293,7 @@ async fn a_delayed_message_keeps_its_headers_priority_and_key(shop: &Shop) {
 
     let loose = EnqueueOptions { delay: Some(at(2_000.0)), ordered: false, ..EnqueueOptions::default() };
     let messages = ["a", "b", "c"].map(|body| shop.message("DEFAULT", body)).into();
-    shop.broker.enqueue_later("counter", messages, loose).await.expect("they can be enqueued");
+    shop.broker.enqueue("counter", messages, loose).await.expect("they can be enqueued");
     assert_eq!(shop.pass(2_000.0).await, 3);
     assert_eq!(shop.rows("counter").await.len(), 3);
 }
@@ -303,7 +303,7 @@ async fn a_delayed_message_keeps_its_headers_priority_and_key(shop: &Shop) {
 async fn one_poll_dispatches_600_due_messages_in_order(shop: &Shop) {
     let messages = (0..600).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
-    shop.broker.enqueue_later("kitchen", messages, options).await.expect("they can be enqueued");
+    shop.broker.enqueue("kitchen", messages, options).await.expect("they can be enqueued");
     enqueue_later(shop, "kitchen", "tomorrow", at(86_400_000.0)).await;
     assert_eq!(shop.pass(1_000.0).await, 600);
     let rows = shop.receive("kitchen").await;
@@ -316,7 +316,7 @@ async fn a_clock_that_advances_during_a_poll_causes_no_repeated_reads(shop: &Sho
     let dialog = shop.order("m1").await;
     let messages = (0..300).map(|number| shop.message("Note", &number.to_string())).collect();
     let to = vec![Rc::clone(&dialog.initiator)];
-    shop.broker.send_later(to, messages, at(1.0), None).await.expect("they can be sent later");
+    shop.broker.send(to, messages, at(1.0).into()).await.expect("they can be sent later");
     enqueue_later(shop, "kitchen", "m2", at(1.0)).await;
     shop.clock().advance(1.0);
     let tab = shop.tab_in_time().await;

@@ -1,9 +1,10 @@
 //! The poller and delayed messages: how long it sleeps, what wakes it, and that it does one thing at a time.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{Delay, EnqueueOptions};
+use pocket_broker::engine::Notification;
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{Delay, EnqueueOptions};
 
 use super::super::support::host::tick;
 use super::super::support::poll_once;
@@ -17,7 +18,7 @@ const DAY: f64 = 86_400_000.0;
 async fn store_silently(shop: &Shop, delay: f64) {
     let tab = shop.another_tab().await;
     let options = EnqueueOptions { delay: Some(Delay::After(delay)), ..EnqueueOptions::default() };
-    tab.enqueue_later("kitchen", vec![shop.message("DEFAULT", "m1")], options).await.expect("it can be enqueued");
+    tab.enqueue("kitchen", vec![shop.message("DEFAULT", "m1")], options).await.expect("it can be enqueued");
     tab.close().await;
     settle().await;
 }
@@ -118,7 +119,7 @@ async fn p12_p13_p19_p20_notifications_during_a_poll_cause_one_poll_after_it(sho
         tick().await;
     }
     for _ in 0..10 {
-        shop.broker.on_due(shop.clock().now());
+        shop.broker.on_notification(&Notification { due: Some(shop.clock().now()), ..Default::default() });
         shop.timer().fire();
         settle().await;
     }
@@ -136,7 +137,7 @@ async fn p14_a_due_time_is_notified_only_after_the_commit(shop: &Shop) {
     shop.notices();
     shop.faults.plan(Operation::Commit, 1, Fault::Delay);
     let options = EnqueueOptions { delay: Some(Delay::After(5_000.0)), ..EnqueueOptions::default() };
-    let mut sent = Box::pin(shop.broker.enqueue_later("kitchen", vec![shop.message("DEFAULT", "m1")], options));
+    let mut sent = Box::pin(shop.broker.enqueue("kitchen", vec![shop.message("DEFAULT", "m1")], options));
     while shop.faults.held() == 0 {
         assert!(poll_once(&mut sent).await.is_pending());
         tick().await;
@@ -156,12 +157,12 @@ async fn p15_a_failed_commit_stores_nothing_and_a_false_notification_is_harmless
     let options = EnqueueOptions { delay: Some(Delay::After(5_000.0)), ..EnqueueOptions::default() };
     shop.faults.plan(Operation::Commit, 1, Fault::Abort(Error::new(ErrorCode::QuotaExceeded, "No space.")));
     let message = vec![shop.message("DEFAULT", "m1")];
-    refused(shop.broker.enqueue_later("kitchen", message, options).await, ErrorCode::QuotaExceeded);
+    refused(shop.broker.enqueue("kitchen", message, options).await, ErrorCode::QuotaExceeded);
     settle().await;
     assert!(shop.notices().iter().all(|notice| notice.due.is_none()));
     assert_eq!((count(shop).await, shop.timer().sleeping()), (0, 0));
     // Somebody is told of what never came to be.
-    shop.broker.on_due(shop.clock().now());
+    shop.broker.on_notification(&Notification { due: Some(shop.clock().now()), ..Default::default() });
     until_sleeping(shop, &[10.0]).await;
     wake(shop, 10.0);
     settle().await;
@@ -177,7 +178,7 @@ async fn p16_p17_many_due_messages_are_dispatched_in_order_without_a_sleep(shop:
     }
     let messages = (0..1_000).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let options = EnqueueOptions { delay: Some(at(4_000.0)), ..EnqueueOptions::default() };
-    shop.broker.enqueue_later("kitchen", messages, options).await.expect("they can be enqueued");
+    shop.broker.enqueue("kitchen", messages, options).await.expect("they can be enqueued");
     until_sleeping(shop, &[1_000.0]).await;
     // As in a page that slept over it all: one timer, and no other one.
     wake(shop, 5_000.0);
@@ -212,7 +213,7 @@ async fn p69_close_waits_for_a_dispatch_in_progress(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m2", at(1_000.0)).await;
-    tab.on_due(1_700_000_001_000.0);
+    tab.on_notification(&Notification { due: Some(1_700_000_001_000.0), ..Default::default() });
     until_sleeping(shop, &[1_000.0, 1_000.0]).await;
     shop.broker.suspend();
     settle().await;

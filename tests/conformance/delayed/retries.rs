@@ -1,7 +1,7 @@
 //! `numberOfRetries`: a due message whose queue is missing, with either store.
 
-use pocket_broker::definitions::{Definitions, QueueOptions};
-use pocket_broker::{
+use pocket_broker::engine::definitions::{Definitions, QueueOptions};
+use pocket_broker::engine::{
     BreakerState, Broker, Delay, DelayedFilter, DelayedSettings, EnqueueOptions, Extent, TransactionMode,
 };
 
@@ -24,7 +24,7 @@ async fn define_jobs(tab: &Broker) {
 
 async fn enqueue(shop: &Shop, tab: &Broker, queue: &str) {
     let options = EnqueueOptions { delay: Some(Delay::After(500.0)), ..EnqueueOptions::default() };
-    tab.enqueue_later(queue, vec![shop.message("DEFAULT", "m1")], options).await.expect("it is stored");
+    tab.enqueue(queue, vec![shop.message("DEFAULT", "m1")], options).await.expect("it is stored");
     settle().await;
 }
 

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Part, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::Error;
-use pocket_broker::ids::text;
-use pocket_broker::store::{Key, Mode, Range, StoreName};
-use pocket_broker::{Delay, DelayedFilter, EnqueueOptions, Extent, FailedFilter, OutgoingMessage, RowFilter};
+use pocket_broker::engine::body::{Body, Part, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::Error;
+use pocket_broker::engine::ids::text;
+use pocket_broker::engine::store::{Key, Mode, Range, StoreName};
+use pocket_broker::engine::{Delay, DelayedFilter, EnqueueOptions, Extent, FailedFilter, OutgoingMessage, RowFilter};
 
 use super::super::support::shop::{Shop, begin};
 use super::super::support::transact;
@@ -22,7 +22,7 @@ pub(super) async fn many_later(
     delay: Delay,
 ) -> Vec<Rc<str>> {
     let messages = numbers.map(|number| shop.message("Note", &number.to_string())).collect();
-    let ids = shop.broker.send_later(vec![Rc::clone(handle)], messages, delay, None).await;
+    let ids = shop.broker.send(vec![Rc::clone(handle)], messages, delay.into()).await;
     ids.expect("they can be sent later").into_iter().map(text).collect()
 }
 
@@ -35,7 +35,7 @@ pub(super) async fn many_enqueued_later(
 ) -> Vec<Rc<str>> {
     let messages = numbers.map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let options = EnqueueOptions { delay: Some(delay), ..EnqueueOptions::default() };
-    let ids = shop.broker.enqueue_later(queue, messages, options).await.expect("they can be enqueued later");
+    let ids = shop.broker.enqueue(queue, messages, options).await.expect("they can be enqueued later");
     ids.into_iter().map(text).collect()
 }
 
@@ -117,7 +117,7 @@ async fn l03_a_run_has_64_kib_at_most(shop: &Shop) {
     };
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
     let messages = sizes.map(message).into();
-    shop.broker.enqueue_later("kitchen", messages, options).await.expect("they can be enqueued");
+    shop.broker.enqueue("kitchen", messages, options).await.expect("they can be enqueued");
     assert_eq!(runs(shop).await, [2, 2, 2, 1]);
     shop.assert_sound().await;
     assert_eq!(shop.pass(1_000.0).await, 7);
@@ -129,7 +129,7 @@ async fn l03_a_run_has_64_kib_at_most(shop: &Shop) {
 async fn l03_unordered_messages_are_stored_in_one_run_per_lane(shop: &Shop) {
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ordered: false, ..EnqueueOptions::default() };
     let messages = (0..200).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
-    let ids = shop.broker.enqueue_later("kitchen", messages, options).await.expect("they can be enqueued");
+    let ids = shop.broker.enqueue("kitchen", messages, options).await.expect("they can be enqueued");
     assert!(runs(shop).await.len() <= 16, "a lane each");
     let page = shop.broker.delayed(&DelayedFilter::default(), None, Extent::All).await.expect("it can be looked at");
     let body_of = |id: Rc<str>| {
@@ -150,7 +150,7 @@ async fn l03_large_bodies_are_stored_outside_their_run(shop: &Shop) {
         _ => shop.message("Note", body),
     });
     let to = vec![Rc::clone(&dialog.initiator)];
-    shop.broker.send_later(to, messages.into(), at(1_000.0), None).await.expect("they can be sent later");
+    shop.broker.send(to, messages.into(), at(1_000.0).into()).await.expect("they can be sent later");
     assert_eq!((runs(shop).await, shop.records_in(StoreName::Bodies).await), (vec![5], 2));
     assert_eq!(bodies(shop).await, ["a", "b", "c", "d", "e"]);
     shop.assert_sound().await;
@@ -171,10 +171,10 @@ async fn l03_each_message_of_a_run_keeps_its_type_headers_and_packing(shop: &Sho
         OutgoingMessage { headers: trace("t3"), ..shop.message_of("Note", packed) },
     ];
     let to = vec![Rc::clone(&dialog.initiator)];
-    shop.broker.send_later(to, messages, at(1_000.0), None).await.expect("they can be sent later");
+    shop.broker.send(to, messages, at(1_000.0).into()).await.expect("they can be sent later");
     assert_eq!(runs(shop).await, [3]);
     let page = shop.broker.delayed(&DelayedFilter::default(), None, Extent::All).await.expect("it can be looked at");
-    let headers = |message: &pocket_broker::DelayedMessage| {
+    let headers = |message: &pocket_broker::engine::DelayedMessage| {
         message.headers.as_ref().map(|headers| headers.value().field("trace").text().unwrap_or_default())
     };
     assert_eq!(page.rows.iter().map(headers).collect::<Vec<_>>(), [Some("t1".into()), None, Some("t3".into())]);
@@ -211,7 +211,7 @@ async fn l09_a_run_is_postponed_whole_while_its_senders_queue_is_off(shop: &Shop
     let mut messages: Vec<_> = (0..20).map(|number| shop.message("Note", &number.to_string())).collect();
     messages[3].body = large("3");
     let to = vec![Rc::clone(&dialog.initiator)];
-    let ids = shop.broker.send_later(to, messages, at(1_000.0), None).await.expect("they can be sent later");
+    let ids = shop.broker.send(to, messages, at(1_000.0).into()).await.expect("they can be sent later");
     shop.switch("counter", Status::Off).await;
     assert_eq!((shop.pass(1_000.0).await, runs(shop).await), (0, vec![20]), "they wait together");
     shop.assert_sound().await;
@@ -254,7 +254,7 @@ async fn l09_a_missing_body_fails_only_its_own_message_of_a_run(shop: &Shop) {
         _ => shop.message("Note", body),
     });
     let to = vec![Rc::clone(&dialog.initiator)];
-    shop.broker.send_later(to, messages.into(), at(1_000.0), None).await.expect("they can be sent later");
+    shop.broker.send(to, messages.into(), at(1_000.0).into()).await.expect("they can be sent later");
     transact(&*shop.store, &[StoreName::Bodies], Mode::ReadWrite, async |tx| {
         let key = tx.get_keys(StoreName::Bodies, &Range::all(), None).await?.remove(0);
         tx.delete(StoreName::Bodies, key);
@@ -316,11 +316,11 @@ async fn l11_a_wholly_unreadable_run_is_quarantined_with_its_large_bodies(shop: 
         let to = vec![Rc::clone(&dialog.initiator)];
         let ids = if in_transaction {
             let transaction = begin(shop);
-            let ids = transaction.send_later(to, messages(), delay).await.expect("they can be sent later");
+            let ids = transaction.send(to, messages(), delay.into()).await.expect("they can be sent later");
             transaction.commit().await.expect("it commits");
             ids
         } else {
-            shop.broker.send_later(to, messages(), delay, None).await.expect("they can be sent later")
+            shop.broker.send(to, messages(), delay.into()).await.expect("they can be sent later")
         };
         assert!(shop.broker.cancel(&text(ids[2])).await.expect("it can be cancelled"));
         assert!(shop.broker.reschedule(&text(ids[4]), 1_700_000_900_000.0).await.expect("it can be moved"));

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 
 use futures_util::future::{join, join_all, join3, join5};
-use pocket_broker::body::{Body, Value};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::ids::text;
-use pocket_broker::store::{Key, Mode, StoreName};
-use pocket_broker::{EnqueueOptions, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::ids::text;
+use pocket_broker::engine::store::{Key, Mode, StoreName};
+use pocket_broker::engine::{EnqueueOptions, RowFilter};
 
 use super::super::support::shop::{Shop, begin, refused};
 use super::super::support::transact;
@@ -26,7 +26,7 @@ async fn d37_rebuilt_counters_include_every_message_of_a_run(shop: &Shop) {
     assert!(cancelled(shop, &ids[4]).await);
     transact(&*shop.store, &[StoreName::Meta], Mode::ReadWrite, async |tx| {
         tx.put(StoreName::Meta, Key::from("numbers"), Value::from("garbage"));
-        Ok::<_, pocket_broker::error::Error>(())
+        Ok::<_, pocket_broker::engine::error::Error>(())
     })
     .await
     .expect("it can be broken");
@@ -110,7 +110,7 @@ async fn l14_rescheduling_one_message_leaves_the_rest_of_its_run_on_time(shop: &
     let mut messages: Vec<_> = (0..5).map(|number| shop.message("Note", &number.to_string())).collect();
     messages[2].body = Body { value: Value::from("2").into(), packing: 0, size: 70_000.0 };
     let to = vec![Rc::clone(&dialog.initiator)];
-    let ids = shop.broker.send_later(to, messages, at(1_000.0), None).await.expect("they can be sent later");
+    let ids = shop.broker.send(to, messages, at(1_000.0).into()).await.expect("they can be sent later");
     let ids: Vec<_> = ids.into_iter().map(text).collect();
     let moves = async |index: usize, ms: f64| {
         let moved = shop.broker.reschedule(&ids[index], 1_700_000_000_000.0 + ms).await.expect("it can be moved");
@@ -173,7 +173,7 @@ async fn l14_a_transaction_can_cancel_and_reschedule_its_own_delayed_messages(sh
     for index in [1, 2] {
         messages[index].body = Body { value: Value::from(&*index.to_string()).into(), packing: 0, size: 70_000.0 };
     }
-    let ids = transaction.send_later(vec![Rc::clone(&dialog.initiator)], messages, at(1_000.0)).await;
+    let ids = transaction.send(vec![Rc::clone(&dialog.initiator)], messages, at(1_000.0).into()).await;
     let ids: Vec<_> = ids.expect("they can be sent later").into_iter().map(text).collect();
     assert!(transaction.cancel(&ids[1]).await.expect("it can be cancelled"));
     assert!(transaction.reschedule(&ids[2], 1_700_000_000_500.0).await.expect("it can be moved"));
@@ -200,25 +200,24 @@ async fn l14_a_cancel_in_a_transaction_frees_the_dedupe_id(shop: &Shop) {
         EnqueueOptions { delay: Some(at(1_000.0)), dedupe_id: Some("once".into()), ..EnqueueOptions::default() };
     let message = |body| vec![shop.message("DEFAULT", body)];
     let transaction = begin(shop);
-    let own = transaction.enqueue_later("kitchen", message("1"), options.clone()).await.expect("it can be enqueued");
+    let own = transaction.enqueue("kitchen", message("1"), options.clone()).await.expect("it can be enqueued");
     assert!(transaction.cancel(&text(own[0])).await.expect("it can be cancelled"));
     transaction.commit().await.expect("it commits");
     assert_eq!((count(shop).await, shop.records_in(StoreName::Seen).await), (0, 0));
     shop.assert_sound().await;
 
-    let first = shop.broker.enqueue_later("kitchen", message("2"), options.clone()).await.expect("it is free");
+    let first = shop.broker.enqueue("kitchen", message("2"), options.clone()).await.expect("it is free");
     let transaction = begin(shop);
     assert!(transaction.cancel(&text(first[0])).await.expect("it can be cancelled"));
-    transaction.enqueue_later("kitchen", message("3"), options.clone()).await.expect("it can be enqueued");
+    transaction.enqueue("kitchen", message("3"), options.clone()).await.expect("it can be enqueued");
     transaction.commit().await.expect("it commits");
     assert_eq!(bodies(shop).await, ["3"]);
     shop.assert_sound().await;
 
     // In one commit, too.
-    let seen = shop.broker.enqueue_later("kitchen", message("4"), options.clone()).await.expect("it can be asked for");
+    let seen = shop.broker.enqueue("kitchen", message("4"), options.clone()).await.expect("it can be asked for");
     let (cancelled, sent) =
-        join(shop.broker.cancel(&text(seen[0])), shop.broker.enqueue_later("kitchen", message("5"), options.clone()))
-            .await;
+        join(shop.broker.cancel(&text(seen[0])), shop.broker.enqueue("kitchen", message("5"), options.clone())).await;
     assert!(cancelled.expect("it can be cancelled"));
     assert_ne!(sent.expect("it can be enqueued"), seen);
     assert_eq!(bodies(shop).await, ["5"]);
@@ -289,9 +288,9 @@ async fn l18_end_conversation_discards_messages_that_its_transaction_rescheduled
         let mut messages: Vec<_> = (0..4).map(|number| shop.message("Note", &number.to_string())).collect();
         messages[2].body = Body { value: Value::from("2").into(), packing: 0, size: 70_000.0 };
         let to = vec![Rc::clone(&dialog.initiator)];
-        let ids = shop.broker.send_later(to.clone(), messages, at(1_000.0), None).await.expect("they can be sent");
+        let ids = shop.broker.send(to.clone(), messages, at(1_000.0).into()).await.expect("they can be sent");
         let transaction = begin(shop);
-        let own = transaction.send_later(to, vec![shop.message("Note", "own")], at(1_000.0)).await;
+        let own = transaction.send(to, vec![shop.message("Note", "own")], at(1_000.0).into()).await;
         let own = text(own.expect("it can be sent")[0]);
         for id in &ids {
             let id = text(*id);
@@ -327,7 +326,7 @@ async fn l18_end_conversation_discards_a_delayed_message_sent_in_the_same_commit
             enqueue_later(shop, "kitchen", "a", at(1_000.0)),
             shop.broker.cancel(&ids[1]),
             later(shop, &dialog.initiator, "b", at(1_000.0)),
-            shop.broker.enqueue_later("kitchen", vec![shop.message("DEFAULT", "c")], options),
+            shop.broker.enqueue("kitchen", vec![shop.message("DEFAULT", "c")], options),
             shop.broker.end_conversation(&dialog.initiator, Default::default()),
         ),
         shop.broker.cancel(&ids[0]),

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{Definitions, QueueOptions, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Mode, Operation, Range, StoreName};
-use pocket_broker::{BreakerState, Critical, EnqueueOptions, Thrown};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{Definitions, QueueOptions, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Mode, Operation, Range, StoreName};
+use pocket_broker::engine::{BreakerState, Critical, EnqueueOptions, Thrown};
 
 use super::super::support::host::tick;
 use super::super::support::shop::Shop;
@@ -37,7 +37,7 @@ async fn p31_p40_a_send_later_that_fails_stores_nothing(shop: &Shop) {
             let body = format!("{operation:?} {}", sent.len());
             shop.faults.plan(operation, 1, fault);
             let to = vec![Rc::clone(&dialog.initiator)];
-            let send = || shop.broker.send_later(to.clone(), vec![shop.message("Note", &body)], at(1_000.0), None);
+            let send = || shop.broker.send(to.clone(), vec![shop.message("Note", &body)], at(1_000.0).into());
             // The second one is what the application does about the first.
             if send().await.is_err() {
                 assert_eq!(count(shop).await, u64::try_from(sent.len()).expect("few"), "{body}: nothing was stored");
@@ -67,7 +67,7 @@ async fn all_kinds(shop: &Shop) {
     enqueue_later(shop, "house", "m3", at(1_000.0)).await;
     let large = Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 };
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
-    shop.broker.enqueue_later("house", vec![shop.message_of("DEFAULT", large)], options).await.expect("it can");
+    shop.broker.enqueue("house", vec![shop.message_of("DEFAULT", large)], options).await.expect("it can");
     enqueue_later(shop, "jobs", "nowhere", at(1_000.0)).await;
     shop.broker.drop_queue("jobs").await.expect("nothing is in it");
     enqueue_later(shop, "house", "spoilt", at(1_000.0)).await;
@@ -187,7 +187,7 @@ async fn p61_p62_p63_failing_reads_are_retried_and_report_one_critical_error(sho
         [(Operation::GetRange, 1), (Operation::GetKeys, 1), (Operation::GetKeys, 3), (Operation::Begin, 1)]
     {
         let ready = shop.queue("house").await.ready;
-        enqueue_later(shop, "house", "m1", pocket_broker::Delay::After(1_000.0)).await;
+        enqueue_later(shop, "house", "m1", pocket_broker::engine::Delay::After(1_000.0)).await;
         until_sleeping(shop, &[1_000.0]).await;
         shop.notices();
         let broken = || Error::new(ErrorCode::StorageUnavailable, "The disk is on fire.");

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::Error;
-use pocket_broker::ids::Decoded;
-use pocket_broker::store::{Key, Mode, Range, StoreName};
-use pocket_broker::{FailedFilter, Next, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::Error;
+use pocket_broker::engine::ids::Decoded;
+use pocket_broker::engine::store::{Key, Mode, Range, StoreName};
+use pocket_broker::engine::{FailedFilter, Next, RowFilter};
 
 use super::super::support::shop::Shop;
 use super::super::support::transact;
@@ -48,10 +48,10 @@ async fn l09_a_message_for_a_queue_that_is_off_is_held_until_it_is_on(shop: &Sho
 /// P44, P53.
 #[apply(mount)]
 async fn l09_a_message_for_a_dropped_queue_is_dead_lettered(shop: &Shop) {
-    let queue = pocket_broker::definitions::QueueOptions::default;
-    let jobs = || pocket_broker::definitions::Definitions {
+    let queue = pocket_broker::engine::definitions::QueueOptions::default;
+    let jobs = || pocket_broker::engine::definitions::Definitions {
         queues: vec![("jobs".into(), queue())],
-        ..pocket_broker::definitions::Definitions::default()
+        ..pocket_broker::engine::definitions::Definitions::default()
     };
     shop.broker.define(jobs()).await.expect("it can be defined");
     enqueue_later(shop, "jobs", "m1", at(1_000.0)).await;
@@ -73,7 +73,7 @@ async fn l09_a_message_is_postponed_while_its_senders_retaining_queue_is_off(sho
     let large = Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 };
     let message = shop.message_of("Note", large);
     let to = vec![Rc::clone(&dialog.initiator)];
-    shop.broker.send_later(to, vec![message], at(1_000.0), None).await.expect("it can be sent later");
+    shop.broker.send(to, vec![message], at(1_000.0).into()).await.expect("it can be sent later");
     shop.switch("counter", Status::Off).await;
     assert_eq!((shop.pass(1_000.0).await, count(shop).await), (0, 2), "it can't be kept now");
     shop.assert_sound().await;
@@ -165,7 +165,7 @@ async fn l11_quarantining_a_message_also_removes_its_lookups_and_large_body(shop
     let large = Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 };
     let transaction = super::super::support::shop::begin(shop);
     let to = vec![Rc::clone(&dialog.initiator)];
-    let sent = transaction.send_later(to, vec![shop.message_of("Note", large)], at(1_000.0)).await;
+    let sent = transaction.send(to, vec![shop.message_of("Note", large)], at(1_000.0).into()).await;
     sent.expect("it can be sent later");
     transaction.commit().await.expect("it commits");
     later(shop, &dialog.initiator, "m3", at(2_000.0)).await;
@@ -193,11 +193,11 @@ async fn l11_a_rescheduled_message_is_quarantined_with_its_large_body(shop: &Sho
         vec![shop.message_of("Note", body)]
     };
     let to = vec![Rc::clone(&dialog.initiator)];
-    let sent = shop.broker.send_later(to, large("sent"), at(5_000.0), None).await.expect("it can be sent later");
-    let options = pocket_broker::EnqueueOptions { delay: Some(at(5_000.0)), ..Default::default() };
-    let put = shop.broker.enqueue_later("kitchen", large("put"), options).await.expect("it can be enqueued later");
+    let sent = shop.broker.send(to, large("sent"), at(5_000.0).into()).await.expect("it can be sent later");
+    let options = pocket_broker::engine::EnqueueOptions { delay: Some(at(5_000.0)), ..Default::default() };
+    let put = shop.broker.enqueue("kitchen", large("put"), options).await.expect("it can be enqueued later");
     for id in [sent[0], put[0]] {
-        let id = pocket_broker::ids::text(id);
+        let id = pocket_broker::engine::ids::text(id);
         assert!(shop.broker.reschedule(&id, 1_700_000_001_000.0).await.expect("it can be moved"));
     }
     transact(&*shop.store, &[StoreName::Delayed], Mode::ReadWrite, async |tx| {

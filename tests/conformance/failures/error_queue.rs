@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::definitions::Status;
-use pocket_broker::store::StoreName;
-use pocket_broker::{
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{
     EndOptions, EnqueueOptions, FailedFilter, Failure, FailureKind, Finally, Next, ReceiveOptions, Recoverability,
     Recovered, RowFilter,
 };
@@ -17,7 +17,11 @@ async fn fails_in(shop: &Shop, queue: &str, policy: &Recoverability) -> Recovere
     let rows = transaction.receive(queue, top_of(1)).await.expect("the queue is on");
     let message = rows.first().map(|rows| rows.messages()).and_then(|mut rows| rows.pop()).expect("there is one");
     let failure = Failure { message_id: message.message_id, queue: queue.into(), ..failure(FailureKind::Ordinary) };
-    transaction.recover(failure, policy.clone()).await.expect("it can be stored").expect("it counts")
+    transaction
+        .recover(failure, policy.clone(), Default::default(), false)
+        .await
+        .expect("it can be stored")
+        .expect("it counts")
 }
 
 fn at_once() -> Recoverability {
@@ -91,7 +95,7 @@ async fn messages_are_redriven_in_the_order_in_which_they_failed(shop: &Shop) {
         let transaction = broker.begin().expect("the broker is open");
         transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
         let failure = failure(FailureKind::Unrecoverable);
-        transaction.recover(failure, at_once()).await.expect("it can be stored");
+        transaction.recover(failure, at_once(), Default::default(), false).await.expect("it can be stored");
     }
     assert_eq!(shop.broker.return_to_source(&FailedFilter::default()).await.expect("it works"), 3);
     let rows = shop.broker.receive("kitchen", top_of(3), None).await.expect("the queue is on");
@@ -144,7 +148,7 @@ async fn d31_a_redrive_moves_only_the_messages_that_its_filter_and_limit_select(
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 c"]);
     assert_eq!(of(FailedFilter { limit: Some(1.0), ..FailedFilter::default() }).await, 1);
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 a"]);
-    let now = pocket_broker::clock::Clock::now(shop.clock());
+    let now = pocket_broker::engine::clock::Clock::now(shop.clock());
     assert_eq!(of(FailedFilter { failed_before: Some(now - 1_000.0), ..FailedFilter::default() }).await, 1);
     assert_eq!(shop.rows("error").await, ["1 Order 0 d"]);
 }
@@ -232,7 +236,7 @@ async fn d31_a_large_body_survives_dead_lettering_and_redrive(shop: &Shop) {
 
 async fn enqueue(shop: &Shop, bodies: &[&str], options: EnqueueOptions) {
     let messages = bodies.iter().map(|body| shop.message("DEFAULT", body)).collect();
-    shop.broker.enqueue("house", messages, options, None).await.expect("it can be enqueued");
+    shop.broker.enqueue("house", messages, options).await.expect("it can be enqueued");
 }
 
 #[apply(mount)]

@@ -1,8 +1,8 @@
 //! The error queue that the application names: `delayedDelivery.errorQueue`.
 
-use pocket_broker::definitions::{Definitions, QueueOptions, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{
+use pocket_broker::engine::definitions::{Definitions, QueueOptions, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{
     Broker, Delay, DelayedSettings, EnqueueOptions, Extent, FailedFilter, Failure, FailureKind, Message, Next,
     Notification, Recoverability, RowFilter,
 };
@@ -29,7 +29,7 @@ async fn open(shop: &Shop) -> Broker {
 async fn fails_later(shop: &Shop, tab: &Broker, body: &str) {
     queue(shop, "jobs").await;
     let options = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
-    tab.enqueue_later("jobs", vec![shop.message("DEFAULT", body)], options).await.expect("it can be enqueued later");
+    tab.enqueue("jobs", vec![shop.message("DEFAULT", body)], options).await.expect("it can be enqueued later");
     shop.broker.drop_queue("jobs").await.expect("nothing is in it");
     shop.clock().advance(1_000.0);
     assert_eq!(tab.poll().await.expect("what is due can be done"), 0);
@@ -42,7 +42,12 @@ async fn handler_fails(tab: &Broker, queue: &str) -> Next {
     let message = rows.first().map(|rows| rows.messages()).and_then(|mut rows| rows.pop()).expect("there is one");
     let failure = Failure { message_id: message.message_id, queue: queue.into(), ..failure(FailureKind::Ordinary) };
     let policy = Recoverability { immediate_retries: 0, delayed_retries: 0, ..Recoverability::default() };
-    transaction.recover(failure, policy).await.expect("it can be stored").expect("it counts").next
+    transaction
+        .recover(failure, policy, Default::default(), false)
+        .await
+        .expect("it can be stored")
+        .expect("it counts")
+        .next
 }
 
 async fn failed(broker: &Broker) -> Vec<Message> {
@@ -91,7 +96,7 @@ async fn l10_a_failed_message_of_a_custom_store_moves_to_the_named_error_queue(s
     settle().await;
     queue(shop, "jobs").await;
     let options = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
-    tab.enqueue_later("jobs", vec![shop.message("DEFAULT", "m1")], options).await.expect("it can be enqueued later");
+    tab.enqueue("jobs", vec![shop.message("DEFAULT", "m1")], options).await.expect("it can be enqueued later");
     settle().await;
     shop.broker.drop_queue("jobs").await.expect("nothing is in it");
     shop.clock().advance(1_000.0);
@@ -132,7 +137,7 @@ async fn l10_listing_and_redrive_cover_all_pages_of_two_error_queues(shop: &Shop
     for (broker, size) in [(&tab, 300), (&shop.broker, 300)] {
         let messages = (0..size).map(|number: u32| shop.message("DEFAULT", &number.to_string())).collect();
         let options = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
-        broker.enqueue_later("jobs", messages, options).await.expect("they can be enqueued later");
+        broker.enqueue("jobs", messages, options).await.expect("they can be enqueued later");
         shop.broker.drop_queue("jobs").await.expect("nothing is in it");
         shop.clock().advance(1_000.0);
         broker.poll().await.expect("what is due can be done");

@@ -3,8 +3,10 @@
 use std::pin::pin;
 use std::rc::Rc;
 
-use pocket_broker::clock::Clock;
-use pocket_broker::{FailureKind, History, Pause, ReceiveOptions, Recoverability, Recovered, Report, Transaction};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::{
+    FailureKind, History, Pause, ReceiveOptions, Recoverability, Recovered, Report, Transaction,
+};
 
 use super::super::support::poll_once;
 use super::super::support::shop::{Shop, begin, top_of};
@@ -20,7 +22,7 @@ async fn attempt(shop: &Shop) -> (Rc<Transaction>, History) {
 
 async fn postpone(shop: &Shop, after: Option<f64>, report: Report) -> Recovered {
     let (transaction, _) = attempt(shop).await;
-    let recovered = transaction.recover_with(failure(FailureKind::Later(after)), Recoverability::default(), report);
+    let recovered = transaction.recover(failure(FailureKind::Later(after)), Recoverability::default(), report, false);
     recovered.await.expect("it can be stored").expect("it counts")
 }
 
@@ -78,7 +80,7 @@ async fn a_clock_that_is_set_back_while_a_pause_is_being_stored_does_not_lengthe
     let (transaction, _) = attempt(shop).await;
     let report = Report { pause: Some(("server".into(), shop.clock().now() + 5_000.0)), ..Report::default() };
     let mut storing =
-        pin!(transaction.recover_with(failure(FailureKind::Later(Some(5_000.0))), Recoverability::default(), report));
+        pin!(transaction.recover(failure(FailureKind::Later(Some(5_000.0))), Recoverability::default(), report, false));
     assert!(poll_once(&mut storing).await.is_pending());
     shop.clock().advance(-86_400_000.0);
     storing.await.expect("it can be stored");

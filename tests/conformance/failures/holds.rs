@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::Body;
-use pocket_broker::clock::Clock;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{
     EnqueueOptions, Extent, FailedFilter, Failure, FailureKind, Next, Recoverability, Recovered, RowFilter, Thrown,
 };
 
@@ -16,7 +16,11 @@ use super::recoverability::failure;
 async fn fail_next(shop: &Shop, failure: Failure) -> Recovered {
     let transaction = begin(shop);
     transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
-    transaction.recover(failure, Recoverability::default()).await.expect("it can be stored").expect("it counts")
+    transaction
+        .recover(failure, Recoverability::default(), Default::default(), false)
+        .await
+        .expect("it can be stored")
+        .expect("it counts")
 }
 
 async fn give_up(shop: &Shop) -> Recovered {
@@ -24,7 +28,7 @@ async fn give_up(shop: &Shop) -> Recovered {
 }
 
 /// The failed messages, page by page. They are as many as `stats` counts.
-async fn failed(shop: &Shop) -> Vec<Vec<pocket_broker::Message>> {
+async fn failed(shop: &Shop) -> Vec<Vec<pocket_broker::engine::Message>> {
     let (mut pages, mut position) = (Vec::<Vec<_>>::new(), None);
     loop {
         let page = shop.broker.select_failed(&RowFilter::default(), position.as_deref(), Extent::Page).await;
@@ -120,7 +124,7 @@ async fn many_or_large_held_messages_come_in_pages(shop: &Shop) {
         let body = Body::small((*number.to_string()).into());
         let body = if number < 2 { Body { size: 3_000_000.0, ..body } } else { body };
         let message = shop.message_of("DEFAULT", body);
-        shop.broker.enqueue("kitchen", vec![message], keyed(&number.to_string()), None).await.expect("it fits");
+        shop.broker.enqueue("kitchen", vec![message], keyed(&number.to_string())).await.expect("it fits");
         give_up(shop).await;
     }
     assert_eq!(failed(shop).await.iter().map(Vec::len).collect::<Vec<_>>(), [2, 256, 2]);

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::{FailureKind, Finally, Next, Recoverability, Report, Transaction};
+use pocket_broker::engine::{FailureKind, Finally, Next, Recoverability, Report, Transaction};
 
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, begin, receive};
@@ -19,7 +19,7 @@ async fn attempt(shop: &Shop) -> Rc<Transaction> {
 
 async fn give_up(transaction: &Transaction, report: Report) -> (u64, Next) {
     let policy = Recoverability { finally: Finally::ErrorQueue, ..Recoverability::default() };
-    let recovered = transaction.recover_with(failure(FailureKind::Unrecoverable), policy, report);
+    let recovered = transaction.recover(failure(FailureKind::Unrecoverable), policy, report, false);
     let recovered = recovered.await.expect("it commits").expect("it is not lost");
     (recovered.attempts, recovered.next)
 }
@@ -79,7 +79,10 @@ async fn rollbacks_during_navigations_do_not_switch_the_queue_off(shop: &Shop) {
             shop.broker.note_navigation(NAVIGATION);
             if is_handler {
                 let policy = Recoverability { finally: Finally::Rollback, ..Recoverability::default() };
-                transaction.recover(failure(FailureKind::Ordinary), policy).await.expect("it commits");
+                transaction
+                    .recover(failure(FailureKind::Ordinary), policy, Default::default(), false)
+                    .await
+                    .expect("it commits");
             } else {
                 transaction.fail(None).await;
             }

@@ -2,7 +2,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::{BeginDialog, FailedFilter, FailureKind, ReceiveOptions, Recoverability, Recovered, Transaction};
+use pocket_broker::engine::{
+    BeginDialog, FailedFilter, FailureKind, ReceiveOptions, Recoverability, Recovered, Transaction,
+};
 
 use super::super::support::shop::{Dialog, Shop, begin, short, show_body, to_kitchen, top_of};
 use super::recoverability::failure;
@@ -34,7 +36,11 @@ async fn handle_all(shop: &Shop, top: u32) -> Vec<String> {
 async fn fail(shop: &Shop, expected: &str, kind: FailureKind) -> Recovered {
     let (transaction, rows) = take(shop, 1).await;
     assert_eq!(rows, [expected]);
-    transaction.recover(failure(kind), Recoverability::default()).await.expect("it can be stored").expect("it counts")
+    transaction
+        .recover(failure(kind), Recoverability::default(), Default::default(), false)
+        .await
+        .expect("it can be stored")
+        .expect("it counts")
 }
 
 async fn fire_timer(shop: &Shop, dialog: &Dialog, name: &str) {
@@ -74,7 +80,7 @@ async fn a_timer_and_delayed_messages_that_are_overdue_together_keep_their_order
     for (body, ms) in [("early", 1_000.0), ("late", 3_000.0)] {
         let (handles, message) = (vec![Rc::clone(&dialog.initiator)], shop.message("Note", body));
         shop.broker
-            .send_later(handles, vec![message], pocket_broker::Delay::After(ms), None)
+            .send(handles, vec![message], pocket_broker::engine::Delay::After(ms).into())
             .await
             .expect("it is open");
     }

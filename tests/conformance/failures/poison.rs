@@ -1,9 +1,9 @@
 //! Poison messages: what fails again and again switches its queue off.
 
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{Broker, EndOptions, ReceiveOptions};
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{Broker, EndOptions, ReceiveOptions};
 
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, receive, refused, show_all, top_of};
@@ -128,7 +128,7 @@ async fn d04_only_a_failure_of_the_handler_counts_as_a_rollback(shop: &Shop) {
 }
 
 /// A tab dies over a message: nothing is heard of it any more.
-async fn dies(shop: &Shop) -> pocket_broker::error::Result<Vec<pocket_broker::Rows>> {
+async fn dies(shop: &Shop) -> pocket_broker::engine::error::Result<Vec<pocket_broker::engine::Rows>> {
     let tab = shop.tab_without_locks().await;
     let transaction = tab.begin().expect("the broker is open");
     let received = transaction.receive("kitchen", top_of(1)).await;
@@ -200,9 +200,9 @@ async fn d04_ending_a_conversation_clears_its_rollback_count(shop: &Shop) {
     shop.end(&first.target).await;
     assert_eq!(rollbacks(shop, "kitchen").await, (0, true));
     fails(&shop.broker, "kitchen").await;
-    let change = pocket_broker::definitions::ServiceChange {
+    let change = pocket_broker::engine::definitions::ServiceChange {
         queue: Some("house".into()),
-        ..pocket_broker::definitions::ServiceChange::default()
+        ..pocket_broker::engine::definitions::ServiceChange::default()
     };
     shop.broker.alter_service("Kitchen", change).await.expect("it goes to another queue");
     assert_eq!((rollbacks(shop, "kitchen").await, rollbacks(shop, "house").await), ((0, true), (1, true)));

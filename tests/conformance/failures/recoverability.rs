@@ -3,11 +3,11 @@
 use std::rc::Rc;
 
 use futures_util::future::join;
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{
     BeginDialog, EnqueueOptions, Failure, FailureKind, Finally, Next, ReceiveOptions, Recoverability, Recovered,
     RowFilter, Thrown, Transaction,
 };
@@ -34,7 +34,11 @@ async fn try_top(shop: &Shop) -> Option<(Rc<Transaction>, String)> {
 
 async fn fails(shop: &Shop, kind: FailureKind, policy: &Recoverability) -> Recovered {
     let (transaction, _) = try_top(shop).await.expect("there is something to receive");
-    transaction.recover(failure(kind), policy.clone()).await.expect("it can be stored").expect("it counts")
+    transaction
+        .recover(failure(kind), policy.clone(), Default::default(), false)
+        .await
+        .expect("it can be stored")
+        .expect("it counts")
 }
 
 fn policy(immediate_retries: u64, delayed_retries: u64) -> Recoverability {
@@ -128,7 +132,7 @@ async fn d35_a_receive_by_group_skips_a_conversation_that_waits_for_a_retry(shop
     assert_eq!(show_all(&inside.receive("kitchen", by_group()).await.expect("the queue is on")), [""; 0]);
     inside.rollback();
     let other = shop.order("o1").await;
-    let to = pocket_broker::Destination::Conversation(Rc::clone(&dialog.target));
+    let to = pocket_broker::engine::Destination::Conversation(Rc::clone(&dialog.target));
     shop.broker.move_conversation(&other.target, to).await.expect("it moves");
     assert_eq!(from_group().await, ["0 Order 0 o1"], "who is beside it does not wait");
     assert_eq!(from_group().await, [""; 0]);
@@ -185,12 +189,12 @@ async fn d35_a_retry_wait_survives_a_move_to_another_group_and_queue(shop: &Shop
     let (dialog, other) = (shop.order("m1").await, shop.order("o1").await);
     let failed = fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
     assert!(failed.retry_at.is_some());
-    let to = pocket_broker::Destination::Conversation(other.target.clone());
+    let to = pocket_broker::engine::Destination::Conversation(other.target.clone());
     shop.broker.move_conversation(&dialog.target, to).await.expect("it moves");
     shop.assert_sound().await;
-    let change = pocket_broker::definitions::ServiceChange {
+    let change = pocket_broker::engine::definitions::ServiceChange {
         queue: Some("house".into()),
-        ..pocket_broker::definitions::ServiceChange::default()
+        ..pocket_broker::engine::definitions::ServiceChange::default()
     };
     shop.broker.alter_service("Kitchen", change).await.expect("it goes to another queue");
     shop.assert_sound().await;
@@ -295,7 +299,11 @@ async fn d35_a_handler_error_counts_as_an_attempt_whatever_its_code(shop: &Shop)
         let (transaction, _) = try_top(shop).await.expect("it is tried at once");
         let mut failure = failure(FailureKind::Ordinary);
         failure.error.code = Some(code.into());
-        let recovered = transaction.recover(failure, policy(9, 0)).await.expect("it can be stored").expect("it counts");
+        let recovered = transaction
+            .recover(failure, policy(9, 0), Default::default(), false)
+            .await
+            .expect("it can be stored")
+            .expect("it counts");
         assert_eq!((recovered.attempts, recovered.next), (before + 1, Next::Immediate), "{code}");
     }
     assert_eq!(shop.locks_held(), 0);
@@ -309,7 +317,9 @@ async fn d35_a_storage_error_at_commit_does_not_count_as_an_attempt(shop: &Shop)
         shop.faults.plan(Operation::Commit, 1, Fault::Abort(Error::new(code, "The disk is on fire.")));
         refused(transaction.commit().await, code);
         assert_eq!((transaction.is_unstored(), transaction.is_lost()), (true, false));
-        let recovered = transaction.recover(failure(FailureKind::Ordinary), Recoverability::default()).await;
+        let recovered = transaction
+            .recover(failure(FailureKind::Ordinary), Recoverability::default(), Default::default(), false)
+            .await;
         assert_eq!(recovered.expect("nothing is stored"), None);
     }
     let row = shop.messages("kitchen", RowFilter::default()).await.remove(0);
@@ -327,7 +337,8 @@ async fn d35_a_closed_or_taken_over_transaction_does_not_count_as_an_attempt(sho
     robber.close().await;
     refused(transaction.commit().await, ErrorCode::TransactionClosed);
     assert!(transaction.is_lost());
-    let recovered = transaction.recover(failure(FailureKind::Ordinary), Recoverability::default()).await;
+    let recovered =
+        transaction.recover(failure(FailureKind::Ordinary), Recoverability::default(), Default::default(), false).await;
     assert_eq!(recovered.expect("nothing is stored"), None);
 
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -336,7 +347,8 @@ async fn d35_a_closed_or_taken_over_transaction_does_not_count_as_an_attempt(sho
     assert_eq!(receive(&transaction, "kitchen").await, ["0 Note 1 m2"]);
     other.close().await;
     assert!(transaction.is_lost());
-    let recovered = transaction.recover(failure(FailureKind::Ordinary), Recoverability::default()).await;
+    let recovered =
+        transaction.recover(failure(FailureKind::Ordinary), Recoverability::default(), Default::default(), false).await;
     assert_eq!(recovered.expect("nothing is stored"), None);
     assert_eq!(shop.messages("kitchen", RowFilter::default()).await[0].attempts, 0);
 }
@@ -345,15 +357,22 @@ async fn d35_a_closed_or_taken_over_transaction_does_not_count_as_an_attempt(sho
 async fn fails_to_commit(shop: &Shop, policy: &Recoverability) -> Recovered {
     let gone = shop.begin().await;
     let (transaction, _) = try_top(shop).await.expect("it is tried at once");
-    transaction.end_conversation(&gone.handle, pocket_broker::EndOptions::default()).await.expect("it is there");
+    transaction
+        .end_conversation(&gone.handle, pocket_broker::engine::EndOptions::default())
+        .await
+        .expect("it is there");
     // Locks do not protect from a tab that has lost them.
     let robber = shop.tab_without_locks().await;
-    robber.end_conversation(&gone.handle, pocket_broker::EndOptions::default()).await.expect("it is there");
+    robber.end_conversation(&gone.handle, pocket_broker::engine::EndOptions::default()).await.expect("it is there");
     robber.close().await;
     let error = refused(transaction.commit().await, ErrorCode::ConversationNotFound);
     let mut failure = failure(FailureKind::Ordinary);
     failure.error.code = Some(error.code().name().into());
-    transaction.recover(failure, policy.clone()).await.expect("it can be stored").expect("it counts")
+    transaction
+        .recover(failure, policy.clone(), Default::default(), false)
+        .await
+        .expect("it can be stored")
+        .expect("it counts")
 }
 
 #[apply(mount)]

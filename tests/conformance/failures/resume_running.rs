@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::{FailureKind, Recoverability, Report, SendResult};
+use pocket_broker::engine::{FailureKind, Recoverability, Report, SendResult};
 
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, begin, receive};
@@ -20,21 +20,24 @@ async fn a_resume_during_an_attempt_ends_only_the_next_wait(shop: &Shop) {
     let first = begin(shop);
     receive(&first, "kitchen").await;
     shop.broker.resume().await.expect("it commits");
-    first.recover(failure(LATER), Recoverability::default()).await.expect("it commits");
+    first.recover(failure(LATER), Recoverability::default(), Default::default(), false).await.expect("it commits");
     assert_eq!(receive(&second, "kitchen").await.len(), 1);
-    second.recover(failure(LATER), Recoverability::default()).await.expect("it commits");
+    second.recover(failure(LATER), Recoverability::default(), Default::default(), false).await.expect("it commits");
     assert!(shop.receive("kitchen").await.is_empty());
 }
 
 #[apply(mount)]
 async fn a_resume_during_a_batch_ends_the_waits_of_all_its_keys(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "m1").await;
-    let unordered = pocket_broker::EnqueueOptions { ordered: false, ..Default::default() };
+    let unordered = pocket_broker::engine::EnqueueOptions { ordered: false, ..Default::default() };
     shop.enqueue_many("kitchen", 0..2, unordered).await;
     let transaction = begin(shop);
     transaction.receive_batch("kitchen", 3.0, None, None).await.expect("the queue is on");
     shop.broker.resume().await.expect("it commits");
-    transaction.recover(failure(LATER), Recoverability::default()).await.expect("it commits");
+    transaction
+        .recover(failure(LATER), Recoverability::default(), Default::default(), false)
+        .await
+        .expect("it commits");
     for _ in 0..3 {
         assert_eq!(shop.receive_top("kitchen", 1).await.len(), 1);
     }
@@ -49,7 +52,7 @@ async fn a_resume_during_an_attempt_ends_no_wait_that_a_later_one_would_keep(sho
         shop.broker.resume().await.expect("it commits");
         let policy = Recoverability { immediate_retries: 0, ..Recoverability::default() };
         let report = Report { is_firm, ..Report::default() };
-        transaction.recover_with(failure(kind), policy, report).await.expect("it commits");
+        transaction.recover(failure(kind), policy, report, false).await.expect("it commits");
         assert!(shop.receive("kitchen").await.is_empty());
     }
 }

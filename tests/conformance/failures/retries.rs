@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::StoreName;
-use pocket_broker::{FailureKind, Finally, Next, ReceiveOptions, Recoverability, Recovered, RowFilter};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{FailureKind, Finally, Next, ReceiveOptions, Recoverability, Recovered, RowFilter};
 
 use super::super::repair::quarantine::failed;
 use super::super::support::shop::{Shop, begin, refused, show_all, top_of};
@@ -17,7 +17,10 @@ async fn try_and_fail(shop: &Shop, kind: FailureKind) -> Option<(String, Recover
     let transaction = begin(shop);
     let rows = transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
     let row = show_all(&rows).pop()?;
-    let recovered = transaction.recover(failure(kind), Recoverability::default()).await.expect("it can be stored");
+    let recovered = transaction
+        .recover(failure(kind), Recoverability::default(), Default::default(), false)
+        .await
+        .expect("it can be stored");
     Some((row, recovered.expect("it counts")))
 }
 
@@ -86,7 +89,10 @@ async fn d35_messages_that_keep_timing_out_take_turns_with_newer_ones(shop: &Sho
         let transaction = begin(shop);
         let rows = transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
         shop.pass(30_000.0).await;
-        transaction.recover(failure(kind), retry_forever.clone()).await.expect("it can be stored");
+        transaction
+            .recover(failure(kind), retry_forever.clone(), Default::default(), false)
+            .await
+            .expect("it can be stored");
         show_all(&rows).remove(0)
     };
     for name in ["a", "b", "c"] {

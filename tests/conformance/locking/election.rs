@@ -2,7 +2,8 @@
 
 use std::rc::Rc;
 
-use pocket_broker::{Broker, ElectionMessage, Locks, RoleKind};
+use pocket_broker::engine::Notification;
+use pocket_broker::engine::{Broker, ElectionMessage, Locks, RoleKind};
 
 use super::super::custom_store::delivery::{arrived, enqueue_at, settings};
 use super::super::delayed::delivery::at;
@@ -54,10 +55,12 @@ impl Rivals {
             settle().await;
             for _ in 0..4 {
                 self.wait(shop, 2_000.0).await;
-                shop.broker
-                    .on_election_message(&ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Ping });
+                shop.broker.on_notification(&Notification {
+                    role: Some(ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Ping }),
+                    ..Default::default()
+                });
                 for answer in shop.notices().into_iter().filter_map(|notice| notice.role) {
-                    self.tab.on_election_message(&answer);
+                    self.tab.on_notification(&Notification { role: Some(answer), ..Default::default() });
                 }
             }
             for ms in [1_000.0, 5_000.0] {
@@ -93,7 +96,7 @@ async fn d34_a_named_route_waits_for_the_wildcard(shop: &Shop) {
 async fn d34_the_wildcard_skips_what_a_named_route_transmits(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "*").await;
     shop.send(&far(shop, "Other").await, "Order", "other").await;
-    rivals.tab.on_outgoing();
+    rivals.tab.on_notification(&Notification { outgoing: true, ..Default::default() });
     settle().await;
     assert_eq!(rivals.second.calls(), [["Order 0 other"]]);
     rivals.close_the_first(shop).await;

@@ -5,10 +5,10 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use futures_util::future::join;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Key, Mode, Operation, Range, StoreName};
-use pocket_broker::{Broker, EndOptions, ReceiveOptions, Transaction};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Key, Mode, Operation, Range, StoreName};
+use pocket_broker::engine::{Broker, EndOptions, ReceiveOptions, Transaction};
 
 use super::super::support::host::{ManualTimer, tick};
 use super::super::support::shop::{Shop, begin, receive, refused, show_all};

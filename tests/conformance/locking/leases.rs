@@ -3,15 +3,16 @@
 use std::pin::pin;
 
 use futures_util::future::{Either, join, select};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Key, Operation, StoreName};
-use pocket_broker::{Broker, EndOptions, ReceiveOptions};
+use pocket_broker::engine::Notification;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Key, Operation, StoreName};
+use pocket_broker::engine::{Broker, EndOptions, ReceiveOptions};
 
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, receive, show_all, top_of};
 use super::super::support::{put, transact};
-use pocket_broker::body::Value;
-use pocket_broker::store::{Mode, Range};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::store::{Mode, Range};
 
 const LIFE: f64 = 150_000.0;
 
@@ -43,8 +44,9 @@ async fn d21_a_group_has_one_reader_without_locks(shop: &Shop) {
     receive(&transaction, "kitchen").await;
     assert_eq!(leases(shop).await.len(), 1);
     assert_eq!(look(&other).await, [""; 0]);
-    let held = other.groups(Default::default(), None, pocket_broker::Extent::All).await.expect("it can be read").rows;
-    assert!(held.iter().any(|group| group.held_by == Some(pocket_broker::HeldBy::Other)), "{held:?}");
+    let held =
+        other.groups(Default::default(), None, pocket_broker::engine::Extent::All).await.expect("it can be read").rows;
+    assert!(held.iter().any(|group| group.held_by == Some(pocket_broker::engine::HeldBy::Other)), "{held:?}");
     transaction.rollback();
     until_given_back(shop).await;
     assert_eq!(look(&other).await, ["0 Order 0 m1"]);
@@ -147,7 +149,7 @@ async fn a_release_notification_wakes_a_waiting_reader(shop: &Shop) {
         transaction.rollback();
         until_given_back(shop).await;
         // What the other tab posts then.
-        shop.broker.on_release();
+        shop.broker.on_notification(&Notification { released: true, ..Default::default() });
     });
     assert_eq!(show_all(&found.await.expect("it waits")), ["0 Order 0 m1"]);
     until_given_back(shop).await;

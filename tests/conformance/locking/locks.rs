@@ -3,10 +3,10 @@
 use std::pin::pin;
 
 use futures_util::future::{Either, join, select};
-use pocket_broker::body::{Body, Value};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{BeginDialog, EndOptions, EndpointFilter, ReceiveOptions};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{BeginDialog, EndOptions, EndpointFilter, ReceiveOptions};
 
 use super::super::support::detail;
 use super::super::support::host::tick;

@@ -5,10 +5,10 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use futures_util::future::{join, join3};
-use pocket_broker::body::Body;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{
     Broker, EndOptions, EnqueueOptions, FailureKind, Notification, ReceiveOptions, Recoverability, RowFilter,
 };
 
@@ -116,7 +116,7 @@ async fn a_rollback_by_suspension_does_not_count_as_a_failed_attempt(shop: &Shop
         transaction.fail(None).await;
         shop.broker.restore();
         let failure = failure(FailureKind::Ordinary);
-        let recovered = transaction.recover(failure, Recoverability::default()).await;
+        let recovered = transaction.recover(failure, Recoverability::default(), Default::default(), false).await;
         assert_eq!(recovered.expect("nothing is stored"), None, "its handler failed because of it");
         settle().await;
     }
@@ -173,7 +173,10 @@ async fn a_waiting_reader_pauses_while_suspended_and_receives_after_restore(shop
         put_away(shop).await;
         shop.faults.reset_counts();
         let message = shop.message("Note", "while it slept");
-        other.send(vec![dialog.initiator.clone()], vec![message], None).await.expect("the message can be sent");
+        other
+            .send(vec![dialog.initiator.clone()], vec![message], Default::default())
+            .await
+            .expect("the message can be sent");
         settle().await;
         let by_others = shop.faults.calls(Operation::Begin);
         settle().await;
@@ -345,7 +348,7 @@ async fn close_while_suspended_waits_for_pending_writes_and_fails_readers(shop: 
     tab.suspend();
     two.close().await;
     let (mut reader, message) = (pin!(one.receive("kitchen", for_ever(), None)), shop.message("DEFAULT", "last words"));
-    let mut sent = pin!(one.enqueue("house", vec![message], EnqueueOptions::default(), None));
+    let mut sent = pin!(one.enqueue("house", vec![message], EnqueueOptions::default()));
     assert!(poll_once(&mut reader).await.is_pending() && poll_once(&mut sent).await.is_pending());
     let mut closed = pin!(one.close());
     assert!(poll_once(&mut closed).await.is_pending());

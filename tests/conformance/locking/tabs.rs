@@ -1,11 +1,11 @@
 //! Groups have one reader over all tabs, and GET CONVERSATION GROUP.
 
 use futures_util::future::join;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::Operation;
-use pocket_broker::{Broker, ReceiveOptions};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::Operation;
+use pocket_broker::engine::{Broker, ReceiveOptions};
 
 use super::super::support::shop::{Shop, begin, cleanup, receive, refused, show_all, top_of};
 
@@ -235,7 +235,7 @@ async fn concurrent_calls_of_one_tab_on_one_group_both_succeed(shop: &Shop) {
     assert_eq!(one.len() + two.len(), 1);
     let (one, two) = join(
         shop.broker.get_group_state(&dialog.target),
-        shop.broker.set_group_state(&dialog.target, pocket_broker::body::Body::none()),
+        shop.broker.set_group_state(&dialog.target, pocket_broker::engine::body::Body::none()),
     )
     .await;
     one.expect("it is free");

@@ -1,8 +1,8 @@
 //! `after`: what a message waits for, and what ends the wait.
 
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{FailedFilter, PendingState};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{FailedFilter, PendingState};
 
 use super::super::support::shop::{begin, refused};
 use super::*;
@@ -19,7 +19,7 @@ async fn a_message_is_released_by_the_commit_of_its_last_dependency(shop: &Shop)
     shop.enqueue_key(QUEUE, "a", "a").await;
     shop.enqueue_key("counter", "b", "b").await;
     let mut options = after(&["a", "unused"], keyed("c"));
-    options.2.push(Dependency { queue: "counter".into(), key: "b".into() });
+    options.after.push(Dependency { queue: "counter".into(), key: "b".into() });
     enqueue(shop, "c1", options).await;
     shop.enqueue_key(QUEUE, "c", "c2").await;
     assert_eq!(states(&shop.broker, &key("c")).await, ["c1 ready", "c2 ready"]);
@@ -52,9 +52,9 @@ async fn a_commit_that_changes_blocked_by_notifies_the_queue_of_the_dependent(sh
         shop.enqueue_key(QUEUE, name, "second").await;
         enqueue_many(shop, 0..others, after(&[name], keyed("others"))).await;
         shop.enqueue_key(QUEUE, name, "third").await;
-        let Options(options, pending, after) = after(&[name], keyed("child"));
+        let options = after(&[name], keyed("child"));
         let messages = vec![shop.message("DEFAULT", "child")];
-        shop.broker.enqueue_after("counter", messages, options, pending, after).await.expect("it is valid");
+        shop.broker.enqueue("counter", messages, options).await.expect("it is valid");
         shop.notices();
         shop.receive_top(QUEUE, 1).await;
         assert!(is_named(), "one of its dependencies is done, among {name}");
@@ -186,7 +186,7 @@ async fn a_cancelled_dependency_puts_its_dependents_on_hold(shop: &Shop) {
     enqueue(shop, "c", after(&["b"], keyed("c"))).await;
     enqueue(shop, "d", after(&["a"], delayed("d", 5.0))).await;
     make_failed(&shop.broker, Then::Hold).await;
-    let cancelled = shop.broker.cancel_pending_with(QUEUE, &all(), Some(PendingState::Failed)).await;
+    let cancelled = shop.broker.cancel_pending(QUEUE, &all(), Some(PendingState::Failed), false).await;
     assert_eq!(cancelled.expect("it can be cancelled"), 1);
     shop.pass(5.0).await;
     assert_eq!(drain(&shop.broker).await, NONE);
@@ -194,7 +194,7 @@ async fn a_cancelled_dependency_puts_its_dependents_on_hold(shop: &Shop) {
     let error = list(&shop.broker, &key("d")).await[0].last_error.clone().expect("it says why");
     assert!(error.starts_with("DependencyCancelled") && error.contains("\"a\""), "{error}");
     let reason = list(&shop.broker, &key("d")).await[0].reason().cloned();
-    assert_eq!(reason, Some(pocket_broker::Reason::new("dependencyCancelled")));
+    assert_eq!(reason, Some(pocket_broker::engine::Reason::new("dependencyCancelled")));
     assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "1").await).await, 1);
     assert_eq!(retry_now(&shop.broker, &key("c")).await, 1);
     assert_eq!(blocker(shop, "c").await.as_deref(), Some("0"));
@@ -237,7 +237,7 @@ async fn switching_a_queue_on_releases_no_dependent(shop: &Shop) {
 async fn an_invalid_after_stores_and_replaces_nothing(shop: &Shop) {
     enqueue(shop, "old", after(&["a"; 64], keyed("b"))).await;
     let mut unknown = replacing(keyed("b"));
-    unknown.2.push(Dependency { queue: "nowhere".into(), key: "a".into() });
+    unknown.after.push(Dependency { queue: "nowhere".into(), key: "a".into() });
     for (options, code) in [
         (unknown, ErrorCode::QueueNotFound),
         (after(&["a"; 65], replacing(keyed("b"))), ErrorCode::InvalidArgument),

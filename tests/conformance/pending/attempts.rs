@@ -1,8 +1,8 @@
 //! What `pending` and the next handler learn from attempts: running, blocked, possibly applied, and unfinished ones.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::Status;
-use pocket_broker::{Assessment, Outage, PendingState, Precedents, Reason, ReceiveOptions};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::{Assessment, Outage, PendingState, Precedents, Reason, ReceiveOptions};
 
 use super::*;
 
@@ -265,16 +265,15 @@ async fn a_state_filter_lists_cancels_and_retries_only_that_state(shop: &Shop) {
     for (state, body, retried) in [(Failed, "a1", 1), (Retrying, "a2", 1), (Ready, "a3", 0), (Delayed, "a4", 0)] {
         for filter in [all(), key("a")] {
             one_in_each_state(shop, "a").await;
-            let page =
-                broker.pending_with(QUEUE, &filter, Some(state), None, Extent::All).await.expect("it can be listed");
+            let page = broker.pending(QUEUE, &filter, Some(state), None, Extent::All).await.expect("it can be listed");
             assert_eq!(page.rows.iter().map(|row| show_body(&row.body)).collect::<Vec<_>>(), [body]);
             let mut others = states(broker, &all()).await;
             others.retain(|other| !other.starts_with(body));
-            assert_eq!(broker.cancel_pending_with(QUEUE, &filter, Some(state)).await.expect("it works"), 1);
+            assert_eq!(broker.cancel_pending(QUEUE, &filter, Some(state), false).await.expect("it works"), 1);
             assert_eq!(states(broker, &all()).await, others);
             cancel(broker, &all()).await;
             one_in_each_state(shop, "a").await;
-            assert_eq!(broker.retry_now_with(QUEUE, &filter, Some(state)).await.expect("it works"), retried);
+            assert_eq!(broker.retry_now(QUEUE, &filter, Some(state)).await.expect("it works"), retried);
             cancel(broker, &all()).await;
         }
     }

@@ -1,7 +1,7 @@
 //! Batches across keys: what one has, how it is postponed, and how a failed one is received again in parts.
 
 use futures_util::future::join_all;
-use pocket_broker::Rows;
+use pocket_broker::engine::Rows;
 
 use super::super::support::custom_store::settle;
 use super::costs::cost;
@@ -119,7 +119,7 @@ async fn cancel_leaves_a_running_batch_unless_it_is_told_otherwise(shop: &Shop) 
     fill(shop, &["a1", "b1", "c1"]).await;
     let (transaction, _) = batch(&shop.broker, 10).await;
     assert_eq!(cancel(&shop.broker, &key("a")).await, 0);
-    assert_eq!(shop.broker.cancel_running(QUEUE, &key("b"), None).await.expect("it can be cancelled"), 1);
+    assert_eq!(shop.broker.cancel_pending(QUEUE, &key("b"), None, true).await.expect("it can be cancelled"), 1);
     assert!(transaction.commit().await.is_err() && transaction.is_lost());
     assert_eq!(handled(&shop.broker, 10).await, ["c1"], "a1 has had its last attempt");
 }

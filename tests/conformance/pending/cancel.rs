@@ -1,9 +1,9 @@
 //! `cancel_pending`: what it removes, and that nothing of it remains.
 
-use pocket_broker::definitions::Status;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{EnqueueOptions, Extent, FailedFilter, RowFilter};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{EnqueueOptions, Extent, FailedFilter, RowFilter};
 
 use super::super::support::shop::{Shop, archived, keyed, show_all};
 use super::*;
@@ -30,7 +30,11 @@ async fn cancel_removes_one_message_in_every_state(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     for (body, left) in [("a3", 3), ("a1", 2), ("a4", 1), ("a2", 0)] {
         let id = id_of(&shop.broker, body).await;
-        assert_eq!(shop.broker.cancel_pending("counter", &id).await.expect("it works"), 0, "it is not in that queue");
+        assert_eq!(
+            shop.broker.cancel_pending("counter", &id, None, false).await.expect("it works"),
+            0,
+            "it is not in that queue"
+        );
         assert_eq!((cancel(&shop.broker, &id).await, cancel(&shop.broker, &id).await), (1, 0));
         assert_eq!(list(&shop.broker, &all()).await.len(), left);
         shop.assert_sound().await;
@@ -63,7 +67,7 @@ async fn cancel_of_everything_leaves_no_record(shop: &Shop) {
 async fn cancel_of_everything_is_one_commit(shop: &Shop) {
     let count = fill(shop).await;
     shop.faults.plan(Operation::Commit, 1, Fault::Fail(Error::new(ErrorCode::QuotaExceeded, "full")));
-    assert!(shop.broker.cancel_pending(QUEUE, &all()).await.is_err());
+    assert!(shop.broker.cancel_pending(QUEUE, &all(), None, false).await.is_err());
     assert_eq!(list(&shop.broker, &all()).await.len() as u64, count);
     let next = try_enqueue(shop, "after", keyed("299"));
     let (cancelled, _) = futures_util::future::join(cancel(&shop.broker, &all()), next).await;

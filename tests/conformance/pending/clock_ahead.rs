@@ -1,6 +1,6 @@
 //! What was stored while the clock was ahead keeps nothing else from expiring.
 
-use pocket_broker::definitions::QueueOptions;
+use pocket_broker::engine::definitions::QueueOptions;
 
 use super::outcomes::{keep, outcomes};
 use super::*;

@@ -1,7 +1,7 @@
 //! What the calls cost, in storage transactions, requests and records read.
 
 use futures_util::future::try_join_all;
-use pocket_broker::store::Operation;
+use pocket_broker::engine::store::Operation;
 
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, keyed};

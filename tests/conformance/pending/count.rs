@@ -1,9 +1,9 @@
 //! `count_pending`. The helper `states` also compares it with the list, in all tests of this folder.
 
 use futures_util::future::try_join_all;
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Mode, StoreName};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Mode, StoreName};
 
 use super::super::support::shop::refused;
 use super::super::support::transact;

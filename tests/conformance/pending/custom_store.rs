@@ -3,10 +3,10 @@
 use std::pin::pin;
 
 use futures_util::future::{Either, maybe_done, select};
-use pocket_broker::clock::Clock;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{Broker, Extent, PendingState};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{Broker, Extent, PendingState};
 
 use super::super::custom_store::delivery::settings;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
@@ -19,7 +19,7 @@ async fn open(shop: &Shop, store: &Elsewhere) -> Broker {
     tab
 }
 
-async fn enqueue(shop: &Shop, tab: &Broker, body: &str, options: impl Into<Options>) {
+async fn enqueue(shop: &Shop, tab: &Broker, body: &str, options: EnqueueOptions) {
     enqueue_on(tab, vec![shop.message("DEFAULT", body)], options).await.expect("it can be enqueued");
     settle().await;
 }
@@ -79,11 +79,9 @@ async fn a_queue_with_a_message_in_a_failing_store_is_not_listed_without_it(shop
             assert_eq!(states(&tab, &all()).await, ["f1 delayed"]);
         }
         store.always("select", Trouble::Fails);
-        refused(tab.pending(QUEUE, &all(), None, Extent::All).await, ErrorCode::DelayedStoreFailed);
-        tab.pending_with(QUEUE, &all(), Some(PendingState::Failed), None, Extent::All)
-            .await
-            .expect("it needs no store");
-        tab.pending("counter", &all(), None, Extent::All).await.expect("another queue is listed");
+        refused(tab.pending(QUEUE, &all(), None, None, Extent::All).await, ErrorCode::DelayedStoreFailed);
+        tab.pending(QUEUE, &all(), Some(PendingState::Failed), None, Extent::All).await.expect("it needs no store");
+        tab.pending("counter", &all(), None, None, Extent::All).await.expect("another queue is listed");
         store.is_well();
         shop.notices();
         pass(shop, &tab, 0.0).await;
@@ -111,12 +109,18 @@ async fn pending_and_cancel_take_a_store_that_hangs_for_a_failing_one_within_10_
     let tab = open(shop, &store).await;
     store.always("select", Trouble::Hangs);
     enqueue(shop, &tab, "a1", keyed("a")).await;
-    assert_eq!(within_10_s(shop, tab.pending(QUEUE, &all(), None, Extent::All)).await.expect("a list").rows.len(), 1);
+    assert_eq!(
+        within_10_s(shop, tab.pending(QUEUE, &all(), None, None, Extent::All)).await.expect("a list").rows.len(),
+        1
+    );
     within_10_s(shop, tab.pending_changes(QUEUE, &all(), None, &[])).await.expect("a live list works too");
     assert_eq!(within_10_s(shop, cancel(&tab, &key("a"))).await, 1);
-    refused(within_10_s(shop, tab.cancel_pending(QUEUE, &key("a"))).await, ErrorCode::DelayedStoreFailed);
+    refused(within_10_s(shop, tab.cancel_pending(QUEUE, &key("a"), None, false)).await, ErrorCode::DelayedStoreFailed);
     enqueue(shop, &tab, "b1", delayed("b", 1e6)).await;
-    refused(within_10_s(shop, tab.pending(QUEUE, &all(), None, Extent::All)).await, ErrorCode::DelayedStoreFailed);
+    refused(
+        within_10_s(shop, tab.pending(QUEUE, &all(), None, None, Extent::All)).await,
+        ErrorCode::DelayedStoreFailed,
+    );
     tab.close().await;
 }
 
@@ -125,10 +129,10 @@ async fn only_the_first_page_of_pending_asks_the_store(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
     shop.enqueue_many(QUEUE, 0..2_000, keyed("a")).await;
-    let first = tab.pending(QUEUE, &all(), None, Extent::Page).await.expect("a page");
+    let first = tab.pending(QUEUE, &all(), None, None, Extent::Page).await.expect("a page");
     let next = first.next.expect("there is another page");
     store.always("select", Trouble::Hangs);
-    let second = tab.pending(QUEUE, &all(), Some(&next), Extent::Page).await.expect("another page");
+    let second = tab.pending(QUEUE, &all(), None, Some(&next), Extent::Page).await.expect("another page");
     assert!(!second.rows.is_empty());
     tab.close().await;
 }
@@ -185,7 +189,7 @@ async fn a_store_error_fails_a_cancel_only_if_it_has_cancelled_nothing(shop: &Sh
     enqueue(shop, &tab, "a1", delayed("a", 1.0)).await;
     store.always("select", Trouble::Fails);
     assert_eq!(cancel(&tab, &key("a")).await, 1);
-    refused(tab.cancel_pending(QUEUE, &key("a")).await, ErrorCode::DelayedStoreFailed);
+    refused(tab.cancel_pending(QUEUE, &key("a"), None, false).await, ErrorCode::DelayedStoreFailed);
     tab.close().await;
 }
 
@@ -195,8 +199,8 @@ async fn pending_cancel_and_replace_are_refused_if_the_store_cannot_list(shop: &
     let id = id_of(&shop.broker, "a1").await;
     let tab = open(shop, &shop.elsewhere().without_views()).await;
     for filter in [all(), key("a"), id] {
-        refused(tab.pending(QUEUE, &filter, None, Extent::All).await, ErrorCode::NotSupported);
-        refused(tab.cancel_pending(QUEUE, &filter).await, ErrorCode::NotSupported);
+        refused(tab.pending(QUEUE, &filter, None, None, Extent::All).await, ErrorCode::NotSupported);
+        refused(tab.cancel_pending(QUEUE, &filter, None, false).await, ErrorCode::NotSupported);
         assert_eq!(retry_now(&tab, &filter).await, 0, "it leaves delayed messages anyway");
     }
     let replace = replacing(keyed("a"));

@@ -1,6 +1,6 @@
 //! Unreadable records of related messages.
 
-use pocket_broker::store::{Key, Mode, Range, StoreName};
+use pocket_broker::engine::store::{Key, Mode, Range, StoreName};
 
 use super::super::support::transact;
 use super::outcomes::{keep, outcomes};

@@ -1,7 +1,7 @@
 //! A dedupe id follows its message.
 
-use pocket_broker::store::StoreName;
-use pocket_broker::{DEDUPE_WINDOW, FailedFilter};
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{DEDUPE_WINDOW, FailedFilter};
 
 use super::*;
 
@@ -168,7 +168,10 @@ async fn a_duplicate_in_a_transaction_is_stored_if_the_first_is_cancelled_before
 #[apply(mount)]
 async fn a_dropped_queue_leaves_no_id_that_never_expires(shop: &Shop) {
     let queues = vec![("spare".to_owned(), Default::default())];
-    shop.broker.define(pocket_broker::definitions::Definitions { queues, ..Default::default() }).await.expect("valid");
+    shop.broker
+        .define(pocket_broker::engine::definitions::Definitions { queues, ..Default::default() })
+        .await
+        .expect("valid");
     shop.enqueue_as("spare", "first", with_id("x", delayed("a", 10.0 * LONG))).await;
     shop.broker.drop_queue("spare").await.expect("it has no lane");
     assert_nothing_left(shop).await;

@@ -1,16 +1,16 @@
 //! `time_to_live`.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::{QueueLimits, QueueOptions};
-use pocket_broker::store::StoreName;
-use pocket_broker::{Delay, EnqueueOptions, FailureKind, Next, Report};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{Delay, EnqueueOptions, FailureKind, Next, Report};
 
 use super::super::custom_store::delivery::settings;
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, keyed, show_all, top_of};
 use super::*;
 
-fn living(key: &str, ms: f64) -> Options {
+fn living(key: &str, ms: f64) -> EnqueueOptions {
     expiring(ms, keyed(key))
 }
 
@@ -170,8 +170,8 @@ async fn the_time_to_live_of_a_rescheduled_message_starts_at_its_new_due_time(sh
 #[apply(mount)]
 async fn an_enqueued_message_without_a_time_to_live_gets_that_of_its_queue(shop: &Shop) {
     let default = async |ms| {
-        let limits = QueueLimits { time_to_live: Some(ms), ..QueueLimits::default() };
-        shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+        let limits = QueueOptions { time_to_live: Some(ms), ..QueueOptions::default() };
+        shop.broker.alter_queue(QUEUE, limits).await.expect("it can be set");
     };
     default(100.0).await;
     shop.alter(QUEUE, QueueOptions { archive: Some(true), ..QueueOptions::default() }).await;

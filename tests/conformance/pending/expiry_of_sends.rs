@@ -1,10 +1,10 @@
 //! The time to live of a SEND.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::{QueueLimits, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Mode, Range, StoreName};
-use pocket_broker::{BeginDialog, Destination, EndOptions, Send};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Mode, Range, StoreName};
+use pocket_broker::engine::{BeginDialog, Destination, EndOptions, OutgoingMessage, SendOptions};
 
 use super::super::custom_store::delivery::settings;
 use super::super::support::custom_store::settle;
@@ -13,19 +13,33 @@ use super::super::support::shop::{begin, definitions, dialog_of, receive, refuse
 use super::super::support::transact;
 use super::*;
 
-fn note(shop: &Shop, handle: &Rc<str>, body: &str, ms: f64) -> Send {
-    let mut send = Send::new(vec![Rc::clone(handle)], vec![shop.message("Note", body)]);
-    send.time_to_live = Some(ms);
-    send
+/// The arguments of a SEND.
+struct Note {
+    to: Vec<Rc<str>>,
+    messages: Vec<OutgoingMessage>,
+    options: SendOptions,
 }
 
-fn delayed_by(ms: f64, mut send: Send) -> Send {
-    send.delay = Some(Delay::After(ms));
-    send
+fn note(shop: &Shop, handle: &Rc<str>, body: &str, ms: f64) -> Note {
+    let options = SendOptions { time_to_live: Some(ms), ..SendOptions::default() };
+    Note { to: vec![Rc::clone(handle)], messages: vec![shop.message("Note", body)], options }
+}
+
+fn delayed_by(ms: f64, mut note: Note) -> Note {
+    note.options.delay = Some(Delay::After(ms));
+    note
+}
+
+/// Sends a note on a broker or a transaction.
+macro_rules! send {
+    ($on:expr, $note:expr) => {{
+        let Note { to, messages, options } = $note;
+        $on.send(to, messages, options)
+    }};
 }
 
 async fn send(shop: &Shop, handle: &Rc<str>, body: &str, ms: f64) {
-    shop.broker.send_with(note(shop, handle, body, ms)).await.expect("it can be sent");
+    send!(shop.broker, note(shop, handle, body, ms)).await.expect("it can be sent");
 }
 
 #[apply(mount)]
@@ -33,7 +47,7 @@ async fn an_expired_message_leaves_its_number_out_and_can_be_retried(shop: &Shop
     let dialog = shop.order("first").await;
     let mut large = note(shop, &dialog.initiator, "old", 1_000.0);
     large.messages[0].body.size = 70_000.0;
-    shop.broker.send_with(large).await.expect("it can be sent");
+    send!(shop.broker, large).await.expect("it can be sent");
     shop.send(&dialog.initiator, "Note", "last").await;
     assert_eq!(list(&shop.broker, &all()).await[1].expires_at(), Some(shop.clock().now() + 1_000.0));
     shop.pass(999.0).await;
@@ -94,7 +108,7 @@ async fn a_message_does_not_expire_while_a_handler_has_it(shop: &Shop) {
 async fn the_time_counts_from_the_commit(shop: &Shop) {
     let handle = shop.begin().await.handle;
     let transaction = begin(shop);
-    transaction.send_with(note(shop, &handle, "m", 100.0)).await.expect("it is accepted");
+    send!(transaction, note(shop, &handle, "m", 100.0)).await.expect("it is accepted");
     shop.clock().advance(500.0);
     transaction.commit().await.expect("it commits");
     for (ms, state) in [(99.0, "m ready"), (1.0, "m failed")] {
@@ -109,7 +123,7 @@ async fn the_time_counts_from_the_end_of_the_delay_in_either_store(shop: &Shop) 
         let store = shop.elsewhere();
         let tab = if is_custom { shop.tab_with(settings(), &store).await } else { shop.another_tab().await };
         let handle = shop.begin().await.handle;
-        tab.send_with(delayed_by(1_000.0, note(shop, &handle, "m", 100.0))).await.expect("it is accepted");
+        send!(tab, delayed_by(1_000.0, note(shop, &handle, "m", 100.0))).await.expect("it is accepted");
         for (ms, expected) in [(1_099.0, (1, failed)), (1.0, (0, failed + 1))] {
             settle().await;
             shop.clock().advance(ms);
@@ -140,7 +154,7 @@ async fn retention_keeps_the_sent_copy_and_what_was_received(shop: &Shop) {
 async fn with_gap(shop: &Shop, handle: &Rc<str>) {
     let transaction = begin(shop);
     for (body, ms) in [("a", f64::INFINITY), ("x", 1.0), ("b", 1e6)] {
-        transaction.send_with(note(shop, handle, body, ms)).await.expect("it is accepted");
+        send!(transaction, note(shop, handle, body, ms)).await.expect("it is accepted");
     }
     transaction.commit().await.expect("it commits");
     shop.pass(1.0).await;
@@ -175,8 +189,8 @@ async fn a_message_expires_while_the_queue_is_off_and_is_not_dropped_again(shop:
 
 #[apply(mount)]
 async fn a_send_ignores_the_default_of_the_queue(shop: &Shop) {
-    let limits = QueueLimits { time_to_live: Some(1.0), ..QueueLimits::default() };
-    shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+    let limits = QueueOptions { time_to_live: Some(1.0), ..QueueOptions::default() };
+    shop.broker.alter_queue(QUEUE, limits).await.expect("it can be set");
     shop.order("m").await;
     shop.pass(1e6).await;
     assert_eq!(states(&shop.broker, &all()).await, ["m ready"]);
@@ -193,7 +207,7 @@ async fn a_time_to_live_is_refused_unless_the_peer_is_in_this_broker(shop: &Shop
     }
     for handle in &handles {
         for send in [note(shop, handle, "x", 1.0), delayed_by(5.0, note(shop, handle, "x", 1.0))] {
-            refused(shop.broker.send_with(send).await, ErrorCode::InvalidArgument);
+            refused(send!(shop.broker, send).await, ErrorCode::InvalidArgument);
         }
         send(shop, handle, "unlimited", f64::INFINITY).await;
     }
@@ -205,10 +219,10 @@ async fn a_time_to_live_is_refused_unless_the_peer_is_in_this_broker(shop: &Shop
 async fn a_delayed_send_with_a_time_to_live_fails_if_its_target_service_is_dropped(shop: &Shop) {
     let (alone, mixed) = (shop.begin().await.handle, shop.begin().await.handle);
     for (handle, body, ms) in [(&alone, "x", 100.0), (&mixed, "y", 100.0), (&mixed, "unlimited", f64::INFINITY)] {
-        shop.broker.send_with(delayed_by(5.0, note(shop, handle, body, ms))).await.expect("it is accepted");
+        send!(shop.broker, delayed_by(5.0, note(shop, handle, body, ms))).await.expect("it is accepted");
     }
     // By then, this conversation goes through the transmission queue.
-    shop.broker.send_with(delayed_by(6.0, note(shop, &mixed, "z", 100.0))).await.expect("it is accepted");
+    send!(shop.broker, delayed_by(6.0, note(shop, &mixed, "z", 100.0))).await.expect("it is accepted");
     shop.broker.drop_service("Kitchen").await.expect("it can be dropped");
     shop.pass(5.0).await;
     shop.pass(1.0).await;
@@ -219,7 +233,7 @@ async fn a_delayed_send_with_a_time_to_live_fails_if_its_target_service_is_dropp
 
     shop.broker.define(definitions()).await.expect("the service is back");
     shop.pass(0.0).await;
-    shop.broker.send_with(delayed_by(1.0, note(shop, &alone, "later", 100.0))).await.expect("it is accepted");
+    send!(shop.broker, delayed_by(1.0, note(shop, &alone, "later", 100.0))).await.expect("it is accepted");
     shop.pass(1.0).await;
     assert_eq!(states(&shop.broker, &all()).await, ["unlimited ready", "later ready"]);
 }
@@ -228,7 +242,7 @@ async fn a_delayed_send_with_a_time_to_live_fails_if_its_target_service_is_dropp
 async fn a_time_to_live_that_is_no_duration_is_refused(shop: &Shop) {
     let handle = shop.begin().await.handle;
     for ms in [-1.0, f64::NAN, shop.clock().now() + 1_000.0] {
-        refused(shop.broker.send_with(note(shop, &handle, "x", ms)).await, ErrorCode::InvalidArgument);
+        refused(send!(shop.broker, note(shop, &handle, "x", ms)).await, ErrorCode::InvalidArgument);
     }
 }
 

@@ -1,6 +1,6 @@
 //! A DialogTimer, an EndDialog or an Error whose handler keeps failing.
 
-use pocket_broker::{EndOptions, PendingState};
+use pocket_broker::engine::{EndOptions, PendingState};
 
 use super::super::support::shop::{begin, receive, short};
 use super::*;

@@ -7,7 +7,7 @@ use super::super::support::shop::{Shop, keyed};
 use super::*;
 
 /// Enqueues a message for each number, in one commit.
-async fn fill(shop: &Shop, numbers: std::ops::Range<usize>, options: impl Fn(usize) -> Options) {
+async fn fill(shop: &Shop, numbers: std::ops::Range<usize>, options: impl Fn(usize) -> EnqueueOptions) {
     try_join_all(numbers.map(|number| try_enqueue(shop, "m", options(number)))).await.expect("they can be enqueued");
 }
 

@@ -1,7 +1,7 @@
 //! `recover_or_hold`, and `retry_now`.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::{EnqueueOptions, FailureKind, ReceiveOptions, Report};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::{EnqueueOptions, FailureKind, ReceiveOptions, Report};
 
 use super::super::support::shop::{Shop, keyed};
 use super::*;
@@ -54,7 +54,7 @@ async fn a_dialog_can_be_put_on_hold_and_retried(shop: &Shop) {
     shop.send(&dialog.initiator, "Note", "m2").await;
     make_failed(&shop.broker, Then::Hold).await;
     assert_eq!(states(&shop.broker, &all()).await, ["m1 failed", "m2 ready"]);
-    assert_eq!(shop.broker.retry_now("counter", &all()).await.expect("it works"), 0);
+    assert_eq!(shop.broker.retry_now("counter", &all(), None).await.expect("it works"), 0);
     assert_eq!(retry_now(&shop.broker, &all()).await, 1);
     assert_eq!(drain(&shop.broker).await, ["m1", "m2"]);
 }

@@ -1,19 +1,19 @@
 //! `max_length`.
 
-use pocket_broker::EnqueueOptions;
-use pocket_broker::definitions::QueueLimits;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::Operation;
+use pocket_broker::engine::EnqueueOptions;
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::Operation;
 
 use super::super::support::shop::{Shop, keyed, refused};
 use super::*;
 
-fn length(length: f64) -> QueueLimits {
-    QueueLimits { max_length: Some(length), ..QueueLimits::default() }
+fn length(length: f64) -> QueueOptions {
+    QueueOptions { max_length: Some(length), ..QueueOptions::default() }
 }
 
 async fn limit(shop: &Shop, max: f64) {
-    shop.broker.limit_queue(QUEUE, length(max)).await.expect("it can be set");
+    shop.broker.alter_queue(QUEUE, length(max)).await.expect("it can be set");
 }
 
 #[apply(mount)]
@@ -23,7 +23,7 @@ async fn a_full_queue_refuses_enqueue_until_there_is_room(shop: &Shop) {
     let once = || EnqueueOptions { dedupe_id: Some("x".into()), ..keyed("a") };
     enqueue(shop, "a1", once()).await;
     let two = vec![shop.message("DEFAULT", "m"), shop.message("DEFAULT", "m")];
-    refused(shop.broker.enqueue(QUEUE, two, keyed("a"), None).await, ErrorCode::QueueFull);
+    refused(shop.broker.enqueue(QUEUE, two, keyed("a")).await, ErrorCode::QueueFull);
     enqueue(shop, "accepted before", delayed("b", 1.0)).await;
     shop.enqueue(QUEUE, "fits").await;
     refused(try_enqueue(shop, "m", keyed("c")).await, ErrorCode::QueueFull);
@@ -71,9 +71,9 @@ async fn a_full_queue_refuses_a_transaction_at_enqueue_and_at_commit(shop: &Shop
 
 #[apply(mount)]
 async fn bad_limits_are_refused(shop: &Shop) {
-    let negative = QueueLimits { time_to_live: Some(-1.0), ..QueueLimits::default() };
+    let negative = QueueOptions { time_to_live: Some(-1.0), ..QueueOptions::default() };
     for limits in [length(-1.0), length(1.5), length(f64::NAN), negative] {
-        refused(shop.broker.limit_queue(QUEUE, limits).await, ErrorCode::InvalidArgument);
+        refused(shop.broker.alter_queue(QUEUE, limits).await, ErrorCode::InvalidArgument);
     }
 }
 

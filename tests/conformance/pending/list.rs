@@ -1,9 +1,9 @@
 //! `pending`, and selecting rows by key.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{EnqueueOptions, Extent, FailedFilter, PendingFilter, RowFilter};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{EnqueueOptions, Extent, FailedFilter, PendingFilter, RowFilter};
 
 use super::super::support::shop::{Shop, keyed, refused, show_body};
 use super::*;
@@ -64,7 +64,8 @@ async fn pending_pages_cover_each_message_once(shop: &Shop) {
     for filter in [all(), key("a")] {
         let (mut found, mut position, mut pages) = (Vec::new(), None::<Vec<f64>>, 0);
         while pages == 0 || position.is_some() {
-            let page = shop.broker.pending(QUEUE, &filter, position.as_deref(), Extent::Page).await.expect("a page");
+            let page =
+                shop.broker.pending(QUEUE, &filter, None, position.as_deref(), Extent::Page).await.expect("a page");
             found.extend(page.rows.iter().map(|message| show_body(&message.body)));
             (position, pages) = (page.next, pages + 1);
         }
@@ -122,9 +123,9 @@ async fn bad_arguments_change_nothing(shop: &Shop) {
     for (queue, filter, code) in
         [("nowhere", all(), ErrorCode::QueueNotFound), (QUEUE, no_id, ErrorCode::InvalidArgument)]
     {
-        refused(shop.broker.pending(queue, &filter, None, Extent::All).await, code);
-        refused(shop.broker.cancel_pending(queue, &filter).await, code);
-        refused(shop.broker.retry_now(queue, &filter).await, code);
+        refused(shop.broker.pending(queue, &filter, None, None, Extent::All).await, code);
+        refused(shop.broker.cancel_pending(queue, &filter, None, false).await, code);
+        refused(shop.broker.retry_now(queue, &filter, None).await, code);
     }
     let replace = replacing(keyed("a"));
     for options in [replacing(EnqueueOptions::default()), expiring(-1.0, replace.clone()), expiring(f64::NAN, replace)]
@@ -137,9 +138,12 @@ async fn bad_arguments_change_nothing(shop: &Shop) {
 #[apply(mount)]
 async fn a_row_has_its_dialog_and_its_message_type_also_in_the_error_queue(shop: &Shop) {
     let dialog = shop.order("soup").await;
-    let policy = Recoverability { finally: pocket_broker::Finally::ErrorQueue, ..Recoverability::default() };
+    let policy = Recoverability { finally: pocket_broker::engine::Finally::ErrorQueue, ..Recoverability::default() };
     let (transaction, _) = handle(&shop.broker, 1).await;
-    transaction.recover(failure(FailureKind::Unrecoverable), policy).await.expect("it can be stored");
+    transaction
+        .recover(failure(FailureKind::Unrecoverable), policy, Default::default(), false)
+        .await
+        .expect("it can be stored");
     shop.send(&dialog.initiator, "Note", "hot").await;
     shop.enqueue_key(QUEUE, "a", "now").await;
     enqueue(shop, "later", delayed("a", 1_000.0)).await;

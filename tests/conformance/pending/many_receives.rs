@@ -1,6 +1,6 @@
 //! A transaction's later receives continue where the earlier ones stopped, and still see what has changed since.
 
-use pocket_broker::{BeginDialog, Destination, ReceiveOptions};
+use pocket_broker::engine::{BeginDialog, Destination, ReceiveOptions};
 
 use super::super::support::shop::{begin, to_kitchen};
 use super::*;
@@ -47,7 +47,7 @@ async fn a_later_receive_gets_a_message_whose_wait_has_ended(shop: &Shop) {
     shop.enqueue_key("counter", "parent", "parent").await;
     fill(shop, &["a1", "b1", "c1"]).await;
     let parent = Dependency { queue: "counter".into(), key: "parent".into() };
-    enqueue(shop, "a2", Options(keyed("a"), PendingOptions::default(), vec![parent])).await;
+    enqueue(shop, "a2", EnqueueOptions { after: vec![parent], ..keyed("a") }).await;
     let transaction = begin(shop);
     assert_eq!(take(&transaction, QUEUE, top_of(1), 4).await, ["a1", "b1", "c1"]);
     shop.receive("counter").await;

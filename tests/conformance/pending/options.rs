@@ -1,6 +1,6 @@
 //! What a pending message shows of its options, so that it can be enqueued again elsewhere.
 
-use pocket_broker::clock::Clock;
+use pocket_broker::engine::clock::Clock;
 
 use super::super::support::live::LiveLists;
 use super::*;
@@ -16,7 +16,7 @@ async fn awaited(shop: &Shop, body: &str) -> Vec<String> {
     let body_of = |id: &Rc<str>| {
         show_body(&messages.iter().find(|message| message.message_id == *id).expect("it is pending").body)
     };
-    let show = |awaited: &pocket_broker::Awaited| {
+    let show = |awaited: &pocket_broker::engine::Awaited| {
         assert_eq!(&*awaited.dependency.queue, QUEUE);
         format!("{}: {}", awaited.dependency.key, Vec::from_iter(awaited.message_ids.iter().map(body_of)).join(" "))
     };

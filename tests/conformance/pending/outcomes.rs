@@ -1,16 +1,20 @@
 //! Outcomes: which one a message gets, and how long it is kept.
 
 use futures_util::future::join;
-use pocket_broker::body::Value;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{MessageOutcome, OutcomeState};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{MessageOutcome, OutcomeState};
 
 use super::super::support::shop::{begin, refused};
 use super::*;
 
 pub(super) async fn keep(shop: &Shop, ms: f64) {
-    shop.broker.keep_outcomes(QUEUE, ms).await.expect("it is valid");
+    shop.broker
+        .alter_queue(QUEUE, QueueOptions { keep_outcomes: Some(ms), ..Default::default() })
+        .await
+        .expect("it is valid");
 }
 
 fn show(outcome: &MessageOutcome) -> String {
@@ -161,8 +165,11 @@ async fn outcome_waits_for_a_message_that_is_not_enqueued_yet(shop: &Shop) {
     let message = shop.message("DEFAULT", "a");
     let id = message.id.to_string();
     let error = refused(shop.broker.outcome(QUEUE, &id, None).await, ErrorCode::InvalidArgument);
-    assert!(error.to_string().contains("keepOutcomes"), "{error}");
-    refused(shop.broker.keep_outcomes(QUEUE, -1.0).await, ErrorCode::InvalidArgument);
+    assert!(error.to_string().contains("keep outcomes"), "{error}");
+    refused(
+        shop.broker.alter_queue(QUEUE, QueueOptions { keep_outcomes: Some(-1.0), ..Default::default() }).await,
+        ErrorCode::InvalidArgument,
+    );
     keep(shop, 100.0).await;
     refused(shop.broker.outcome(QUEUE, &id, Some(0.0)).await, ErrorCode::Timeout);
     let handled = async {

@@ -1,13 +1,13 @@
 //! Cancelling and replacing while a handler runs, in this tab or another, and cancelling in a transaction.
 
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::Operation;
-use pocket_broker::{FailedFilter, FailureKind, Report};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::Operation;
+use pocket_broker::engine::{FailedFilter, FailureKind, Report};
 
 use super::super::support::shop::{Shop, begin, keyed, refused, show_all, top_of};
 use super::*;
 
-fn replace() -> Options {
+fn replace() -> EnqueueOptions {
     replacing(keyed("a"))
 }
 

@@ -1,11 +1,11 @@
 //! `relay`: the checkpoint, and what becomes of each kind of staged record.
 
-use pocket_broker::body::Value;
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::{Definitions, QueueLimits, QueueOptions};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Fault, Key, Mode, Operation, StoreName};
-use pocket_broker::{FailedFilter, RelayCheckpoint, Relayed, RowFilter, StagedRecord, Thrown};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::{Definitions, QueueOptions};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Fault, Key, Mode, Operation, StoreName};
+use pocket_broker::engine::{FailedFilter, RelayCheckpoint, Relayed, RowFilter, StagedRecord, Thrown};
 
 use super::super::custom_store::delivery::settings;
 use super::super::support::host::tick;
@@ -15,10 +15,10 @@ use super::*;
 
 const SOURCE: &str = "app";
 
-pub(super) fn staged(shop: &Shop, body: &str, options: impl Into<Options>) -> StagedRecord {
-    let (Options(options, pending, _), message) = (options.into(), shop.message("DEFAULT", body));
+pub(super) fn staged(shop: &Shop, body: &str, options: EnqueueOptions) -> StagedRecord {
+    let message = shop.message("DEFAULT", body);
     let staged_at = shop.clock().now();
-    StagedRecord { key: 0.0, staged_at, queue: QUEUE.into(), message, options, pending, problem: None }
+    StagedRecord { key: 0.0, staged_at, queue: QUEUE.into(), message, options, problem: None }
 }
 
 fn to(queue: &str, record: StagedRecord) -> StagedRecord {
@@ -95,7 +95,7 @@ async fn of_two_relays_in_one_group_commit_only_the_first_succeeds(shop: &Shop) 
 #[apply(mount)]
 async fn the_checkpoint_commits_with_the_messages_or_not_at_all(shop: &Shop) {
     let records = batch(shop, &["once"]);
-    let full = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "full");
+    let full = pocket_broker::engine::error::Error::new(ErrorCode::QuotaExceeded, "full");
     shop.faults.plan(Operation::Commit, 1, Fault::Abort(full));
     refused(shop.broker.relay(SOURCE, 0, records.clone()).await, ErrorCode::QuotaExceeded);
     shop.faults.plan(Operation::Commit, 1, Fault::LoseAnswer);
@@ -120,8 +120,8 @@ async fn records_keep_their_order_across_keys(shop: &Shop) {
 
 #[apply(mount)]
 async fn a_full_queue_leaves_only_its_own_records_staged(shop: &Shop) {
-    let limits = QueueLimits { max_length: Some(2.0), ..QueueLimits::default() };
-    shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+    let limits = QueueOptions { max_length: Some(2.0), ..QueueOptions::default() };
+    shop.broker.alter_queue(QUEUE, limits).await.expect("it can be set");
     let plain = |body| staged(shop, body, keyed("a"));
     // The replacement would fit, but must not pass the record that was left.
     let replacement = staged(shop, "5", replacing(keyed("a")));
@@ -137,8 +137,8 @@ async fn a_full_queue_leaves_only_its_own_records_staged(shop: &Shop) {
 
 #[apply(mount)]
 async fn a_replace_that_finds_the_queue_full_removes_nothing(shop: &Shop) {
-    let limits = QueueLimits { max_length: Some(1.0), ..QueueLimits::default() };
-    shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+    let limits = QueueOptions { max_length: Some(1.0), ..QueueOptions::default() };
+    shop.broker.alter_queue(QUEUE, limits).await.expect("it can be set");
     enqueue(shop, "stored", delayed("k", 5.0)).await;
     let records = numbered([
         staged(shop, "same batch", delayed("k", 6.0)),
@@ -154,8 +154,8 @@ async fn a_replace_that_finds_the_queue_full_removes_nothing(shop: &Shop) {
 
     shop.faults.reset_counts();
     commit(&shop.broker, 1, &records[3..4]).await;
-    let StagedRecord { message, options, pending, .. } = records[3].clone();
-    refused(shop.broker.enqueue_with(QUEUE, vec![message], options, pending).await, ErrorCode::QueueFull);
+    let StagedRecord { message, options, .. } = records[3].clone();
+    refused(shop.broker.enqueue(QUEUE, vec![message], options).await, ErrorCode::QueueFull);
     assert_eq!(shop.faults.writes(), 0);
 
     assert_eq!(drain(&shop.broker).await, ["other"]);
@@ -174,7 +174,7 @@ async fn a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven(shop: &Sh
     let queues = vec![("new".into(), QueueOptions::default())];
     shop.broker.define(Definitions { queues, ..Definitions::default() }).await.expect("it can be defined");
     assert_eq!(shop.broker.return_to_source(&FailedFilter::default()).await.ok(), Some(1));
-    let returned = shop.broker.pending("new", &key("a"), None, Extent::All).await.expect("it can be listed");
+    let returned = shop.broker.pending("new", &key("a"), None, None, Extent::All).await.expect("it can be listed");
     assert_eq!(*returned.rows[0].message_id, records[0].message.id.to_string());
 }
 
@@ -222,8 +222,8 @@ async fn replace_and_dedupe_see_the_earlier_records_of_their_batch(shop: &Shop) 
 
 #[apply(mount)]
 async fn a_delay_and_a_time_to_live_count_from_staging(shop: &Shop) {
-    let limits = QueueLimits { time_to_live: Some(130.0), ..QueueLimits::default() };
-    shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+    let limits = QueueOptions { time_to_live: Some(130.0), ..QueueOptions::default() };
+    shop.broker.alter_queue(QUEUE, limits).await.expect("it can be set");
     let records = numbered([
         staged(shop, "expired", expiring(100.0, keyed("a"))),
         staged(shop, "default", keyed("b")),
@@ -343,14 +343,16 @@ async fn l19_a_staged_delay_does_not_grow_when_the_clock_is_set_back(shop: &Shop
 
 /// Relays records that each wait for some keys of [`QUEUE`].
 async fn relay_after(shop: &Shop, records: &[(StagedRecord, &[&str])]) -> Relayed {
-    let records = records.iter().map(|(record, keys)| (record.clone(), after(keys, keyed("")).2));
-    shop.broker.relay_after(SOURCE, 0, records.collect()).await.expect("it can be stored")
+    let records = records
+        .iter()
+        .map(|(record, keys)| StagedRecord { options: after(keys, record.options.clone()), ..record.clone() });
+    shop.broker.relay(SOURCE, 0, records.collect()).await.expect("it can be stored")
 }
 
 #[apply(mount)]
 async fn a_dependent_stays_staged_while_an_earlier_record_of_the_awaited_queue_does(shop: &Shop) {
     shop.broker
-        .limit_queue(QUEUE, QueueLimits { max_length: Some(0.0), time_to_live: None })
+        .alter_queue(QUEUE, QueueOptions { max_length: Some(0.0), ..QueueOptions::default() })
         .await
         .expect("it is valid");
     let other = |body| to("counter", staged(shop, body, keyed(body)));

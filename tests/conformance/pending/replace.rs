@@ -1,7 +1,7 @@
 //! `enqueue` with `replace`.
 
 use futures_util::future::try_join_all;
-use pocket_broker::EnqueueOptions;
+use pocket_broker::engine::EnqueueOptions;
 
 use super::super::support::shop::{Shop, keyed};
 use super::*;
@@ -32,7 +32,7 @@ async fn replaces_in_one_group_commit_keep_only_the_last_message_of_each_key(sho
     let calls = bodies.iter().enumerate().map(|(number, body)| {
         let key = ["a", "b"][number % 2];
         let options = if number % 3 == 0 { delayed(key, 1.0) } else { keyed(key) };
-        try_enqueue(shop, body, if number % 5 > 1 { replacing(options) } else { options.into() })
+        try_enqueue(shop, body, if number % 5 > 1 { replacing(options) } else { options })
     });
     try_join_all(calls).await.expect("they can be enqueued");
     assert_eq!(states(&shop.broker, &all()).await, ["28 ready", "29 ready"]);
@@ -76,7 +76,7 @@ async fn a_duplicate_replaces_nothing(shop: &Shop) {
     let once = |options| replacing(EnqueueOptions { dedupe_id: Some("x".into()), ..options });
     enqueue(shop, "first", once(delayed("a", 1.0))).await;
     let ids = try_enqueue(shop, "second", once(keyed("a"))).await.expect("it is accepted");
-    assert_eq!(Some(pocket_broker::ids::text(ids[0])), id_of(&shop.broker, "first").await.message_id);
+    assert_eq!(Some(pocket_broker::engine::ids::text(ids[0])), id_of(&shop.broker, "first").await.message_id);
     assert_eq!(states(&shop.broker, &all()).await, ["first delayed"]);
     assert_eq!(cancel(&shop.broker, &key("a")).await, 1);
     enqueue(shop, "the id is free again", once(keyed("a"))).await;

@@ -1,6 +1,6 @@
 //! A message that is replaced or cancelled while it runs gets no further attempt.
 
-use pocket_broker::FailedFilter;
+use pocket_broker::engine::FailedFilter;
 
 use super::outcomes::{keep, outcomes};
 use super::*;
@@ -15,7 +15,7 @@ async fn start(shop: &Shop, tab: &Broker) -> Rc<Transaction> {
 }
 
 /// Returns the outcome of what it replaces.
-async fn replace(shop: &Shop, options: impl Into<Options>) -> String {
+async fn replace(shop: &Shop, options: EnqueueOptions) -> String {
     format!("a replaced {}", try_enqueue(shop, "new", replacing(options)).await.expect("it is valid")[0])
 }
 

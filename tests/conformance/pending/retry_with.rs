@@ -1,7 +1,7 @@
 //! `retry_with`: a failed message gets another body, and is retried.
 
 use futures_util::future::join;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::super::support::shop::refused;
 use super::*;
@@ -140,6 +140,6 @@ async fn a_large_body_is_replaced_and_leaves_no_record(shop: &Shop) {
         make_failed(&shop.broker, then).await;
         assert!(correct(&shop.broker, "old", "new").await);
         assert_eq!(drain(&shop.broker).await, ["new", "next"]);
-        assert_eq!(shop.records_in(pocket_broker::store::StoreName::Bodies).await, 0);
+        assert_eq!(shop.records_in(pocket_broker::engine::store::StoreName::Bodies).await, 0);
     }
 }

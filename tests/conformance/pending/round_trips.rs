@@ -3,7 +3,7 @@
 use std::pin::pin;
 
 use futures_util::future::{Either, select, try_join_all};
-use pocket_broker::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
 
 use super::super::support::custom_store::settle;
 use super::costs::cost;
@@ -63,7 +63,7 @@ async fn a_later_page_of_a_list_reads_its_runs_at_once(shop: &Shop) {
     let (mut position, mut costs, mut rows) = (None::<Vec<f64>>, Vec::new(), Vec::new());
     for _ in 0..3 {
         let read = async {
-            let page = shop.broker.pending(QUEUE, &all(), position.as_deref(), Extent::Page).await;
+            let page = shop.broker.pending(QUEUE, &all(), None, position.as_deref(), Extent::Page).await;
             let page = page.expect("it can be listed");
             rows.extend(page.rows.into_iter().map(|message| message.message_id));
             position = page.next;
@@ -78,7 +78,7 @@ async fn a_later_page_of_a_list_reads_its_runs_at_once(shop: &Shop) {
 #[apply(mount_with_locks)]
 async fn a_relay_waits_as_often_for_many_keys_with_messages_as_for_few(shop: &Shop) {
     fill_keys(shop, 40).await;
-    let kinds: [fn(&str) -> Options; 3] = [
+    let kinds: [fn(&str) -> EnqueueOptions; 3] = [
         |key| keyed(key).into(),
         |key| replacing(keyed(key)),
         |key| EnqueueOptions { dedupe_id: Some(key.into()), ..keyed(key) }.into(),

@@ -5,14 +5,14 @@ use std::pin::pin;
 
 use futures_util::FutureExt;
 use futures_util::future::join;
-use pocket_broker::ReceiveOptions;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::ReceiveOptions;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::super::support::shop::{Shop, keyed, refused};
 use super::*;
 
 async fn cancel_running(broker: &Broker, filter: &PendingFilter) -> u64 {
-    broker.cancel_running(QUEUE, filter, None).await.expect("it can be cancelled")
+    broker.cancel_pending(QUEUE, filter, None, true).await.expect("it can be cancelled")
 }
 
 #[apply(mount)]

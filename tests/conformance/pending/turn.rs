@@ -1,8 +1,8 @@
 //! The end of a request's wait for its turn, if the disk was too full to mark its message when it was received.
 
-use pocket_broker::Assessment;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation};
+use pocket_broker::engine::Assessment;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation};
 
 use super::super::support::shop::{Shop, keyed, refused};
 use super::*;

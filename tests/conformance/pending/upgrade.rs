@@ -1,8 +1,8 @@
 //! The upgrade from format 1. `tests/js/resilience` opens databases that the released build wrote.
 
-use pocket_broker::body::Value;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Key, Mode, Operation, Range, StoreName};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Key, Mode, Operation, Range, StoreName};
 
 use super::super::support::shop::Shop;
 use super::super::support::transact;

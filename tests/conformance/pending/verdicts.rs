@@ -1,9 +1,9 @@
 //! `fail_message`: what one commit does with a batch of which some messages have failed.
 
-use pocket_broker::FailureKind::{Later, Ordinary, Unrecoverable};
-use pocket_broker::definitions::QueueOptions;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{Failure, Finally, Next, Rows};
+use pocket_broker::engine::FailureKind::{Later, Ordinary, Unrecoverable};
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{Failure, Finally, Next, Rows};
 
 use super::batches::fill;
 use super::costs::cost;
@@ -140,7 +140,7 @@ async fn other_verbs_do_not_commit_if_a_message_stays_that_has_not_failed(shop: 
 async fn a_cancelled_message_refuses_the_commit_although_it_has_failed(shop: &Shop) {
     fill(shop, &["a1", "a2", "b1"]).await;
     let transaction = judged(shop, &[("a1", Unrecoverable)]).await;
-    shop.broker.cancel_running(QUEUE, &id_of(&shop.broker, "a1").await, None).await.expect("it can be cancelled");
+    shop.broker.cancel_pending(QUEUE, &id_of(&shop.broker, "a1").await, None, true).await.expect("it can be cancelled");
     assert!(transaction.commit().await.is_err() && transaction.is_lost());
     assert_eq!(left(shop).await, ["a2 ready 0", "b1 ready 0"]);
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{EndpointFilter, Message, RowFilter};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{EndpointFilter, Message, RowFilter};
 
 use super::super::support::shop::short;
 use super::Random;

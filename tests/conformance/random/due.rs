@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::model::{End, Row, Side, World, other};
 

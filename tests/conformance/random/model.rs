@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use pocket_broker::EndOptions;
-use pocket_broker::definitions::PriorityRule;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::EndOptions;
+use pocket_broker::engine::definitions::PriorityRule;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::super::support::shop::{cleanup, with_error};
 use super::due::Lifetime;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use pocket_broker::ids::Decoded;
-use pocket_broker::{Endpoint, Message, TransmissionRow};
+use pocket_broker::engine::ids::Decoded;
+use pocket_broker::engine::{Endpoint, Message, TransmissionRow};
 
 use super::super::support::shop::{short, show_message};
 use super::model::{End, Row, Side, World, other, service_name};

@@ -3,12 +3,12 @@
 use std::rc::Rc;
 
 use futures_util::future::join_all;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::ids::{Decoded, EndpointId, Role};
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{BeginDialog, Message, OutgoingMessage, ReceiveOptions, RowFilter, Rows};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::ids::{Decoded, EndpointId, Role};
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{BeginDialog, Message, OutgoingMessage, ReceiveOptions, RowFilter, Rows};
 
 use super::super::support::shop::{dialog_of, named};
 use super::model::{End, Ending, QUEUES, SERVICES};
@@ -214,9 +214,9 @@ impl Random {
         let broker = &self.tabs[tab];
         match call {
             Call::Send(end, kind, bodies) => broker
-                .send(vec![Rc::clone(&self.handles[end])], self.messages(kind, bodies), None)
+                .send(vec![Rc::clone(&self.handles[end])], self.messages(kind, bodies), Default::default())
                 .await
-                .map(|()| Answer::Done),
+                .map(|_| Answer::Done),
             Call::End(end, ending, archive) => {
                 let ended = broker.end_conversation(&self.handles[end], ending.options(*archive)).await?;
                 Ok(Answer::Ended(ended.discarded, ended.archived))

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use futures_util::future::{join, join_all};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{Rows, Transaction};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{Rows, Transaction};
 
 use super::super::support::shop::named;
 use super::model::{End, Ending, QUEUES, Row, World, other};
@@ -98,14 +98,16 @@ impl Random {
         match call {
             Call::Send(end, kind, bodies) => {
                 let transaction = Rc::clone(&self.open[number].transaction);
-                let sent = transaction.send(vec![Rc::clone(&self.handles[&end])], self.messages(kind, &bodies)).await;
+                let sent = transaction
+                    .send(vec![Rc::clone(&self.handles[&end])], self.messages(kind, &bodies), Default::default())
+                    .await;
                 let open = &mut self.open[number];
                 open.look(&self.world, &end);
                 let expected = open.view.send(&end, kind, &bodies, false);
                 if expected.is_ok() {
                     open.note(&end.clone(), Done::Send(end, kind, bodies));
                 }
-                agree(sent, expected);
+                agree(sent.map(drop), expected);
             }
             Call::End(end, ending, archive) => self.end_in(number, end, ending, archive).await,
             Call::Timer(end, name, timeout, body) => self.timer_in(number, end, name, timeout, body).await,

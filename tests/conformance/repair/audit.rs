@@ -1,6 +1,6 @@
 //! The audit finds what is wrong, and what is wrong does not hang anybody.
 
-use pocket_broker::store::{Key, Mode, Range, StoreName};
+use pocket_broker::engine::store::{Key, Mode, Range, StoreName};
 
 use super::super::support::shop::Shop;
 use super::super::support::{Bench, async_test, transact};
@@ -13,7 +13,7 @@ async fn a_database(bench: Bench) -> Shop {
     shop.send_large(&dialog.initiator, "m2").await;
     shop.send(&dialog.target, "Confirm", "r1").await;
     shop.receive_top("kitchen", 1).await;
-    let related = pocket_broker::BeginDialog {
+    let related = pocket_broker::engine::BeginDialog {
         related_conversation: Some(dialog.initiator.to_string()),
         lifetime: Some(1_000.0),
         reuse: Some("x".into()),
@@ -46,7 +46,7 @@ async fn the_audit_reports_a_missing_record(bench: fn() -> Bench) {
     ] {
         let shop = a_database(bench()).await;
         take_one(&shop, store).await;
-        let found = pocket_broker::audit(&*shop.store).await.expect("the database can be read");
+        let found = pocket_broker::engine::audit(&*shop.store).await.expect("the database can be read");
         assert!(!found.is_empty(), "{store:?}");
         shop.discard().await;
     }

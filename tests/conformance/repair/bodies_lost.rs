@@ -1,9 +1,9 @@
 //! D37: large bodies that are missing, among rows of one run.
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{Definitions, ServiceOptions};
-use pocket_broker::store::{Key, Mode, Range, StoreName};
-use pocket_broker::{Extent, FailedFilter, PendingFilter, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{Definitions, ServiceOptions};
+use pocket_broker::engine::store::{Key, Mode, Range, StoreName};
+use pocket_broker::engine::{Extent, FailedFilter, PendingFilter, RowFilter};
 
 use super::super::support::shop::{Shop, begin, dialog_of, keyed, receive};
 use super::super::support::transact;
@@ -15,7 +15,10 @@ async fn send(shop: &Shop, handle: &str, texts: &[&str]) {
         let size = if text.starts_with("large") { 70_000.0 } else { 10.0 };
         shop.message_of("Note", Body { value: Value::from(*text).into(), packing: 0, size })
     });
-    shop.broker.send(vec![handle.into()], messages.collect(), None).await.expect("the messages can be sent");
+    shop.broker
+        .send(vec![handle.into()], messages.collect(), Default::default())
+        .await
+        .expect("the messages can be sent");
 }
 
 /// Deletes large bodies by their places in the order of the store.
@@ -98,7 +101,7 @@ async fn a_row_with_a_missing_body_is_quarantined_from_the_middle_of_a_lane(shop
     let large = |text: &str| shop.message_of("DEFAULT", Body { size: 70_000.0, ..Body::small(text.into()) });
     for texts in [&["m0", "m1", "m2"][..], &["m3"], &["m4"]] {
         let messages = texts.iter().copied().map(large).collect();
-        shop.broker.enqueue("kitchen", messages, keyed("k"), None).await.expect("they can be enqueued");
+        shop.broker.enqueue("kitchen", messages, keyed("k")).await.expect("they can be enqueued");
     }
     lose(shop, &[1, 3]).await;
     assert_eq!(bodies(shop, RowFilter::default()).await, ["m0", "m2", "m4"]);
@@ -115,7 +118,7 @@ async fn an_unreadable_run_is_quarantined_from_the_middle_of_a_lane(shop: &Shop)
     }
     break_record(shop, StoreName::Messages, 1).await;
     let of_key = PendingFilter { key: Some("k".into()), ..PendingFilter::default() };
-    let pending = shop.broker.pending("kitchen", &of_key, None, Extent::All).await.expect("it can be listed");
+    let pending = shop.broker.pending("kitchen", &of_key, None, None, Extent::All).await.expect("it can be listed");
     assert_eq!((pending.rows.len(), shop.queue("kitchen").await.ready), (3, 2), "one has failed");
     raw(shop, "kitchen").await;
     shop.assert_sound().await;

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Direction, Fault, Key, Mode, Operation, Range, StoreName};
-use pocket_broker::{BeginDialog, EndpointFilter, Extent, ReceiveOptions, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Direction, Fault, Key, Mode, Operation, Range, StoreName};
+use pocket_broker::engine::{BeginDialog, EndpointFilter, Extent, ReceiveOptions, RowFilter};
 
 use super::super::support::shop::{Dialog, Shop, begin, keyed, named, receive, refused, show_all, to_kitchen, top_of};
 use super::super::support::transact;

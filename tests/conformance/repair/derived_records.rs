@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::store::{Key, Mode, Range, StoreName};
-use pocket_broker::{BeginDialog, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::store::{Key, Mode, Range, StoreName};
+use pocket_broker::engine::{BeginDialog, RowFilter};
 
 use super::super::support::shop::{Shop, dialog_of, keyed, named, to_kitchen};
 use super::super::support::transact;
@@ -98,9 +98,9 @@ async fn d37_unreadable_lookups_of_lanes_and_reused_dialogs_are_rebuilt(shop: &S
     // Another tab: this one remembers its lanes.
     let tab = shop.another_tab().await;
     let message = shop.message("DEFAULT", "m1");
-    tab.enqueue("kitchen", vec![message], keyed("k"), None).await.expect("it can be enqueued");
+    tab.enqueue("kitchen", vec![message], keyed("k")).await.expect("it can be enqueued");
     assert_eq!(tab.begin_dialog(reused()).await.expect("it is there").handle, begun.handle);
-    tab.enqueue("kitchen", vec![shop.message("DEFAULT", "y")], keyed("other"), None).await.expect("it can be enqueued");
+    tab.enqueue("kitchen", vec![shop.message("DEFAULT", "y")], keyed("other")).await.expect("it can be enqueued");
     tab.close().await;
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 x", "0 DEFAULT 1 y"]);
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m0", "0 DEFAULT 1 m1"]);
@@ -118,7 +118,7 @@ async fn d37_a_repair_succeeds_although_it_meets_other_unreadable_records(shop: 
         break_record(shop, StoreName::Conversations, place).await;
     }
     let tab = shop.another_tab().await;
-    tab.enqueue("kitchen", vec![shop.message("DEFAULT", "m1")], keyed("k"), None).await.expect("it can be enqueued");
+    tab.enqueue("kitchen", vec![shop.message("DEFAULT", "m1")], keyed("k")).await.expect("it can be enqueued");
     tab.close().await;
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m0", "0 DEFAULT 1 m1"]);
     shop.assert_sound().await;
@@ -198,7 +198,7 @@ async fn d37_the_counters_of_an_unreadable_queue_record_are_rebuilt(shop: &Shop)
         break_record(shop, StoreName::Queues, queue).await;
         // One that comes later.
         let tab = shop.another_tab().await;
-        tab.send(vec![Rc::clone(&dialog.target)], vec![shop.message("Confirm", "r")], None)
+        tab.send(vec![Rc::clone(&dialog.target)], vec![shop.message("Confirm", "r")], Default::default())
             .await
             .expect("it can be sent");
         tab.queues().await.expect("they can be looked at");

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Key, Mode, Operation, Range, StoreName};
-use pocket_broker::{EndpointFilter, Extent, FailedFilter, Message, ReceiveOptions, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Key, Mode, Operation, Range, StoreName};
+use pocket_broker::engine::{EndpointFilter, Extent, FailedFilter, Message, ReceiveOptions, RowFilter};
 
 use super::super::support::shop::{Shop, begin, keyed, named, receive, refused, send, show_all, top_of};
 use super::super::support::transact;
@@ -248,7 +248,7 @@ async fn d37_a_message_whose_body_is_missing_is_quarantined_and_the_next_is_rece
     shop.assert_sound().await;
     for (name, size) in [("first", 10.0), ("second", 70_000.0)] {
         let body = Body { value: Value::from(name).into(), packing: 0, size };
-        let options = pocket_broker::TimerOptions { name: name.into(), body };
+        let options = pocket_broker::engine::TimerOptions { name: name.into(), body };
         shop.broker.begin_conversation_timer(&dialog.initiator, Some(0.0), options).await.expect("it can be begun");
     }
     assert_eq!(shop.pass(0.0).await, 2);

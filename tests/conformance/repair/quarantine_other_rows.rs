@@ -1,9 +1,9 @@
 //! D37: rows that can't be read, and are not the next to be received: retained ones, copies, and what waits outside.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::{Definitions, QueueOptions, ServiceOptions, Status};
-use pocket_broker::store::StoreName;
-use pocket_broker::{Extent, FailedFilter, RowFilter};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::{Definitions, QueueOptions, ServiceOptions, Status};
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{Extent, FailedFilter, RowFilter};
 
 use super::super::support::shop::{Shop, archived, begin, dialog_of, show_all};
 use super::quarantine::{break_record, failed, raw};

@@ -1,10 +1,10 @@
 //! D37: what everything else hangs on. Ids that were seen, numbers that are given once, records of queues, definitions.
 
-use pocket_broker::body::Value;
-use pocket_broker::definitions::{Definitions, PriorityRule, QueueOptions, ServiceOptions, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Key, Mode, StoreName};
-use pocket_broker::{Broker, Delay, EndpointFilter, EnqueueOptions, Extent, RowFilter, Rows};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::definitions::{Definitions, PriorityRule, QueueOptions, ServiceOptions, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Key, Mode, StoreName};
+use pocket_broker::engine::{Broker, Delay, EndpointFilter, EnqueueOptions, Extent, RowFilter, Rows};
 
 use super::super::support::shop::{
     Shop, archived, begin, definitions, dialog_of, keyed, refused, show_all, to_kitchen, top_of,
@@ -78,8 +78,10 @@ async fn d37_a_damaged_numbers_record_is_rebuilt_without_reusing_a_number(shop: 
         let begun = tab.begin_dialog(to_kitchen()).await.expect("there is a number for it");
         let known = |handle: &str| ends.iter().any(|end| *end.conversation_handle == *handle);
         assert!(!known(&begun.handle), "a new one");
-        tab.send(vec![begun.handle.clone()], vec![shop.message("Order", "after")], None).await.expect("it can be sent");
-        tab.enqueue("kitchen", vec![shop.message("DEFAULT", "after")], keyed("new"), None).await.expect("it is taken");
+        tab.send(vec![begun.handle.clone()], vec![shop.message("Order", "after")], Default::default())
+            .await
+            .expect("it can be sent");
+        tab.enqueue("kitchen", vec![shop.message("DEFAULT", "after")], keyed("new")).await.expect("it is taken");
         tab.define(one_more(round)).await.expect("there are numbers for them");
         tab.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
         tab.close().await;
@@ -150,13 +152,15 @@ async fn d37_a_missing_queue_record_is_rebuilt(shop: &Shop) {
     for queue in 1..=4u32 {
         replace(shop, StoreName::Queues, queue, None).await;
         let tab = shop.another_tab().await;
-        tab.send(vec![dialog.initiator.clone()], vec![shop.message("Note", "n")], None).await.expect("it can be sent");
+        tab.send(vec![dialog.initiator.clone()], vec![shop.message("Note", "n")], Default::default())
+            .await
+            .expect("it can be sent");
         tab.queues().await.expect("they can be looked at");
         tab.close().await;
         shop.assert_sound().await;
     }
     let after = shop.broker.queues().await.expect("they can be looked at");
-    let ready = |queues: &[pocket_broker::QueueInfo]| queues.iter().map(|queue| queue.ready).sum::<u64>();
+    let ready = |queues: &[pocket_broker::engine::QueueInfo]| queues.iter().map(|queue| queue.ready).sum::<u64>();
     assert_eq!(ready(&after), ready(&before) + 4);
     shop.switch("house", Status::On).await;
     assert_eq!(shop.receive("house").await, ["0 Order 0 held"]);
@@ -197,10 +201,11 @@ async fn d37_an_unreadable_message_type_contract_or_priority_can_be_defined_agai
     }
     let tab = shop.another_tab().await;
     let note = || vec![shop.message("Note", "n")];
-    let refusal = tab.send(vec![dialog.initiator.clone()], note(), None).await.expect_err("nobody knows that type");
+    let refusal =
+        tab.send(vec![dialog.initiator.clone()], note(), Default::default()).await.expect_err("nobody knows that type");
     assert!(matches!(refusal.code(), ErrorCode::MessageTypeNotFound | ErrorCode::ContractNotFound), "{refusal}");
     tab.define(all()).await.expect("they can be defined again");
-    tab.send(vec![dialog.initiator.clone()], note(), None).await.expect("as before");
+    tab.send(vec![dialog.initiator.clone()], note(), Default::default()).await.expect("as before");
     let begun = tab.begin_dialog(to_kitchen()).await.expect("as before");
     let rated = tab.info(&begun.handle).await.expect("it can be asked for").expect("it is there");
     assert_eq!(rated.priority, 7);
@@ -217,7 +222,7 @@ async fn d37_an_unreadable_queue_or_service_definition_fails_the_open_and_is_nam
         let before = replace(shop, StoreName::Definitions, key(), Some(Value::from("garbage"))).await;
         let error = shop.try_another_tab().await.expect_err("it can't be opened");
         assert_eq!((error.code(), detail(&error, what).as_deref()), (ErrorCode::StorageCorrupt, Some(name)));
-        assert!(error.to_string().contains("deleteBroker"), "it says what to do: {error}");
+        assert!(error.to_string().contains("delete the broker"), "it says what to do: {error}");
         assert!(error.to_string().contains(name), "and names it: {error}");
         replace(shop, StoreName::Definitions, key(), Some(before)).await;
     }

@@ -3,9 +3,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::store::{Mode, Range, StoreName};
-use pocket_broker::{BeginDialog, Broker, Delay, EnqueueOptions, Extent, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::store::{Mode, Range, StoreName};
+use pocket_broker::engine::{BeginDialog, Broker, Delay, EnqueueOptions, Extent, RowFilter};
 
 use super::super::support::chance::{Chance, rounds};
 use super::super::support::host::block_on;
@@ -41,7 +41,7 @@ async fn fill(shop: &Shop) -> Vec<Rc<str>> {
     shop.timer_of(&begun.handle, 1_000.0, "timer").await;
     broker.set_group_state(&begun.handle, Body::small("state".into())).await.expect("it is set");
     let later = vec![shop.message("Note", "later"), shop.message("Note", "too")];
-    broker.send_later(vec![begun.handle], later, Delay::After(1_000.0), None).await.expect("they wait");
+    broker.send(vec![begun.handle], later, Delay::After(1_000.0).into()).await.expect("they wait");
     shop.enqueue_as("house", "job", once()).await;
     let outgoing = broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("it begins");
     shop.send_many(&outgoing.handle, "Order", 0..2).await;
@@ -110,12 +110,12 @@ async fn look(broker: &Broker) {
 async fn work(shop: &Shop, broker: &Broker, handles: &[Rc<str>]) {
     _ = broker.begin_dialog(reused()).await;
     for options in [once(), keyed("key")] {
-        _ = broker.enqueue("house", vec![shop.message("DEFAULT", "job")], options, None).await;
+        _ = broker.enqueue("house", vec![shop.message("DEFAULT", "job")], options).await;
     }
     _ = broker.deliver(vec![Far::begins(shop, 1).message(1, "Note", "gap").given()], Default::default()).await;
     for handle in handles {
         _ = broker.get_group_state(handle).await;
-        _ = broker.send(vec![Rc::clone(handle)], vec![shop.message("Note", "more")], None).await;
+        _ = broker.send(vec![Rc::clone(handle)], vec![shop.message("Note", "more")], Default::default()).await;
     }
     shop.clock().advance(2_000.0);
     _ = broker.poll().await;

@@ -3,9 +3,9 @@
 use std::pin::pin;
 
 use futures_util::future::{Either, join, select};
-use pocket_broker::body::Value;
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::store::{Direction, Fault, Mode, Operation, Range, Store, StoreName};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::store::{Direction, Fault, Mode, Operation, Range, Store, StoreName};
 
 use super::super::support::{Bench, detail, get, poll_once, put, transact};
 

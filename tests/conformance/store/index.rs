@@ -1,8 +1,8 @@
 //! The index `order` of the messages.
 
-use pocket_broker::body::Value;
-use pocket_broker::error::{Error, Result};
-use pocket_broker::store::{Direction, Key, Mode, Range, Source, Store, StoreName, Tx};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::{Error, Result};
+use pocket_broker::engine::store::{Direction, Key, Mode, Range, Source, Store, StoreName, Tx};
 
 use super::super::support::{Bench, show, transact};
 

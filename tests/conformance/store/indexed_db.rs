@@ -5,9 +5,9 @@ mod own_blobs;
 
 use std::rc::Rc;
 
-use pocket_broker::body::Value;
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::store::{
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::store::{
     Change, Direction, Durability, IndexedDbOptions, IndexedDbStore, Key, Mode, Range, Session, Store, StoreName,
     delete_database,
 };

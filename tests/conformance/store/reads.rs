@@ -1,8 +1,8 @@
 //! Keys, ranges, limits.
 
-use pocket_broker::body::Value;
-use pocket_broker::error::Result;
-use pocket_broker::store::{Bound, Direction, Key, Mode, Range, Store, StoreName, Tx};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::store::{Bound, Direction, Key, Mode, Range, Store, StoreName, Tx};
 
 use super::super::support::{Bench, get, put, show, transact};
 

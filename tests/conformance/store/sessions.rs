@@ -1,7 +1,7 @@
 //! `Session`: what `transact` builds on.
 
-use pocket_broker::error::{Error, Result};
-use pocket_broker::store::{Change, Key, Mode, Session, Store, StoreName};
+use pocket_broker::engine::error::{Error, Result};
+use pocket_broker::engine::store::{Change, Key, Mode, Session, Store, StoreName};
 
 use super::super::support::{Bench, detail, get, put, show};
 

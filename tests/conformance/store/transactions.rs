@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::pin::pin;
 
 use futures_util::future::{Either, join, join_all, select};
-use pocket_broker::body::Value;
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::store::{Key, Mode, Range, Store, StoreName};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::store::{Key, Mode, Range, Store, StoreName};
 
 use super::super::support::{Bench, get, poll_once, put, transact};
 

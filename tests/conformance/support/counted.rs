@@ -5,9 +5,9 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
-use pocket_broker::body::Value;
-use pocket_broker::error::Result;
-use pocket_broker::store::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::store::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
 
 use super::host::tick;
 

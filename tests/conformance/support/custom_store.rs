@@ -6,10 +6,10 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use pocket_broker::clock::Clock;
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::store::Faults;
-use pocket_broker::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::store::Faults;
+use pocket_broker::engine::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 
 use super::host::{ManualClock, tick};
 
@@ -181,7 +181,7 @@ impl Elsewhere {
             destination: "kitchen".into(),
             time,
             properties: properties.map(|(name, value)| (name.into(), value.into())).to_vec(),
-            body: pocket_broker::body::Body::small(body.into()),
+            body: pocket_broker::engine::body::Body::small(body.into()),
             ..DelayedMessage::with_id(Rc::clone(&id))
         };
         let order = inner.stored;

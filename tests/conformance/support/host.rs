@@ -8,10 +8,10 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, join, select};
-use pocket_broker::clock::{Clock, RealTime, Timer};
-use pocket_broker::ids::Ids;
-use pocket_broker::store::Store;
-use pocket_broker::{Host, Notification, POLLER_IDLE, Sharing};
+use pocket_broker::engine::clock::{Clock, RealTime, Timer};
+use pocket_broker::engine::ids::Ids;
+use pocket_broker::engine::store::Store;
+use pocket_broker::engine::{Host, Notification, POLLER_IDLE, Sharing};
 
 use super::chance::Chance;
 use super::locks::OriginLocks;
@@ -125,7 +125,7 @@ impl Timer for ManualTimer {
     fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
         let (wake, woken) = oneshot::channel();
         #[cfg(not(target_arch = "wasm32"))]
-        if self.at_once.get() && ms == pocket_broker::LOCK_TIMEOUT {
+        if self.at_once.get() && ms == pocket_broker::engine::LOCK_TIMEOUT {
             return std::future::ready(()).boxed_local();
         }
         self.sleepers.borrow_mut().push(Sleeper { length: ms, left: ms.min(f64::MAX), wake });
@@ -193,7 +193,7 @@ pub(crate) fn host(store: Rc<dyn Store>, seed: u64) -> TestHost {
         ids: ids(seed),
         sharing: Sharing::Locks(Rc::new(locks.of_tab(seed))),
         pulse: RealTime { clock: Rc::<ManualClock>::clone(&clock), timer: Rc::new(pulse_timer) },
-        delayed: pocket_broker::DelayedSettings::default(),
+        delayed: pocket_broker::engine::DelayedSettings::default(),
         delayed_store: None,
         is_hidden: Rc::new(|| false),
         spawn: Rc::new(spawn),

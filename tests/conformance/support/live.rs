@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use pocket_broker::error::Result;
-use pocket_broker::{Broker, Extent, MessageOutcome, PendingFilter, PendingMessage, PendingState};
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::{Broker, Extent, MessageOutcome, PendingFilter, PendingMessage, PendingState};
 
 /// A list with its version.
 type Versioned<T> = (Vec<T>, Vec<f64>);
@@ -35,7 +35,7 @@ impl LiveLists {
 
     /// Panics unless the updated lists, of all and of the ready messages, equal new ones.
     pub(crate) async fn check(&self, broker: &Broker, queue: &str) -> Result<()> {
-        let fresh = broker.pending(queue, &PendingFilter::default(), None, Extent::All).await?.rows;
+        let fresh = broker.pending(queue, &PendingFilter::default(), None, None, Extent::All).await?.rows;
         for state in [None, Some(PendingState::Ready)] {
             let wanted =
                 Vec::from_iter(fresh.iter().filter(|row| state.is_none_or(|state| row.state == state)).map(show));

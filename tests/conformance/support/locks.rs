@@ -7,7 +7,7 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use pocket_broker::{Guard, Locks};
+use pocket_broker::engine::{Guard, Locks};
 
 /// A lock that is held: by which tab, as which of all that were ever taken, and who waits for it.
 #[derive(Debug)]

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::message::system;
-use pocket_broker::{
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::message::system;
+use pocket_broker::engine::{
     Acknowledgement, Broker, ConversationInfo, DeliverContext, Delivery, EndpointFilter, GivenBody, GivenEnvelope,
 };
 

@@ -4,14 +4,14 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::clock::RealTime;
-use pocket_broker::conversation::State;
-use pocket_broker::definitions::{Definitions, QueueOptions, SentBy, ServiceOptions, Status, Validation};
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::message::system;
-use pocket_broker::store::{Faults, Key, Mode, Range, Store, StoreName, Tx};
-use pocket_broker::{
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::clock::RealTime;
+use pocket_broker::engine::conversation::State;
+use pocket_broker::engine::definitions::{Definitions, QueueOptions, SentBy, ServiceOptions, Status, Validation};
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::message::system;
+use pocket_broker::engine::store::{Faults, Key, Mode, Range, Store, StoreName, Tx};
+use pocket_broker::engine::{
     BeginDialog, Broker, ConversationInfo, DelayedSettings, EndOptions, EndResult, Endpoint, EndpointFilter,
     EnqueueOptions, Extent, Message, Notification, OutgoingMessage, QueueInfo, ReceiveOptions, RowFilter, Rows,
     Sharing, TimerOptions, Transaction, TransmissionRow,
@@ -95,7 +95,7 @@ impl Shop {
     }
 
     pub(crate) async fn assert_sound(&self) {
-        let found = pocket_broker::audit(&*self.store).await.expect("the database can be read");
+        let found = pocket_broker::engine::audit(&*self.store).await.expect("the database can be read");
         assert!(found.is_empty(), "the audit found:\n{}", found.join("\n"));
     }
 
@@ -309,7 +309,10 @@ impl Shop {
     }
 
     pub(crate) async fn try_send(&self, handle: &str, message_type: &str, body: &str) -> Result<()> {
-        self.broker.send(vec![handle.into()], vec![self.message(message_type, body)], None).await
+        self.broker
+            .send(vec![handle.into()], vec![self.message(message_type, body)], Default::default())
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn send(&self, handle: &str, message_type: &str, body: &str) {
@@ -320,7 +323,7 @@ impl Shop {
     pub(crate) async fn send_large(&self, handle: &str, body: &str) {
         let body = Body { value: Value::from(body).into(), packing: 0, size: 70_000.0 };
         self.broker
-            .send(vec![handle.into()], vec![self.message_of("Note", body)], None)
+            .send(vec![handle.into()], vec![self.message_of("Note", body)], Default::default())
             .await
             .expect("the message can be sent");
     }
@@ -328,7 +331,7 @@ impl Shop {
     /// Numbered messages in one call: "0", "1" …
     pub(crate) async fn send_many(&self, handle: &str, message_type: &str, numbers: std::ops::Range<usize>) {
         let messages = numbers.map(|number| self.message(message_type, &number.to_string())).collect();
-        self.broker.send(vec![handle.into()], messages, None).await.expect("the messages can be sent");
+        self.broker.send(vec![handle.into()], messages, Default::default()).await.expect("the messages can be sent");
     }
 
     pub(crate) fn message(&self, message_type: &str, body: &str) -> OutgoingMessage {
@@ -339,8 +342,13 @@ impl Shop {
         OutgoingMessage { message_type: message_type.into(), id: self.host.host.ids.uuid(), headers: None, body }
     }
 
+    /// Returns the id of the earlier message, if this one is a duplicate.
     pub(crate) async fn try_enqueue(&self, queue: &str, body: &str, options: EnqueueOptions) -> Result<Option<Uuid>> {
-        self.broker.enqueue(queue, vec![self.message("DEFAULT", body)], options, None).await
+        let message = self.message("DEFAULT", body);
+        // A delayed message keeps only the end of its id.
+        let end = |id: &Uuid| id.as_u128() & 0xffff_ffff;
+        let own = end(&message.id);
+        Ok(self.broker.enqueue(queue, vec![message], options).await?.into_iter().find(|id| end(id) != own))
     }
 
     /// Without a key.
@@ -361,7 +369,7 @@ impl Shop {
     /// Numbered messages in one call: "0", "1" …
     pub(crate) async fn enqueue_many(&self, queue: &str, numbers: std::ops::Range<usize>, options: EnqueueOptions) {
         let messages = numbers.map(|number| self.message("DEFAULT", &number.to_string())).collect();
-        self.broker.enqueue(queue, messages, options, None).await.expect("the messages can be enqueued");
+        self.broker.enqueue(queue, messages, options).await.expect("the messages can be enqueued");
     }
 
     pub(crate) async fn receive(&self, queue: &str) -> Vec<String> {
@@ -505,7 +513,7 @@ pub(crate) fn top_of(top: u32) -> ReceiveOptions {
 
 pub(crate) fn with_error(code: f64, description: &str) -> EndOptions {
     EndOptions {
-        error: Some(pocket_broker::EndError { code, description: description.into() }),
+        error: Some(pocket_broker::engine::EndError { code, description: description.into() }),
         ..EndOptions::default()
     }
 }
@@ -578,7 +586,10 @@ pub(crate) async fn send(
     message_type: &str,
     body: &str,
 ) -> Result<(), Error> {
-    transaction.send(vec![Rc::clone(handle)], vec![shop.message(message_type, body)]).await
+    transaction
+        .send(vec![Rc::clone(handle)], vec![shop.message(message_type, body)], Default::default())
+        .await
+        .map(drop)
 }
 
 /// Begins a transaction.

@@ -7,8 +7,8 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use pocket_broker::error::{Error, Result};
-use pocket_broker::{History, MessageEnvelope, Refusal, Report, SendResult, Transport};
+use pocket_broker::engine::error::{Error, Result};
+use pocket_broker::engine::{History, MessageEnvelope, Refusal, Report, SendResult, Sending, Transport};
 
 use super::shop::{short, show_body};
 
@@ -100,31 +100,28 @@ impl Wire {
 }
 
 impl Transport for Wire {
-    fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>> {
+    fn send(&self, envelopes: Vec<MessageEnvelope>, _: History) -> Sending {
         let count = envelopes.len();
         self.calls.borrow_mut().push(envelopes);
         let told = self.told.borrow_mut().pop_front().or_else(|| self.always.borrow().clone());
-        match told.unwrap_or(Told::Each(acknowledged())) {
+        let results = match told.unwrap_or(Told::Each(acknowledged())) {
             Told::Each(result) => std::future::ready(Ok(vec![result; count])).boxed_local(),
             Told::These(results) => std::future::ready(Ok(results)).boxed_local(),
             Told::Fails(reason) => std::future::ready(Err(Error::invalid_argument("wire", reason))).boxed_local(),
             Told::Hangs => std::future::pending().boxed_local(),
             Told::Waits => self.wait_for(acknowledged(), count),
             Told::WaitsFor(result) => self.wait_for(result, count),
-        }
+        };
+        results.map(|results| Ok((results?, Report::default()))).boxed_local()
     }
 
     fn takes_early(&self) -> bool {
         self.takes_early
     }
 
-    fn send_early(
-        &self,
-        envelopes: Vec<MessageEnvelope>,
-        history: History,
-    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
+    fn send_early(&self, envelopes: Vec<MessageEnvelope>, history: History) -> Sending {
         self.early.borrow_mut().extend(envelopes.iter().map(|envelope| envelope.sequence));
-        self.send_with_history(envelopes, history)
+        self.send(envelopes, history)
     }
 
     fn is_slow(&self) -> bool {

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::message::system;
-use pocket_broker::{Reply, SendResult, Transmitted};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::message::system;
+use pocket_broker::engine::{Reply, SendResult, Transmitted};
 
 use super::super::support::custom_store::settle;
 use super::super::support::shop::Shop;

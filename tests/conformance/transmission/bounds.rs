@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use futures_util::future::join_all;
-use pocket_broker::body::Body;
-use pocket_broker::store::{Operation, StoreName};
-use pocket_broker::{Extent, SendResult};
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::store::{Operation, StoreName};
+use pocket_broker::engine::{Extent, SendResult};
 
 use super::super::support::custom_store::settle;
 use super::super::support::remote::{Far, deliver_one};
@@ -31,7 +31,7 @@ async fn pages(shop: &Shop) -> Vec<usize> {
 #[apply(mount)]
 async fn the_queue_is_read_in_pages(shop: &Shop) {
     let local = shop.order("m0").await;
-    shop.switch("kitchen", pocket_broker::definitions::Status::Off).await;
+    shop.switch("kitchen", pocket_broker::engine::definitions::Status::Off).await;
     shop.send_many(&local.initiator, "Note", 0..300).await;
     for numbers in [300..512, 512..800] {
         shop.send_many(&far(shop, "Elsewhere").await, "Order", numbers).await;
@@ -45,7 +45,7 @@ async fn the_queue_is_read_in_pages(shop: &Shop) {
 async fn a_page_ends_after_four_mebibytes(shop: &Shop) {
     let large = |_| shop.message_of("Note", Body { size: 2_097_152.0, ..Body::small("large".into()) });
     let to = vec![far(shop, "Elsewhere").await];
-    shop.broker.send(to, (0..3).map(large).collect(), None).await.expect("it can be sent");
+    shop.broker.send(to, (0..3).map(large).collect(), Default::default()).await.expect("it can be sent");
     assert_eq!(pages(shop).await, [2, 1]);
     assert_eq!(shop.outside().await, ["Note 0 large", "Note 1 large", "Note 2 large"]);
 }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::SendResult;
+use pocket_broker::engine::SendResult;
 
 use super::super::support::custom_store::settle;
 use super::super::support::remote::{Far, deliver, deliver_one};
@@ -52,31 +52,6 @@ async fn the_rest_follows_once_the_first_message_is_accepted(shop: &Shop) {
 }
 
 #[apply(mount)]
-async fn early_messages_go_again_at_once_to_a_broker_that_refuses_them(shop: &Shop) {
-    let (wire, _) = queuing(shop);
-    let (handle, target) = begun(shop, &wire).await;
-    shop.send(&handle, "Note", "m1").await;
-    settle().await;
-    deliver_one(shop, target.acknowledges(0).with("refusesEarly", true)).await;
-    settle().await;
-    assert_eq!(wire.calls(), [["Note 1 m1"], ["Note 1 m1"]]);
-    assert_eq!(wire.early(), [1], "the second time it is an ordinary message");
-}
-
-#[apply(mount)]
-async fn they_do_so_if_its_acknowledgement_comes_during_their_call(shop: &Shop) {
-    let (wire, _) = queuing(shop);
-    let (handle, target) = begun(shop, &wire).await;
-    wire.next(Told::WaitsFor(ACCEPTED));
-    shop.send(&handle, "Note", "m1").await;
-    settle().await;
-    deliver_one(shop, target.acknowledges(0).with("refusesEarly", true)).await;
-    wire.answer();
-    settle().await;
-    assert_eq!(wire.calls(), [["Note 1 m1"], ["Note 1 m1"]]);
-}
-
-#[apply(mount)]
 async fn early_messages_that_stay_unacknowledged_go_again_after_ten_minutes(shop: &Shop) {
     let (wire, _) = queuing(shop);
     let (handle, target) = begun(shop, &wire).await;
@@ -89,6 +64,23 @@ async fn early_messages_that_stay_unacknowledged_go_again_after_ten_minutes(shop
     shop.pass(0.0).await;
     settle().await;
     assert_eq!(wire.calls(), [["Note 1 m1"]]);
+    assert_eq!(wire.early(), [1], "the second time it is an ordinary message");
+}
+
+#[apply(mount)]
+async fn they_do_so_if_the_acknowledgement_comes_during_their_call(shop: &Shop) {
+    let (wire, _) = queuing(shop);
+    let (handle, target) = begun(shop, &wire).await;
+    wire.next(Told::WaitsFor(ACCEPTED));
+    shop.send(&handle, "Note", "m1").await;
+    settle().await;
+    deliver_one(shop, target.acknowledges(0)).await;
+    wire.answer();
+    settle().await;
+    pass(shop, 10.0 * MINUTE).await;
+    shop.pass(0.0).await;
+    settle().await;
+    assert_eq!(wire.calls(), [["Note 1 m1"], ["Note 1 m1"]]);
 }
 
 #[apply(mount)]

@@ -2,9 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{DelayedSettings, ElectionMessage, RoleKind, SendResult, Transmitted};
+use pocket_broker::engine::Notification;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{DelayedSettings, ElectionMessage, RoleKind, SendResult, Transmitted};
 
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, refused};
@@ -34,7 +35,7 @@ async fn close_abandons_a_transport_call_and_keeps_the_message_queued(shop: &Sho
     tab.route("Elsewhere", Rc::new(wire.clone()), 50).expect("there is none yet");
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
-    tab.on_outgoing();
+    tab.on_notification(&Notification { outgoing: true, ..Default::default() });
     settle().await;
     assert_eq!(wire.waiting(), 1);
     tab.close().await;
@@ -54,7 +55,7 @@ async fn transmission_resumes_at_the_first_unacknowledged_message_after_a_reload
     tab.route("Elsewhere", Rc::new(before.clone()), 2).expect("there is none yet");
     let handle = far(shop, "Elsewhere").await;
     shop.send_many(&handle, "Order", 0..6).await;
-    tab.on_outgoing();
+    tab.on_notification(&Notification { outgoing: true, ..Default::default() });
     settle().await;
     assert_eq!(before.calls(), [vec!["Order 0 0"], vec!["Order 1 1", "Order 2 2"]]);
     tab.close().await;
@@ -109,13 +110,16 @@ async fn d34_a_hidden_leader_gives_up_its_role_only_after_its_call_returns(shop:
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
     shop.send(&handle, "Note", "m2").await;
-    tab.on_outgoing();
+    tab.on_notification(&Notification { outgoing: true, ..Default::default() });
     settle().await;
     assert_eq!(theirs.calls(), [["Order 0 m1"]]);
     let ours = wire(shop, "Elsewhere");
     settle().await;
     shop.hide(2, true);
-    tab.on_election_message(&ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Wanted });
+    tab.on_notification(&Notification {
+        role: Some(ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Wanted }),
+        ..Default::default()
+    });
     settle().await;
     assert!(ours.calls().is_empty(), "its answer is waited for");
     theirs.answer();
@@ -143,7 +147,10 @@ async fn d34_a_leader_that_is_asked_for_its_role_sends_what_it_has_picked(shop: 
     theirs.answer();
     shop.faults.holding().await;
     shop.hide(2, true);
-    tab.on_election_message(&ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Wanted });
+    tab.on_notification(&Notification {
+        role: Some(ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Wanted }),
+        ..Default::default()
+    });
     shop.faults.release();
     settle().await;
     assert_eq!(theirs.calls(), [["Order 0 0"], ["Order 1 1"]]);
@@ -160,7 +167,7 @@ async fn d34_only_one_of_two_contexts_with_the_same_route_transmits(shop: &Shop)
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
     settle().await;
-    tab.on_outgoing();
+    tab.on_notification(&Notification { outgoing: true, ..Default::default() });
     settle().await;
     assert_eq!((first.calls().len(), second.calls().len()), (1, 0));
     first.answer();

@@ -1,9 +1,9 @@
 //! Messages for far services that can't go out: they wait, and say why.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{FailedFilter, SendResult, Transmitted};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{FailedFilter, SendResult, Transmitted};
 
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, dialog_of};
@@ -223,7 +223,7 @@ async fn l15_next_due_and_poll_include_transmission_retries(shop: &Shop) {
     wire.always(Told::Each(SendResult::Retry { after: Some(5_000.0), reason: "away".into() }));
     settle().await;
     assert_eq!(next().await, Some(shop.clock().now() + 5_000.0));
-    assert_eq!(shop.records_in(pocket_broker::store::StoreName::Due).await, 1);
+    assert_eq!(shop.records_in(pocket_broker::engine::store::StoreName::Due).await, 1);
     wire.calls();
     shop.clock().advance(5_000.0);
     assert_eq!(shop.broker.poll().await.expect("it can be done"), 0);

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::Value;
-use pocket_broker::store::{Mode, Range, StoreName};
-use pocket_broker::{DeliverContext, Delivery, Refusal, SendResult};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::store::{Mode, Range, StoreName};
+use pocket_broker::engine::{DeliverContext, Delivery, Refusal, SendResult};
 
 use super::super::repair::quarantine::failed;
 use super::super::support::custom_store::settle;
@@ -138,7 +138,7 @@ async fn a_refusal_becomes_an_error_that_a_broker_accepts(shop: &Shop) {
         wire.next(Told::Each(SendResult::Refused(refusal)));
         begun(shop).await;
         settle().await;
-        let body = pocket_broker::GivenBody::Fine(wire.envelopes()[1][0].body.clone());
+        let body = pocket_broker::engine::GivenBody::Fine(wire.envelopes()[1][0].body.clone());
         assert_eq!(deliver_one(shop, Far::begins(shop, 1).error(1, 1).with_body(body)).await, "repeated, 1");
     }
 }

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::Value;
-use pocket_broker::definitions::Status;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Faults, Operation, StoreName};
-use pocket_broker::{BeginDialog, DeliverContext, GivenBody, RowFilter, SendResult};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Faults, Operation, StoreName};
+use pocket_broker::engine::{BeginDialog, DeliverContext, GivenBody, RowFilter, SendResult};
 
 use super::super::support::custom_store::settle;
 use super::super::support::remote::{FAR, Far, Made, STRANGER, deliver, deliver_one, deliver_to};

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::definitions::ServiceChange;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::StoreName;
-use pocket_broker::{EndResult, GivenBody, SendResult};
+use pocket_broker::engine::definitions::ServiceChange;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{EndResult, GivenBody, SendResult};
 
 use super::super::support::custom_store::settle;
 use super::super::support::remote::{Far, deliver, deliver_one};
@@ -334,11 +334,12 @@ async fn a_closed_conversation_leaves_its_group(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     let (_, other) = begun(shop, 2).await;
     let group = shop.info(&other).await.expect("it is there").conversation_group_id;
-    let to = pocket_broker::Destination::Named(Rc::clone(&group));
+    let to = pocket_broker::engine::Destination::Named(Rc::clone(&group));
     shop.broker.move_conversation(&handle, to).await.expect("it can be moved");
     deliver_one(shop, far.end_dialog(1)).await;
     shop.end(&handle).await;
-    let groups = shop.broker.groups(None, None, pocket_broker::Extent::All).await.expect("they can be looked at");
+    let groups =
+        shop.broker.groups(None, None, pocket_broker::engine::Extent::All).await.expect("they can be looked at");
     let shown: Vec<_> = groups.rows.iter().map(|group| (&group.conversation_group_id, group.conversations)).collect();
     assert_eq!(shown, [(&group, 1)]);
     assert_ne!(shop.info(&handle).await.expect("it is shown").conversation_group_id, group);

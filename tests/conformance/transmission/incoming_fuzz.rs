@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::message::system;
-use pocket_broker::{DeliverContext, Delivery, GivenBody, GivenEnvelope, ReceiveOptions};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::message::system;
+use pocket_broker::engine::{DeliverContext, Delivery, GivenBody, GivenEnvelope, ReceiveOptions};
 
 use super::super::support::Bench;
 use super::super::support::chance::{Chance, rounds};
@@ -169,7 +169,7 @@ pub(crate) async fn run(chance: &mut Chance, seen: &mut [usize; 4]) {
             4..12 => shop.switch("kitchen", Status::On).await,
             _ => {}
         }
-        let found = pocket_broker::audit(&*shop.store).await.expect("the database can be read");
+        let found = pocket_broker::engine::audit(&*shop.store).await.expect("the database can be read");
         assert!(found.is_empty(), "round {round}: the audit found:\n{}", found.join("\n"));
         if chance.is_spent() {
             break;

@@ -1,8 +1,8 @@
 //! What is no envelope, or none that may come.
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::store::StoreName;
-use pocket_broker::{DeliverContext, GivenBody, GivenEnvelope};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{DeliverContext, GivenBody, GivenEnvelope};
 
 use super::super::support::remote::{Far, Made, STRANGER, deliver, deliver_one, deliver_to};
 use super::super::support::shop::Shop;
@@ -41,7 +41,7 @@ async fn d30_a_malformed_envelope_is_refused_with_a_specific_reason(shop: &Shop)
         (message().sized(4_194_305.0), "too large"),
         (message().with_body(GivenBody::TooLarge(5_000_000.0)), "too large"),
         (message().with_body(GivenBody::Malformed("`body` is a knot".into())), "malformed: `body` is a knot"),
-        (far.message(0, pocket_broker::message::system::DIALOG_TIMER, ""), "dialog timer"),
+        (far.message(0, pocket_broker::engine::message::system::DIALOG_TIMER, ""), "dialog timer"),
         (far.end_dialog(0), "malformed: a conversation does not begin"),
         (far.error(0, 42), "malformed: a conversation does not begin"),
         (far.error(0, 0), "malformed: `body`"),

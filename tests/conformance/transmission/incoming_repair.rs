@@ -1,8 +1,8 @@
 //! D37: records that can't be read, of conversations with other brokers.
 
-use pocket_broker::body::Value;
-use pocket_broker::store::{Key, Mode, Range, StoreName};
-use pocket_broker::{FailedFilter, RowFilter};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::store::{Key, Mode, Range, StoreName};
+use pocket_broker::engine::{FailedFilter, RowFilter};
 
 use super::super::repair::quarantine::failed;
 use super::super::support::remote::{Far, deliver, deliver_one};

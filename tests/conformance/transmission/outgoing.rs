@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::EndOptions;
-use pocket_broker::body::Value;
-use pocket_broker::definitions::{Definitions, PriorityRule};
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::EndOptions;
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::definitions::{Definitions, PriorityRule};
+use pocket_broker::engine::error::ErrorCode;
 
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, dialog_of, refused};
@@ -52,8 +52,8 @@ async fn rows_leave_when_they_are_acknowledged(shop: &Shop) {
         (stats.counts.transmitted, stats.gauges.transmission_queued, stats.gauges.oldest_transmission),
         (4, 0, None)
     );
-    assert_eq!(shop.records_in(pocket_broker::store::StoreName::Messages).await, 0);
-    assert_eq!(shop.records_in(pocket_broker::store::StoreName::Turns).await, 0);
+    assert_eq!(shop.records_in(pocket_broker::engine::store::StoreName::Messages).await, 0);
+    assert_eq!(shop.records_in(pocket_broker::engine::store::StoreName::Turns).await, 0);
     let told: Vec<_> = shop.notices().into_iter().flat_map(|notice| notice.transmitted).collect();
     assert_eq!(told.len(), 4);
     assert!(told.iter().all(|(_, by)| *by == handle));
@@ -278,7 +278,9 @@ async fn an_end_is_transmitted_and_its_acknowledgement_removes_the_endpoint(shop
     settle().await;
     assert_eq!(wire.calls(), [["Order 0 m2"], ["Error 1 42"]]);
     assert_eq!((shop.outside().await.len(), shop.state(&handle).await), (0, ""));
-    for store in [pocket_broker::store::StoreName::Conversations, pocket_broker::store::StoreName::Members] {
+    for store in
+        [pocket_broker::engine::store::StoreName::Conversations, pocket_broker::engine::store::StoreName::Members]
+    {
         assert_eq!(shop.records_in(store).await, 0, "{store:?}");
     }
 }
@@ -297,7 +299,7 @@ async fn retained_copies_stay_after_acknowledgement_until_the_conversation_ends(
     assert_eq!(shop.outside().await, [""; 0]);
     shop.broker.end_conversation(&handle, EndOptions::default()).await.expect("it can be ended");
     settle().await;
-    assert_eq!(shop.records_in(pocket_broker::store::StoreName::Messages).await, 0);
+    assert_eq!(shop.records_in(pocket_broker::engine::store::StoreName::Messages).await, 0);
 }
 
 #[apply(mount)]
@@ -307,7 +309,7 @@ async fn a_large_body_is_transmitted_and_then_deleted(shop: &Shop) {
     shop.send_large(&handle, "large").await;
     settle().await;
     assert_eq!(wire.calls(), [["Note 0 large"]]);
-    assert_eq!(shop.records_in(pocket_broker::store::StoreName::Bodies).await, 0);
+    assert_eq!(shop.records_in(pocket_broker::engine::store::StoreName::Bodies).await, 0);
 }
 
 #[apply(mount)]
@@ -320,7 +322,7 @@ async fn an_envelope_carries_the_ids_addresses_lifetime_headers_and_body(shop: &
     message.headers = Some(Value::object(vec![("Trace", Value::from("17"))]).into());
     let id = message.id;
     shop.clock().advance(1_000.0);
-    shop.broker.send(vec![begun.handle], vec![message], None).await.expect("it can be sent");
+    shop.broker.send(vec![begun.handle], vec![message], Default::default()).await.expect("it can be sent");
     settle().await;
     let envelope = wire.envelopes().remove(0).remove(0);
     assert_eq!(envelope.message_id, id);

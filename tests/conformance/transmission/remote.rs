@@ -1,8 +1,8 @@
 //! A target service that is not here: rows wait for a route.
 
-use pocket_broker::definitions::{Definitions, ServiceOptions};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{BeginDialog, EndResult, RowFilter};
+use pocket_broker::engine::definitions::{Definitions, ServiceOptions};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{BeginDialog, EndResult, RowFilter};
 
 use super::super::support::shop::{Shop, archived, dialog_of, refused, to_kitchen};
 
@@ -26,7 +26,7 @@ async fn b92_messages_without_a_route_wait_with_a_status_that_names_the_service(
     assert!(rows[0].transmission_status.contains("Elsewhere"), "{}", rows[0].transmission_status);
     assert_eq!(
         shop.broker
-            .transmission_queue(Some(&handle), None, pocket_broker::Extent::All)
+            .transmission_queue(Some(&handle), None, pocket_broker::engine::Extent::All)
             .await
             .expect("it can be looked at")
             .rows
@@ -44,7 +44,7 @@ async fn a_retained_copy_and_its_row_to_transmit_are_one_record(shop: &Shop) {
     let handle = far(shop, "m1").await;
     assert_eq!(shop.rows("counter").await, ["3 Order 0 m1"]);
     assert_eq!(shop.outside().await, ["Order 0 m1"]);
-    assert_eq!(shop.records_in(pocket_broker::store::StoreName::Messages).await, 1);
+    assert_eq!(shop.records_in(pocket_broker::engine::store::StoreName::Messages).await, 1);
     shop.retain("counter", false).await;
     shop.send(&handle, "Note", "m2").await;
     assert_eq!(shop.rows("counter").await, ["3 Order 0 m1"]);
@@ -92,16 +92,19 @@ async fn end_with_cleanup_deletes_the_endpoint_and_its_unsent_messages(shop: &Sh
     shop.clean_up(&handle).await;
     let transaction = shop.broker.begin().expect("the broker is open");
     let begun = transaction.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
-    transaction.send(vec![begun.handle.clone()], vec![shop.message("Order", "x")]).await.expect("it may send");
+    transaction
+        .send(vec![begun.handle.clone()], vec![shop.message("Order", "x")], Default::default())
+        .await
+        .expect("it may send");
     transaction.end_conversation(&begun.handle, super::super::support::shop::cleanup()).await.expect("it can be ended");
     transaction.commit().await.expect("it commits");
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     shop.end(&begun.handle).await;
     assert_eq!(shop.outside().await, [""; 0], "d19: from SO nobody is told");
     for store in [
-        pocket_broker::store::StoreName::Conversations,
-        pocket_broker::store::StoreName::Messages,
-        pocket_broker::store::StoreName::Bodies,
+        pocket_broker::engine::store::StoreName::Conversations,
+        pocket_broker::engine::store::StoreName::Messages,
+        pocket_broker::engine::store::StoreName::Bodies,
     ] {
         assert_eq!(shop.records_in(store).await, 0, "{store:?}");
     }

@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::QueueOptions;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{EndOptions, EndResult, Extent, Message, ReceiveOptions, RowFilter, Rows};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{EndOptions, EndResult, Extent, Message, ReceiveOptions, RowFilter, Rows};
 
 use super::super::support::shop::{Dialog, Shop, archived, cleanup, refused, show_message, with_error};
 
@@ -152,7 +152,7 @@ async fn an_end_in_a_transaction_archives_its_uncommitted_retained_rows_too(shop
         transaction.receive("kitchen", top).await.expect("the queue is on");
         let big = Body { value: Value::from("r1").into(), packing: 0, size: 70_000.0 };
         transaction
-            .send(vec![dialog.target.clone()], vec![shop.message_of("Confirm", big)])
+            .send(vec![dialog.target.clone()], vec![shop.message_of("Confirm", big)], Default::default())
             .await
             .expect("it may send");
         let ended = transaction.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
@@ -180,7 +180,7 @@ async fn large_bodies_are_archived_whole(shop: &Shop) {
     let body = |name: &str, size| shop.message_of("Note", Body { value: Value::from(name).into(), packing: 2, size });
     let messages =
         vec![body("small", 10.0), body("large", 90_000.0), body("larger", 9_000_000.0), body("small too", 10.0)];
-    shop.broker.send(vec![dialog.initiator.clone()], messages, None).await.expect("they can be sent");
+    shop.broker.send(vec![dialog.initiator.clone()], messages, Default::default()).await.expect("they can be sent");
     shop.broker.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
     assert_eq!(
         shown(shop).await,
@@ -213,7 +213,10 @@ async fn retained_rows_can_be_compensated_newest_first_and_then_archived(shop: &
     assert_eq!(undone, ["undo drive", "undo load", "undo pack", "undo reserve"]);
     let transaction = shop.broker.begin().expect("the broker is open");
     for step in &undone {
-        transaction.send(vec![dialog.target.clone()], vec![shop.message("Note", step)]).await.expect("it may send");
+        transaction
+            .send(vec![dialog.target.clone()], vec![shop.message("Note", step)], Default::default())
+            .await
+            .expect("it may send");
     }
     transaction
         .end_conversation(&dialog.target, EndOptions { archive: Some(true), ..with_error(7.0, "could not drive") })

@@ -1,6 +1,6 @@
 //! The end of a conversation whose EndDialog or Error no function of a handler takes.
 
-use pocket_broker::{EndOptions, RowFilter};
+use pocket_broker::engine::{EndOptions, RowFilter};
 
 use super::super::support::shop::{Dialog, Shop, begin, named, receive, show_all, top_of};
 

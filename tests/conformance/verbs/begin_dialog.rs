@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::BeginDialog;
-use pocket_broker::definitions::{Definitions, ServiceOptions};
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::BeginDialog;
+use pocket_broker::engine::definitions::{Definitions, ServiceOptions};
+use pocket_broker::engine::error::ErrorCode;
 
 use super::super::support::shop::{Shop, dialog_of, refused, to_kitchen};
 
@@ -31,7 +31,7 @@ async fn begin_dialog_returns_the_services_contract_and_ids_of_the_dialog(shop: 
 #[apply(mount)]
 async fn b12_dialogs_have_handles_and_groups_of_their_own(shop: &Shop) {
     let (first, second) = (shop.begin().await, shop.begin().await);
-    let ids = |begun: &pocket_broker::ConversationInfo| {
+    let ids = |begun: &pocket_broker::engine::ConversationInfo| {
         [&begun.handle, &begun.conversation_id, &begun.group_id].map(Rc::clone)
     };
     let mut all: Vec<Rc<str>> = ids(&first).into_iter().chain(ids(&second)).collect();

@@ -1,6 +1,6 @@
 //! What the verbs cost, in reads and writes of storage.
 
-use pocket_broker::store::{Operation, StoreName};
+use pocket_broker::engine::store::{Operation, StoreName};
 
 use super::super::support::shop::{Shop, keyed, receive, refused};
 
@@ -73,7 +73,7 @@ async fn an_enqueue_finds_an_uncached_lane_with_one_lookup(shop: &Shop) {
     tab.queues().await.expect("they can be looked at");
     shop.faults.reset_counts();
     let message = vec![shop.message("DEFAULT", "m")];
-    tab.enqueue("kitchen", message, keyed("7"), None).await.expect("it can be enqueued");
+    tab.enqueue("kitchen", message, keyed("7")).await.expect("it can be enqueued");
     assert_cost(shop, 3, 3);
     assert_eq!(shop.faults.reads_of(StoreName::Members), 1);
     tab.close().await;
@@ -192,8 +192,11 @@ async fn opening_costs_the_same_at_any_database_size(shop: &Shop) {
 async fn a_refused_verb_writes_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.faults.reset_counts();
-    refused(shop.try_send(&dialog.initiator, "Confirm", "x").await, pocket_broker::error::ErrorCode::WrongDirection);
-    refused(shop.try_send("x", "Note", "x").await, pocket_broker::error::ErrorCode::ConversationNotFound);
+    refused(
+        shop.try_send(&dialog.initiator, "Confirm", "x").await,
+        pocket_broker::engine::error::ErrorCode::WrongDirection,
+    );
+    refused(shop.try_send("x", "Note", "x").await, pocket_broker::engine::error::ErrorCode::ConversationNotFound);
     assert_eq!(shop.receive("counter").await, [""; 0]);
     assert_eq!(shop.faults.writes(), 0);
 }

@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use futures_util::future::{join, join_all};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{EndOptions, ReceiveOptions};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{EndOptions, ReceiveOptions};
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, refused, show_all, top_of};
@@ -17,7 +17,7 @@ async fn ten_thousand_sends_need_few_storage_transactions(shop: &Shop) {
     shop.faults.reset_counts();
     let sends = (0..10_000).map(|number| {
         let message = shop.message("Note", &number.to_string());
-        shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![message], None)
+        shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![message], Default::default())
     });
     assert!(join_all(sends).await.iter().all(Result::is_ok));
     let commits = shop.faults.calls(Operation::Commit);
@@ -40,7 +40,7 @@ async fn a_bad_call_among_good_ones_fails_alone(shop: &Shop) {
             41 => (&dialog.initiator, "nothing"),
             _ => (&dialog.initiator, "Note"),
         };
-        shop.broker.send(vec![handle.into()], vec![shop.message(message_type, &number.to_string())], None)
+        shop.broker.send(vec![handle.into()], vec![shop.message(message_type, &number.to_string())], Default::default())
     });
     shop.faults.reset_counts();
     let answers = join_all(sends).await;
@@ -58,7 +58,11 @@ async fn concurrent_calls_take_effect_in_call_order(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (sent, ended) = join(
         join_all((0..5).map(|number| {
-            shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", &number.to_string())], None)
+            shop.broker.send(
+                vec![Rc::clone(&dialog.initiator)],
+                vec![shop.message("Note", &number.to_string())],
+                Default::default(),
+            )
         })),
         join_all([
             shop.broker.end_conversation(&dialog.initiator, EndOptions::default()),
@@ -81,8 +85,9 @@ async fn concurrent_calls_take_effect_in_call_order(shop: &Shop) {
 #[apply(mount)]
 async fn a_receive_among_concurrent_sends_sees_the_sends_called_before_it(shop: &Shop) {
     let dialog = shop.order("m1").await;
-    let send =
-        |body: &str| shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", body)], None);
+    let send = |body: &str| {
+        shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", body)], Default::default())
+    };
     let receive = || shop.broker.receive("kitchen", top_of(2), None);
     let ((first, one), (second, (two, three))) =
         join(join(send("a"), receive()), join(send("b"), join(receive(), receive()))).await;
@@ -105,7 +110,11 @@ async fn a_full_quota_fails_only_the_call_that_does_not_fit(shop: &Shop) {
     }
     shop.faults.reset_counts();
     let sends = (0..8).map(|number| {
-        shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", &number.to_string())], None)
+        shop.broker.send(
+            vec![Rc::clone(&dialog.initiator)],
+            vec![shop.message("Note", &number.to_string())],
+            Default::default(),
+        )
     });
     let answers = join_all(sends).await;
     assert_eq!(answers[0].as_ref().map_err(Error::code), Err(ErrorCode::QuotaExceeded));
@@ -135,7 +144,11 @@ async fn a_lasting_storage_failure_fails_every_call_and_stores_nothing(shop: &Sh
         (1..=20)
             .for_each(|nth| shop.faults.plan(operation, nth, Fault::Fail(Error::new(code, "The disk is on fire."))));
         let sends = (0..8).map(|number| {
-            shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", &number.to_string())], None)
+            shop.broker.send(
+                vec![Rc::clone(&dialog.initiator)],
+                vec![shop.message("Note", &number.to_string())],
+                Default::default(),
+            )
         });
         let answers = join_all(sends).await;
         shop.faults.clear();
@@ -183,13 +196,17 @@ async fn close_lets_commits_finish(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let other = shop.broker.another();
     let sends = join_all((0..5).map(|number| {
-        other.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", &number.to_string())], None)
+        other.send(
+            vec![Rc::clone(&dialog.initiator)],
+            vec![shop.message("Note", &number.to_string())],
+            Default::default(),
+        )
     }));
     let (sent, ()) = join(sends, other.close()).await;
     assert!(sent.iter().all(Result::is_ok));
     assert_eq!(shop.queue("kitchen").await.ready, 6);
     refused(
-        other.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "x")], None).await,
+        other.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "x")], Default::default()).await,
         ErrorCode::Closed,
     );
 }

@@ -1,10 +1,10 @@
 //! D38: a second message with the same `dedupe_id` is not taken.
 
 use futures_util::future::{join, join_all};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{DEDUPE_WINDOW, EnqueueOptions, OutgoingMessage};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{DEDUPE_WINDOW, EnqueueOptions, OutgoingMessage};
 
 use super::super::support::shop::{Shop, begin, keyed, refused};
 
@@ -25,7 +25,7 @@ async fn is_second(shop: &Shop, body: &str, options: EnqueueOptions) -> bool {
 async fn d38_a_repeated_dedupe_id_is_dropped_until_its_window_ends(shop: &Shop) {
     let first = shop.message("DEFAULT", "one");
     let id = first.id;
-    assert_eq!(shop.broker.enqueue("kitchen", vec![first], with_id("a"), None).await.expect("it is new"), None);
+    assert_eq!(shop.broker.enqueue("kitchen", vec![first], with_id("a")).await.expect("it is new"), [id]);
     for _ in 0..2 {
         let second = shop.try_enqueue("kitchen", "two", with_id("a")).await.expect("it can be enqueued");
         assert_eq!(second, Some(id), "the first one's id");
@@ -59,15 +59,15 @@ async fn d38_the_same_dedupe_id_in_another_queue_is_not_a_duplicate(shop: &Shop)
 #[apply(mount)]
 async fn d38_a_duplicate_from_another_tab_is_dropped(shop: &Shop) {
     let other = shop.another_tab().await;
-    let enqueue = async |broker: &pocket_broker::Broker| {
-        broker.enqueue("kitchen", vec![shop.message("DEFAULT", "m")], with_id("a"), None).await
+    let enqueue = async |broker: &pocket_broker::engine::Broker| {
+        broker.enqueue("kitchen", vec![shop.message("DEFAULT", "m")], with_id("a")).await
     };
     let (one, two) = join(enqueue(&shop.broker), enqueue(&other)).await;
     let seen = [one.expect("it can be enqueued"), two.expect("it can be enqueued")];
-    assert_eq!(seen.iter().filter(|seen| seen.is_some()).count(), 1);
+    assert_eq!(seen[0], seen[1]);
     other.close().await;
     let later = shop.another_tab().await;
-    assert!(enqueue(&later).await.expect("it can be enqueued").is_some(), "a reload forgets nothing");
+    assert_eq!(enqueue(&later).await.expect("it can be enqueued"), seen[0], "a reload forgets nothing");
     assert_eq!(shop.rows("kitchen").await.len(), 1);
 }
 
@@ -76,13 +76,13 @@ async fn d38_duplicates_within_one_group_commit_are_dropped(shop: &Shop) {
     let messages: Vec<OutgoingMessage> = (0..100).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let calls = messages.iter().enumerate().map(|(number, message)| {
         let options = with_id(&(number % 10).to_string());
-        shop.broker.enqueue("kitchen", vec![message.clone()], options, None)
+        shop.broker.enqueue("kitchen", vec![message.clone()], options)
     });
     shop.faults.reset_counts();
     let seen: Vec<_> = join_all(calls).await.into_iter().map(|seen| seen.expect("it can be enqueued")).collect();
     assert!(shop.faults.calls(Operation::Commit) <= 3);
     for (number, seen) in seen.iter().enumerate() {
-        assert_eq!(*seen, (number >= 10).then(|| messages[number % 10].id), "{number}");
+        assert_eq!(*seen, [messages[number % 10].id], "{number}");
     }
     assert_eq!(shop.rows("kitchen").await.len(), 10);
 }
@@ -107,7 +107,7 @@ async fn d38_a_transaction_checks_for_duplicates_at_its_commit(shop: &Shop) {
 #[apply(mount)]
 async fn d38_a_dedupe_id_for_several_messages_or_an_invalid_id_or_window_is_refused(shop: &Shop) {
     let messages = vec![shop.message("DEFAULT", "1"), shop.message("DEFAULT", "2")];
-    refused(shop.broker.enqueue("kitchen", messages, with_id("a"), None).await, ErrorCode::InvalidArgument);
+    refused(shop.broker.enqueue("kitchen", messages, with_id("a")).await, ErrorCode::InvalidArgument);
     for window in [-1.0, f64::NAN, f64::INFINITY] {
         refused(shop.try_enqueue("kitchen", "x", within("a", window)).await, ErrorCode::InvalidArgument);
     }
@@ -154,7 +154,7 @@ async fn the_dedupe_window_of_the_first_message_applies(shop: &Shop) {
 #[apply(mount)]
 async fn a_refused_enqueue_does_not_store_its_dedupe_id(shop: &Shop) {
     refused(shop.try_enqueue("kitchn", "x", with_id("a")).await, ErrorCode::QueueNotFound);
-    let error = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "full");
+    let error = pocket_broker::engine::error::Error::new(ErrorCode::QuotaExceeded, "full");
     shop.faults.plan(Operation::Commit, 1, Fault::Fail(error));
     refused(shop.try_enqueue("kitchen", "x", with_id("a")).await, ErrorCode::QuotaExceeded);
     assert!(!is_second(shop, "m", with_id("a")).await);

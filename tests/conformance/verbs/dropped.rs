@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{BeginDialog, Delay, DropCause, EndOptions, Extent, RowFilter, Rows};
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{BeginDialog, Delay, DropCause, EndOptions, Extent, RowFilter, Rows};
 
 use super::super::support::shop::{
     Shop, archived, begin, dialog_of, receive, refused, send, show_all, to_kitchen, top_of,
@@ -23,7 +23,7 @@ fn causes(shop: &Shop) -> Vec<DropCause> {
 
 async fn send_later(shop: &Shop, handle: &Rc<str>, body: &str) {
     let messages = vec![shop.message("Note", body)];
-    shop.broker.send_later(vec![Rc::clone(handle)], messages, Delay::After(1_000.0), None).await.expect("it may send");
+    shop.broker.send(vec![Rc::clone(handle)], messages, Delay::After(1_000.0).into()).await.expect("it may send");
 }
 
 #[apply(mount)]
@@ -47,7 +47,7 @@ async fn d13_an_end_archives_what_the_same_transaction_has_sent(shop: &Shop) {
     receive(&transaction, "kitchen").await;
     send(shop, &transaction, &dialog.initiator, "Note", "now").await.expect("it may send");
     let later = vec![shop.message("Note", "later")];
-    transaction.send_later(vec![Rc::clone(&dialog.target)], later, Delay::After(1.0)).await.expect("it may send");
+    transaction.send(vec![Rc::clone(&dialog.target)], later, Delay::After(1.0).into()).await.expect("it may send");
     transaction.end_conversation(&dialog.target, EndOptions::default()).await.expect("it can be ended");
     transaction.commit().await.expect("it commits");
     assert_eq!(shop.lost().await, ["Ended: 1 Note 1 now", "Ended: 3 Note 0 later"]);

@@ -1,11 +1,11 @@
 //! END CONVERSATION.
 
-use pocket_broker::EndOptions;
-use pocket_broker::EndResult;
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::message::system;
-use pocket_broker::store::StoreName;
+use pocket_broker::engine::EndOptions;
+use pocket_broker::engine::EndResult;
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::message::system;
+use pocket_broker::engine::store::StoreName;
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, cleanup, refused, with_error};
@@ -218,12 +218,12 @@ async fn ends_in_any_order_leave_nothing_stored(shop: &Shop) {
 
 #[apply(mount)]
 async fn an_end_archives_the_large_bodies_of_unread_rows(shop: &Shop) {
-    use pocket_broker::body::{Body, Value};
+    use pocket_broker::engine::body::{Body, Value};
     let dialog = shop.order("m1").await;
     for number in 0..3 {
         let body = Body { value: Value::from(f64::from(number)).into(), packing: 0, size: 70_000.0 };
         shop.broker
-            .send(vec![dialog.initiator.clone()], vec![shop.message_of("Note", body)], None)
+            .send(vec![dialog.initiator.clone()], vec![shop.message_of("Note", body)], Default::default())
             .await
             .expect("it can be sent");
     }

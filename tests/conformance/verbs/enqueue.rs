@@ -1,10 +1,10 @@
 //! `enqueue`: the short way in (D24).
 
 use futures_util::future::{join, join_all};
-use pocket_broker::definitions::{QueueOptions, Status, Validation};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{EndpointFilter, EnqueueOptions, ReceiveOptions, RowFilter};
+use pocket_broker::engine::definitions::{QueueOptions, Status, Validation};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{EndpointFilter, EnqueueOptions, ReceiveOptions, RowFilter};
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, keyed, receive, refused, show_all, top_of};
@@ -61,7 +61,7 @@ async fn d24_different_keys_can_be_received_concurrently(shop: &Shop) {
         shop.enqueue_key("kitchen", key, body).await;
     }
     let (one, two) = (begin(shop), begin(shop));
-    let top = async |transaction: &pocket_broker::Transaction| {
+    let top = async |transaction: &pocket_broker::engine::Transaction| {
         show_all(&transaction.receive("kitchen", top_of(1)).await.expect("the queue is on"))
     };
     assert_eq!(top(&one).await, ["0 DEFAULT 0 a1"]);
@@ -125,7 +125,7 @@ async fn an_unknown_queue_an_invalid_priority_or_too_long_a_key_is_refused(shop:
     shop.enqueue_key("kitchen", &"👋".repeat(1_024), "x").await;
     assert_eq!(shop.receive("kitchen").await.len(), 1);
     shop.enqueue_many("kitchen", 0..0, EnqueueOptions::default()).await;
-    let none = shop.broker.enqueue("kitchn", Vec::new(), EnqueueOptions::default(), None).await;
+    let none = shop.broker.enqueue("kitchn", Vec::new(), EnqueueOptions::default()).await;
     refused(none, ErrorCode::QueueNotFound);
     assert_eq!(shop.endpoints(EndpointFilter::default()).await.len(), 0);
 }
@@ -135,11 +135,11 @@ async fn an_enqueue_of_many_messages_stores_all_or_none(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..600, keyed("a")).await;
     let rows = shop.receive("kitchen").await;
     assert_eq!((rows.len(), rows[599].as_str()), (600, "0 DEFAULT 599 599"));
-    let error = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "full");
+    let error = pocket_broker::engine::error::Error::new(ErrorCode::QuotaExceeded, "full");
     shop.faults.plan(Operation::Commit, 1, Fault::Fail(error));
     let messages = (0..600).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let unordered = EnqueueOptions { ordered: false, ..EnqueueOptions::default() };
-    refused(shop.broker.enqueue("kitchen", messages, unordered, None).await, ErrorCode::QuotaExceeded);
+    refused(shop.broker.enqueue("kitchen", messages, unordered).await, ErrorCode::QuotaExceeded);
     assert_eq!((shop.rows("kitchen").await.len(), shop.endpoints(EndpointFilter::default()).await.len()), (0, 0));
 }
 
@@ -149,7 +149,7 @@ async fn a_thousand_enqueues_need_few_storage_transactions(shop: &Shop) {
     shop.faults.reset_counts();
     let calls = (0..1_000).map(|number: u32| {
         let message = shop.message("DEFAULT", &number.to_string());
-        shop.broker.enqueue("kitchen", vec![message], EnqueueOptions::default(), None)
+        shop.broker.enqueue("kitchen", vec![message], EnqueueOptions::default())
     });
     assert!(join_all(calls).await.iter().all(Result::is_ok));
     let commits = shop.faults.calls(Operation::Commit);
@@ -164,7 +164,7 @@ async fn enqueues_with_a_thousand_keys_need_few_storage_transactions(shop: &Shop
     shop.faults.reset_counts();
     let calls = (0..1_000).map(|number: u32| {
         let message = shop.message("DEFAULT", &number.to_string());
-        shop.broker.enqueue("kitchen", vec![message], keyed(&number.to_string()), None)
+        shop.broker.enqueue("kitchen", vec![message], keyed(&number.to_string()))
     });
     assert!(join_all(calls).await.iter().all(Result::is_ok));
     let commits = shop.faults.calls(Operation::Commit);
@@ -189,7 +189,7 @@ async fn d12_messages_enqueued_to_a_queue_that_is_off_are_held_until_it_is_on(sh
     assert!(row.transmission_status.contains("kitchen"), "{}", row.transmission_status);
     let own = shop
         .broker
-        .transmission_queue(Some(&row.conversation_handle), None, pocket_broker::Extent::All)
+        .transmission_queue(Some(&row.conversation_handle), None, pocket_broker::engine::Extent::All)
         .await
         .expect("it can be looked at")
         .rows;
@@ -232,7 +232,7 @@ async fn d15_a_transaction_enqueues_at_its_commit(shop: &Shop) {
 #[apply(mount)]
 async fn d29_a_commit_is_refused_if_the_queue_of_its_enqueue_was_dropped(shop: &Shop) {
     let other = shop.another_tab().await;
-    let define = |name: &str| pocket_broker::definitions::Definitions {
+    let define = |name: &str| pocket_broker::engine::definitions::Definitions {
         queues: vec![(name.into(), QueueOptions::default())],
         ..Default::default()
     };
@@ -256,12 +256,12 @@ async fn an_enqueued_message_has_the_body_validation_of_its_queue(shop: &Shop) {
 #[apply(mount)]
 async fn two_tabs_that_enqueue_a_new_key_at_once_create_one_lane(shop: &Shop) {
     let other = shop.another_tab().await;
-    let enqueue = async |broker: &pocket_broker::Broker, body: &str| {
-        broker.enqueue("kitchen", vec![shop.message("DEFAULT", body)], keyed("a"), None).await
+    let enqueue = async |broker: &pocket_broker::engine::Broker, body: &str| {
+        broker.enqueue("kitchen", vec![shop.message("DEFAULT", body)], keyed("a")).await
     };
     for _ in 0..2 {
         let (one, two) = join(enqueue(&shop.broker, "one"), enqueue(&other, "two")).await;
-        assert_eq!((one.expect("it can be enqueued"), two.expect("it can be enqueued")), (None, None));
+        assert_ne!(one.expect("it can be enqueued"), two.expect("it can be enqueued"));
         assert_eq!(shop.endpoints(EndpointFilter::default()).await.len(), 1);
         let received = other.receive("kitchen", ReceiveOptions::default(), None).await.expect("the queue is on");
         assert_eq!(show_all(&received).len(), 2);

@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use futures_util::future::join;
-use pocket_broker::body::Value;
-use pocket_broker::conversation::State;
-use pocket_broker::definitions::{QueueOptions, ServiceChange, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{Broker, EndOptions, Notification};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::conversation::State;
+use pocket_broker::engine::definitions::{QueueOptions, ServiceChange, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{Broker, EndOptions, Notification};
 
 use super::super::support::shop::{Shop, archived, begin, dialog_of, receive, refused, send};
 
@@ -167,7 +167,7 @@ async fn d36_a_call_that_changes_nothing_sends_no_notification(shop: &Shop) {
     send(shop, &transaction, &dialog.target, "Confirm", "r1").await.expect("it may send");
     transaction.rollback();
     shop.broker
-        .select("kitchen", &Default::default(), None, pocket_broker::Extent::All)
+        .select("kitchen", &Default::default(), None, pocket_broker::engine::Extent::All)
         .await
         .expect("it can be looked at");
     assert_eq!(shop.notices(), []);

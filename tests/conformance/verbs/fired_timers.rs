@@ -1,10 +1,10 @@
 //! Cancelling or replacing a timer that has fired and is unread.
 
 use futures_util::future::join;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::store::StoreName;
-use pocket_broker::{FailureKind, Recoverability, TimerOptions, Transaction};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{FailureKind, Recoverability, TimerOptions, Transaction};
 
 use super::super::failures::recoverability::failure;
 use super::super::support::shop::{Shop, begin, named, receive};
@@ -91,7 +91,10 @@ async fn cancelling_a_failing_timer_frees_the_messages_behind_it(shop: &Shop) {
     fire(shop, &dialog.target).await;
     let transaction = begin(shop);
     receive(&transaction, "kitchen").await;
-    transaction.recover(failure(FailureKind::Unrecoverable), Recoverability::default()).await.expect("it counts");
+    transaction
+        .recover(failure(FailureKind::Unrecoverable), Recoverability::default(), Default::default(), false)
+        .await
+        .expect("it counts");
     assert_eq!(shop.receive("kitchen").await, [""; 0]);
     cancel(shop, &dialog.target).await;
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 paid"]);

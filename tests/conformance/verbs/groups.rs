@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{Definitions, PriorityRule};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{BeginDialog, ConversationInfo, EndpointFilter, ReceiveOptions, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{Definitions, PriorityRule};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{BeginDialog, ConversationInfo, EndpointFilter, ReceiveOptions, RowFilter};
 
 use super::super::support::shop::{Shop, dialog_of, refused, show_all, to_kitchen, top_of};
 
@@ -64,7 +64,7 @@ async fn d09_the_group_id_of_a_target_that_does_not_exist_yet_is_reserved(shop: 
         let error = refused(shop.broker.begin_dialog(related).await, ErrorCode::GroupInvalid);
         assert!(error.to_string().contains("still to come"), "{error}");
         let mover = begin(shop, dialog_of("Front", "Kitchen")).await;
-        let to = pocket_broker::Destination::Named(group.as_str().into());
+        let to = pocket_broker::engine::Destination::Named(group.as_str().into());
         refused(shop.broker.move_conversation(&mover.handle, to).await, ErrorCode::GroupInvalid);
         shop.end(&mover.handle).await;
     }
@@ -231,12 +231,12 @@ async fn ending_all_but_one_member_in_one_commit_keeps_the_group_and_its_state(s
     }
     transaction.commit().await.expect("it commits");
     assert_eq!(
-        shop.records_in(pocket_broker::store::StoreName::Members).await,
+        shop.records_in(pocket_broker::engine::store::StoreName::Members).await,
         2,
         "one member, and what the group knows"
     );
     shop.end(&first.handle).await;
-    assert_eq!(shop.records_in(pocket_broker::store::StoreName::Members).await, 0);
+    assert_eq!(shop.records_in(pocket_broker::engine::store::StoreName::Members).await, 0);
 }
 
 async fn known(shop: &Shop, group: &str) -> Option<String> {

@@ -2,11 +2,13 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::StoreName;
-use pocket_broker::{BeginDialog, Destination, EndOptions, EndResult, EndpointFilter, ReceiveOptions, RowFilter};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{
+    BeginDialog, Destination, EndOptions, EndResult, EndpointFilter, ReceiveOptions, RowFilter,
+};
 
 use super::super::support::chance::rounds;
 use super::super::support::shop::{
@@ -124,8 +126,9 @@ async fn d24_an_end_archives_what_was_received(shop: &Shop) {
     assert_eq!(ended, EndResult { discarded: 0, archived: 6 });
     transaction.commit().await.expect("it commits");
     let filter = RowFilter::default();
-    let page = shop.broker.archive(&filter, None, pocket_broker::Extent::All).await.expect("it can be looked at");
-    let rows: Vec<_> = page.rows.iter().flat_map(pocket_broker::Rows::messages).collect();
+    let page =
+        shop.broker.archive(&filter, None, pocket_broker::engine::Extent::All).await.expect("it can be looked at");
+    let rows: Vec<_> = page.rows.iter().flat_map(pocket_broker::engine::Rows::messages).collect();
     assert_eq!(rows.len(), 6);
     assert!(rows.iter().all(|row| row.key.as_deref() == Some("a") && row.status.number() == 0));
     assert_eq!(shop.rows("kitchen").await.len(), 4);
@@ -223,7 +226,7 @@ async fn d24_ending_a_lane_deletes_the_large_bodies_of_its_retained_rows(shop: &
     for body in ["0", "1", "2"] {
         let body = Body { value: Value::from(body).into(), packing: 0, size: 70_000.0 };
         let message = vec![shop.message_of("DEFAULT", body)];
-        shop.broker.enqueue("kitchen", message, keyed("a"), None).await.expect("it can be enqueued");
+        shop.broker.enqueue("kitchen", message, keyed("a")).await.expect("it can be enqueued");
     }
     shop.receive_top("kitchen", 2).await;
     shop.end(&handle_of(shop, "a").await).await;
@@ -266,7 +269,7 @@ async fn an_empty_lane_remains_while_it_has_a_timer(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 1 2"], "the same lane");
     assert_eq!(shop.pass(1_000.0).await, 1);
     let received = shop.broker.receive("kitchen", ReceiveOptions::default(), None).await.expect("the queue is on");
-    let types: Vec<_> = received.iter().flat_map(pocket_broker::Rows::messages).collect();
+    let types: Vec<_> = received.iter().flat_map(pocket_broker::engine::Rows::messages).collect();
     assert_eq!(types.iter().map(|row| short(&row.message_type_name)).collect::<Vec<_>>(), ["DialogTimer"]);
     assert_nothing_left(shop).await;
 
@@ -366,7 +369,7 @@ async fn the_group_state_of_a_lane_is_deleted_when_the_lane_is_ended(shop: &Shop
 #[apply(mount)]
 async fn a_queue_with_lanes_cannot_be_dropped(shop: &Shop) {
     let queue = || ("spare".to_owned(), QueueOptions::default());
-    let spare = pocket_broker::definitions::Definitions { queues: vec![queue()], ..Default::default() };
+    let spare = pocket_broker::engine::definitions::Definitions { queues: vec![queue()], ..Default::default() };
     shop.broker.define(spare).await.expect("it can be defined");
     shop.enqueue_key("spare", "a", "1").await;
     refused(shop.broker.drop_queue("spare").await, ErrorCode::InUse);

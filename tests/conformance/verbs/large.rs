@@ -1,8 +1,8 @@
 //! Large bodies, and how much comes at once.
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::store::StoreName;
-use pocket_broker::{Extent, ReceiveOptions, RowFilter, Rows};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{Extent, ReceiveOptions, RowFilter, Rows};
 
 use super::super::support::shop::{Shop, keyed, show_all, top_of};
 
@@ -14,7 +14,7 @@ async fn send(shop: &Shop, handle: &str, bodies: &[(&str, f64)]) {
         shop.message_of("Note", Body { value: Value::from(*body).into(), packing: 0, size: *size })
     };
     shop.broker
-        .send(vec![handle.into()], bodies.iter().map(message).collect(), None)
+        .send(vec![handle.into()], bodies.iter().map(message).collect(), Default::default())
         .await
         .expect("the messages can be sent");
 }
@@ -140,7 +140,7 @@ async fn a_view_of_large_bodies_is_split_into_pages_by_size(shop: &Shop) {
 async fn d24_ending_a_lane_leaves_only_the_large_bodies_of_unread_rows(shop: &Shop) {
     let large = |body: &str| Body { value: Value::from(body).into(), packing: 0, size: 64.0 * KIB };
     let messages = ["0", "1", "2"].map(|body| shop.message_of("DEFAULT", large(body))).into();
-    shop.broker.enqueue("kitchen", messages, keyed("a"), None).await.expect("it can be enqueued");
+    shop.broker.enqueue("kitchen", messages, keyed("a")).await.expect("it can be enqueued");
     shop.receive_top("kitchen", 1).await;
     let lane = shop.messages("kitchen", RowFilter::default()).await.remove(0).conversation_handle;
     shop.end(&lane).await;

@@ -1,9 +1,11 @@
 //! A large body stays where it was written, wherever its message moves, and is deleted with its last row.
 
-use pocket_broker::body::Body;
-use pocket_broker::error::Error;
-use pocket_broker::store::{Key, Mode, Range, StoreName};
-use pocket_broker::{EnqueueOptions, FailedFilter, Failure, FailureKind, Finally, Recoverability, TimerOptions};
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::error::Error;
+use pocket_broker::engine::store::{Key, Mode, Range, StoreName};
+use pocket_broker::engine::{
+    EnqueueOptions, FailedFilter, Failure, FailureKind, Finally, Recoverability, TimerOptions,
+};
 
 use super::super::failures::recoverability::failure;
 use super::super::support::shop::{Shop, archived, begin, keyed, named, top_of};
@@ -24,7 +26,7 @@ async fn stored(shop: &Shop) -> Vec<Key> {
 
 async fn enqueue(shop: &Shop, options: EnqueueOptions) -> Vec<Key> {
     let messages = ["a", "b", "c"].map(|text| shop.message_of("DEFAULT", large(text)));
-    shop.broker.enqueue("kitchen", messages.into(), options, None).await.expect("they can be enqueued");
+    shop.broker.enqueue("kitchen", messages.into(), options).await.expect("they can be enqueued");
     stored(shop).await
 }
 
@@ -38,7 +40,11 @@ async fn fail(shop: &Shop, delayed_retries: u64) {
         finally: Finally::ErrorQueue,
         ..Recoverability::default()
     };
-    transaction.recover(failure, policy).await.expect("it can be stored").expect("it counts");
+    transaction
+        .recover(failure, policy, Default::default(), false)
+        .await
+        .expect("it can be stored")
+        .expect("it counts");
 }
 
 async fn redrive(shop: &Shop) {
@@ -138,7 +144,7 @@ async fn the_sweep_leaves_the_body_of_a_moved_message(shop: &Shop) {
     shop.send_large(&dialog.initiator, "a").await;
     fail(shop, 0).await;
     let runs = (0..600).map(|_| shop.message_of("Note", Body { size: 60_000.0, ..large("x") }));
-    shop.broker.send(vec![dialog.initiator], runs.collect(), None).await.expect("they can be sent");
+    shop.broker.send(vec![dialog.initiator], runs.collect(), Default::default()).await.expect("they can be sent");
     let before = shop.records_in(StoreName::Meta).await;
     shop.clean_up(&dialog.target).await;
     while shop.records_in(StoreName::Meta).await > before {}

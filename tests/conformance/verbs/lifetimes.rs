@@ -1,8 +1,8 @@
 //! What happens when a conversation's lifetime is over.
 
-use pocket_broker::BeginDialog;
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::BeginDialog;
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::super::support::detail;
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, to_kitchen};

@@ -4,11 +4,11 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use futures_util::future::{Either, join, join_all, select};
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::{Definitions, ServiceOptions, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::{Operation, StoreName};
-use pocket_broker::{
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::{Definitions, ServiceOptions, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::{Operation, StoreName};
+use pocket_broker::engine::{
     BeginDialog, Broker, ConversationInfo, Destination, Endpoint, EndpointFilter, ReceiveOptions, Transaction,
 };
 

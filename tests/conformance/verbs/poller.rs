@@ -1,9 +1,10 @@
 //! What is due happens by itself, once, whichever tabs are open.
 
-use pocket_broker::body::Value;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Key, Mode, Operation, Range, StoreName};
-use pocket_broker::{BreakerState, Broker, Critical, Delay, EnqueueOptions, Thrown};
+use pocket_broker::engine::Notification;
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Key, Mode, Operation, Range, StoreName};
+use pocket_broker::engine::{BreakerState, Broker, Critical, Delay, EnqueueOptions, Thrown};
 
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, named};
@@ -126,7 +127,7 @@ async fn l07_a_due_time_announced_by_another_tab_wakes_the_poller(shop: &Shop) {
     other.close().await;
     settle().await;
     assert_eq!(shop.timer().sleeping(), 0, "a tab that is gone, and one that has heard of nothing");
-    shop.broker.on_due(1_700_000_002_000.0);
+    shop.broker.on_notification(&Notification { due: Some(1_700_000_002_000.0), ..Default::default() });
     until_sleeping(shop, &[2_000.0]).await;
     wake(shop, 2_000.0);
     until_ready(shop, "counter", 1).await;
@@ -339,7 +340,7 @@ async fn opening_reads_one_due_row(shop: &Shop) {
 async fn later(shop: &Shop, body: &str, delay: f64) {
     let options = EnqueueOptions { delay: Some(Delay::After(delay)), ..EnqueueOptions::default() };
     let message = shop.message("DEFAULT", body);
-    shop.broker.enqueue_later("counter", vec![message], options).await.expect("it can be enqueued");
+    shop.broker.enqueue("counter", vec![message], options).await.expect("it can be enqueued");
 }
 
 /// P2, P9.
@@ -400,7 +401,7 @@ async fn l08_a_woken_page_finds_delayed_messages_it_was_not_notified_of(shop: &S
     // It tells nobody: as if it had died between the commit and the hint.
     let options = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };
     let message = shop.message("DEFAULT", "m1");
-    tab.enqueue_later("counter", vec![message], options).await.expect("it can be enqueued");
+    tab.enqueue("counter", vec![message], options).await.expect("it can be enqueued");
     tab.close().await;
     until_sleeping(shop, &[]).await;
     shop.broker.wake();

@@ -1,8 +1,8 @@
 //! RECEIVE.
 
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{ReceiveOptions, RowFilter};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{ReceiveOptions, RowFilter};
 
 use super::super::support::shop::{Shop, refused, show_all, top_of};
 

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::{BeginDialog, Broker, EndpointFilter, Extent, ReceiveOptions, RowFilter, Rows};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::{BeginDialog, Broker, EndpointFilter, Extent, ReceiveOptions, RowFilter, Rows};
 
 use super::super::support::shop::{Shop, archived, begin, dialog_of, named, show_all, to_kitchen, top_of};
 
@@ -98,7 +98,7 @@ async fn b96_conversations_timers_and_retained_rows_survive_a_restart(shop: &Sho
     assert_eq!(tab.instance_id(), instance);
     assert_eq!(tab.begin_dialog(reused).await.expect("it is there"), open);
     let note = vec![shop.message("Note", "m3")];
-    tab.send(vec![Rc::clone(&dialog.initiator)], note, None).await.expect("it may send");
+    tab.send(vec![Rc::clone(&dialog.initiator)], note, Default::default()).await.expect("it may send");
     let receive = async || show_all(&tab.receive("kitchen", ReceiveOptions::default(), None).await.expect("it is on"));
     assert_eq!(receive().await, ["0 Note 1 m2", "0 Note 2 m3"], "in order, and what was received does not come again");
     let cancelled = tab.begin_conversation_timer(&dialog.target, None, named("no answer", None)).await;
@@ -119,7 +119,10 @@ async fn b96_an_uncommitted_transaction_of_a_dead_tab_changes_nothing(shop: &Sho
     let tab = shop.another_tab().await;
     let dying = tab.begin().expect("the broker is open");
     dying.receive("kitchen", top_of(1)).await.expect("the queue is on");
-    dying.send(vec![dialog.target.clone()], vec![shop.message("Confirm", "r1")]).await.expect("it may send");
+    dying
+        .send(vec![dialog.target.clone()], vec![shop.message("Confirm", "r1")], Default::default())
+        .await
+        .expect("it may send");
     dying.begin_conversation_timer(&dialog.target, Some(0.0), named("", None)).await.expect("it is free");
     dying.end_conversation(&dialog.target, Default::default()).await.expect("it can be ended");
     // It dies: nobody closes anything.

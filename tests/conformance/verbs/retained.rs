@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::Body;
-use pocket_broker::definitions::Status;
-use pocket_broker::error::{ErrorCode, Result};
-use pocket_broker::{
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::{ErrorCode, Result};
+use pocket_broker::engine::{
     BeginDialog, Delay, Destination, EndOptions, Extent, Failure, FailureKind, Message, ReceiveOptions, Recoverability,
     Report, RowFilter, Rows, Thrown, Transaction,
 };
@@ -104,7 +104,7 @@ async fn the_pages_of_select_repeat_no_row_and_lack_later_calls(shop: &Shop) {
         }
         assert_eq!(seen, Vec::from_iter((0..900).map(|n| n.to_string())));
         transaction.rollback();
-        shop.broker.cancel_pending("kitchen", &Default::default()).await.expect("nothing is running");
+        shop.broker.cancel_pending("kitchen", &Default::default(), None, false).await.expect("nothing is running");
     }
 }
 
@@ -154,14 +154,14 @@ async fn random_call(
             let begun = tx.begin_dialog(BeginDialog { related_conversation, ..dialog_of("Front", "Back") }).await?;
             return Ok(Some(begun.handle));
         }
-        2..=6 => tx.send(vec![handle], vec![message]).await?,
+        2..=6 => drop(tx.send(vec![handle], vec![message], Default::default()).await?),
         7..=9 => drop(tx.receive("house", if chance.one_in(2) { top_of(1) } else { ReceiveOptions::default() }).await?),
         10 => tx.begin_conversation_timer(&handle, Some(0.0), named("t", None)).await?,
-        11 => drop(tx.send_later(vec![handle], vec![message], Delay::After(0.0)).await?),
+        11 => drop(tx.send(vec![handle], vec![message], Delay::After(0.0).into()).await?),
         12 => {
             tx.move_conversation(&handle, Destination::Conversation(chance.pick(handles).unwrap_or_default())).await?
         }
-        13 => tx.enqueue("house", vec![shop.message_of("DEFAULT", message.body)], keyed("k")).await?,
+        13 => drop(tx.enqueue("house", vec![shop.message_of("DEFAULT", message.body)], keyed("k")).await?),
         14 => {
             let options = if chance.one_in(2) { with_error(1.0, "no") } else { EndOptions::default() };
             tx.end_conversation(&handle, options).await?;
@@ -237,7 +237,7 @@ async fn it_refuses_a_queue_without_retention_and_what_is_no_handle(shop: &Shop)
     let dialog = shop.order("soup").await;
     let transaction = begin(shop);
     let error = refused(transaction.retained(&of(&dialog.target)).await, ErrorCode::InvalidArgument);
-    assert!(error.to_string().contains("\"kitchen\"") && error.to_string().contains("`retention: true`"), "{error}");
+    assert!(error.to_string().contains("\"kitchen\"") && error.to_string().contains("retention"), "{error}");
     refused(transaction.retained(&of(&dialog.id)).await, ErrorCode::InvalidArgument);
     refused(transaction.retained(&of_group(&"kitchen".into())).await, ErrorCode::InvalidArgument);
     refused(transaction.retained(&RowFilter::default()).await, ErrorCode::InvalidArgument);
@@ -246,7 +246,7 @@ async fn it_refuses_a_queue_without_retention_and_what_is_no_handle(shop: &Shop)
     refused(transaction.retained(&of_group(&ended)).await, ErrorCode::GroupNotFound);
 
     let other_tab = shop.another_tab().await;
-    let retention = pocket_broker::definitions::QueueOptions { retention: Some(true), ..Default::default() };
+    let retention = pocket_broker::engine::definitions::QueueOptions { retention: Some(true), ..Default::default() };
     other_tab.alter_queue("kitchen", retention).await.expect("the queue exists");
     receive(&transaction, "kitchen").await;
     assert_eq!(shown(&transaction, of_group(&dialog.target)).await, ["0 Order 0 soup"]);

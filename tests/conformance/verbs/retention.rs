@@ -1,8 +1,8 @@
 //! Retention: every line of table 3.3.
 
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{Extent, ReceiveOptions, RowFilter};
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{Extent, ReceiveOptions, RowFilter};
 
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, show_message, top_of};
 
@@ -186,7 +186,10 @@ async fn b61_b62_a_rollback_retains_neither_the_received_nor_the_sent_row(shop: 
     let dialog = shop.order("m1").await;
     let transaction = shop.broker.begin().expect("the broker is open");
     transaction.receive("kitchen", ReceiveOptions::default()).await.expect("the queue is on");
-    transaction.send(vec![dialog.target.clone()], vec![shop.message("Confirm", "r1")]).await.expect("it may send");
+    transaction
+        .send(vec![dialog.target.clone()], vec![shop.message("Confirm", "r1")], Default::default())
+        .await
+        .expect("it may send");
     transaction.rollback();
     assert_eq!(
         (shop.rows("counter").await, shop.rows("kitchen").await),
@@ -254,8 +257,12 @@ async fn d05_toggling_retention_keeps_only_rows_received_or_sent_while_it_was_on
     assert_eq!(shop.rows("counter").await, ["3 Note 8 x", "3 Note 10 x"]);
     let newest = RowFilter { reverse: true, limit: Some(3.0), ..RowFilter::default() };
     let page = shop.broker.select("kitchen", &newest, None, Extent::All).await.expect("the queue can be looked at");
-    let rows: Vec<String> =
-        page.rows.iter().flat_map(pocket_broker::Rows::messages).map(|message| show_message(&message)).collect();
+    let rows: Vec<String> = page
+        .rows
+        .iter()
+        .flat_map(pocket_broker::engine::Rows::messages)
+        .map(|message| show_message(&message))
+        .collect();
     assert_eq!(rows, ["1 Note 10 x", "1 Note 9 x", "1 Note 8 x"]);
 }
 

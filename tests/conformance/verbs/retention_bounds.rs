@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::StoreName;
-use pocket_broker::{EndpointFilter, EnqueueOptions, ReceiveOptions};
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{EndpointFilter, EnqueueOptions, ReceiveOptions};
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, keyed, named, receive, refused, to_kitchen};
@@ -61,7 +61,7 @@ async fn max_rows_counts_and_drops_retained_sent_rows_too(shop: &Shop) {
     shop.send(&dialog.target, "Confirm", "r1").await;
     shop.receive("counter").await;
     assert_eq!(shop.rows("counter").await, ["3 Note 4 3", "0 Confirm 0 r1"]);
-    let far = shop.broker.begin_dialog(pocket_broker::BeginDialog { to: "far".into(), ..to_kitchen() }).await;
+    let far = shop.broker.begin_dialog(pocket_broker::engine::BeginDialog { to: "far".into(), ..to_kitchen() }).await;
     let far = far.expect("the dialog begins").handle;
     for body in ["f1", "f2", "f3"] {
         shop.send(&far, "Note", body).await;

@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use futures_util::future::join_all;
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::StoreName;
-use pocket_broker::{BeginDialog, Broker, ConversationInfo};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::StoreName;
+use pocket_broker::engine::{BeginDialog, Broker, ConversationInfo};
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, dialog_of, refused, send, to_kitchen};

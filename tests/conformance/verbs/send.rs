@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use pocket_broker::BeginDialog;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::StoreName;
+use pocket_broker::engine::BeginDialog;
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::StoreName;
 
 use super::super::support::detail;
 use super::super::support::shop::{Shop, cleanup, refused};
@@ -79,7 +79,7 @@ async fn b22_a_type_of_the_other_side_is_refused(shop: &Shop) {
 
 #[apply(mount)]
 async fn d30_sending_a_system_message_type_is_refused(shop: &Shop) {
-    use pocket_broker::message::system::{DIALOG_TIMER, END_DIALOG, ERROR};
+    use pocket_broker::engine::message::system::{DIALOG_TIMER, END_DIALOG, ERROR};
     let dialog = shop.order("m1").await;
     for system in [DIALOG_TIMER, END_DIALOG, ERROR] {
         let error = refused(shop.try_send(&dialog.initiator, system, "m2").await, ErrorCode::NotInContract);
@@ -96,19 +96,21 @@ async fn b25_a_send_on_several_handles_delivers_to_all_or_none(shop: &Shop) {
     };
     let messages = || ["x", "y", "z"].map(|body| shop.message("Note", body)).into();
     shop.end(&second.target).await;
-    let error =
-        refused(shop.broker.send(to(&[&first, &second, &third]), messages(), None).await, ErrorCode::InvalidState);
+    let error = refused(
+        shop.broker.send(to(&[&first, &second, &third]), messages(), Default::default()).await,
+        ErrorCode::InvalidState,
+    );
     assert!(error.to_string().contains("DI"), "{error}");
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 a", "1 Order 0 c"], "none gets it");
     let plain = BeginDialog { from: "Counter".into(), to: "kitchen".into(), ..BeginDialog::default() };
     let plain = shop.broker.begin_dialog(plain).await.expect("the dialog begins").handle;
     for (bad, code) in [("x".into(), ErrorCode::ConversationNotFound), (plain, ErrorCode::NotInContract)] {
         let to = vec![Rc::clone(&first.initiator), bad, Rc::clone(&third.initiator)];
-        refused(shop.broker.send(to, messages(), None).await, code);
+        refused(shop.broker.send(to, messages(), Default::default()).await, code);
         assert_eq!(shop.rows("kitchen").await.len(), 2, "whatever is wrong with one");
     }
     shop.broker
-        .send(to(&[&first, &third]), vec![shop.message("Note", "x"), shop.message("Note", "z")], None)
+        .send(to(&[&first, &third]), vec![shop.message("Note", "x"), shop.message("Note", "z")], Default::default())
         .await
         .expect("both may send");
     assert_eq!(shop.rows_of("kitchen", &first.target).await, ["1 Order 0 a", "1 Note 1 x"]);
@@ -120,10 +122,10 @@ async fn b26_a_send_that_names_a_handle_twice_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let to = vec![Rc::clone(&dialog.initiator), Rc::clone(&dialog.initiator)];
     let twice = vec![shop.message("Note", "x"), shop.message("Note", "y")];
-    refused(shop.broker.send(to, twice, None).await, ErrorCode::InvalidArgument);
+    refused(shop.broker.send(to, twice, Default::default()).await, ErrorCode::InvalidArgument);
     let to = vec![Rc::clone(&dialog.initiator), dialog.initiator.to_uppercase().into()];
     let twice = vec![shop.message("Note", "x"), shop.message("Note", "y")];
-    let error = refused(shop.broker.send(to, twice, None).await, ErrorCode::InvalidArgument);
+    let error = refused(shop.broker.send(to, twice, Default::default()).await, ErrorCode::InvalidArgument);
     assert_eq!(
         detail(&error, "argument").as_deref(),
         Some("to"),
@@ -131,7 +133,7 @@ async fn b26_a_send_that_names_a_handle_twice_is_refused(shop: &Shop) {
     );
     let both = vec![Rc::clone(&dialog.initiator), Rc::clone(&dialog.target)];
     shop.broker
-        .send(both, vec![shop.message("Note", "x"), shop.message("Note", "y")], None)
+        .send(both, vec![shop.message("Note", "x"), shop.message("Note", "y")], Default::default())
         .await
         .expect("two ends of one conversation");
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1", "1 Note 1 x"]);
@@ -236,7 +238,10 @@ async fn d11_several_sends_to_a_peer_that_is_gone_produce_one_error(shop: &Shop)
 async fn send_many_is_all_or_none(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let mixed = vec![shop.message("Note", "x"), shop.message("Confirm", "y"), shop.message("Note", "z")];
-    refused(shop.broker.send(vec![Rc::clone(&dialog.initiator)], mixed, None).await, ErrorCode::WrongDirection);
+    refused(
+        shop.broker.send(vec![Rc::clone(&dialog.initiator)], mixed, Default::default()).await,
+        ErrorCode::WrongDirection,
+    );
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"]);
 }
 
@@ -262,10 +267,13 @@ async fn b23_d28_bodies_and_headers_come_as_sent(shop: &Shop) {
         [Body::none(), Body::small(Value::null()), Body { value: Value::from(3.5).into(), packing: 7, size: 8.0 }];
     let messages = bodies.map(|body| shop.message_of("Note", body)).into_iter();
     let messages = messages
-        .map(|message| pocket_broker::OutgoingMessage { headers: Some(headers.clone().into()), ..message })
+        .map(|message| pocket_broker::engine::OutgoingMessage { headers: Some(headers.clone().into()), ..message })
         .collect::<Vec<_>>();
-    let ids: Vec<_> = messages.iter().map(|message| pocket_broker::ids::text(message.id)).collect();
-    shop.broker.send(vec![Rc::clone(&dialog.initiator)], messages, None).await.expect("the messages can be sent");
+    let ids: Vec<_> = messages.iter().map(|message| pocket_broker::engine::ids::text(message.id)).collect();
+    shop.broker
+        .send(vec![Rc::clone(&dialog.initiator)], messages, Default::default())
+        .await
+        .expect("the messages can be sent");
     let rows = shop.messages("kitchen", Default::default()).await;
     assert!(rows[0].headers.is_undefined() || rows[0].headers.is_null(), "without headers");
     assert!(
@@ -281,7 +289,10 @@ async fn b23_d28_bodies_and_headers_come_as_sent(shop: &Shop) {
 #[apply(mount)]
 async fn a_send_of_no_messages_succeeds_and_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
-    shop.broker.send(vec![Rc::clone(&dialog.initiator)], Vec::new(), None).await.expect("no message is no error");
+    shop.broker
+        .send(vec![Rc::clone(&dialog.initiator)], Vec::new(), Default::default())
+        .await
+        .expect("no message is no error");
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"]);
 }
 
@@ -289,8 +300,8 @@ async fn a_send_of_no_messages_succeeds_and_stores_nothing(shop: &Shop) {
 #[apply(mount)]
 async fn a_cancelled_send_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
-    let cancelled =
-        shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "x")], Some(Rc::new(|| true)));
+    let options = pocket_broker::engine::SendOptions { cancelled: Some(Rc::new(|| true)), ..Default::default() };
+    let cancelled = shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "x")], options);
     let error = refused(cancelled.await, ErrorCode::Timeout);
     assert!(error.details().iter().any(|(name, _)| *name == "aborted"));
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"]);

@@ -1,8 +1,8 @@
 //! A commit that runs against cached records, and checks them before it commits.
 
-use pocket_broker::definitions::QueueLimits;
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{Broker, Delay, EnqueueOptions};
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{Broker, Delay, EnqueueOptions};
 
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, keyed};
@@ -30,7 +30,7 @@ async fn a_change_by_another_tab_is_not_overwritten(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "first").await;
     shop.faults.reset_counts();
     for _ in 0..10 {
-        other.enqueue(QUEUE, vec![shop.message("DEFAULT", "theirs")], keyed("a"), None).await.expect("it is stored");
+        other.enqueue(QUEUE, vec![shop.message("DEFAULT", "theirs")], keyed("a")).await.expect("it is stored");
         shop.enqueue_key(QUEUE, "a", "ours").await;
     }
     assert_eq!(shop.faults.calls(Operation::Begin), 22, "each tab rolls back once, and then reads first");
@@ -43,7 +43,7 @@ async fn a_delayed_message_of_another_tab_and_queue_is_not_overwritten(shop: &Sh
     let other = shop.another_tab().await;
     let delay = async |tab: &Broker, queue: &str| {
         let options = EnqueueOptions { delay: Some(Delay::After(5.0)), ..keyed("a") };
-        tab.enqueue(queue, vec![shop.message("DEFAULT", "m")], options, None).await.expect("it is stored");
+        tab.enqueue(queue, vec![shop.message("DEFAULT", "m")], options).await.expect("it is stored");
     };
     delay(&shop.broker, QUEUE).await;
     delay(&other, "counter").await;
@@ -57,8 +57,8 @@ async fn a_delayed_message_of_another_tab_and_queue_is_not_overwritten(shop: &Sh
 
 #[apply(mount_with_locks)]
 async fn an_enqueue_succeeds_if_only_a_stale_cached_record_says_the_queue_is_full(shop: &Shop) {
-    let limits = QueueLimits { max_length: Some(2.0), ..QueueLimits::default() };
-    shop.broker.limit_queue(QUEUE, limits).await.expect("the queue exists");
+    let limits = QueueOptions { max_length: Some(2.0), ..QueueOptions::default() };
+    shop.broker.alter_queue(QUEUE, limits).await.expect("the queue exists");
     let other = shop.another_tab().await;
     shop.enqueue_key(QUEUE, "a", "1").await;
     shop.enqueue_key(QUEUE, "a", "2").await;

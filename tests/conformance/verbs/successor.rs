@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use futures_util::future::{join, join_all};
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{Broker, EnqueueOptions, PendingFilter, ReceiveOptions, Rows, Transaction};
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{Broker, EnqueueOptions, PendingFilter, ReceiveOptions, Rows, Transaction};
 
 use super::super::support::shop::{Shop, begin, keyed, refused, show_body, top_of};
 
@@ -131,7 +131,8 @@ async fn a_successors_message_is_in_flight_and_its_group_is_locked(shop: &Shop) 
     drop(first);
     let other = shop.another_tab().await;
     assert!(start(&other).await.is_none() && start(&shop.broker).await.is_none());
-    let cancelled = other.cancel_pending(QUEUE, &PendingFilter { key: Some("a".into()), message_id: None }).await;
+    let cancelled =
+        other.cancel_pending(QUEUE, &PendingFilter { key: Some("a".into()), message_id: None }, None, false).await;
     assert_eq!(cancelled.ok(), Some(1), "only the third");
     assert!(next(&shop.broker, &second).await.is_none());
     other.close().await;

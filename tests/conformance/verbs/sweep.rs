@@ -1,10 +1,10 @@
 //! END of a side with many runs: its rows are gone at once, and from the disk in time.
 
-use pocket_broker::EndResult;
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::EndResult;
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
 
 use super::super::support::host::tick;
 use super::super::support::shop::{Dialog, Shop, archived};
@@ -19,7 +19,7 @@ async fn many_runs(shop: &Shop) -> Dialog {
         size: if number.is_multiple_of(100) { 70_000.0 } else { 60_000.0 },
     };
     let messages = (0..600).map(|number| shop.message_of("Note", body(number))).collect();
-    shop.broker.send(vec![dialog.initiator.clone()], messages, None).await.expect("they can be sent");
+    shop.broker.send(vec![dialog.initiator.clone()], messages, Default::default()).await.expect("they can be sent");
     shop.receive("kitchen").await;
     assert!(shop.records_in(StoreName::Messages).await > 512);
     dialog

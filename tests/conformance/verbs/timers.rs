@@ -1,10 +1,10 @@
 //! BEGIN CONVERSATION TIMER, and what comes of it.
 
-use pocket_broker::body::{Body, Value};
-use pocket_broker::definitions::Status;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Key, Mode, Operation, Range, StoreName};
-use pocket_broker::{BeginDialog, TimerOptions};
+use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::definitions::Status;
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Key, Mode, Operation, Range, StoreName};
+use pocket_broker::engine::{BeginDialog, TimerOptions};
 
 use super::super::support::shop::{Shop, begin, named, receive, refused, to_kitchen};
 use super::super::support::{detail, transact};

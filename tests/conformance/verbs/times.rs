@@ -1,8 +1,8 @@
 //! A time in the wrong unit is refused, and one that has come delays nothing.
 
-use pocket_broker::definitions::{QueueLimits, QueueOptions};
-use pocket_broker::error::{ErrorCode, Result};
-use pocket_broker::{BeginDialog, Delay, EnqueueOptions, FailedFilter, PendingOptions};
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::error::{ErrorCode, Result};
+use pocket_broker::engine::{BeginDialog, Delay, EnqueueOptions, FailedFilter};
 
 use super::super::support::shop::{Shop, begin, keyed, refused, to_kitchen};
 
@@ -24,14 +24,11 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T>, argument: &str) {
 async fn another_unit_or_a_duration_is_refused_as_an_instant(shop: &Shop) {
     let (broker, dialog) = (&shop.broker, shop.begin().await);
     let message = || vec![shop.message("Order", "m")];
-    let id = broker.enqueue_later("kitchen", message(), later(Delay::After(9.0))).await.expect("it is valid")[0];
+    let id = broker.enqueue("kitchen", message(), later(Delay::After(9.0))).await.expect("it is valid")[0];
     for at in [NOW / 1_000.0 + 600.0, NOW * 1_000.0, 60_000.0] {
         assert_refused(shop.try_enqueue("kitchen", "m", later(Delay::At(at))).await, "deliverAt");
         assert_refused(begin(shop).enqueue("kitchen", message(), later(Delay::At(at))).await, "deliverAt");
-        assert_refused(
-            broker.send_later(vec![dialog.handle.clone()], message(), Delay::At(at), None).await,
-            "deliverAt",
-        );
+        assert_refused(broker.send(vec![dialog.handle.clone()], message(), Delay::At(at).into()).await, "deliverAt");
         assert_refused(broker.reschedule(&id.to_string(), at).await, "to");
         assert_refused(broker.purge_archive(at).await, "before");
         let filter = FailedFilter { failed_before: Some(at), ..FailedFilter::default() };
@@ -48,13 +45,12 @@ async fn an_instant_is_refused_as_a_duration(shop: &Shop) {
         assert_refused(shop.try_enqueue("kitchen", "m", later(Delay::After(ms))).await, "delay");
         let once = EnqueueOptions { dedupe_id: Some("x".into()), dedupe_window: Some(ms), ..keyed("a") };
         assert_refused(shop.try_enqueue("kitchen", "m", once).await, "dedupeWindow");
-        let (message, pending) =
-            (shop.message("DEFAULT", "m"), PendingOptions { replace: false, time_to_live: Some(ms) });
-        assert_refused(broker.enqueue_with("kitchen", vec![message], keyed("a"), pending).await, "timeToLive");
+        let living = EnqueueOptions { time_to_live: Some(ms), ..keyed("a") };
+        assert_refused(shop.try_enqueue("kitchen", "m", living).await, "timeToLive");
         assert_refused(shop.try_timer(&dialog.handle, ms, "").await, "timeout");
         assert_refused(broker.begin_dialog(BeginDialog { lifetime: Some(ms), ..to_kitchen() }).await, "lifetime");
-        let limits = QueueLimits { time_to_live: Some(ms), ..QueueLimits::default() };
-        assert_refused(broker.limit_queue("kitchen", limits).await, "timeToLive");
+        let limits = QueueOptions { time_to_live: Some(ms), ..QueueOptions::default() };
+        assert_refused(broker.alter_queue("kitchen", limits).await, "timeToLive");
         let options = QueueOptions { retention: Some(true), max_age: Some(ms), ..QueueOptions::default() };
         assert_refused(broker.alter_queue("kitchen", options).await, "maxAge");
     }
@@ -86,7 +82,7 @@ async fn a_message_whose_time_has_come_is_not_overtaken(shop: &Shop) {
         assert_eq!(bodies().await, "123", "{delay:?}");
 
         let (to, message) = (vec![dialog.initiator.clone()], vec![shop.message("Note", "1")]);
-        shop.broker.send_later(to, message, delay, None).await.expect("it is valid");
+        shop.broker.send(to, message, delay.into()).await.expect("it is valid");
         shop.send(&dialog.initiator, "Note", "2").await;
         assert_eq!(bodies().await, "12", "{delay:?}");
     }

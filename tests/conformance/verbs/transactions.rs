@@ -1,9 +1,9 @@
 //! Transactions: commit, rollback, locks, and what may change in between.
 
 use futures_util::future::{join, join3};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation};
-use pocket_broker::{EndOptions, EndResult, ReceiveOptions};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation};
+use pocket_broker::engine::{EndOptions, EndResult, ReceiveOptions};
 
 use super::super::support::shop::{
     Dialog, Shop, begin, cleanup, dialog_of, receive, refused, send, show_all, to_kitchen, top_of,

@@ -4,10 +4,11 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use futures_util::future::join3;
-use pocket_broker::definitions::{QueueOptions, ServiceChange, Status};
-use pocket_broker::error::ErrorCode;
-use pocket_broker::store::Operation;
-use pocket_broker::{LOCK_TIMEOUT, ReceiveOptions};
+use pocket_broker::engine::Notification;
+use pocket_broker::engine::definitions::{QueueOptions, ServiceChange, Status};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::store::Operation;
+use pocket_broker::engine::{LOCK_TIMEOUT, ReceiveOptions};
 
 use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, receive, refused, show_all};
@@ -71,10 +72,10 @@ async fn b34_a_message_from_another_tab_ends_the_wait(shop: &Shop) {
     let other = shop.another_tab().await;
     let rows = shop.timer().wakes(shop.broker.receive("kitchen", for_ever(), None), async || {
         other
-            .send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "from there")], None)
+            .send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "from there")], Default::default())
             .await
             .expect("it can be sent");
-        shop.broker.on_commit(&["kitchen".into()]);
+        shop.broker.on_notification(&Notification { queues: vec!["kitchen".into()], ..Default::default() });
     });
     assert_eq!(show_all(&rows.await.expect("it comes")), ["0 Note 1 from there"]);
 }
@@ -104,7 +105,7 @@ async fn b35_a_queue_that_another_tab_switches_off_ends_the_wait(shop: &Shop) {
     let off = QueueOptions { status: Some(Status::Off), ..QueueOptions::default() };
     let rows = shop.timer().wakes(shop.broker.receive("kitchen", for_ever(), None), async || {
         other.alter_queue("kitchen", off).await.expect("it can be altered");
-        shop.broker.on_commit(&["kitchen".into()]);
+        shop.broker.on_notification(&Notification { queues: vec!["kitchen".into()], ..Default::default() });
     });
     refused(rows.await, ErrorCode::QueueDisabled);
 }

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use futures_util::future::join_all;
-use pocket_broker::definitions::ServiceChange;
-use pocket_broker::{
+use pocket_broker::engine::definitions::ServiceChange;
+use pocket_broker::engine::{
     BeginDialog, Broker, ConversationGroup, Destination, EndpointFilter, Extent, HeldBy, ReceiveOptions,
 };
 

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use pocket_broker::error::ErrorCode;
-use pocket_broker::{BeginDialog, EndpointFilter, Extent, Message, ReceiveOptions, RowFilter, Rows};
+use pocket_broker::engine::error::ErrorCode;
+use pocket_broker::engine::{BeginDialog, EndpointFilter, Extent, Message, ReceiveOptions, RowFilter, Rows};
 
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, show_message, to_kitchen};
 
@@ -236,7 +236,10 @@ async fn a_view_shows_the_committed_state_of_a_locked_group_without_waiting(shop
     let dialog = shop.order("m1").await;
     let transaction = shop.broker.begin().expect("the broker is open");
     transaction.receive("kitchen", ReceiveOptions::default()).await.expect("the queue is on");
-    transaction.send(vec![dialog.target.clone()], vec![shop.message("Confirm", "r1")]).await.expect("it may send");
+    transaction
+        .send(vec![dialog.target.clone()], vec![shop.message("Confirm", "r1")], Default::default())
+        .await
+        .expect("it may send");
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"], "from what is committed");
     assert_eq!(shop.rows("counter").await, [""; 0]);
     assert_eq!(shop.info(&dialog.target).await.map(|end| end.send_sequence), Some(0));

@@ -1,9 +1,9 @@
 //! What a broker counts, and what the database holds (D36).
 
-use pocket_broker::definitions::{Definitions, PriorityRule, ServiceChange, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{Broker, BrokerStats, Counts, EndOptions, ReceiveOptions};
+use pocket_broker::engine::definitions::{Definitions, PriorityRule, ServiceChange, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, Operation, StoreName};
+use pocket_broker::engine::{Broker, BrokerStats, Counts, EndOptions, ReceiveOptions};
 
 use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send, top_of};
 

@@ -512,7 +512,7 @@ inPage(
       [failed.messageId, failed.key, failed.exceptionType, failed.timeOfFailure],
       [messageId, "a", "Expired", new Date(t.START + t.HOUR)],
     );
-    h.match(failed.exceptionMessage, /timeToLive.*offline/);
+    h.match(failed.exceptionMessage, /time to live.*offline/);
     const event = events.at(-1);
     h.equal(
       [event.messageId, event.queue, event.next, event.error.name],

@@ -26,7 +26,7 @@ inPage("an Error without a handler is logged once for each code, and one with a 
     return warnings.splice(0).join("\n");
   };
   h.equal(await refuse(1, { [pb.SystemMessage.Error]: (error, tx) => tx.endConversation(error) }), "");
-  h.match(await refuse(1, {}), /"Counter" has failed with the Error 1: No soup\..*`SystemMessage.Error`/);
+  h.match(await refuse(1, {}), /"Counter" has failed with the Error 1: No soup\..*a handler for the Error/);
   h.equal(await refuse(1, {}), "");
   h.match(await refuse(2, replay()), /Error 2: No soup/);
 });
@@ -39,7 +39,7 @@ inPage("a contract that is not accepted is logged, whoever ends the dialog witho
     await dialog.send("Order", "soup");
     await end(broker, dialog);
     h.equal(warnings.length, 1);
-    h.match(warnings[0], /-8409: The service "Kitchen" does not accept the contract "Ordering"\..*`contracts`/);
+    h.match(warnings[0], /-8409: The service "Kitchen" does not accept the contract "Ordering"\..*contracts/);
   }
 });
 

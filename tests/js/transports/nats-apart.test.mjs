@@ -66,36 +66,6 @@ inPage("so does a kitchen that the customer has named", async (h) => {
   );
 });
 
-inPage("a kitchen of an older version gets no ordinary message before it has acknowledged the first", async (h) => {
-  const n = await import("/fixtures/nats.mjs");
-  const { url, names, connection } = await n.server();
-  const published = [];
-  const listener = await n.connect(url);
-  listener.subscribe(`${names.subjectPrefix}.>`, { callback: (_, message) => published.push(message.json()) });
-  await n.limitedStream(connection, names, {});
-  await listener.flush();
-  const customer = await n.device(h, "Counter", url, names);
-  const dialog = await customer.broker.beginDialog({ from: "Counter", to: "Kitchen" });
-  for (const dish of ["soup", "fish"]) await dialog.send("DEFAULT", dish);
-  await h.until(() => published.length === 2, "both orders");
-  await customer.broker.transmit();
-
-  const old = crypto.randomUUID();
-  const subject = `${names.subjectPrefix}.to.${customer.broker.instanceId}.${old}`;
-  await n.jetstream(connection).publish(subject, JSON.stringify(n.acknowledgementOf(published[0], old)));
-  const { streams } = await n.manager(connection);
-  const find = () => streams.getMessage(names.stream, { last_by_subj: `${names.subjectPrefix}.to.${old}.*` });
-  const again = (await h.until(find, "the second order again")).json();
-  h.equal(
-    [...published.slice(0, 2), again].map(({ kind, sequence, toBroker }) => [kind, sequence, toBroker]),
-    [
-      ["message", 0, null],
-      ["early", 1, null],
-      ["message", 1, old],
-    ],
-  );
-});
-
 inPage(
   "an early message whose first never comes leaves the stream unacknowledged, unless the queue is off",
   async (h) => {

@@ -24,7 +24,6 @@ cpSync(join(ROOT, "examples/http-store"), join(project, "http-store"), { recursi
 cpSync(packed, join(project, "node_modules/pocket-broker"), { recursive: true });
 for (const name of ["zod", "valibot", "arktype", "dexie", "idb", "@types"]) symlinkSync(join(modules, name), join(project, "node_modules", name));
 symlinkSync(join(ROOT, "pkg/node_modules/@nats-io"), join(project, "node_modules/@nats-io"));
-writeFileSync(join(project, "untyped-contract.ts"), read("untyped.ts").replaceAll('"pocket-broker"', '"./contract"'));
 // docs.test.mjs runs these pages, but without checking their types.
 for (const [page, path] of [["typescript", "docs/frameworks.md"], ["frameworks", "examples/frameworks/README.md"]]) {
   const typed = blocks(readPage(path)).filter(({ language, marker }) => language.startsWith("ts") && !marker.startsWith("from:"));

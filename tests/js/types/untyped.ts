@@ -1,4 +1,4 @@
-/** Code that does not use inference. compile.mjs checks it against contract.d.ts as well as against the package. */
+/** Code that does not use inference. */
 import { defineBroker, openBroker } from "pocket-broker";
 import type {
   BeginDialog, BodyCodec, Broker, Conversation, ConversationRef, Definitions, Handler, Message, OpenOptions, OutgoingMessage, PendingMessage,

@@ -1,9 +1,9 @@
 //! The verbs, told to the model.
 
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::{Answer, Call, Later, Wanted};
-use pocket_broker::Message;
+use pocket_broker::engine::Message;
 
 use crate::conformance::random::model::{End, Row, Side};
 use crate::model::{Model, Names, for_handler, may_give};

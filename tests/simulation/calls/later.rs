@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use pocket_broker::clock::Clock;
-use pocket_broker::error::{ErrorCode, Result};
-use pocket_broker::ids::text;
-use pocket_broker::{Broker, Delay, EnqueueOptions, Transaction};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::error::{ErrorCode, Result};
+use pocket_broker::engine::ids::text;
+use pocket_broker::engine::{Broker, Delay, EnqueueOptions, Transaction};
 use uuid::Uuid;
 
 use super::{Answer, Differs, messages};
@@ -94,16 +94,13 @@ impl Later {
         match self {
             Self::Send(ends, kind, bodies, delay) => {
                 let messages = messages(origin, kind, bodies);
-                let ids = broker.send_later(origin.handles(ends), messages, hurried(origin, *delay), None).await?;
+                let ids = broker.send(origin.handles(ends), messages, hurried(origin, *delay).into()).await?;
                 Ok(self.learn(origin, &ids, false))
             }
             Self::Enqueue(enqueue, delay) => {
                 enqueue.messages.iter().for_each(|(id, body)| origin.note_id(*id, body));
                 let (messages, options) = (enqueue.messages(), options(origin, enqueue, *delay));
-                let ids = match enqueue.pending(origin) {
-                    Some(pending) => broker.enqueue_with(enqueue.place(), messages, options, pending).await?,
-                    None => broker.enqueue_later(enqueue.place(), messages, options).await?,
-                };
+                let ids = broker.enqueue(enqueue.place(), messages, options).await?;
                 Ok(self.learn(origin, &ids, false))
             }
             Self::Cancel(id, _) => broker.cancel(id).await.map(|was| self.unlearn(origin, was)),
@@ -115,16 +112,13 @@ impl Later {
         match self {
             Self::Send(ends, kind, bodies, delay) => {
                 let messages = messages(origin, kind, bodies);
-                let ids = transaction.send_later(origin.handles(ends), messages, hurried(origin, *delay)).await?;
+                let ids = transaction.send(origin.handles(ends), messages, hurried(origin, *delay).into()).await?;
                 Ok(self.learn(origin, &ids, true))
             }
             Self::Enqueue(enqueue, delay) => {
                 enqueue.messages.iter().for_each(|(id, body)| origin.note_id(*id, body));
                 let (messages, options) = (enqueue.messages(), options(origin, enqueue, *delay));
-                let ids = match enqueue.pending(origin) {
-                    Some(pending) => transaction.enqueue_with(enqueue.place(), messages, options, pending).await?,
-                    None => transaction.enqueue_later(enqueue.place(), messages, options).await?,
-                };
+                let ids = transaction.enqueue(enqueue.place(), messages, options).await?;
                 Ok(self.learn(origin, &ids, true))
             }
             Self::Cancel(id, _) => transaction.cancel(id).await.map(|was| self.unlearn(origin, was)),
@@ -239,5 +233,5 @@ fn hurried(origin: &Origin, delay: Delay) -> Delay {
 }
 
 fn options(origin: &Origin, enqueue: &Enqueue, delay: Delay) -> EnqueueOptions {
-    EnqueueOptions { delay: Some(hurried(origin, delay)), ..enqueue.options() }
+    EnqueueOptions { delay: Some(hurried(origin, delay)), ..enqueue.options(origin) }
 }

@@ -1,8 +1,8 @@
 //! The calls about pending messages. They concentrate on one queue and two keys, so that they meet each other and the handlers.
 
-use pocket_broker::definitions::QueueLimits;
-use pocket_broker::error::{ErrorCode, Result};
-use pocket_broker::{Broker, PendingFilter, PendingOptions};
+use pocket_broker::engine::definitions::QueueOptions;
+use pocket_broker::engine::error::{ErrorCode, Result};
+use pocket_broker::engine::{Broker, EnqueueOptions, PendingFilter};
 
 use super::{Answer, Call, Differs, Later, Wanted, later};
 use crate::conformance::random::model::{BIN, PLACES};
@@ -56,12 +56,15 @@ impl Pending {
             Self::Cancel(which) => {
                 let mut filter = which.filter();
                 filter.key = filter.key.filter(|_| !origin.breaks(Sabotage::CancelAll));
-                broker.cancel_pending(PLACES[which.queue], &filter).await.map(Answer::Count)
+                broker.cancel_pending(PLACES[which.queue], &filter, None, false).await.map(Answer::Count)
             }
-            Self::RetryNow(which) => broker.retry_now(PLACES[which.queue], &which.filter()).await.map(Answer::Count),
+            Self::RetryNow(which) => {
+                broker.retry_now(PLACES[which.queue], &which.filter(), None).await.map(Answer::Count)
+            }
             Self::Limit(queue, Limits { time_to_live, max_length }) => {
-                let limits = QueueLimits { time_to_live: *time_to_live, max_length: *max_length };
-                broker.limit_queue(PLACES[*queue], limits).await.map(|()| Answer::Done)
+                let limits =
+                    QueueOptions { time_to_live: *time_to_live, max_length: *max_length, ..Default::default() };
+                broker.alter_queue(PLACES[*queue], limits).await.map(|()| Answer::Done)
             }
         }
     }
@@ -97,16 +100,21 @@ impl Call {
 }
 
 impl Enqueue {
-    /// Its options for `enqueue_with`, if it has any.
-    pub(super) fn pending(&self, origin: &Origin) -> Option<PendingOptions> {
-        (self.replace || self.time_to_live.is_some()).then(|| PendingOptions {
+    pub(super) fn options(&self, origin: &Origin) -> EnqueueOptions {
+        EnqueueOptions {
+            key: self.key.map(Into::into),
+            ordered: self.ordered,
+            priority: self.priority.into(),
+            dedupe_id: self.dedupe.map(|(id, _)| id.into()),
+            dedupe_window: self.dedupe.map(|(_, window)| window),
             replace: self.replace && !origin.breaks(Sabotage::NoReplace),
             time_to_live: self.time_to_live.map(|time| match time {
                 _ if origin.breaks(Sabotage::ShortLife) => time / 2.0,
                 _ if origin.breaks(Sabotage::LongLife) => time + 1e9,
                 _ => time,
             }),
-        })
+            ..EnqueueOptions::default()
+        }
     }
 }
 

@@ -4,9 +4,9 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, pending};
-use pocket_broker::clock::{Clock, Timer};
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
+use pocket_broker::engine::clock::{Clock, Timer};
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 
 use super::{Row, Shelf, Trouble};
 use crate::conformance::support::host::tick;

@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use pocket_broker::body::Value;
-use pocket_broker::store::{Change, Key, StoreName};
+use pocket_broker::engine::body::Value;
+use pocket_broker::engine::store::{Change, Key, StoreName};
 
 /// The writes of one commit, by conversation number.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use pocket_broker::{Endpoint, Message, TransmissionRow};
+use pocket_broker::engine::{Endpoint, Message, TransmissionRow};
 
 use crate::conformance::random::due::Retry;
 use crate::conformance::random::lane::FailedAt;

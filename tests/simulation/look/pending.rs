@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use pocket_broker::error::Result;
-use pocket_broker::{Broker, Extent, PendingFilter, PendingMessage, PendingState};
+use pocket_broker::engine::error::Result;
+use pocket_broker::engine::{Broker, Extent, PendingFilter, PendingMessage, PendingState};
 
 use crate::conformance::random::model::{PLACES, Row, Side};
 use crate::conformance::support::shop::show_body;
@@ -47,7 +47,7 @@ pub(crate) async fn seen(
         let attempts = if is_undelivered { message.attempts.min(1) } else { message.attempts };
         Entry { key, body, state: message.state, attempts, error, due_at: message.due_at }.show(queue, put_off)
     };
-    let all = broker.pending(PLACES[queue], &PendingFilter::default(), None, Extent::All).await?.rows;
+    let all = broker.pending(PLACES[queue], &PendingFilter::default(), None, None, Extent::All).await?.rows;
     let by_key = ["a", "b"].map(|key| PendingFilter { key: Some(key.into()), message_id: None });
     let by_id = [all.first(), all.get(all.len() / 2), all.last()].into_iter().flatten();
     let by_id = by_id.map(|message| PendingFilter { key: None, message_id: Some(message.message_id.clone()) });
@@ -73,7 +73,7 @@ pub(crate) async fn seen(
 async fn pages(broker: &Broker, queue: usize, filter: &PendingFilter) -> Result<Vec<PendingMessage>> {
     let (mut rows, mut position) = (Vec::new(), None::<Vec<f64>>);
     loop {
-        let page = broker.pending(PLACES[queue], filter, position.as_deref(), Extent::Page).await?;
+        let page = broker.pending(PLACES[queue], filter, None, position.as_deref(), Extent::Page).await?;
         rows.extend(page.rows);
         position = page.next;
         if position.is_none() {

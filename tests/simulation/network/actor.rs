@@ -2,11 +2,13 @@
 
 use std::rc::Rc;
 
-use pocket_broker::body::Body;
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::message::system;
-use pocket_broker::{BeginDialog, Broker, Delay, EndError, EndOptions, Message, OutgoingMessage, ReceiveOptions, Rows};
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::message::system;
+use pocket_broker::engine::{
+    BeginDialog, Broker, Delay, EndError, EndOptions, Message, OutgoingMessage, ReceiveOptions, Rows,
+};
 
 use super::arrive::queue_of;
 use super::ledger::{End, Fate, How, Reading};
@@ -114,13 +116,13 @@ impl Actor {
         // Nobody checks what stays inside a broker.
         if self.world.one_in(60) && self.world.ledger.borrow_mut().issue_sour(end) {
             let sour = vec![self.message(SOUR, "sour")];
-            self.fate(&self.broker.send(vec![Rc::clone(&end.handle)], sour, None).await);
+            self.fate(&self.broker.send(vec![Rc::clone(&end.handle)], sour, Default::default()).await);
             return;
         }
         let words: Vec<_> = (0..=self.world.below(4)).map(|_| self.word(end)).collect();
         let messages = words.iter().map(|word| self.message(WORD, &word.body)).collect();
         self.issue(&words, false);
-        let sent = self.broker.send(vec![Rc::clone(&end.handle)], messages, None).await;
+        let sent = self.broker.send(vec![Rc::clone(&end.handle)], messages, Default::default()).await;
         self.resolve(&words, self.fate(&sent));
     }
 
@@ -130,7 +132,7 @@ impl Actor {
         let messages = words.iter().map(|word| self.message(WORD, &word.body)).collect();
         let delay = Delay::After(self.world.pick(&[10.0, 3_000.0, 90_000.0]));
         self.issue(&words, true);
-        let sent = self.broker.send_later(vec![Rc::clone(&end.handle)], messages, delay, None).await;
+        let sent = self.broker.send(vec![Rc::clone(&end.handle)], messages, delay.into()).await;
         self.resolve(&words, self.fate(&sent));
     }
 
@@ -187,7 +189,7 @@ impl Actor {
             } else if world.one_in(2) {
                 let word = self.word(&end);
                 let message = self.message(WORD, &word.body);
-                if transaction.send(vec![Rc::clone(&end.handle)], vec![message]).await.is_ok() {
+                if transaction.send(vec![Rc::clone(&end.handle)], vec![message], Default::default()).await.is_ok() {
                     words.push(word);
                 }
             }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use pocket_broker::message::system;
-use pocket_broker::{ConversationInfo, Message};
+use pocket_broker::engine::message::system;
+use pocket_broker::engine::{ConversationInfo, Message};
 
 use super::world::{SOUR, place_of};
 use crate::origin::{Kind, Violation};

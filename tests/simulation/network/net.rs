@@ -7,8 +7,10 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use pocket_broker::error::{Error, Result};
-use pocket_broker::{Acknowledgement, History, MessageEnvelope, Refusal, Report, SendResult, Transport};
+use pocket_broker::engine::error::{Error, Result};
+use pocket_broker::engine::{
+    Acknowledgement, History, MessageEnvelope, Refusal, Report, SendResult, Sending, Transport,
+};
 
 use super::broken::Sabotage;
 use super::ledger::{INITIATOR, TARGET};
@@ -194,19 +196,15 @@ impl Drop for Live {
 }
 
 impl Transport for Line {
-    fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>> {
-        self.call(envelopes, false)
+    fn send(&self, envelopes: Vec<MessageEnvelope>, _: History) -> Sending {
+        self.call(envelopes, false).map(|results| Ok((results?, Report::default()))).boxed_local()
     }
 
     fn takes_early(&self) -> bool {
         matches!(self.style, Style::Stream) && self.world.has_early
     }
 
-    fn send_early(
-        &self,
-        envelopes: Vec<MessageEnvelope>,
-        _: History,
-    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
+    fn send_early(&self, envelopes: Vec<MessageEnvelope>, _: History) -> Sending {
         self.call(envelopes, true).map(|results| Ok((results?, Report::default()))).boxed_local()
     }
 

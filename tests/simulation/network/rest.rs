@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::store::{Mode, Range, Store, StoreName};
-use pocket_broker::{EndpointFilter, Extent, FailedFilter};
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::store::{Mode, Range, Store, StoreName};
+use pocket_broker::engine::{EndpointFilter, Extent, FailedFilter};
 
 use super::actor::{Actor, give_routes};
 use super::net::{Item, Packet, key};
@@ -111,7 +111,7 @@ impl Run {
                 return Err(Violation { kind: Kind::Hangs, text: format!("{held} locks are held in place {number}") });
             }
             let unsound = |text: String| Violation { kind: Kind::Unsound, text: format!("place {number}: {text}") };
-            let found = block_on(async { pocket_broker::audit(&place.store).await });
+            let found = block_on(async { pocket_broker::engine::audit(&place.store).await });
             let found = found.map_err(|error| unsound(format!("{error:?}")))?;
             if !found.is_empty() {
                 return Err(unsound(found.join("\n")));

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use pocket_broker::clock::{Clock, RealTime};
-use pocket_broker::definitions::{Definitions, PriorityRule, QueueOptions, SentBy, ServiceOptions, Validation};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, FaultStore, Faults, MemoryStore, Operation, Store};
-use pocket_broker::{Broker, DelayedSettings, Host, Sharing};
+use pocket_broker::engine::clock::{Clock, RealTime};
+use pocket_broker::engine::definitions::{Definitions, PriorityRule, QueueOptions, SentBy, ServiceOptions, Validation};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Fault, FaultStore, Faults, MemoryStore, Operation, Store};
+use pocket_broker::engine::{Broker, DelayedSettings, Host, Sharing};
 
 use super::actor::{Actor, give_routes};
 use super::broken::Sabotage;

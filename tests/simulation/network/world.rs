@@ -3,11 +3,11 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use pocket_broker::Broker;
-use pocket_broker::Notification;
-use pocket_broker::clock::Timer;
-use pocket_broker::ids::Ids;
-use pocket_broker::store::{Faults, MemoryStore};
+use pocket_broker::engine::Broker;
+use pocket_broker::engine::Notification;
+use pocket_broker::engine::clock::Timer;
+use pocket_broker::engine::ids::Ids;
+use pocket_broker::engine::store::{Faults, MemoryStore};
 use uuid::Uuid;
 
 use super::broken::{Sabotage, Saboteur};
@@ -157,7 +157,7 @@ impl World {
     }
 
     pub(crate) fn now(&self) -> f64 {
-        use pocket_broker::clock::Clock;
+        use pocket_broker::engine::clock::Clock;
         self.time.now()
     }
 
@@ -190,15 +190,7 @@ impl World {
             for tab in tabs.iter().filter(|tab| tab.id != from) {
                 let broker = tab.broker.borrow().clone().filter(|_| self.is_calm.get() || !self.one_in(10));
                 let Some(broker) = broker else { continue };
-                if notice.released {
-                    broker.on_release();
-                }
-                broker.on_commit(&notice.queues);
-                notice.due.into_iter().for_each(|at| broker.on_due(at));
-                notice.role.iter().for_each(|role| broker.on_election_message(role));
-                if notice.transmission {
-                    broker.on_outgoing();
-                }
+                broker.on_notification(&notice);
             }
         }
     }

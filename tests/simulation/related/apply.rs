@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use pocket_broker::PendingState;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::PendingState;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::calls::{Answer, Call, Enqueue, Filter, Id, Step, Verdict};
 use super::model::{Case, EXPIRED, Fate, Message, Model, Place, REFUSED};

@@ -1,7 +1,7 @@
 //! The calls of an application, and their answers, as plain data.
 
-use pocket_broker::PendingState;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::PendingState;
+use pocket_broker::engine::error::ErrorCode;
 
 pub(super) const QUEUES: [&str; 3] = ["inspections", "findings", "photos"];
 /// The queue that has a `max_length`. It is never switched off.

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pocket_broker::error::{ErrorCode, Result};
-use pocket_broker::{Broker, Extent, MessageOutcome, OutcomeState, PendingFilter, PendingMessage, PendingState};
+use pocket_broker::engine::error::{ErrorCode, Result};
+use pocket_broker::engine::{
+    Broker, Extent, MessageOutcome, OutcomeState, PendingFilter, PendingMessage, PendingState,
+};
 
 use super::calls::{Id, QUEUES, Seconds};
 use super::client::number_of;
@@ -30,7 +32,7 @@ impl Snapshot {
         let (mut snapshot, all) = (Self::default(), PendingFilter::default());
         for (queue, name) in QUEUES.into_iter().enumerate() {
             lists.check(broker, name).await?;
-            let rows = broker.pending(name, &all, None, Extent::All).await?.rows;
+            let rows = broker.pending(name, &all, None, None, Extent::All).await?.rows;
             snapshot.pending.extend(rows.into_iter().map(|row| (number_of(&row.message_id), row)));
             let rows = match broker.outcomes(name, &all, None, Extent::All).await {
                 Err(error) if error.code() == ErrorCode::InvalidArgument => continue,

@@ -4,14 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use pocket_broker::body::Body;
-use pocket_broker::clock::Clock;
-use pocket_broker::definitions::{QueueOptions, Status};
-use pocket_broker::error::{ErrorCode, Result};
-use pocket_broker::{
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::definitions::{QueueOptions, Status};
+use pocket_broker::engine::error::{ErrorCode, Result};
+use pocket_broker::engine::{
     Broker, Delay, Dependency, EndOptions, EnqueueOptions, Extent, FailedFilter, Failure, FailureKind, OutgoingMessage,
-    PendingFilter, PendingOptions, ReceiveOptions, Recoverability, Relayed, Report, RowFilter, Rows, StagedRecord,
-    Thrown, Transaction,
+    PendingFilter, ReceiveOptions, Recoverability, Relayed, Report, RowFilter, Rows, StagedRecord, Thrown, Transaction,
 };
 use uuid::Uuid;
 
@@ -104,28 +103,28 @@ impl Client {
         let count = |count: u64| Ok(Answer::Count(count as usize));
         match call {
             Call::Enqueue(call) => {
-                let (StagedRecord { queue, options, pending, .. }, after) = self.record(call);
+                let StagedRecord { queue, options, .. } = self.record(call);
                 let messages = call.ids.iter().map(|id| self.message(*id)).collect();
-                let ids = either!(caller.enqueue_after(&queue, messages, options, pending, after));
+                let ids = either!(caller.enqueue(&queue, messages, options));
                 return Ok(Answer::Ids(ids.iter().map(|id| id.as_u128() as Id).collect()));
             }
             Call::Relay(calls) => {
                 let (source, records) = (calls[0].ids[0].to_string(), calls.iter().map(|call| self.record(call)));
                 let (Relayed::Committed { checkpoint, .. } | Relayed::Stale(checkpoint)) =
-                    broker.relay_after(&source, 0, records.collect()).await?;
+                    broker.relay(&source, 0, records.collect()).await?;
                 return Ok(Answer::Ids(checkpoint.receipts.iter().map(|receipt| receipt.key as Id).collect()));
             }
             Call::Cancel(it) => {
-                return count(broker.cancel_pending_with(QUEUES[it.queue], &self.filter(it), it.state).await?);
+                return count(broker.cancel_pending(QUEUES[it.queue], &self.filter(it), it.state, false).await?);
             }
             Call::CancelRunning(it) if self.breaks(Sabotage::SpareRunning) => {
-                return count(broker.cancel_pending_with(QUEUES[it.queue], &self.filter(it), it.state).await?);
+                return count(broker.cancel_pending(QUEUES[it.queue], &self.filter(it), it.state, false).await?);
             }
             Call::CancelRunning(it) => {
-                return count(broker.cancel_running(QUEUES[it.queue], &self.filter(it), it.state).await?);
+                return count(broker.cancel_pending(QUEUES[it.queue], &self.filter(it), it.state, true).await?);
             }
             Call::RetryNow(it) => {
-                return count(broker.retry_now_with(QUEUES[it.queue], &self.filter(it), it.state).await?);
+                return count(broker.retry_now(QUEUES[it.queue], &self.filter(it), it.state).await?);
             }
             Call::Redrive(filter) => return count(broker.return_to_source(&self.failed(filter)).await?),
             Call::Discard(filter) => return count(broker.discard_failed(&self.failed(filter)).await?),
@@ -147,7 +146,9 @@ impl Client {
                     1.. if self.breaks(Sabotage::LongMemory) => FOR_EVER,
                     time => time,
                 };
-                broker.keep_outcomes(QUEUES[*queue], ms(time)).await?;
+                broker
+                    .alter_queue(QUEUES[*queue], QueueOptions { keep_outcomes: Some(ms(time)), ..Default::default() })
+                    .await?;
             }
             Call::Poll => _ = broker.poll().await?,
             Call::Receive { is_batch: true, queue, top } => {
@@ -201,7 +202,7 @@ impl Client {
             failure,
             Recoverability {
                 immediate_retries: 1_000,
-                finally: pocket_broker::Finally::ErrorQueue,
+                finally: pocket_broker::engine::Finally::ErrorQueue,
                 ..Recoverability::default()
             },
         )
@@ -218,8 +219,8 @@ impl Client {
     async fn fail(&self, transaction: &Transaction, queue: usize, id: Id, verdict: Verdict) -> Result<()> {
         let (failure, policy) = self.terms(queue, id, verdict);
         match verdict {
-            Verdict::Hold => transaction.recover_or_hold(failure, policy, Report::default()).await.map(drop),
-            _ => transaction.recover(failure, policy).await.map(drop),
+            Verdict::Hold => transaction.recover(failure, policy, Report::default(), true).await.map(drop),
+            _ => transaction.recover(failure, policy, Default::default(), false).await.map(drop),
         }
     }
 
@@ -228,7 +229,7 @@ impl Client {
     }
 
     fn id(&self, id: Id) -> Rc<str> {
-        self.ids.borrow().get(&id).cloned().unwrap_or_else(|| pocket_broker::ids::text(self.message(id).id))
+        self.ids.borrow().get(&id).cloned().unwrap_or_else(|| pocket_broker::engine::ids::text(self.message(id).id))
     }
 
     /// The ids do not sort as the numbers do.
@@ -246,9 +247,11 @@ impl Client {
         FailedFilter { message_id, failed_queue, ..FailedFilter::default() }
     }
 
-    fn record(&self, call: &Enqueue) -> (StagedRecord, Vec<Dependency>) {
+    fn record(&self, call: &Enqueue) -> StagedRecord {
         let now = self.clock.now();
-        let record = StagedRecord {
+        let after =
+            call.after.iter().filter(|_| !self.breaks(Sabotage::NoAfter) && !self.breaks(Sabotage::HiddenNoAfter));
+        StagedRecord {
             key: call.ids[0].into(),
             staged_at: now,
             queue: QUEUES[call.lane.queue].into(),
@@ -260,16 +263,12 @@ impl Client {
                 dedupe_id: call.dedupe.map(|id| id.to_string().into()),
                 dedupe_window: Some(ms(DAY)),
                 delay: call.delay.map(|delay| Delay::After(ms(delay))),
-            },
-            pending: PendingOptions {
                 replace: call.replace && !self.breaks(Sabotage::NoReplace),
                 time_to_live: call.time_to_live.map(ms),
+                after: after.map(|(queue, key)| Dependency { queue: QUEUES[*queue].into(), key: text(*key) }).collect(),
             },
             problem: call.is_invalid.then(refusal),
-        };
-        let after =
-            call.after.iter().filter(|_| !self.breaks(Sabotage::NoAfter) && !self.breaks(Sabotage::HiddenNoAfter));
-        (record, after.map(|(queue, key)| Dependency { queue: QUEUES[*queue].into(), key: text(*key) }).collect())
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Random calls. There are few keys, so that they meet.
 
-use pocket_broker::PendingState::{Delayed, Failed, Ready, Retrying};
+use pocket_broker::engine::PendingState::{Delayed, Failed, Ready, Retrying};
 
 use super::calls::{Call, Enqueue, FOR_EVER, Filter, Id, LIMITED, Lane, Name, Seconds, Verdict};
 use super::model::{Message, Model};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pocket_broker::PendingState;
+use pocket_broker::engine::PendingState;
 
 use super::calls::{Enqueue, Filter, Id, LIMITED, Lane, MAX_LENGTH, Name, Seconds};
 

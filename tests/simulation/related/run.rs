@@ -5,10 +5,10 @@ mod compose;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use pocket_broker::PendingState;
-use pocket_broker::definitions::{Definitions, QueueLimits, QueueOptions};
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Mode, Range, StoreName, transact};
+use pocket_broker::engine::PendingState;
+use pocket_broker::engine::definitions::{Definitions, QueueOptions};
+use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::store::{Mode, Range, StoreName, transact};
 
 use super::apply::{distinct, explain};
 use super::calls::{Answer, Call, Filter, Id, LIMITED, MAX_LENGTH, QUEUES, Seconds, Step};
@@ -100,8 +100,8 @@ impl Run {
         });
         let defined = self.world.complete(async move {
             broker.define(Definitions { queues: queues.into(), ..Definitions::default() }).await?;
-            let limits = QueueLimits { max_length: Some(MAX_LENGTH as f64), time_to_live: None };
-            broker.limit_queue(QUEUES[LIMITED], limits).await
+            let limits = QueueOptions { max_length: Some(MAX_LENGTH as f64), ..QueueOptions::default() };
+            broker.alter_queue(QUEUES[LIMITED], limits).await
         });
         defined.expect("the definitions are valid");
     }

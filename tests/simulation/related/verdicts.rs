@@ -1,6 +1,6 @@
 //! What a commit does if its handler has failed single messages.
 
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::calls::{Answer, Call, Id, Lane, Verdict};
 use super::model::{Case, Model};

@@ -7,9 +7,9 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use pocket_broker::clock::RealTime;
-use pocket_broker::store::{Fault, FaultStore, Faults, MemoryStore};
-use pocket_broker::{Broker, Host, Notification, Sharing};
+use pocket_broker::engine::clock::RealTime;
+use pocket_broker::engine::store::{Fault, FaultStore, Faults, MemoryStore};
+use pocket_broker::engine::{Broker, Host, Notification, Sharing};
 
 use super::calls::{Answer, Call};
 use super::client::{Caller, Client};

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use pocket_broker::clock::Timer;
-use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::{Broker, ReceiveOptions, RelayCheckpoint, Relayed, StagedRecord};
+use pocket_broker::engine::clock::Timer;
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
+use pocket_broker::engine::{Broker, ReceiveOptions, RelayCheckpoint, Relayed, StagedRecord};
 
 use super::records::{DAY, LIMITED, SOURCE, any_record, show};
 use super::world::{Case, World};

@@ -4,9 +4,9 @@
 
 use std::rc::Rc;
 
-use pocket_broker::clock::Clock;
-use pocket_broker::store::MemoryStore;
-use pocket_broker::{Broker, DelayedFilter, Extent, ReceiveOptions, RelayCheckpoint, Relayed, StagedRecord};
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::store::MemoryStore;
+use pocket_broker::engine::{Broker, DelayedFilter, Extent, ReceiveOptions, RelayCheckpoint, Relayed, StagedRecord};
 
 use super::check::{Rows, audit, number_of};
 use super::records::{DAY, LIMITED, SOURCE, any_record, define, show};
@@ -55,8 +55,8 @@ fn any_batch(chance: &mut Chance, first: usize, now: f64) -> Vec<StagedRecord> {
         let mut record = any_record(chance, number, staged_at, batch.last());
         record.key = (number + 1) as f64;
         // Without a key this is invalid, and goes to the error queue.
-        record.pending.replace |= chance.one_in(6);
-        record.pending.time_to_live = chance.one_in(8).then_some(10_000.0 + number as f64);
+        record.options.replace |= chance.one_in(6);
+        record.options.time_to_live = chance.one_in(8).then_some(10_000.0 + number as f64);
         if chance.one_in(5) {
             record.options.dedupe_id = Some(chance.below(3).to_string().into());
         }

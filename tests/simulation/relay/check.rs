@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pocket_broker::ids::text;
-use pocket_broker::store::MemoryStore;
-use pocket_broker::{Broker, Extent, Message, RowFilter, StagedRecord};
+use pocket_broker::engine::ids::text;
+use pocket_broker::engine::store::MemoryStore;
+use pocket_broker::engine::{Broker, Extent, Message, RowFilter, StagedRecord};
 
 use super::records::{QUEUES, UNKNOWN, due, show};
 use super::staging::Fate;
@@ -28,7 +28,7 @@ impl Rows {
                 _ => broker.select(queue, &all, None, Extent::All).await,
             };
             let rows = page.expect("the queue is readable").rows;
-            queues.push((queue, rows.iter().flat_map(pocket_broker::Rows::messages).collect()));
+            queues.push((queue, rows.iter().flat_map(pocket_broker::engine::Rows::messages).collect()));
         }
         Self(queues)
     }
@@ -39,7 +39,7 @@ pub(super) fn number_of(message: &Message) -> usize {
 }
 
 pub(crate) async fn audit(store: &MemoryStore) -> Result<(), Violation> {
-    match pocket_broker::audit(store).await {
+    match pocket_broker::engine::audit(store).await {
         Ok(findings) if findings.is_empty() => Ok(()),
         other => Err(Violation { kind: Kind::Unsound, text: format!("{other:?}") }),
     }
@@ -104,7 +104,7 @@ fn expected(history: &[(StagedRecord, Fate)], found: &BTreeSet<usize>) -> BTreeS
             if id.is_some() && kept.values().any(|old| !is_refused(old) && old.options.dedupe_id == *id) {
                 continue;
             }
-            if record.pending.replace {
+            if record.options.replace {
                 kept.retain(|_, old| (&old.queue, &old.options.key) != (&record.queue, &record.options.key));
             }
         }

@@ -1,8 +1,8 @@
 //! The queues of the relay tests, and random records for them.
 
-use pocket_broker::body::Body;
-use pocket_broker::definitions::{Definitions, QueueLimits, QueueOptions};
-use pocket_broker::{Broker, Delay, EnqueueOptions, OutgoingMessage, PendingOptions, StagedRecord, Thrown};
+use pocket_broker::engine::body::Body;
+use pocket_broker::engine::definitions::{Definitions, QueueOptions};
+use pocket_broker::engine::{Broker, Delay, EnqueueOptions, OutgoingMessage, StagedRecord, Thrown};
 use uuid::Uuid;
 
 use crate::conformance::support::chance::Chance;
@@ -27,8 +27,8 @@ pub(super) async fn define(broker: &Broker) {
     let queue = |name: &str| (name.into(), QueueOptions { retention: Some(name == LIMITED), ..Default::default() });
     let definitions = Definitions { queues: QUEUES.map(queue).into(), ..Definitions::default() };
     broker.define(definitions).await.expect("the definitions are valid");
-    let limits = QueueLimits { max_length: Some(3.0), time_to_live: None };
-    broker.limit_queue(LIMITED, limits).await.expect("the limit is valid");
+    let limits = QueueOptions { max_length: Some(3.0), ..QueueOptions::default() };
+    broker.alter_queue(LIMITED, limits).await.expect("the limit is valid");
 }
 
 /// A record whose body is `number`. It often has the queue and key of `previous`, because the broker enqueues such
@@ -69,10 +69,10 @@ pub(super) fn any_record(
             key,
             delay,
             dedupe_id,
+            replace,
             dedupe_window: Some(DEDUPE_WINDOW),
             ..EnqueueOptions::default()
         },
-        pending: PendingOptions { replace, time_to_live: None },
         problem: chance.one_in(12).then(invalid),
     }
 }
@@ -87,14 +87,14 @@ pub(super) fn due(record: &StagedRecord) -> Option<f64> {
 
 /// One line for a trace or a violation.
 pub(super) fn show(record: &StagedRecord) -> String {
-    let StagedRecord { key, queue, options, pending, .. } = record;
+    let StagedRecord { key, queue, options, .. } = record;
     let number = record.message.body.value.value().text().unwrap_or_default();
     let details = [
         options.key.as_ref().map(|key| format!(", key {key}")),
         options.dedupe_id.as_ref().map(|id| format!(", dedupe id {id}")),
         due(record).map(|due| format!(", due at {}", due - crate::time::START)),
-        pending.time_to_live.map(|ms| format!(", lives {ms}")),
-        pending.replace.then(|| ", replace".into()),
+        options.time_to_live.map(|ms| format!(", lives {ms}")),
+        options.replace.then(|| ", replace".into()),
         record.problem.as_ref().map(|_| ", invalid".into()),
     ];
     format!("#{number} (at {key}, for {queue}{})", details.into_iter().flatten().collect::<String>())

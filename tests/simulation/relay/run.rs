@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use pocket_broker::clock::{Clock, RealTime};
-use pocket_broker::store::{Fault, FaultStore, Faults, MemoryStore, Store};
-use pocket_broker::{Broker, DelayedSettings, Host, Sharing};
+use pocket_broker::engine::clock::{Clock, RealTime};
+use pocket_broker::engine::store::{Fault, FaultStore, Faults, MemoryStore, Store};
+use pocket_broker::engine::{Broker, DelayedSettings, Host, Sharing};
 
 use super::actor::{Actor, Progress};
 use super::check::{Rows, audit, check};

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use pocket_broker::{Receipt, StagedRecord};
+use pocket_broker::engine::{Receipt, StagedRecord};
 
 /// What has happened to a record's transaction, and to its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

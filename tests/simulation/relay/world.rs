@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use pocket_broker::clock::Clock;
+use pocket_broker::engine::clock::Clock;
 
 use super::staging::Staging;
 use crate::conformance::support::chance::Chance;

@@ -1,7 +1,7 @@
 //! What happens to tabs that they have not asked for: they die, freeze, are robbed, come back, and their storage fails.
 
-use pocket_broker::clock::Clock;
-use pocket_broker::store::Fault;
+use pocket_broker::engine::clock::Clock;
+use pocket_broker::engine::store::Fault;
 
 use super::{Run, Tab};
 use crate::faults::any_fault;

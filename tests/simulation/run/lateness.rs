@@ -1,7 +1,7 @@
 //! A delayed message is late by at most 60 s plus the fault: once nothing is wrong any more, it goes within a minute.
 //! A lost hint is no excuse, and neither is the death of a tab while another one is there.
 
-use pocket_broker::clock::Clock;
+use pocket_broker::engine::clock::Clock;
 
 use super::{Run, Tab};
 use crate::origin::Kind;

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::clock::Clock;
+use pocket_broker::engine::clock::Clock;
 
 use super::Run;
 use crate::journal::Event;

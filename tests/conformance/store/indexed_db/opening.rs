@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::task::Poll;
 
 use futures_util::future::join;
-use pocket_broker::store::{CloseReason, VERSION};
+use pocket_broker::engine::store::{CloseReason, VERSION};
 
 use super::super::super::support::poll_once;
 use super::*;

@@ -1,6 +1,6 @@
 //! A transaction that reads Blobs which it has written. WebKit stores no Blob under automation.
 
-use pocket_broker::store::{Source, Tx};
+use pocket_broker::engine::store::{Source, Tx};
 
 use super::*;
 

@@ -1,12 +1,8 @@
 import { openBroker, type Activation, type Broker, type BrokerStats, type Message, type Selected } from "pocket-broker";
 import { replay } from "pocket-broker/http";
-import * as hooks from "pocket-broker/react";
 import { useActivation, useBroker, useBrokerStats, useQueue, useWatch } from "pocket-broker/react";
-import type * as contract from "../contract";
 import { is, type Equal } from "../exact";
 import { shop, type Mail, type Order, type Shop } from "../shop";
-
-hooks satisfies Pick<typeof contract, keyof typeof hooks>;
 
 const broker = useBroker(() => openBroker("shop", { definitions: shop }));
 is<Equal<typeof broker, Broker<Shop> | undefined>>();

@@ -1,6 +1,6 @@
 //! Composes a random round. A handler's transaction stays open from its receive until a later round ends it.
 
-use pocket_broker::error::ErrorCode;
+use pocket_broker::engine::error::ErrorCode;
 
 use super::{Checked, Handler, Run, handled};
 use crate::related::calls::{Answer, Call, Id};

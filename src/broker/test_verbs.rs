@@ -1,0 +1,207 @@
+//! A method for each verb, for the tests. The two APIs build their [`Call`]s themselves.
+//!
+//! A macro writes the methods that [`Broker`] and [`Transaction`] share, so that tests import no trait.
+
+use std::rc::Rc;
+
+use uuid::Uuid;
+
+use super::Broker;
+use crate::base::{Body, Result};
+use crate::features::previews;
+use crate::model::{Delay, OutgoingMessage, RowFilter, Rows};
+use crate::runtime::batch::Cancelled;
+use crate::runtime::call::{Call, unexpected};
+use crate::runtime::transaction::Transaction;
+use crate::verbs::receive::Span;
+use crate::verbs::{
+    Answer, BeginDialog, BeginTimer, ConversationInfo, Destination, End, EndOptions, EndResult, Enqueue,
+    EnqueueOptions, Move, ReceiveOptions, Send, TimerOptions, Verb,
+};
+
+/// The options of `SEND`.
+#[derive(Default)]
+#[expect(missing_debug_implementations, reason = "it holds a function")]
+pub struct SendOptions {
+    /// When to send; `None` is now. It counts from the commit, and the messages get their sequence numbers when they are due.
+    pub delay: Option<Delay>,
+    /// Milliseconds until the messages expire.
+    pub time_to_live: Option<f64>,
+    /// Ends the call if nothing is stored yet.
+    pub cancelled: Option<Cancelled>,
+}
+
+impl From<Delay> for SendOptions {
+    fn from(delay: Delay) -> Self {
+        Self { delay: Some(delay), ..Self::default() }
+    }
+}
+
+macro_rules! shared_verbs {
+    ($owner:ident) => {
+        impl $owner {
+            /// `BEGIN DIALOG CONVERSATION`. With `reuse`, the result may be a dialog that is already open.
+            ///
+            /// # Errors
+            /// `ServiceNotFound`, `ContractNotFound`, `ConversationNotFound`, `GroupInvalid`, `InvalidLifetime`,
+            /// `InvalidArgument`.
+            pub async fn begin_dialog(&self, options: BeginDialog) -> Result<ConversationInfo> {
+                let answer = self.call(Call::Begin(options), None).await?;
+                extract!(answer, Answer::Conversation(info) | Answer::Reused(info) => info)
+            }
+
+            /// `SEND`: any number of messages on one conversation, or one message each on several; all or none.
+            /// Messages sent in a transaction can be received only after its commit. Returns their ids.
+            ///
+            /// # Errors
+            /// `ConversationNotFound`, `InvalidState`, `MessageTypeNotFound`, `NotInContract`, `WrongDirection`,
+            /// `QueueDisabled` (own queue off and retention on), `NotCloneable`, `MessageTooLarge`, `QuotaExceeded`;
+            /// with a delay `InvalidArgument`, `TimerBeyondLifetime`.
+            pub async fn send(
+                &self,
+                to: Vec<Rc<str>>,
+                messages: Vec<OutgoingMessage>,
+                options: SendOptions,
+            ) -> Result<Vec<Uuid>> {
+                if messages.is_empty() || to.is_empty() {
+                    return self.check_open().map(|()| Vec::new());
+                }
+                let given = ids_of(&messages);
+                let send = Send { delay: options.delay, time_to_live: options.time_to_live, ..Send::new(to, messages) };
+                stored_ids(self.call(Call::Verb(Verb::Send(send)), options.cancelled).await?, given)
+            }
+
+            /// `BEGIN CONVERSATION TIMER`: this endpoint gets a DialogTimer `timeout` milliseconds after the call.
+            /// Replaces the timer of the same name; `None` cancels it. A transaction holds the group until it ends.
+            ///
+            /// # Errors
+            /// `ConversationNotFound`, `InvalidState`, `TimerBeyondLifetime`, `GroupLocked`, `InvalidArgument`,
+            /// `NotCloneable`.
+            pub async fn begin_conversation_timer(
+                &self,
+                handle: &str,
+                timeout: Option<f64>,
+                options: TimerOptions,
+            ) -> Result<()> {
+                let timer = BeginTimer::new(&self.core.host, handle, timeout, options);
+                self.call(Call::Verb(Verb::BeginTimer(timer)), None).await.map(drop)
+            }
+
+            /// `END CONVERSATION`.
+            ///
+            /// # Errors
+            /// `ConversationNotFound`, `InvalidState`, `InvalidEndError`, `GroupLocked`.
+            pub async fn end_conversation(&self, handle: &str, options: EndOptions) -> Result<EndResult> {
+                let answer = self.call(Call::Verb(Verb::End(End { handle: handle.into(), options })), None).await?;
+                extract!(answer, Answer::Ended(result) => result)
+            }
+
+            /// `MOVE CONVERSATION`: puts an endpoint into another group of its service. A transaction holds both groups
+            /// until it ends.
+            ///
+            /// # Errors
+            /// `ConversationNotFound`, `InvalidState`, `GroupInvalid`, `GroupLocked`, `InvalidArgument`.
+            pub async fn move_conversation(&self, handle: &str, to: Destination) -> Result<()> {
+                self.call(Call::Verb(Verb::Move(Move { handle: handle.into(), to })), None).await.map(drop)
+            }
+
+            /// Reads the state of a group. `group` is its id, or the handle of a conversation in it. A transaction sees
+            /// the state that it has set itself.
+            ///
+            /// # Errors
+            /// `GroupNotFound`, `GroupLocked`.
+            pub async fn get_group_state(&self, group: &str) -> Result<Option<Body>> {
+                let answer = self.call(Call::Verb(Verb::GetGroupState(group.into())), None).await?;
+                extract!(answer, Answer::GroupState(state, _) => state)
+            }
+
+            /// Sets the state of a group. It is kept until the group's last conversation ends. A key's lane stays while
+            /// it has a state, even without messages. [`Body::none`] clears the state.
+            ///
+            /// # Errors
+            /// `GroupNotFound`, `GroupLocked`, `NotCloneable`.
+            pub async fn set_group_state(&self, group: &str, state: Body) -> Result<()> {
+                self.call(Call::Verb(Verb::SetGroupState(group.into(), state)), None).await.map(drop)
+            }
+
+            /// Puts messages into a queue without a dialog: into the lane of their key, all or none. Returns their ids, or
+            /// that of an earlier message with the same `dedupe_id`. A transaction's commit silently drops a duplicate.
+            ///
+            /// # Errors
+            /// `QueueNotFound`, `QueueFull`, `InvalidArgument`, `NotCloneable`, `MessageTooLarge`, `QuotaExceeded`;
+            /// `NotSupported` for `replace` with a custom store that can't list its messages, or if a message in a custom
+            /// store would wait or be waited for.
+            pub async fn enqueue(
+                &self,
+                queue: &str,
+                messages: Vec<OutgoingMessage>,
+                options: EnqueueOptions,
+            ) -> Result<Vec<Uuid>> {
+                let given = ids_of(&messages);
+                let enqueue = Enqueue::new(queue.into(), messages, options);
+                stored_ids(self.call(Call::Verb(Verb::Enqueue(enqueue)), None).await?, given)
+            }
+        }
+    };
+}
+
+shared_verbs!(Broker);
+shared_verbs!(Transaction);
+
+impl Broker {
+    /// [`Transaction::receive`], but the rows are consumed by the time this resolves.
+    ///
+    /// # Errors
+    /// As `Transaction::receive`.
+    pub async fn receive(
+        &self,
+        queue: &str,
+        options: ReceiveOptions,
+        cancelled: Option<Cancelled>,
+    ) -> Result<Vec<Rows>> {
+        let answer = self.call(Call::Verb(Verb::Receive(queue.into(), options, Span::Group)), cancelled).await?;
+        extract!(answer, Answer::Received(rows, _) => rows)
+    }
+}
+
+impl Transaction {
+    /// `RECEIVE`. It holds the group of the rows until the transaction ends, and a rollback makes them ready again.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `QueueDisabled`, `ConversationNotFound`, `GroupNotFound`, `InvalidArgument`.
+    pub async fn receive(&self, queue: &str, options: ReceiveOptions) -> Result<Vec<Rows>> {
+        let answer = self.call(Call::Verb(Verb::Receive(queue.into(), options, Span::Group)), None).await?;
+        extract!(answer, Answer::Received(rows, _) => rows)
+    }
+
+    /// How many rows [`Self::select`] would return.
+    ///
+    /// # Errors
+    /// As `select`.
+    pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
+        previews::count(self, queue, &filter.into()).await
+    }
+
+    /// `GET CONVERSATION GROUP`: locks the next free group of a queue that has something to receive, until the
+    /// transaction ends. `None`: there is none, or none appeared within `timeout` milliseconds.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `QueueDisabled`.
+    pub async fn get_conversation_group(&self, queue: &str, timeout: Option<f64>) -> Result<Option<Rc<str>>> {
+        let answer = self.call(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout)), None).await?;
+        extract!(answer, Answer::Group(group) => group)
+    }
+}
+
+fn ids_of(messages: &[OutgoingMessage]) -> Vec<Uuid> {
+    messages.iter().map(|message| message.id).collect()
+}
+
+fn stored_ids(answer: Answer, given: Vec<Uuid>) -> Result<Vec<Uuid>> {
+    match answer {
+        Answer::Done => Ok(given),
+        Answer::Delayed(ids) => Ok(ids),
+        Answer::Duplicate(first) => Ok(vec![first]),
+        _ => Err(unexpected()),
+    }
+}
