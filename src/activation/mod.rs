@@ -4,7 +4,7 @@
 //! | File | Decides |
 //! |---|---|
 //! | `pool`, `phase` | When to look for messages, when to pause, and when the activation is idle |
-//! | `backlog`, `index` | Which message is next while a destination is down |
+//! | `backlog`, `listing`, `index` | Which message is next while a destination is down |
 //! | `reader` | What a reader takes after an attempt: the next message, a retry, or half of a failed batch |
 //! | `attempt`, `health` | What is stored when a handler has ended, and what that says about its destination |
 //! | `backoff` | When a destination is down, and when it is probed. Routes use it too |
@@ -15,6 +15,7 @@ pub(crate) mod backoff;
 mod busy;
 mod health;
 mod index;
+mod listing;
 mod phase;
 mod pool;
 mod reader;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use gloo_timers::future::TimeoutFuture;
 use js_sys::{Array, Map, Object, Set};
 use wasm_bindgen::JsCast;
@@ -97,4 +98,10 @@ pub(crate) async fn sleep(duration: Duration) {
             return;
         }
     }
+}
+
+/// Starts a task. It is boxed, so that the wasm has the scheduler's code once.
+pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) {
+    let task: LocalBoxFuture<'static, ()> = Box::pin(task);
+    wasm_bindgen_futures::spawn_local(task);
 }

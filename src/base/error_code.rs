@@ -132,7 +132,7 @@ codes! {
     /// A stored record cannot be read.
     /// The details name its store and key.
     StorageCorrupt, false, None;
-    /// Another tab holds the database open and blocks an upgrade or deletion.
+    /// Another tab holds the database open and blocks an upgrade.
     /// Close or reload that tab.
     UpgradeBlocked, true, None;
     /// A newer build wrote the database.

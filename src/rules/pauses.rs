@@ -1,6 +1,6 @@
 //! The pauses that servers ask for with `Retry-After`. Each applies to one destination, for all messages of a queue.
 //!
-//! The engine only stores them. The sender decides what they hold back: for the package, `pkg/src/client/pauses.ts`.
+//! This only stores them. `activation/backoff/` decides what they hold back.
 
 use std::rc::Rc;
 

@@ -71,7 +71,7 @@ impl RawActivation {
         let activation = Rc::clone(&self.0);
         promise(async move {
             Rc::clone(&activation).run().await?;
-            write(&[activation.handled.get(), activation.failed.get()].as_slice())
+            Ok(Array::of2(&activation.handled.get().into(), &activation.failed.get().into()).into())
         })
     }
 

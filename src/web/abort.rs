@@ -1,7 +1,8 @@
 //! Tells application code that the result of a call is no longer wanted.
 
-use wasm_bindgen_futures::spawn_local;
 use web_sys::AbortController;
+
+use crate::base::browser::spawn;
 
 /// Aborts a signal when dropped, unless it was disarmed.
 pub(crate) struct AbortOnDrop(pub(crate) Option<AbortController>);
@@ -16,7 +17,7 @@ impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         if let Some(controller) = self.0.take() {
             // In a separate task: the listeners are application code, which must not run inside a borrow.
-            spawn_local(async move { controller.abort() });
+            spawn(async move { controller.abort() });
         }
     }
 }

@@ -6,10 +6,10 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 
 use super::registry::{self, Member};
 use super::settings::{Callbacks, Given, Settings};
+use crate::base::browser::spawn;
 use crate::base::{Body, Result, Value};
 use crate::broker::Broker;
 use crate::model::OutgoingMessage;
@@ -63,7 +63,7 @@ impl Deref for BrowserBroker {
 impl Drop for BrowserBroker {
     fn drop(&mut self) {
         let member = Rc::clone(&self.member);
-        spawn_local(async move { member.close().await });
+        spawn(async move { member.close().await });
     }
 }
 

@@ -13,10 +13,10 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use js_sys::{Function, Object, Promise, Reflect};
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::{JsFuture, spawn_local};
+use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortController;
 
-use crate::base::browser::sleep;
+use crate::base::browser::{sleep, spawn};
 use crate::base::{Map, Value};
 use crate::context::locks::{Guard, Locks, NoLock};
 
@@ -135,7 +135,7 @@ impl WebLocks {
         let granted = Closure::once(granted);
         if let Ok(request) = self.manager.request(&full, &options, granted.as_ref()) {
             let (releasing, on_lost) = (Rc::clone(&self.releasing), Rc::clone(&self.on_lost));
-            spawn_local(async move {
+            spawn(async move {
                 // A withdrawn request rejects, as intended. A granted one resolves on release, and rejects if stolen.
                 let outcome = JsFuture::from(request).await;
                 if outcome.is_err() {

@@ -14,6 +14,8 @@ use crate::model::notification::Subjects;
 use crate::model::record::float;
 use crate::model::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Thrown};
 
+type Name = Option<Rc<str>>;
+
 /// The fields of a received notification that the Rust side acts on.
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -26,7 +28,7 @@ struct Received {
     hop: bool,
     role: Option<(Rc<str>, RoleKind)>,
     released: bool,
-    resumed: Option<(Option<Rc<str>>, Option<Rc<str>>)>,
+    resumed: Option<(Name, Name)>,
 }
 
 /// `None`: the message is not a notification. Any script of the origin can post to the channel.

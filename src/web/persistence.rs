@@ -2,9 +2,9 @@
 
 use js_sys::Promise;
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::{JsFuture, spawn_local};
+use wasm_bindgen_futures::JsFuture;
 
-use crate::base::browser::user_agent;
+use crate::base::browser::{spawn, user_agent};
 
 #[wasm_bindgen]
 extern "C" {
@@ -19,6 +19,6 @@ pub(super) fn ask_silently() {
     if user_agent().contains("AppleWebKit")
         && let Ok(answer) = persist()
     {
-        spawn_local(async move { drop(JsFuture::from(answer).await) });
+        spawn(async move { drop(JsFuture::from(answer).await) });
     }
 }

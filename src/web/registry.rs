@@ -14,7 +14,6 @@ use futures_channel::oneshot;
 use js_sys::Function;
 use litemap::LiteMap;
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 
 use self::channel::open_channel;
 use super::clock::WebClock;
@@ -27,6 +26,7 @@ use super::persistence;
 use super::settings::{Callbacks, Given, Identities, Settings, Storage};
 use super::timer::WebTimer;
 use super::wake::Wake;
+use crate::base::browser::spawn;
 use crate::base::{Error, ErrorCode, RealTime, Result};
 use crate::broker::Broker;
 use crate::context::host::Host;
@@ -179,7 +179,7 @@ impl Connection {
             delayed: settings.delayed.clone(),
             delayed_store: given.store,
             is_hidden: Rc::new(super::lifecycle::is_hidden),
-            spawn: Rc::new(spawn_local),
+            spawn: Rc::new(wasm_bindgen_futures::spawn_local),
             wake: Rc::new(move |notification| {
                 match &*notified.borrow() {
                     Some(wake) => wake.notify(notification, clock.now()),
@@ -303,7 +303,7 @@ impl Connection {
         for member in self.live_members() {
             if !member.is_closed.replace(true) {
                 let broker = Rc::clone(&member);
-                spawn_local(async move { broker.broker.close().await });
+                spawn(async move { broker.broker.close().await });
                 invoke(&member.callbacks.on_close, &JsValue::from_str(reason));
             }
         }

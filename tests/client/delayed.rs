@@ -285,7 +285,7 @@ async fn the_errors_of_other_calls_use_rust_names(Shop { client, orders, .. }: S
         (counter.begin_dialog("Counter").contract("c").await.err(), "`ServiceBuilder::contract`"),
         (dialog.end().with_error(1, "no").with_cleanup().await.err(), "`with_error`"),
         (dialog.end().await.err(), "`end().with_cleanup()`"),
-        (client.begin()?.fail(id, "no").err(), "`id`"),
+        (client.begin()?.fail(id, "no").err(), "`fail`"),
         (late.await.err(), "committed or dropped"),
     ] {
         assert_has(error.unwrap(), text);

@@ -111,7 +111,7 @@ export type RawNotification = { queues: string[]; subjects: string[] | null; fai
   conversations: boolean; delayed: boolean; transmission: boolean; outgoing: boolean; archive: boolean;
   states: [string, string][]; dropped: RawDropped[]; disabled: RawDisabled[]; failed: RawFailed[];
   critical: Critical[]; transmitted: [string, string][]; unsent: [string, string][]; due: number | null; hop: boolean;
-  role: [string, RoleKind] | null; released: boolean; resumed: boolean };
+  role: [string, RoleKind] | null; released: boolean; resumed: [string | null, string | null] | null };
 export type RawObstacles = { isOff: boolean; isActivationOff: boolean; isLeased: boolean; awaitsTurn: boolean;
   paused: string[]; outages: Outage[] };
 export type RawOutcome = { messageId: string; key: string | null; at: number; state: string; detail: Opaque;
@@ -126,7 +126,6 @@ export type RawPending = { messageId: string; conversationHandle?: string; messa
 export type RawReason = { kind: string; status?: number; isPage?: boolean };
 export type RawRecoverability = { immediateRetries?: number | undefined; delayedRetries?: number | undefined;
   timeIncrease?: number | undefined; finally?: RawFinally | undefined };
-export type RawRecovered = { attempts: number; next: string; retryAt: number | null; handle: string };
 export type RawRelayed = { revision: number; keys: number[]; ids: Opaque; full: string[] | null;
   placeholders: [string, string, boolean][] };
 export type RawReply = { messageType: string; problem?: string | undefined };
@@ -147,9 +146,9 @@ export type RawWhen = { delay?: number | undefined; deliverAt?: number | undefin
 export type Reason = { kind: string; status?: number | undefined; isPage?: boolean | undefined };
 export type ReceiveOptions = { top?: number | undefined; conversation?: string | undefined; group?: string | undefined;
   timeout?: number | undefined; activated?: boolean };
-export type Received = { queues?: string[]; subjects?: string[] | undefined; outgoing?: boolean;
+export type Received = { queues?: string[]; subjects?: string[] | undefined; enqueued?: string[]; outgoing?: boolean;
   due?: number | undefined; hop?: boolean; role?: [string, RoleKind] | undefined; released?: boolean;
-  resumed?: boolean };
+  resumed?: [string | undefined, string | undefined] | undefined };
 export type Rejection = { message?: string; unrecoverable?: boolean; cause?: Opaque };
 export type RoleKind = "hidden" | "wanted" | "ping" | "pong";
 export type RowFilter = { status?: number[] | undefined; conversation?: string | undefined; group?: string | undefined;

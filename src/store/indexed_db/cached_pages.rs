@@ -21,12 +21,12 @@ use idb::request::OpenDatabaseRequest;
 use idb::{Request, Transaction};
 use js_sys::{Function, Object, Promise};
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::{JsFuture, spawn_local};
+use wasm_bindgen_futures::JsFuture;
 use web_sys::BroadcastChannel;
 
 use super::sys::is_dedicated_worker;
 use crate::base::Notifier;
-use crate::base::browser::{Listener, close, is_persisted, sleep};
+use crate::base::browser::{Listener, close, is_persisted, sleep, spawn};
 
 /// Of the channel and of the lock.
 const NAME: &str = "pocket-broker:opening";
@@ -117,7 +117,7 @@ impl Lock {
         let hold = Closure::once_into_js(move |_: JsValue| JsValue::from(released));
         if let Ok(request) = request_lock(NAME, &Object::new(), &hold) {
             // Awaited only so that a refusal is not logged as unhandled.
-            spawn_local(async move { drop(JsFuture::from(request).await) });
+            spawn(async move { drop(JsFuture::from(request).await) });
         }
         Self(release)
     }

@@ -13,13 +13,13 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_util::future::join3;
-use wasm_bindgen_futures::spawn_local;
 
 use super::super::{Change, Direction, Key, LOST, Mode, Range, Session, Source, StoreName, noise};
 use super::connection::Connection;
 use super::error::{ReadFailure, read_failure};
 use super::session::IndexedDbSession;
 use crate::base::body::Value;
+use crate::base::browser::spawn;
 use crate::base::error::{Error, Result};
 
 /// Ticks for which a doubtful value must fail: one minute.
@@ -74,7 +74,7 @@ impl Connection {
         for (store, key, ticks) in self.losses.doubtful.take() {
             let connection = Rc::clone(self);
             // After a failure of another kind, the next read of the value starts over.
-            spawn_local(async move {
+            spawn(async move {
                 let is_general = ticks >= PATIENCE && connection.probe().await.is_err();
                 _ = connection.check(store, key, if is_general { 0 } else { ticks + 1 }).await;
             });

@@ -11,7 +11,6 @@ use futures_util::future::{Either, select};
 use idb::request::{OpenDatabaseRequest, RequestReadyState};
 use idb::{DatabaseEvent, Factory, KeyPath, ObjectStoreParams, Request, Transaction};
 use wasm_bindgen::JsValue;
-use wasm_bindgen_futures::spawn_local;
 use web_sys::IdbDatabase;
 
 use super::super::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
@@ -19,8 +18,8 @@ use super::cached_pages::{evict_until, is_interrupted};
 use super::error::{exception_of, from_idb, from_opening, is_loss};
 use crate::base::Means;
 use crate::base::body::Value;
-use crate::base::browser::close;
 use crate::base::browser::sleep;
+use crate::base::browser::{close, spawn};
 use crate::base::error::{Error, ErrorCode, Result};
 
 /// How long an open may take.
@@ -98,7 +97,7 @@ async fn opened(
     let request = Rc::new(request);
     let (sender, mut answer) = oneshot::channel();
     // A separate task: the request's handlers must live until it settles, even if the caller has given up.
-    spawn_local(async move {
+    spawn(async move {
         let opened = if is_interrupted(&request, &mut settled).await { Ok(None) } else { conclude(&request).map(Some) };
         // A database that comes too late is dropped here, and so closed.
         let _ = sender.send(opened);
@@ -144,7 +143,7 @@ async fn delete(name: &str, waits: bool) -> Result<()> {
     let (sender, mut answer) = oneshot::channel();
     let watched = Rc::clone(&request);
     let database = name.to_owned();
-    spawn_local(async move {
+    spawn(async move {
         evict_until(settled).await;
         let deleted = match request.error() {
             Ok(None) => Ok(()),
@@ -263,7 +262,7 @@ async fn is_alive() -> bool {
     let settled = settled(&mut request);
     let (sender, answered) = oneshot::channel();
     // As above, the handlers must live until it settles.
-    spawn_local(async move {
+    spawn(async move {
         let _ = settled.await;
         drop(request);
         let _ = sender.send(());

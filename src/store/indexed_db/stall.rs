@@ -7,8 +7,9 @@
 use std::cell::Cell;
 
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use web_sys::{Event, IdbRequest};
+
+use crate::base::browser::spawn;
 
 thread_local! {
     static IS_STALLED: Cell<bool> = const { Cell::new(false) };
@@ -28,7 +29,7 @@ pub(super) fn guard(request: &IdbRequest) {
 fn probe(event: Event) {
     // No microtasks run between the listeners of an event that a script dispatches.
     IS_STALLED.set(event.is_trusted());
-    spawn_local(async { IS_STALLED.set(false) });
+    spawn(async { IS_STALLED.set(false) });
 }
 
 fn check(event: Event) {

@@ -119,7 +119,7 @@ impl Tables {
     }
 }
 
-/// A range as a [`Map`] takes it. `None` for an empty range, on which the map would panic.
+/// A range as a [`Map`] takes it. `None` for an empty range.
 fn bounds(range: &Range) -> Option<(ops::Bound<&Key>, ops::Bound<&Key>)> {
     let ends = [&range.lower, &range.upper].map(|bound| match bound {
         Bound::Open => ops::Bound::Unbounded,
