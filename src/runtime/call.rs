@@ -2,12 +2,13 @@
 
 use std::rc::Rc;
 
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 
 use crate::base::ids::conversation_id;
 use crate::base::{Error, ErrorCode, Result};
 use crate::model::time_units::check_duration;
 use crate::rules::expiry::Expire;
+use crate::rules::repair::RecordAddress;
 use crate::runtime::core::Core;
 use crate::verbs::{BeginDialog, Begun, Verb};
 use crate::work::{Interrupt, Purpose, VerbResult};
@@ -52,44 +53,57 @@ pub(crate) async fn with_groups<T>(
     mut attempt: impl AsyncFnMut() -> VerbResult<T>,
 ) -> Result<T> {
     core.locks.ask_all(predicted.into_iter().map(|group| (group, call)).collect()).await;
-    let (mut deadline, mut repaired) = (None, None);
+    let mut interrupts = Interrupts { core, timeout, call, deadline: None, repaired: None };
     loop {
         let wakes = core.locks.wakes();
-        let interrupt = match attempt().await {
+        match attempt().await {
             Ok(answer) => {
                 core.repair_skipped();
                 return Ok(answer);
             }
-            Err(interrupt) => interrupt,
-        };
+            Err(interrupt) => interrupts.clear(interrupt, wakes).await?,
+        }
+    }
+}
+
+/// What one call has met on its way.
+struct Interrupts<'a> {
+    core: &'a Rc<Core>,
+    timeout: f64,
+    call: u64,
+    deadline: Option<LocalBoxFuture<'static, ()>>,
+    repaired: Option<RecordAddress>,
+}
+
+impl Interrupts<'_> {
+    /// Deals with an interrupt, so that the call may run again. `wakes` is from before its attempt.
+    async fn clear(&mut self, interrupt: Interrupt, wakes: u64) -> Result<()> {
+        let Self { core, call, .. } = *self;
         match &interrupt {
-            Interrupt::NeedsLock(group) => {
-                core.locks.ask(group, call).await;
-                continue;
-            }
+            Interrupt::NeedsLock(group) => core.locks.ask(group, call).await,
             Interrupt::NeedsLocks(groups) => {
                 core.locks.ask_all(groups.iter().map(|group| (Rc::clone(group), call)).collect()).await;
-                continue;
             }
             Interrupt::Expired(row) => {
                 let expire = Rc::new(Verb::Expire(Expire(**row)));
                 match core.commit(expire, Purpose::Commit, call, None, None).await {
                     Err(Interrupt::NeedsLock(group)) => core.locks.ask(&group, call).await,
-                    Err(Interrupt::Failed(error)) if core.repair(&error, &mut repaired).await? => {}
+                    Err(Interrupt::Failed(error)) if core.repair(&error, &mut self.repaired).await? => {}
                     result => drop(result?),
                 }
-                continue;
             }
-            Interrupt::Failed(error) if core.repair(error, &mut repaired).await? => continue,
-            Interrupt::GroupHeld(_) => {}
+            Interrupt::Failed(error) if core.repair(error, &mut self.repaired).await? => {}
+            Interrupt::GroupHeld(_) => {
+                core.watch_holders(call);
+                let released = core.locks.released(call, wakes);
+                let deadline = self.deadline.get_or_insert_with(|| core.host.timer.sleep(self.timeout));
+                if let Either::Left(_) = select(deadline, released).await {
+                    return Err(interrupt.into());
+                }
+            }
             _ => return Err(interrupt.into()),
         }
-        core.watch_holders(call);
-        let released = core.locks.released(call, wakes);
-        let deadline = deadline.get_or_insert_with(|| core.host.timer.sleep(timeout));
-        if let Either::Left(_) = select(deadline, released).await {
-            return Err(interrupt.into());
-        }
+        Ok(())
     }
 }
 

@@ -167,7 +167,8 @@ export class Attempt implements AttemptContext {
   /** What its requests have shown, for the activation. */
   evidence(): RawEvidence {
     const { results, batchResult } = this;
-    const isUp = (id: string): boolean | undefined => ({ up: true, down: false, unknown: undefined })[results.get(id)?.health ?? "unknown"];
+    const isUp = (id: string): boolean | undefined =>
+      ({ up: true, down: false, unknown: undefined })[results.get(id)?.health ?? "unknown"];
     return {
       ...this.report(),
       requests: [...this.destinations].map(([id, destination]) => [id, destination, isUp(id)]),

@@ -49,7 +49,14 @@ export class Handling implements RawHandler<Call> {
     this.#timeout = timeout;
   }
 
-  async handle(tx: RawTransaction, batches: Batch[], number: number, isAnnounced: boolean, poison?: string, earlier?: Call | null): Promise<Call> {
+  async handle(
+    tx: RawTransaction,
+    batches: Batch[],
+    number: number,
+    isAnnounced: boolean,
+    poison?: string,
+    earlier?: Call | null,
+  ): Promise<Call> {
     const { core, queue } = this;
     const unit = new UnitOfWork(core, tx);
     const call: Call = { kind: "unseen", unit, rows: [] };
@@ -79,7 +86,9 @@ export class Handling implements RawHandler<Call> {
       await unit.prepare();
       // If the commit is refused, that failure is this context's to report.
       counting.set(rows[0]?.messageId ?? "", undefined);
-      const failures = [...attempt.verdicts.errors].map(([id, error]) => this.#failure(call, id, resultOfThrown(error), id));
+      const failures = [...attempt.verdicts.errors].map(([id, error]) =>
+        this.#failure(call, id, resultOfThrown(error), id),
+      );
       return this.#conclude(call, "done", failures);
     } catch (error) {
       if (unit.attempt !== undefined) return this.#fail(call, "failed", resultOfThrown(error));
@@ -98,7 +107,12 @@ export class Handling implements RawHandler<Call> {
     const sent = ofBatch?.get(id);
     if (sent?.kind !== "done") ofBatch?.delete(id);
     const results = sent === undefined ? core.unstored : new Map([[id, sent]]);
-    const attempt = new Attempt(this, number, rows, { results, history: first?.history, precedents: first?.precedents, isMarked });
+    const attempt = new Attempt(this, number, rows, {
+      results,
+      history: first?.history,
+      precedents: first?.precedents,
+      isMarked,
+    });
     attempt.turn = new TurnWait(() => unit.raw, isMarked);
     attempt.failures = {
       list: () => unit.facade.failed({ failedQueue: queue }).toArray(),
@@ -108,7 +122,12 @@ export class Handling implements RawHandler<Call> {
     return attempt;
   }
 
-  async #run({ unit, rows }: Call, attempt: Attempt, results: Results | undefined, isAnnounced: boolean): Promise<HandlerResult> {
+  async #run(
+    { unit, rows }: Call,
+    attempt: Attempt,
+    results: Results | undefined,
+    isAnnounced: boolean,
+  ): Promise<HandlerResult> {
     const timeout = this.#timeout;
     const timers = isAnnounced ? [] : [setTimeout(() => this.core.hints.running(this.queue, rows), NOTICEABLE)];
     const contenders = [unit.stopped, this.#work.run([...rows], unit.facade, attempt, results)];
@@ -133,7 +152,12 @@ export class Handling implements RawHandler<Call> {
   }
 
   /** `sent`: the message whose request explains the failure, by default the last one. */
-  #failure({ unit }: Call, messageId: string, result: HandlerFailure, sent?: string): NonNullable<Call["failures"]>[number] {
+  #failure(
+    { unit }: Call,
+    messageId: string,
+    result: HandlerFailure,
+    sent?: string,
+  ): NonNullable<Call["failures"]>[number] {
     counting.set(messageId, result.error);
     return { ...failureOf(result, { messageId }, this.queue, this.core.name), ...unit.attempt?.report(sent) };
   }
@@ -166,7 +190,9 @@ export class Handling implements RawHandler<Call> {
       unit.release();
     };
     // The listeners of `tx.signal` are the application's.
-    const more = isCommitted ? unit.committed() : Promise.resolve().then(() => unit.abandon(refusal && reasonOf(core, refusal)));
+    const more = isCommitted
+      ? unit.committed()
+      : Promise.resolve().then(() => unit.abandon(refusal && reasonOf(core, refusal)));
     if (more !== undefined) return more.then(end, end);
     end();
     return undefined;

@@ -1,5 +1,13 @@
 // What crosses the boundary between an activation and its handler. src/activation/mod.rs explains the fields.
-import type { Batch, RawAssessment, RawFailure, RawRecoverability, RawReport, RawThrown, RawTransaction } from "./raw.js";
+import type {
+  Batch,
+  RawAssessment,
+  RawFailure,
+  RawRecoverability,
+  RawReport,
+  RawThrown,
+  RawTransaction,
+} from "./raw.js";
 
 export interface RawActivationOptions {
   acrossKeys: boolean;
@@ -23,9 +31,21 @@ export interface RawActivation {
 /** The engine calls these inside wasm, so they call no application code before a later microtask. None throws or rejects. */
 export interface RawHandler<Handled extends RawHandled = RawHandled> {
   /** `poison`: why the messages fail without a call. `earlier`: of a retry, the result of the call that it repeats, or null for a half of that. */
-  handle(tx: RawTransaction, batches: Batch[], attempt: number, isAnnounced: boolean, poison?: string, earlier?: Handled | null): Promise<Handled>;
+  handle(
+    tx: RawTransaction,
+    batches: Batch[],
+    attempt: number,
+    isAnnounced: boolean,
+    poison?: string,
+    earlier?: Handled | null,
+  ): Promise<Handled>;
   /** Without `handled`, the engine has ended the attempt without a call. */
-  ended(handled: Handled | undefined, isStored: boolean, isCommitted: boolean, refusal: unknown): Promise<void> | undefined;
+  ended(
+    handled: Handled | undefined,
+    isStored: boolean,
+    isCommitted: boolean,
+    refusal: unknown,
+  ): Promise<void> | undefined;
   stalled(error: RawThrown, handled?: Handled): void;
   destinations(batches: Batch[]): Promise<string[] | undefined>;
 }
