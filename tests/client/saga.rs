@@ -18,7 +18,7 @@ const BOOKING: Contract<Request, Reply> = Contract::new("Booking");
 #[derive(Serialize, Deserialize)]
 struct Trip {
     dialogs: Vec<ConversationHandle<Request>>,
-    missing: u32,
+    unconfirmed: Vec<ConversationHandle<Request>>,
 }
 
 async fn book(client: &Client, trips: &Service<Reply, Request>, city: &str) -> Result<(), ClientError> {
@@ -29,22 +29,27 @@ async fn book(client: &Client, trips: &Service<Reply, Request>, city: &str) -> R
         tx.send(dialog, &Request::Book { city: city.into() }).await?;
         tx.begin_timer(dialog, "no answer", Duration::from_secs(60)).await?;
     }
-    tx.set_group_state(&flight, &Trip { dialogs: vec![flight.handle(), hotel.handle()], missing: 2 }).await?;
+    let dialogs = vec![flight.handle(), hotel.handle()];
+    tx.set_group_state(&flight, &Trip { unconfirmed: dialogs.clone(), dialogs }).await?;
     tx.commit().await
 }
 
 async fn follow(message: Message<DialogEvent<Reply>, Request>, tx: &Transaction) -> Result<(), HandlerError> {
     let mut trip: Trip = tx.group_state(message.group).await?.ok_or("The trip has no state.")?;
-    if let DialogEvent::Message(Reply::Booked) = message.body {
-        tx.cancel_timer(message.conversation, "no answer").await?;
-        trip.missing -= 1;
-        if trip.missing > 0 {
-            return Ok(tx.set_group_state(message.group, &trip).await?);
+    match message.body {
+        DialogEvent::Message(Reply::Booked) => {
+            tx.cancel_timer(message.conversation, "no answer").await?;
+            trip.unconfirmed.retain(|dialog| *dialog != message.conversation);
+            if !trip.unconfirmed.is_empty() {
+                return Ok(tx.set_group_state(message.group, &trip).await?);
+            }
         }
-    } else {
-        for row in tx.retained(message.conversation).whole_group().sent().reverse().await? {
-            if let DialogEvent::Message(Request::Book { city }) = row.message()?.body {
-                tx.send(row.conversation(), &Request::Cancel { city }).await?;
+        DialogEvent::Ended if !trip.unconfirmed.contains(&message.conversation) => return Ok(()),
+        _ => {
+            for row in tx.retained(message.conversation).whole_group().sent().reverse().await? {
+                if let DialogEvent::Message(Request::Book { city }) = row.message()?.body {
+                    tx.send(row.conversation(), &Request::Cancel { city }).await?;
+                }
             }
         }
     }
@@ -54,7 +59,8 @@ async fn follow(message: Message<DialogEvent<Reply>, Request>, tx: &Transaction)
     Ok(())
 }
 
-/// Hotels never answer in Atlantis, and refuse on Mars.
+/// Hotels never answer in Atlantis, refuse on Mars, end without a reply in Troy, and are slow in Rome. There, Flights
+/// ends its side after the reply.
 async fn supply(client: &Client, name: &'static str, cancelled: &Log<String>) -> Result<Worker> {
     let log = cancelled.writer();
     Ok(client.service(name).accepts(BOOKING).await?.activate_with(async move |message, tx| {
@@ -62,6 +68,12 @@ async fn supply(client: &Client, name: &'static str, cancelled: &Log<String>) ->
             DialogEvent::Message(Request::Book { city }) => match (name, &*city) {
                 ("Hotels", "Atlantis") => {}
                 ("Hotels", "Mars") => tx.end(message.conversation).with_error(1, "No rooms.").await?,
+                ("Hotels", "Troy") => tx.end(message.conversation).await?,
+                ("Hotels", "Rome") => _ = tx.send(message.conversation, &Reply::Booked).delay(secs(10)).await?,
+                ("Flights", "Rome") => {
+                    tx.send(message.conversation, &Reply::Booked).await?;
+                    tx.end(message.conversation).await?;
+                }
                 _ => _ = tx.send(message.conversation, &Reply::Booked).await?,
             },
             DialogEvent::Message(Request::Cancel { city }) => log(format!("{name}: {city}")),
@@ -90,5 +102,19 @@ async fn a_trip_is_booked_whole_or_cancelled(shop: Shop) -> Result<()> {
     assert_eq!(cancelled, ["Flights: Atlantis", "Hotels: Atlantis"]);
     assert_eq!(client.conversations().await?, []);
     worker.stop().await;
+    Ok(())
+}
+
+#[apply(mount)]
+async fn an_end_cancels_the_trip_only_if_no_reply_came_before_it(shop: Shop) -> Result<()> {
+    let (client, log) = (&shop.client, Log::default());
+    let trips = client.service("Trips").initiates(BOOKING).retention(true).await?;
+    let _workers =
+        [trips.activate_with(follow), supply(client, "Flights", &log).await?, supply(client, "Hotels", &log).await?];
+    book(client, &trips, "Rome").await?;
+    book(client, &trips, "Troy").await?;
+    shop.clock.advance(secs(10)).await;
+    assert_eq!(log.take(), ["Flights: Troy"]);
+    assert_eq!(client.conversations().await?, []);
     Ok(())
 }
