@@ -37,6 +37,7 @@ use uuid::Uuid;
 
 use crate::base::{Decoded, EndpointId, Error, ErrorCode, Instant, Result, Role, Value};
 use crate::context::Context;
+use crate::model::Class;
 use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::catalog::{Catalog, QueueDefinition};
 use crate::model::delayed::{Delayed, Place, Shift};
@@ -224,7 +225,7 @@ impl Work<'_> {
         let shown: String = handle.chars().take(64).collect();
         let error = Error::new(
             ErrorCode::ConversationNotFound,
-            format!("No conversation here has the handle \"{shown}\": it was ended or cleaned up, or the handle is another broker's. Begin a new dialog."),
+            format!("No conversation here has the handle \"{shown}\": it was ended or cleaned up, is another broker's, or is not committed yet. Begin a new dialog, or make the call on the transaction that has begun it."),
         )
         .with("handle", shown.as_str());
         self.at_commit(error)
@@ -346,7 +347,9 @@ impl Work<'_> {
     pub(crate) fn append(&mut self, pending: Pending) {
         self.changes.effects += 1;
         if !self.is_dry_run() {
-            self.changes.append(pending, self.purpose == Purpose::Relay);
+            // A saga undoes its retained sends in reverse order, across its dialogs.
+            let keeps_order = self.purpose == Purpose::Relay || (pending.class == Class::Sent && pending.is_visible);
+            self.changes.append(pending, keeps_order);
         }
     }
 

@@ -91,3 +91,23 @@ async fn a_queue_or_service_is_dropped_once_it_is_unused(shop: Shop) -> Result<(
     assert_eq!(shop.orders.enqueue(&1).await.unwrap_err().code(), ErrorCode::QueueNotFound);
     Ok(())
 }
+
+#[apply(mount)]
+async fn a_group_retains_the_sends_of_a_transaction_in_the_order_of_the_calls(shop: Shop) -> Result<()> {
+    let counter = shop.client.service::<u32>("Counter").retention(true).await?;
+    shop.client.service::<u32>("Kitchen").await?;
+    let tx = shop.client.begin()?;
+    let local = tx.begin_dialog(&counter, "Kitchen").await?;
+    let remote = tx.begin_dialog(&counter, "Farm").related_conversation(&local).await?;
+    for (dialog, number) in [(&local, 1), (&remote, 2), (&local, 3), (&remote, 4)] {
+        tx.send(dialog, &number).await?;
+    }
+    let undo = async |tx: &Transaction| {
+        let rows = tx.retained(&local).whole_group().sent().reverse().await.unwrap();
+        Vec::from_iter(rows.iter().map(|row| row.message::<u32>().unwrap().body))
+    };
+    assert_eq!(undo(&tx).await, [4, 3, 2, 1].map(DialogEvent::Message));
+    tx.commit().await?;
+    assert_eq!(undo(&shop.client.begin()?).await, [4, 3, 2, 1].map(DialogEvent::Message));
+    Ok(())
+}
