@@ -8,7 +8,7 @@ use super::body::decode;
 use super::error::Result;
 use super::handle::Client;
 use super::id::{ConversationRef, MessageId};
-use super::list::List;
+use super::list::{List, earlier};
 use super::time::{instant, millis, system_time};
 use crate::features::views::Page;
 use crate::model::{self, DEFAULT, DelayedSettings, TransactionMode};
@@ -134,20 +134,18 @@ pub struct DelayedFilter(model::DelayedFilter);
 
 impl List<DelayedMessage, DelayedFilter> {
     /// Only the messages that were enqueued to this queue.
-    pub fn queue(mut self, name: impl AsRef<str>) -> Self {
-        self.filter.0.destination = Some(name.as_ref().into());
-        self
+    pub fn queue(self, name: impl AsRef<str>) -> Self {
+        self.only(|filter| &mut filter.0.destination, name.as_ref().into())
     }
 
     /// Only the messages that this end has sent.
-    pub fn conversation(mut self, conversation: impl ConversationRef) -> Self {
-        self.filter.0.destination = Some(conversation.handle().text());
-        self
+    pub fn conversation(self, conversation: impl ConversationRef) -> Self {
+        self.only(|filter| &mut filter.0.destination, conversation.handle().text())
     }
 
     /// Only the messages that are due before this time.
     pub fn before(mut self, time: SystemTime) -> Self {
-        self.filter.0.before = Some(instant(time));
+        self.filter.0.before = earlier(self.filter.0.before, time);
         self
     }
 }

@@ -6,8 +6,8 @@ use super::conversation::Conversation;
 use super::error::Result;
 use super::handle::Client;
 use super::id::{ConversationHandle, GroupId};
-use super::list::List;
-use super::time::{instant, system_time};
+use super::list::{List, earlier};
+use super::time::system_time;
 use crate::features::views::Page;
 use crate::features::views::endpoints::{Endpoint, EndpointFilter};
 use crate::model::State;
@@ -122,27 +122,24 @@ pub struct ConversationFilter(EndpointFilter);
 
 impl List<ConversationInfo, ConversationFilter> {
     /// Only the ends of this service.
-    pub fn service(mut self, name: impl AsRef<str>) -> Self {
-        self.filter.0.service = Some(name.as_ref().into());
-        self
+    pub fn service(self, name: impl AsRef<str>) -> Self {
+        self.only(|filter| &mut filter.0.service, name.as_ref().into())
     }
 
     /// Only the ends in this state.
-    pub fn state(mut self, state: ConversationState) -> Self {
+    pub fn state(self, state: ConversationState) -> Self {
         let stored = State::ALL.into_iter().find(|stored| ConversationState::of(*stored) == state);
-        self.filter.0.state = stored.map(|stored| stored.letters().into());
-        self
+        self.only(|filter| &mut filter.0.state, stored.map_or("", State::letters).into())
     }
 
     /// Only the ends in this group.
-    pub fn group(mut self, group: GroupId) -> Self {
-        self.filter.0.group = Some(group.text());
-        self
+    pub fn group(self, group: GroupId) -> Self {
+        self.only(|filter| &mut filter.0.group, group.text())
     }
 
     /// Only the conversations that were begun before this time.
     pub fn before(mut self, time: SystemTime) -> Self {
-        self.filter.0.created_before = Some(instant(time));
+        self.filter.0.created_before = earlier(self.filter.0.created_before, time);
         self
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
+use std::time::SystemTime;
 use std::vec;
 
 use futures_util::future::LocalBoxFuture;
@@ -12,10 +13,13 @@ use futures_util::{FutureExt, Stream, StreamExt, TryStreamExt};
 
 use super::connection::Connection;
 use super::error::Result;
+use super::time::instant;
+use crate::base::Instant;
 use crate::broker::Broker;
 use crate::features::views::{Extent, Page};
 
-/// A list of `T`s that may be long. `F` says which filters it has. Set them before you read it.
+/// A list of `T`s that may be long. `F` says which filters it has. Set them before you read it. Each one
+/// narrows the list, so two that contradict each other leave it empty.
 ///
 /// Awaiting it gives a `Vec` of one moment. As a `Stream`, it holds one page of about 256 rows or 4 MiB at a time, and
 /// later pages may show later commits. An error ends the stream.
@@ -76,10 +80,26 @@ impl<T: 'static, F: Default + 'static> List<T, F> {
     }
 }
 
+/// The bound of a filter `before`, which may have one already.
+pub(super) fn earlier(bound: Option<Instant>, time: SystemTime) -> Option<Instant> {
+    let time = instant(time);
+    bound.filter(|bound| *bound < time).or(Some(time))
+}
+
 impl<T, F: Clone> List<T, F> {
+    /// Sets a field of the filter. If that has another value already, no row can match both.
+    pub(super) fn only<V: PartialEq>(mut self, field: fn(&mut F) -> &mut Option<V>, value: V) -> Self {
+        let field = field(&mut self.filter);
+        if field.as_ref().is_some_and(|earlier| *earlier != value) {
+            self.left = 0;
+        }
+        *field = Some(value);
+        self
+    }
+
     /// At most so many rows. It reads page by page, also if it is awaited.
     pub fn limit(self, rows: usize) -> Self {
-        Self { left: rows, ..self }
+        Self { left: self.left.min(rows), ..self }
     }
 
     /// The next row. This is `StreamExt::next`, without the import.

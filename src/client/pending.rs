@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::time::SystemTime;
 
 use serde::de::DeserializeOwned;
+use uuid::Uuid;
 
 use super::body::{decode, headers};
 use super::dead_letter::DeadLetter;
@@ -38,8 +39,12 @@ impl Filter {
 
     /// Only those in this state.
     #[must_use]
-    pub fn state(self, state: PendingState) -> Self {
-        Self { state: Some(state), ..self }
+    pub fn state(mut self, state: PendingState) -> Self {
+        if self.state.replace(state).is_some_and(|earlier| earlier != state) {
+            // No message is in both states, and none has this id.
+            self.messages = Self::from(MessageId::new(Uuid::nil())).messages;
+        }
+        self
     }
 
     /// The state to ask the engine for. `None` in an error queue, where [`state`] differs from the engine's.

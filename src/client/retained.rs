@@ -64,7 +64,10 @@ impl<S> Retained<S> {
 
     /// Only the messages of this type.
     pub fn message_type(mut self, name: impl AsRef<str>) -> Self {
-        self.filter.message_type = Some(name.as_ref().into());
+        let name = name.as_ref();
+        if self.filter.message_type.replace(name.into()).is_some_and(|earlier| *earlier != *name) {
+            self.filter.limit = Some(0.0);
+        }
         self
     }
 

@@ -19,32 +19,28 @@ pub struct RowFilter(pub(super) model::RowFilter);
 
 impl<S> List<Row<S>, RowFilter> {
     /// Only the rows of this end of a conversation.
-    pub fn conversation(mut self, conversation: impl ConversationRef) -> Self {
-        self.filter.0.conversation = Some(conversation.handle().text());
-        self
+    pub fn conversation(self, conversation: impl ConversationRef) -> Self {
+        self.only(|filter| &mut filter.0.conversation, conversation.handle().text())
     }
 
     /// Only the rows of this group's conversations.
-    pub fn group(mut self, group: GroupId) -> Self {
-        self.filter.0.group = Some(group.text());
-        self
+    pub fn group(self, group: GroupId) -> Self {
+        self.only(|filter| &mut filter.0.group, group.text())
     }
 
     /// Only the messages of this type.
-    pub fn message_type(mut self, name: impl AsRef<str>) -> Self {
-        self.filter.0.message_type = Some(name.as_ref().into());
-        self
+    pub fn message_type(self, name: impl AsRef<str>) -> Self {
+        self.only(|filter| &mut filter.0.message_type, name.as_ref().into())
     }
 
     /// Only the rows with this [`status`](Row::status).
-    pub fn status(mut self, status: Status) -> Self {
-        self.filter.0.status = Some(vec![status.number().into()]);
-        self
+    pub fn status(self, status: Status) -> Self {
+        self.only(|filter| &mut filter.0.status, vec![status.number().into()])
     }
 
     /// Only the rows with a greater [`order`](Row::order).
     pub fn after(mut self, order: u64) -> Self {
-        self.filter.0.after = Some(float(order));
+        self.filter.0.after = Some(float(order).max(self.filter.0.after.unwrap_or_default()));
         self
     }
 

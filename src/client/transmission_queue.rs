@@ -80,9 +80,8 @@ pub struct TransmissionFilter(Option<Rc<str>>);
 
 impl List<UnsentMessage, TransmissionFilter> {
     /// Only what this end has sent.
-    pub fn conversation(mut self, conversation: impl ConversationRef) -> Self {
-        self.filter.0 = Some(conversation.handle().text());
-        self
+    pub fn conversation(self, conversation: impl ConversationRef) -> Self {
+        self.only(|filter| &mut filter.0, conversation.handle().text())
     }
 }
 

@@ -124,3 +124,23 @@ async fn messages_for_an_unknown_service_wait_in_the_transmission_queue(shop: Sh
     assert_eq!(client.conversations().before(client.now()).await?.len(), 2);
     Ok(())
 }
+
+#[apply(mount)]
+async fn a_further_filter_only_narrows_a_list(shop: Shop) -> Result<()> {
+    let client = &shop.client;
+    let counter = client.service::<u32>("Counter").retention(true).await?;
+    let [dialog, other] = [counter.begin_dialog("Farm").await?, counter.begin_dialog("Farm").await?];
+    other.send(&1).await?;
+    other.send(&2).await?;
+    shop.orders.enqueue(&3).delay(secs(5)).await?;
+    let first = other.select().await?[0].order();
+    assert_eq!(numbers(other.select().conversation(&other).await?), [1, 2]);
+    assert_eq!(numbers(other.select().after(first).after(0).await?), [2]);
+    assert_eq!(numbers(other.select().limit(1).limit(9).await?), [1]);
+    assert!(dialog.select().conversation(&other).limit(9).await?.is_empty());
+    assert!(client.delayed().conversation(&dialog).queue("orders").await?.is_empty());
+    assert!(client.delayed().before(client.now()).before(client.now() + secs(9)).await?.is_empty());
+    assert!(client.begin()?.retained(&other).message_type("Other").message_type("DEFAULT").await?.is_empty());
+    assert_eq!(shop.orders.cancel(Filter::from(PendingState::Ready).state(PendingState::Delayed)).await?, 0);
+    Ok(())
+}
