@@ -202,7 +202,7 @@ impl Broker {
     }
 
     /// Processes what is due in this database. Returns how many messages that produced, and what stopped it early.
-    async fn poll_due(&self) -> Result<(u64, Option<Error>)> {
+    pub(crate) async fn poll_due(&self) -> Result<(u64, Option<Error>)> {
         let now = self.core.host.clock.now();
         let mut moved = 0;
         loop {

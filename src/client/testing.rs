@@ -30,16 +30,22 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use super::connection::Connection;
+use super::connection::{Connection, SharedTask, shared_task};
 use super::platform;
 #[cfg(not(target_arch = "wasm32"))]
 pub use super::platform::MemoryStorage;
+use super::signals::unless;
 use super::time::{instant, millis, system_time};
 use crate::base::{Clock, Instant, Timer};
 
 /// After so many stops, `advance` stops only for stored due times and the test's sleeps. An idle worker wakes every 15
 /// seconds, so a year would otherwise take millions of stops.
 const FINE_STOPS: u64 = 500;
+
+/// How many pauses `advance` waits for a transport or a delayed store, and their length in milliseconds of real time.
+/// Unlike one long pause, they are not used up while a busy machine runs the broker's own work.
+const PAUSES: u32 = 40;
+const PAUSE: f64 = 5.0;
 
 /// Runs a future to its end, and the workers of this thread's clients beside it. It exists only outside a browser.
 ///
@@ -61,7 +67,14 @@ pub struct TestClock(Rc<State>);
 struct State {
     now: Cell<Instant>,
     sleepers: RefCell<Vec<Sleeper>>,
-    clients: RefCell<Vec<Weak<Connection>>>,
+    clients: RefCell<Vec<Rc<Attached>>>,
+}
+
+#[derive(Debug)]
+struct Attached {
+    connection: Weak<Connection>,
+    /// Its latest poll, which may still wait for a transport or a delayed store. It gives whether it has moved a message.
+    poll: RefCell<Option<SharedTask<bool>>>,
 }
 
 /// Dropping it ends the sleep.
@@ -88,8 +101,8 @@ impl TestClock {
         system_time(self.0.now.get())
     }
 
-    /// Resolves once the clock has advanced by `time` from this call. Await it in a handler or a fake server, to make that
-    /// take time. It does not move the clock.
+    /// Resolves once the clock has advanced by `time` from this call. Await it in a handler, a transport or a delayed
+    /// store, to make that take time. It does not move the clock.
     pub fn sleep(&self, time: Duration) -> impl Future<Output = ()> + use<> {
         self.0.add_sleeper(millis(time), true)
     }
@@ -97,7 +110,9 @@ impl TestClock {
     /// Moves the clock forward, and stops at each time at which a message, a retry or a timer is due.
     ///
     /// At each stop, the workers of an in-memory client do all that they can. It does not wait for a handler that awaits
-    /// the network, nor for workers on IndexedDB: use [`Queue::watch`](super::Queue::watch) for those.
+    /// the network, nor for workers on IndexedDB: use [`Queue::watch`](super::Queue::watch) for those. It waits about
+    /// 200 ms of real time for a transport or a delayed store that awaits anything but this clock. The time limits of a
+    /// store's calls stay in real time.
     pub async fn advance(&self, by: Duration) {
         let end = instant(system_time(self.0.now.get() + millis(by)));
         for stops in 0_u64.. {
@@ -118,12 +133,12 @@ impl TestClock {
 
     /// Lets the clients do what is due, and returns when more will be.
     async fn run_due(&self) -> Instant {
-        let clients: Vec<_> = self.0.clients.borrow().iter().filter_map(Weak::upgrade).collect();
+        let clients = self.0.clients.borrow().clone();
         let mut next = f64::INFINITY;
         platform::next_task().await;
-        for client in &clients {
-            // The client's own pollers meet and report the same errors.
-            while client.run(async |broker| broker.poll().await).await.is_ok_and(|moved| moved > 0) {
+        for attached in &clients {
+            let Some(client) = attached.connection.upgrade() else { continue };
+            while self.poll(attached, &client).await {
                 platform::next_task().await;
             }
             platform::next_task().await;
@@ -136,12 +151,34 @@ impl TestClock {
         next
     }
 
+    /// Returns whether a message has moved. It ignores errors, which the client's own pollers meet and report.
+    async fn poll(&self, attached: &Attached, client: &Rc<Connection>) -> bool {
+        // This part calls no code of the application, so it always ends.
+        let Ok((moved, None)) = client.run(async |broker| broker.poll_due().await).await else { return false };
+        let has_more = client.core.host.delayed_store.is_some() || !client.core.transmission.routes().is_empty();
+        if !has_more || attached.poll.borrow().clone().is_some_and(|poll| poll.now_or_never().is_none()) {
+            return moved > 0;
+        }
+        let broker = Rc::clone(&client.broker);
+        let poll = shared_task(async move { broker.poll().await.is_ok_and(|moved| moved > 0) });
+        attached.poll.replace(Some(poll.clone()));
+        for _ in 0..PAUSES {
+            platform::next_task().await;
+            // The poll may be waiting for that sleep, which ends only after the clock has moved on.
+            if self.0.is_test_asleep() || platform::drive(unless(client.sleep(PAUSE), poll.clone())).await.is_some() {
+                break;
+            }
+        }
+        moved > 0 || poll.now_or_never() == Some(Ok(true))
+    }
+
     pub(super) fn ports(&self) -> (Rc<dyn Clock>, Rc<dyn Timer>) {
         (self.0.clone(), self.0.clone())
     }
 
     pub(super) fn attach(&self, connection: &Rc<Connection>) {
-        self.0.clients.borrow_mut().push(Rc::downgrade(connection));
+        let attached = Attached { connection: Rc::downgrade(connection), poll: RefCell::default() };
+        self.0.clients.borrow_mut().push(Rc::new(attached));
     }
 }
 
@@ -164,6 +201,10 @@ impl Timer for State {
 }
 
 impl State {
+    fn is_test_asleep(&self) -> bool {
+        self.sleepers.borrow().iter().any(|sleeper| sleeper.is_of_test && !sleeper.sender.is_canceled())
+    }
+
     fn add_sleeper(&self, ms: f64, is_of_test: bool) -> LocalBoxFuture<'static, ()> {
         let (sender, woken) = oneshot::channel();
         let mut sleepers = self.sleepers.borrow_mut();

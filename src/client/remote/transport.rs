@@ -1,5 +1,6 @@
 //! The application's transport, and its adapter to the engine's.
 
+use std::future::pending;
 use std::rc::{Rc, Weak};
 
 use futures_util::FutureExt;
@@ -11,7 +12,9 @@ use crate::base::{Body, Error, ErrorCode};
 use crate::broker::Broker;
 use crate::client::body::encode;
 use crate::client::connection::Connection;
+use crate::client::signals::unless;
 use crate::client::time::millis;
+use crate::features::transmitter::CALL;
 use crate::model::{self, Refusal, Verdict};
 
 /// Why a transport could not send. `?` converts any error, and `.into()` a text.
@@ -47,8 +50,14 @@ pub(super) struct Adapter<T> {
 impl<T: Transport> model::Transport for Adapter<T> {
     fn send(&self, messages: Vec<model::MessageEnvelope>, _: model::History) -> model::Sending {
         let (transport, connection) = (Rc::clone(&self.transport), Weak::clone(&self.connection));
+        // The engine's own limit is in real time.
+        let limit = match connection.upgrade() {
+            Some(connection) if connection.has_test_clock => connection.core.host.timer.sleep(CALL),
+            _ => pending().boxed_local(),
+        };
         async move {
-            let results = send(&*transport, &messages).await;
+            let results = unless(limit, send(&*transport, &messages)).await;
+            let results = results.unwrap_or_else(|| Err("The transport has not answered in time.".into()));
             let results = results.map_err(|error| Error::new(ErrorCode::RemoteError, error.to_string()))?;
             let connection = connection.upgrade().ok_or_else(Error::closed)?;
             let replies = results.iter().filter_map(|result| match result {

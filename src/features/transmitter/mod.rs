@@ -27,7 +27,7 @@ use crate::verbs::transmit::settle::Settle;
 use crate::verbs::transmit::{Step, StepResult};
 
 /// The timeout of a transport call, in milliseconds of real time. The messages are then retried.
-const CALL: f64 = 120_000.0;
+pub(crate) const CALL: f64 = 120_000.0;
 /// The longest sleep, in milliseconds.
 const LONGEST: f64 = 60_000.0;
 /// The first pause after a storage failure. It doubles with each failure.
