@@ -129,7 +129,7 @@ impl<I: DeserializeOwned, T: DeserializeOwned> Contract<I, T> {
                 self.name,
                 type_name::<E>()
             );
-            ClientError::new(ErrorCode::InvalidArgument, text)
+            ClientError::new(ErrorCode::InvalidArgument, text).about_contract(self.name)
         })
     }
 }

@@ -5,9 +5,11 @@ use std::fmt;
 
 use num_traits::ToPrimitive;
 
-use super::id::{ConversationHandle, MessageId};
+use super::id::{ConversationHandle, GroupId, MessageId};
+use super::info::ConversationState;
 use crate::base::error::words_of;
-use crate::base::{Error, ErrorCode, Means};
+use crate::base::{Decoded, Error, ErrorCode, Means};
+use crate::model::{DEFAULT, State};
 
 /// The result of a call.
 pub type Result<T, E = ClientError> = std::result::Result<T, E>;
@@ -31,6 +33,8 @@ struct Facts {
     contract: Option<String>,
     message_type: Option<String>,
     conversation: Option<ConversationHandle>,
+    state: Option<ConversationState>,
+    group: Option<GroupId>,
     message_id: Option<MessageId>,
     limit: Option<u64>,
 }
@@ -51,6 +55,15 @@ impl ClientError {
 
     pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), facts: Box::default() }
+    }
+
+    pub(super) fn about_contract(mut self, name: &str) -> Self {
+        self.facts.contract = Some(name.into());
+        self
+    }
+
+    pub(super) fn reworded(self, message: &str) -> Self {
+        Self { message: message.into(), ..self }
     }
 
     pub(super) fn during(mut self, operation: &str) -> Self {
@@ -84,17 +97,17 @@ impl ClientError {
         self.facts.queue.as_deref()
     }
 
-    /// The service that is missing or in use, or that uses the queue.
+    /// The service that is missing, in use or defined differently, or that uses the queue.
     pub fn service(&self) -> Option<&str> {
         self.facts.service.as_deref()
     }
 
-    /// The contract that is missing or invalid, or that does not allow the message.
+    /// The contract that is missing, invalid or defined differently, or that does not allow the message.
     pub fn contract(&self) -> Option<&str> {
         self.facts.contract.as_deref()
     }
 
-    /// The message type that is missing, or may not be sent.
+    /// The message type that is missing or defined differently, or may not be sent.
     pub fn message_type(&self) -> Option<&str> {
         self.facts.message_type.as_deref()
     }
@@ -102,6 +115,17 @@ impl ClientError {
     /// The conversation that is missing, or whose state or lifetime does not allow the call.
     pub fn conversation(&self) -> Option<ConversationHandle> {
         self.facts.conversation
+    }
+
+    /// With `InvalidState`: the state of the conversation.
+    pub fn state(&self) -> Option<ConversationState> {
+        self.facts.state
+    }
+
+    /// The group that is locked, missing or of another service. If a missing group was named by a conversation, see
+    /// [`conversation`](Self::conversation).
+    pub fn group(&self) -> Option<GroupId> {
+        self.facts.group
     }
 
     /// The message that could not be changed.
@@ -120,7 +144,16 @@ impl From<Error> for ClientError {
     fn from(error: Error) -> Self {
         let detail = |name| error.details().iter().find(|(other, _)| *other == name).map(|(_, value)| value);
         let text = |name| detail(name)?.text();
-        let definition = |name, missing| text(if error.code() == missing { "name" } else { name });
+        let definition = |name, missing| {
+            let is_named = error.code() == missing || text("kind") == Some(words_of(name, ' '));
+            text(if is_named { "name" } else { name })
+        };
+        // The engine reports a group by the name that it was given, which may be a conversation's handle.
+        let (member, group) = match text("group") {
+            Some(name) if Decoded::parse(&name).is_some_and(|name| !name.is_group) => (Some(name), None),
+            name => (None, name),
+        };
+        let state = State::ALL.into_iter().find(|state| text("state").as_deref() == Some(state.letters()));
         let facts = Facts {
             operation: None,
             argument: text("argument").as_deref().map(name_of),
@@ -128,13 +161,30 @@ impl From<Error> for ClientError {
             service: definition("service", ErrorCode::ServiceNotFound),
             contract: definition("contract", ErrorCode::ContractNotFound),
             message_type: definition("messageType", ErrorCode::MessageTypeNotFound),
-            conversation: text("handle").and_then(|handle| handle.parse().ok()),
+            conversation: text("handle").or(member).and_then(|handle| handle.parse().ok()),
+            state: state.map(ConversationState::of),
+            group: group.and_then(|group| group.parse().ok()),
             message_id: text("messageId").and_then(|id| id.parse().ok()),
             limit: detail("maxLength").and_then(|limit| limit.number()?.to_u64()),
         };
-        let message = error.worded(|key| format!("`{}`", name_of(key)), ending);
-        Self { code: error.code(), message, facts: Box::new(facts) }
+        Self { code: error.code(), message: message_of(&error, &facts), facts: Box::new(facts) }
     }
+}
+
+fn message_of(error: &Error, facts: &Facts) -> String {
+    let ending: fn(Means) -> &'static str = match error.code() {
+        ErrorCode::QueueNotFound => |_| " with `Client::queue`",
+        ErrorCode::ServiceNotFound => |_| " with `Client::service`",
+        ErrorCode::ContractNotFound | ErrorCode::MessageTypeNotFound => |_| " with `ServiceBuilder::contract`",
+        ErrorCode::NotInContract if facts.message_type.as_deref() == Some(DEFAULT) => {
+            let contract = facts.contract.as_deref().unwrap_or_default();
+            return format!(
+                "The contract \"{contract}\" needs a message type, and this untyped send has none. Send on a conversation of a service with that `Contract`, as from `Service::conversation`, or give a `message_type`."
+            );
+        }
+        _ => ending,
+    };
+    error.worded(|key| format!("`{}`", name_of(key)), ending)
 }
 
 impl fmt::Display for ClientError {
@@ -149,13 +199,16 @@ impl std::error::Error for ClientError {}
 /// This API's name for an argument or a method of the engine.
 fn name_of(key: &str) -> String {
     let name = match key {
+        "createdBefore" | "failedBefore" => "before",
         "dedupeWindow" => "window",
         "delayedDelivery.store" => "delayed_store",
         "error" => "with_error",
+        "error.code" => "code",
+        "error.description" => "description",
         "fetchNextDueTimeout" => "fetch_next_due",
         "maxAge" => "retain_for",
         "maxRows" => "retain_at_most",
-        "message" => "id",
+        "message" | "messageId" => "id",
         "select" => "list",
         _ => return words_of(key, '_'),
     };
@@ -166,11 +219,10 @@ fn ending(means: Means) -> &'static str {
     match means {
         Means::Open => " with `Client::builder`",
         Means::Delete => " with `Client::delete`",
-        Means::Define => " with `Client::queue`, `Client::service` or `ServiceBuilder::contract`",
         Means::LimitQueue => " with `Client::queue`",
         Means::SwitchQueueOn => " from JavaScript, with `alterQueue`",
         Means::MoveService => " from JavaScript, with `alterService`",
-        Means::EmptyQueue => ": see `Queue::cancel` and `EndConversation::with_cleanup`",
+        Means::EmptyQueue => ": see `Queue::cancel`, `Client::clear_group_state` and `EndConversation::with_cleanup`",
         Means::Retention => " (`retention(true)`)",
         Means::Cleanup => " (`end().with_cleanup()`)",
         Means::TransactionEnd => ", which is when it is committed or dropped, or its handler returns",
@@ -178,8 +230,8 @@ fn ending(means: Means) -> &'static str {
         Means::Codec => ". Only JavaScript can give a codec, so Rust can't open an encrypted database",
         #[cfg(target_arch = "wasm32")]
         Means::Memory | Means::Substitute => " (`ClientBuilder::in_memory`)",
-        // Their types have no unit.
-        Means::Duration | Means::Instant => "",
+        // The types of times have no unit, and the method that defines something depends on the error's code.
+        Means::Duration | Means::Instant | Means::Define => "",
     }
 }
 

@@ -9,7 +9,7 @@ use crate::work::Work;
 
 pub(super) fn may_not_send(conversation: &Conversation, role: Role, state: State) -> Error {
     let advice = if state.may_end() {
-        "Receive what is left, then END it."
+        "Receive what is left, then end it."
     } else {
         "It goes by itself once the far side has been told. Begin a new dialog."
     };
@@ -17,7 +17,7 @@ pub(super) fn may_not_send(conversation: &Conversation, role: Role, state: State
 }
 
 pub(super) fn may_not_end(conversation: &Conversation, role: Role, state: State) -> Error {
-    let advice = "It goes by itself once the far side has been told. An END with cleanup removes it now.";
+    let advice = "It goes by itself once the far side has been told. Ending it with cleanup removes it now.";
     wrong_state("END", conversation, role, state, advice).numbered(8427).by(Means::Cleanup)
 }
 
@@ -45,8 +45,8 @@ fn wrong_state(verb: &str, conversation: &Conversation, role: Role, state: State
         Some(error) if state == State::Error => format!(", after {error}"),
         _ => format!(" ({}).", state.meaning()),
     };
-    let text =
-        format!("{verb} is not allowed on the conversation {handle} in state {}{cause} {advice}", state.letters());
+    let call = verb.to_ascii_lowercase();
+    let text = format!("The conversation {handle} allows no {call} in state {}{cause} {advice}", state.letters());
     invalid_state(text, verb, state, &handle)
 }
 
@@ -59,7 +59,7 @@ fn invalid_state(text: String, verb: &str, state: State, handle: &str) -> Error 
 
 pub(super) fn system_type(contract: &str, message_type: &str) -> Error {
     let text = format!(
-        "The message type \"{message_type}\" is the broker's own and can't be sent. END the conversation, with an error or without, or send a type of your own."
+        "The message type \"{message_type}\" is the broker's own and can't be sent. End the conversation, with an error or without, or send a type of your own."
     );
     about_type(ErrorCode::NotInContract, text, contract, message_type)
 }
@@ -125,7 +125,7 @@ pub(super) fn queue_has_service(name: &str, service: &str) -> Error {
 
 pub(super) fn queue_has_endpoints(name: &str, endpoints: u64) -> Error {
     let text = format!(
-        "The queue \"{name}\" still has messages or conversations ({endpoints} keys and endpoints). First cancel its messages and end its conversations, with cleanup if they wait for transmission."
+        "The queue \"{name}\" still has messages, conversations or keys with a state ({endpoints} keys and conversations). First cancel its messages, clear those states and end its conversations, with cleanup if they wait for transmission."
     );
     about_queue(ErrorCode::InUse, text, name).with("conversations", float(endpoints)).by(Means::EmptyQueue)
 }
