@@ -27,7 +27,7 @@ use super::watch::Watch;
 use super::worker::{Worker, WorkerBuilder};
 use crate::base::ErrorCode;
 use crate::features::views::Page;
-use crate::model::{Definitions, PendingState, QueueOptions};
+use crate::model::{Definitions, QueueOptions};
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
@@ -171,8 +171,8 @@ impl<T> Queue<T> {
     }
 
     /// Makes retrying and failed messages ready, by [`MessageId`] or [`Filter`], and returns how many. A failed message
-    /// gets a new set of attempts. Call this on the queue that it failed in, not on the error queue. A message
-    /// whose conversation has ended can only be cancelled.
+    /// gets a new set of attempts. Call this on the queue that it failed in, or use
+    /// [`Client::retry_failed`](super::Client::retry_failed). A message whose conversation has ended can only be cancelled.
     pub async fn retry_now(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
         self.connection.run(async move |broker| broker.retry_now(&name, &messages, state).await).await
@@ -191,21 +191,10 @@ impl<T> Queue<T> {
     where
         T: Serialize + DeserializeOwned + 'static,
     {
-        let name = Rc::clone(&self.name);
-        let mut body = encode(body)?;
-        if variant::names::<T>().is_some()
-            && let Some((variant, content)) = variant::split_body(&body)
-            && let Some(failed) = self.pending_matching(Filter::from(id).state(PendingState::Failed)).await?.pop()
-            && variant::is_of::<T>(&failed.message_type)
-        {
-            if *variant != *failed.message_type {
-                let text =
-                    format!("The message has the type \"{}\", and can't become \"{variant}\".", failed.message_type);
-                return Err(ClientError::new(ErrorCode::InvalidArgument, text));
-            }
-            body = content;
-        }
-        self.connection.run(async move |broker| broker.retry_with(&name, &id.text(), body).await).await
+        retry_with(&self.connection, &self.name, id, body).await.map_err(|error| match error.argument() {
+            Some("queue") => error.reworded("This is the error queue. Use `Client::retry_failed_with`."),
+            _ => error,
+        })
     }
 
     /// Waits until a message has ended, in any tab. `R` is what its handler returns in `Ok`. It also waits for an
@@ -277,6 +266,33 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
     pub fn watch_matching(&self, filter: impl Into<Filter>) -> Watch<T> {
         Watch::new(&self.connection, &self.name, filter.into())
     }
+}
+
+/// `source` is where the message has failed: a queue, or the handle of the conversation that it could not be sent on.
+pub(super) async fn retry_with<T: Serialize + DeserializeOwned>(
+    connection: &Rc<Connection>,
+    source: &Rc<str>,
+    id: MessageId,
+    body: &T,
+) -> Result<bool> {
+    let mut body = encode(body)?;
+    if variant::names::<T>().is_some()
+        && let Some((variant, content)) = variant::split_body(&body)
+    {
+        let source = Rc::clone(source);
+        let failed = connection.run(async move |broker| broker.find_failed(&source, &Filter::from(id).messages).await);
+        let Some(failed) = failed.await? else { return Ok(false) };
+        let message_type = failed.message_type_name();
+        if variant::is_of::<T>(message_type) {
+            if *variant != *message_type {
+                let text = format!("The message has the type \"{message_type}\", and can't become \"{variant}\".");
+                return Err(ClientError::new(ErrorCode::InvalidArgument, text));
+            }
+            body = content;
+        }
+    }
+    let source = Rc::clone(source);
+    connection.run(async move |broker| broker.retry_with(&source, &id.text(), body).await).await
 }
 
 impl Transaction {

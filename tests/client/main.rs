@@ -20,13 +20,16 @@ mod contracts;
 mod conversations;
 mod delayed;
 mod delayed_records;
+mod errors;
 mod expiring_sends;
+mod failed;
 mod failing_events;
 mod failures;
 #[cfg(target_arch = "wasm32")]
 mod first_example;
 mod formats;
 mod groups;
+mod list_store;
 mod lists;
 #[cfg(not(target_arch = "wasm32"))]
 mod native;
@@ -36,6 +39,7 @@ mod queues;
 mod reader_cases;
 mod remote;
 mod saga;
+mod slow_fakes;
 #[cfg(not(target_arch = "wasm32"))]
 mod tabs;
 mod workers;

@@ -22,7 +22,8 @@ pub enum SendResult {
         /// The instance id of the other broker. From then on, the conversation is with that one alone.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from_broker: Option<String>,
-        /// A server's answer, which arrives on the conversation. It is dropped if the contract does not allow it.
+        /// A server's answer, which arrives on the conversation. It goes to the
+        /// [archive](crate::client::Client::archive) instead if the contract does not allow it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reply: Option<Reply>,
     },
@@ -74,6 +75,7 @@ pub enum AfterRefusal {
     #[default]
     End,
     /// The message moves to the error queue. The conversation goes on, unless a broker has acknowledged a part of it.
+    /// [`Client::retry_failed`](crate::client::Client::retry_failed) sends the message again.
     ErrorQueue,
 }
 
