@@ -246,8 +246,10 @@ impl SendMessage {
         Self { delay: Some(Delay::At(instant(time))), ..self }
     }
 
-    /// If no handler has had the message this long after the commit or the delay, it moves to the error queue, and the
-    /// conversation goes on without it. The send fails with `InvalidArgument` if the other service is not in this broker.
+    /// If the message is not handled this long after the commit or the delay, it moves to the error queue, even between
+    /// two retries, and the conversation goes on without it.
+    ///
+    /// The send fails with `InvalidArgument` if the other service is not in this broker.
     pub fn time_to_live(self, time: Duration) -> Self {
         Self { time_to_live: Some(millis(time)), ..self }
     }

@@ -35,9 +35,12 @@ impl Client {
 
     /// Removes an empty queue. To empty it, [`cancel`](super::Queue::cancel) its messages.
     ///
+    /// Its delayed messages and those in the error queue don't count, and are kept. A delayed one fails if the queue is
+    /// still missing when it is due. [`failed`](Self::failed) lists both, and they can be retried once the queue is back.
+    ///
     /// # Errors
-    /// `QueueNotFound`; `InUse` while it has messages, [`conversations`](Self::conversations) or another service;
-    /// `InvalidArgument` for the error queue.
+    /// `QueueNotFound`; `InUse` while it has messages, [`conversations`](Self::conversations), keys with a
+    /// [state](Self::set_group_state) or another service; `InvalidArgument` for the error queue.
     pub async fn drop_queue(&self, name: impl Into<String>) -> Result<()> {
         let name = name.into();
         self.connection.run(async move |broker| broker.drop_queue(&name).await).await
@@ -55,7 +58,10 @@ impl Client {
         let name = name.into();
         let removed = self.connection.run(async move |broker| match broker.drop_service(&name).await {
             // A queue's own service goes only with its queue.
-            Err(error) if error.code() == ErrorCode::InvalidArgument => broker.drop_queue(&name).await,
+            Err(error) if error.code() == ErrorCode::InvalidArgument => {
+                // If the error names another service, that one comes first.
+                broker.drop_queue(&name).await.map_err(|error| error.with("service", &*name))
+            }
             result => result,
         });
         removed.await

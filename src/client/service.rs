@@ -204,6 +204,9 @@ impl<T, S> Service<T, S> {
     }
 
     /// One of this service's conversations, by the handle from a message or from an earlier visit.
+    ///
+    /// A handle does not say whose it is, and this call reads nothing. With another service's handle, `send`, `end` and the
+    /// like act on that service's end of the conversation. [`Conversation::info`] names the service.
     pub fn conversation<Any>(&self, handle: ConversationHandle<Any>) -> Conversation<T, S> {
         Conversation { queue: self.queue.clone(), handle: ConversationHandle::new(handle.0) }
     }

@@ -19,6 +19,7 @@ async fn a_timer_whose_handler_keeps_failing_is_pending_with_its_error(shop: Sho
     assert_eq!(timer.last_error.as_deref(), Some("no gas"));
     assert_eq!(queue.watch().next().await.unwrap()?, listed);
     assert_eq!(queue.pending_count().await?, 1);
+    assert_eq!(queue.cancel(Filter::all()).await?, 0);
     assert_eq!(queue.cancel(timer.id).await?, 1);
     assert_eq!(queue.pending().await?, []);
     Ok(())

@@ -158,6 +158,18 @@ async fn a_plain_server_replies_and_refuses(shop: Shop) -> Result<()> {
 }
 
 #[apply(mount)]
+async fn a_reply_outside_the_contract_is_archived(shop: Shop) -> Result<()> {
+    let reply = Reply { message_type: "Unknown".into(), body: None };
+    let server = async move |_: Vec<MessageEnvelope>| Ok(vec![SendResult::acknowledged(Some(reply.clone()))]);
+    let _route = shop.client.route("Kitchen", server).await?;
+    dialog(&shop).await?.send("soup").await?;
+    shop.clock.advance(Duration::ZERO).await;
+    assert_eq!(shop.client.archive().await?[0].message_type(), "Unknown");
+    assert_eq!(shop.client.stats().await?.dropped, 1);
+    Ok(())
+}
+
+#[apply(mount)]
 async fn envelopes_and_results_have_the_json_of_the_npm_package(shop: Shop) -> Result<()> {
     let sent = Log::default();
     let _route = shop.client.route("Kitchen", offline(&sent)).await?;
