@@ -164,7 +164,7 @@ async fn a_unit_variant_is_an_empty_message_type_for_javascript(_: Shop) -> Resu
     kitchen.begin_dialog("Kitchen").await?.send(&Step::Stop).await?;
     let DialogEvent::Message(Js(body)) = kitchen.select().await?[0].message()?.body else { panic!("no message") };
     assert!(body.is_undefined());
-    let raw = pocket_broker::BrowserBroker::open(&name).await?;
+    let raw = pocket_broker::engine::BrowserBroker::open(&name).await?;
     assert_eq!(["Cook", "Stop"].map(|name| raw.validation_of(name).unwrap().letter()), ["N", "E"]);
     Client::delete(name).await
 }
