@@ -22,7 +22,7 @@ export function decode(text: string): unknown {
     return text;
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
-  const fields = value as Fields;
+  const { takesEarly: _, ...fields } = value as Fields;
   // The broker ignores the case of ids, so claims must too.
   for (const name of ["conversationId", "fromBroker", "toBroker"]) {
     const id = fields[name];
