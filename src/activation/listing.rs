@@ -28,16 +28,23 @@ impl Activation {
             }
             self.backlog.outdate();
         }
-        let mut behind = Vec::new();
         for groups in index.borrow_mut().open() {
             for group in std::mem::take(&mut groups.busy) {
                 groups.add_ready(&group);
             }
+        }
+        let was_listed = self.backlog.is_listed();
+        self.read_queue().await;
+        if !was_listed {
+            return;
+        }
+        // The first message of these lanes may no longer be for a blocked destination.
+        let mut behind = Vec::new();
+        for groups in index.borrow_mut().open() {
             for group in std::mem::take(&mut groups.behind) {
                 behind.push((Rc::clone(&groups.destination), group));
             }
         }
-        self.read_queue().await;
         for (destination, group) in behind {
             let filter = RowFilter { group: Some(Rc::clone(&group)), ..RowFilter::default() };
             let Some((_, first)) = self.first_of(filter).await else { continue };

@@ -28,7 +28,7 @@ interface Call extends RawHandled {
   rows: Message[];
 }
 
-export class Handling implements RawHandler<Call> {
+export class Handling implements RawHandler<RawTransaction, Batch, Call> {
   /** The engine has them only after it has got this object. */
   backoffs!: RawBackoffs;
   isStopping = false;

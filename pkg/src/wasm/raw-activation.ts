@@ -1,17 +1,10 @@
 // What crosses the boundary between an activation and its handler. src/activation/mod.rs explains the fields.
-import type {
-  Batch,
-  RawAssessment,
-  RawFailure,
-  RawRecoverability,
-  RawReport,
-  RawThrown,
-  RawTransaction,
-} from "./raw.js";
+import type { Recoverability } from "../types/activation.js";
+import type * as Rust from "./generated.js";
 
 export interface RawActivationOptions {
   acrossKeys: boolean;
-  policy: RawRecoverability;
+  policy: Recoverability;
   isReplay: boolean;
   isDrain: boolean;
 }
@@ -29,10 +22,10 @@ export interface RawActivation {
 }
 
 /** The engine calls these inside wasm, so they call no application code before a later microtask. None throws or rejects. */
-export interface RawHandler<Handled extends RawHandled = RawHandled> {
+export interface RawHandler<Transaction, Batch, Handled extends RawHandled = RawHandled> {
   /** `poison`: why the messages fail without a call. `earlier`: of a retry, the result of the call that it repeats, or null for a half of that. */
   handle(
-    tx: RawTransaction,
+    tx: Transaction,
     batches: Batch[],
     attempt: number,
     isAnnounced: boolean,
@@ -46,18 +39,18 @@ export interface RawHandler<Handled extends RawHandled = RawHandled> {
     isCommitted: boolean,
     refusal: unknown,
   ): Promise<void> | undefined;
-  stalled(error: RawThrown, handled?: Handled): void;
+  stalled(error: Rust.Thrown, handled?: Handled): void;
   destinations(batches: Batch[]): Promise<string[] | undefined>;
 }
 
 export interface RawHandled {
   kind: "done" | "failed" | "interrupted" | "unseen";
   /** With "done", those of `tx.fail`. With "interrupted" or "unseen", an error that is not the messages' fault, if there is one. */
-  failures?: (RawFailure & RawAssessment)[];
+  failures?: (Rust.RawFailure & Rust.RawReport & Rust.Assessment)[];
   evidence?: RawEvidence | undefined;
 }
 
-export interface RawEvidence extends RawReport, RawAssessment {
+export interface RawEvidence extends Rust.RawReport, Rust.Assessment {
   requests: [messageId: string, destination: string, isUp: boolean | undefined][];
   hasResults: boolean;
   hasProgressed: boolean;

@@ -313,7 +313,7 @@ export interface RawBroker extends RawVerbs {
   whyUnrouted(handle: string): Promise<string | null | undefined>;
   begin(): RawTransaction;
   /** Throws. */
-  activate(queue: string, maxReaders: number, top: number, options: RawActivationOptions, handler: RawHandler): RawActivation;
+  activate(queue: string, maxReaders: number, top: number, options: RawActivationOptions, handler: RawHandler<RawTransaction, Batch>): RawActivation;
   /** Those of a route. */
   backoffs(): RawBackoffs;
   /** Running messages were cancelled. The transactions that have them are rolled back. */
