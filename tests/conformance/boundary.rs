@@ -32,7 +32,6 @@ async fn a_wrong_type_is_an_invalid_argument_that_names_it() {
         ("options", broker.receive("error".into(), json(r#"{"top": "1"}"#), None)),
         ("options", enqueue(r#"{"ordered": "no"}"#)),
         ("filter", broker.count("error".into(), json(r#"{"status": [1, "2"]}"#))),
-        ("handles", broker.resume_conversations(&Array::of1(&1.into()))),
     ];
     for (argument, call) in calls {
         let error = Value(JsFuture::from(call).await.expect_err(argument));

@@ -47,7 +47,7 @@ async fn a_call_with_a_key_costs_the_same_among_many_keys(shop: &Shop) {
     let among_few = costs("a").await;
     let others = (0..900).map(|number| {
         let name = number.to_string();
-        let options = [keyed(&name).into(), delayed(&name, 1e6).into(), expiring(0.0, keyed(&name))];
+        let options = [keyed(&name), delayed(&name, 1e6), expiring(0.0, keyed(&name))];
         try_enqueue(shop, "m", options[number % 3].clone())
     });
     try_join_all(others).await.expect("they can be enqueued");

@@ -60,7 +60,7 @@ async fn it_makes_the_same_requests_however_many_messages_there_are(shop: &Shop)
     let among_few = cost(shop, count(&shop.broker, &all())).await;
     let others = (0..900).map(|number| {
         let name = number.to_string();
-        let options = [keyed(&name).into(), delayed(&name, 1e6).into(), expiring(0.0, keyed(&name))];
+        let options = [keyed(&name), delayed(&name, 1e6), expiring(0.0, keyed(&name))];
         try_enqueue(shop, "m", options[number % 3].clone())
     });
     try_join_all(others).await.expect("they can be enqueued");

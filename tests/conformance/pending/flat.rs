@@ -37,7 +37,7 @@ async fn a_parent_of_many_children_costs_a_live_list_the_same_however_long_the_l
     let update = async || lists.update(&shop.broker, QUEUE, None).await.expect("it can be listed");
     let parent = EnqueueOptions { priority: 10.0, ..keyed("parent") };
     for others in [30, 300] {
-        fill(shop, 0..others, |number| keyed(&number.to_string()).into()).await;
+        fill(shop, 0..others, |number| keyed(&number.to_string())).await;
         enqueue(shop, "parent", parent.clone()).await;
         fill(shop, 0..130, |number| after(&["parent"], keyed(&format!("child {number}")))).await;
         update().await;

@@ -44,13 +44,7 @@ async fn replace_in_a_transaction_applies_at_commit_and_removes_its_own_earlier_
     let moved = list(&shop.broker, &all()).await.remove(0).message_id;
     let transaction = shop.broker.begin().expect("it is open");
     assert!(transaction.reschedule(&moved, 2e12).await.expect("it is accepted"));
-    let steps = [
-        keyed("a").into(),
-        delayed("a", 1.0).into(),
-        replacing(keyed("a")),
-        replacing(delayed("a", 1.0)),
-        keyed("a").into(),
-    ];
+    let steps = [keyed("a"), delayed("a", 1.0), replacing(keyed("a")), replacing(delayed("a", 1.0)), keyed("a")];
     for (number, options) in steps.into_iter().enumerate() {
         let message = shop.message("DEFAULT", &format!("t{number}"));
         enqueue_in(&transaction, message, options).await.expect("it is accepted");

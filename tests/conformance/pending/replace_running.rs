@@ -26,7 +26,7 @@ async fn refuse(handler: &Transaction) {
 #[apply(mount)]
 async fn a_replaced_attempt_that_does_not_commit_ends_as_replaced(shop: &Shop) {
     for how in 0..6 {
-        for options in [keyed("a").into(), delayed("a", 1.0).into(), after(&["a"], keyed("a"))] {
+        for options in [keyed("a"), delayed("a", 1.0), after(&["a"], keyed("a"))] {
             let handler = start(shop, &shop.broker).await;
             let replaced = replace(shop, options).await;
             let fail = async |kind| drop(fail_with(&handler, kind, Then::Hold, Report::default()).await);

@@ -79,9 +79,9 @@ async fn a_later_page_of_a_list_reads_its_runs_at_once(shop: &Shop) {
 async fn a_relay_waits_as_often_for_many_keys_with_messages_as_for_few(shop: &Shop) {
     fill_keys(shop, 40).await;
     let kinds: [fn(&str) -> EnqueueOptions; 3] = [
-        |key| keyed(key).into(),
+        |key| keyed(key),
         |key| replacing(keyed(key)),
-        |key| EnqueueOptions { dedupe_id: Some(key.into()), ..keyed(key) }.into(),
+        |key| EnqueueOptions { dedupe_id: Some(key.into()), ..keyed(key) },
     ];
     let mut revisions = 0..;
     for options in kinds {
