@@ -54,6 +54,7 @@ impl Activation {
         let Handled { result, evidence, context } = if !is_ready || is_too_risky {
             Handled { result: Verdict::Unseen(None), evidence: Evidence::default(), context: Value::undefined() }
         } else {
+            call.tx.begin_handling();
             self.handler.handle(call, (attempts_left == 0).then_some(UNFINISHED)).await
         };
         if let Verdict::Interrupted(Some(error)) | Verdict::Unseen(Some(error)) = &result {

@@ -95,8 +95,8 @@ pub struct Transaction {
     next_locks: Cell<Option<oneshot::Sender<()>>>,
     /// It has received messages that no handler has had before. Only a successor knows.
     is_first_attempt: Cell<bool>,
-    /// When a successor got its messages, in real time.
-    received_at: Cell<Option<Instant>>,
+    /// When a reader's handler got its messages, in real time.
+    handling_since: Cell<Option<Instant>>,
     stays_open_when_full: Cell<bool>,
     /// It holds only the group whose messages it waits for, so that wait can't deadlock.
     awaits_own_group: Cell<bool>,
@@ -145,7 +145,7 @@ impl Transaction {
             batch: RefCell::default(),
             next_locks: Cell::default(),
             is_first_attempt: Cell::new(false),
-            received_at: Cell::new(None),
+            handling_since: Cell::new(None),
             stays_open_when_full: Cell::new(false),
             awaits_own_group: Cell::new(false),
             on_lost: RefCell::default(),

@@ -30,12 +30,17 @@ impl Transaction {
         let began = self.core.host.pulse.clock.now();
         let answer = self.call(Call::Verb(next), Some(Rc::new(move || !this.is_open()))).await;
         let now = self.core.host.pulse.clock.now();
-        self.received_at.set(Some(now));
-        if let Some(received_at) = previous.received_at.get() {
+        self.handling_since.set(Some(now));
+        if let Some(since) = previous.handling_since.get() {
             let has_next = answer.as_ref().is_ok_and(|answer| !answer.is_nothing());
-            self.core.note_handled(queue, began - received_at, now - began, has_next);
+            self.core.note_handled(queue, began - since, now - began, has_next);
         }
         answer
+    }
+
+    /// Its handler is called now. The time since the receive was the activation's own, so it does not make the handler slow.
+    pub(crate) fn begin_handling(&self) {
+        self.handling_since.set(Some(self.core.host.pulse.clock.now()));
     }
 
     pub(super) async fn attempt_next(
