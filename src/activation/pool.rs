@@ -175,7 +175,8 @@ impl Activation {
             Phase::Listening => return self.listen().await,
             Phase::Waiting if !is_drain => {
                 let due_in = if self.is_restricted() { self.due_in().ceil() } else { 0.0 };
-                let (due, check) = (host.timer.sleep(due_in), real.sleep(LONGEST_SLEEP));
+                let due = host.timer.sleep(due_in);
+                let check = real.sleep(LONGEST_SLEEP);
                 Box::pin(async { drop(select(due, check).await) })
             }
             Phase::Deferred => real.sleep(DEFERRAL),

@@ -78,7 +78,8 @@ impl Activation {
     }
 
     pub(super) async fn receive(self: &Rc<Self>, tx: &Transaction, options: ReceiveOptions) -> Result<Vec<Rows>> {
-        let (queue, across_keys) = (&self.settings.queue, self.settings.across_keys);
+        let queue = &self.settings.queue;
+        let across_keys = self.settings.across_keys;
         // Across keys, only a probe or a retry names its group.
         let is_named = options.conversation.is_some() || options.group.is_some();
         let is_single = self.suspects.get() > 0 || options.conversation.is_some() || (across_keys && is_named);

@@ -30,7 +30,8 @@ struct Facts {
 impl Error {
     /// An error with the code's own number and no details.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        let (message, number) = (message.into(), code.number());
+        let message = message.into();
+        let number = code.number();
         Self(Box::new(Facts { code, named: None, message, means: None, number, details: Vec::new(), cause: None }))
     }
 

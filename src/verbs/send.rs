@@ -139,7 +139,8 @@ impl Send {
     }
 
     fn send_now(&self, work: &mut Work<'_>, shares: &[Share<'_>]) -> VerbResult<()> {
-        let (now, expires) = (work.now, work.now + self.time_to_live());
+        let now = work.now;
+        let expires = work.now + self.time_to_live();
         let row = |message: &OutgoingMessage| Row { expires, ..row(now, Rc::clone(&message.message_type), message) };
         for (side, messages) in shares {
             // Read again: two handles may be the two ends of one conversation.

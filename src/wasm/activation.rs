@@ -136,7 +136,8 @@ impl Handler for Given {
 
     fn ended(&self, context: &Value, stored: Stored, refusal: Option<&Error>) -> LocalBoxFuture<'static, ()> {
         let refusal = refusal.map(to_js).unwrap_or_default();
-        let (is_stored, is_committed) = (stored != Stored::Nothing, stored == Stored::Commit);
+        let is_stored = stored != Stored::Nothing;
+        let is_committed = stored == Stored::Commit;
         Box::pin(
             settled(self.call("ended", &[&context.0, &is_stored.into(), &is_committed.into(), &refusal])).map(drop),
         )
@@ -160,7 +161,8 @@ fn flag(object: &Value, name: &'static str) -> bool {
 }
 
 fn read_failed(given: &Value) -> Result<Failed> {
-    let (report, assessment) = (history::report(&given.0, "failure")?, read(&given.0, "failure")?);
+    let report = history::report(&given.0, "failure")?;
+    let assessment = read(&given.0, "failure")?;
     Ok(Failed { failure: input::failure(&given.0)?, report, assessment, policy: None })
 }
 

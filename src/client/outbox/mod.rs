@@ -120,7 +120,8 @@ impl Outbox {
     ) -> Result<MessageId> {
         let FinishOnDrop(relay) = &*self.0;
         let added = make().and_then(|(id, record)| {
-            let (given, own) = (transaction.database().name(), &relay.database);
+            let given = transaction.database().name();
+            let own = &relay.database;
             if given != *own {
                 return Err(invalid(format!(
                     "The transaction is of the database {given:?}, and the outbox of {own:?}."

@@ -149,7 +149,8 @@ impl Pass<'_> {
     }
 
     fn for_engine(&self, record: &Record, step: Step) -> Result<Staged, ClientError> {
-        let (core, staging_now) = (&self.broker.core, Date::now());
+        let core = &self.broker.core;
+        let staging_now = Date::now();
         record.for_engine(step, &core.catalog(), core.host.clock.now() - staging_now)
     }
 

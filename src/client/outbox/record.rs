@@ -68,7 +68,9 @@ struct Awaited {
 
 /// Epoch milliseconds. The fraction orders the records and cancels of one millisecond, also with JavaScript's.
 fn staging_time(step: f64) -> Instant {
-    let (global, name, now) = (js_sys::global(), Symbol::for_(CHANNEL), Date::now());
+    let global = js_sys::global();
+    let name = Symbol::for_(CHANNEL);
+    let now = Date::now();
     let last = Reflect::get(&global, &name).ok().and_then(|last| last.as_f64());
     let time = last.filter(|last| last.floor() == now).unwrap_or(now) + step;
     // If the global object is frozen, only the order within a millisecond is lost.

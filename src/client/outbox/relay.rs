@@ -126,7 +126,8 @@ impl Relay {
 /// because a message would evict it.
 fn listen_to_javascript(wake: &Rc<Notifier>) -> [Option<Listener>; 2] {
     let channel = Rc::new(Cell::new(Channel::open(wake)));
-    let (hidden, wake) = (Rc::clone(&channel), Rc::clone(wake));
+    let hidden = Rc::clone(&channel);
+    let wake = Rc::clone(wake);
     [
         Listener::new(js_sys::global().into(), "pagehide", move |_| hidden.set(None)),
         Listener::new(js_sys::global().into(), "pageshow", move |_| channel.set(Channel::open(&wake))),
@@ -141,7 +142,8 @@ struct Channel {
 impl Channel {
     /// `None` in a sandbox that refuses channels.
     fn open(wake: &Rc<Notifier>) -> Option<Self> {
-        let (channel, wake) = (BroadcastChannel::new(CHANNEL).ok()?, Rc::clone(wake));
+        let channel = BroadcastChannel::new(CHANNEL).ok()?;
+        let wake = Rc::clone(wake);
         let listener = Listener::new(channel.clone().into(), "message", move |_| wake.notify());
         Some(Self { channel, _listener: listener })
     }

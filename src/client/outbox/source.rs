@@ -42,7 +42,8 @@ impl<'a> Source<'a> {
         let opened = open_existing(name).await.map_err(|cause| unavailable(name, store, cause))?;
         let Some(database) = opened else { return Ok(None) };
         let has_given_way = Rc::new(Cell::new(false));
-        let (own, flag) = (database.clone(), Rc::clone(&has_given_way));
+        let own = database.clone();
+        let flag = Rc::clone(&has_given_way);
         let listener = Listener::new(database.clone().into(), "versionchange", move |_| {
             flag.set(true);
             close(&own);
@@ -111,7 +112,8 @@ async fn open_existing(name: &str) -> Thrown<Option<IdbDatabase>> {
     let factory: IdbFactory = js_sys::Reflect::get(&js_sys::global(), &"indexedDB".into())?.unchecked_into();
     let request = factory.open(name)?;
     let is_missing = Rc::new(Cell::new(false));
-    let (own, flag) = (request.clone(), Rc::clone(&is_missing));
+    let own = request.clone();
+    let flag = Rc::clone(&is_missing);
     let _listener = Listener::new(request.clone().into(), "upgradeneeded", move |_| {
         flag.set(true);
         if let Some(creation) = own.transaction() {

@@ -49,7 +49,8 @@ pub(super) struct Adapter<T> {
 
 impl<T: Transport> model::Transport for Adapter<T> {
     fn send(&self, messages: Vec<model::MessageEnvelope>, _: model::History) -> model::Sending {
-        let (transport, connection) = (Rc::clone(&self.transport), Weak::clone(&self.connection));
+        let transport = Rc::clone(&self.transport);
+        let connection = Weak::clone(&self.connection);
         // The engine's own limit is in real time.
         let limit = match connection.upgrade() {
             Some(connection) if connection.has_test_clock => connection.core.host.timer.sleep(CALL),
