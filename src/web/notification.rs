@@ -14,8 +14,6 @@ use crate::model::notification::Subjects;
 use crate::model::record::float;
 use crate::model::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Thrown};
 
-type Name = Option<Rc<str>>;
-
 /// The fields of a received notification that the Rust side acts on.
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -28,7 +26,8 @@ struct Received {
     hop: bool,
     role: Option<(Rc<str>, RoleKind)>,
     released: bool,
-    resumed: Option<(Name, Name)>,
+    #[expect(clippy::type_complexity, reason = "the generator of the TypeScript types follows no alias")]
+    resumed: Option<(Option<Rc<str>>, Option<Rc<str>>)>,
 }
 
 /// `None`: the message is not a notification. Any script of the origin can post to the channel.
