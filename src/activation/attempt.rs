@@ -55,7 +55,10 @@ impl Activation {
             Handled { result: Verdict::Unseen(None), evidence: Evidence::default(), context: Value::undefined() }
         } else {
             call.tx.begin_handling();
-            self.handler.handle(call, (attempts_left == 0).then_some(UNFINISHED)).await
+            match &self.settings.saga {
+                Some(release) => self.take_step(call, release).await,
+                None => self.handler.handle(call, None, (attempts_left == 0).then_some(UNFINISHED)).await,
+            }
         };
         if let Verdict::Interrupted(Some(error)) | Verdict::Unseen(Some(error)) = &result {
             self.trouble(error);
@@ -98,7 +101,7 @@ impl Activation {
     }
 
     /// The failure of a call whose commit was refused.
-    fn refused(&self, call: &Call, error: &Error, evidence: &Evidence) -> Failed {
+    pub(super) fn refused(&self, call: &Call, error: &Error, evidence: &Evidence) -> Failed {
         let failure = Failure {
             kind: FailureKind::Ordinary,
             error: error.into(),

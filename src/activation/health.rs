@@ -47,8 +47,9 @@ impl Activation {
         let message_id = first_id(&call.rows);
         let request = evidence.request(&message_id);
         // A handler that names a time means this message, unless the device is offline.
-        let is_general =
-            matches!(failed.failure.kind, FailureKind::Later(after) if after.is_none() || evidence.is_offline);
+        // The runs of a saga wait for different servers, and have deadlines of their own.
+        let is_general = self.settings.saga.is_none()
+            && matches!(failed.failure.kind, FailureKind::Later(after) if after.is_none() || evidence.is_offline);
         let destination: Rc<str> = if is_general && !evidence.has_results {
             self.backoffs.fail(EVERYWHERE, &message_id, Cause { is_deferral: true, is_own: false }, call.attempt);
             EVERYWHERE.into()

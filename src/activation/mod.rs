@@ -7,6 +7,7 @@
 //! | `backlog`, `listing`, `index` | Which message is next while a destination is down |
 //! | `reader` | What a reader takes after an attempt: the next message, a retry, or half of a failed batch |
 //! | `attempt`, `health` | What is stored when a handler has ended, and what that says about its destination |
+//! | `saga` | Which function of a saga is called, and what is added to the run's history |
 //! | `backoff` | When a destination is down, and when it is probed. Routes use it too |
 
 mod attempt;
@@ -19,6 +20,7 @@ mod listing;
 mod phase;
 mod pool;
 mod reader;
+mod saga;
 
 use std::ops::Deref;
 use std::rc::Rc;
@@ -26,8 +28,10 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 
 pub(crate) use self::pool::Activation;
+pub(crate) use self::saga::Task;
 use crate::base::{Error, Value};
 use crate::broker::Broker;
+use crate::model::saga::PlannedStep;
 use crate::model::{Assessment, Failure, Recoverability, Report, Rows, Thrown};
 use crate::runtime::transaction::Transaction;
 
@@ -44,6 +48,8 @@ pub(crate) struct Settings {
     pub(crate) policy: Policy,
     /// The handler only sends requests, so it is not the cause if attempts end with their tab.
     pub(crate) is_replay: bool,
+    /// For a saga's queue: the steps that this release has.
+    pub(crate) saga: Option<Vec<PlannedStep>>,
 }
 
 /// What follows a failure.
@@ -56,8 +62,14 @@ pub(crate) struct Policy {
 
 /// The port to the application's handler.
 pub(crate) trait Handler {
-    /// Calls it, or with `poison` fails for good with that text instead. The activation ends the transaction.
-    fn handle<'a>(&'a self, call: &'a Call, poison: Option<&'static str>) -> LocalBoxFuture<'a, Handled>;
+    /// Calls it, or with `poison` fails for good with that text instead. The activation ends the transaction. The handler of
+    /// a saga gets a `task`.
+    fn handle<'a>(
+        &'a self,
+        call: &'a Call,
+        task: Option<&'a Task<'a>>,
+        poison: Option<&'static str>,
+    ) -> LocalBoxFuture<'a, Handled>;
 
     /// The transaction of a call is over. `refusal`: why its commit has failed.
     fn ended(&self, context: &Value, stored: Stored, refusal: Option<&Error>) -> LocalBoxFuture<'static, ()>;

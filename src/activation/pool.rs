@@ -95,7 +95,7 @@ impl Activation {
     /// Runs until it is stopped and its last reader has ended.
     ///
     /// # Errors
-    /// `QueueNotFound`, `Closed`, `Terminated` and `VersionTooNew`; in a drain, any error of a receive.
+    /// `QueueNotFound`, `Closed`, `Terminated`, `VersionTooNew`, and `InvalidArgument` for a saga's queue; in a drain, any error of a receive.
     pub(crate) async fn run(self: Rc<Self>) -> Result<()> {
         while !self.is_stopping() || self.readers() > 0 {
             self.is_woken.set(false);
@@ -246,12 +246,18 @@ impl Activation {
 
     /// A receive has failed.
     fn recover_from(&self, error: Error) {
-        use ErrorCode::{Closed, QueueDisabled, QueueNotFound, Terminated, TransactionClosed, VersionTooNew};
+        use ErrorCode::{
+            Closed, DefinitionConflict, InvalidArgument, QueueDisabled, QueueNotFound, Terminated, TransactionClosed,
+            VersionTooNew,
+        };
         // After an abort, the phase has changed already.
         if error.is_aborted() || self.is_stopping() {
             return;
         }
-        let is_lasting = matches!(error.code(), QueueNotFound | Closed | Terminated | VersionTooNew);
+        let is_lasting = matches!(
+            error.code(),
+            QueueNotFound | InvalidArgument | DefinitionConflict | Closed | Terminated | VersionTooNew
+        );
         if matches!(error.code(), TransactionClosed | QueueDisabled) {
             // If the page is suspended, the next look waits until it is back.
             self.dispatch(Event::Recheck);

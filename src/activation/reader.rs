@@ -101,6 +101,10 @@ impl Activation {
                 self.backoffs.load_pause(&self.settings.queue, pause);
             }
         }
+        // A receive leaves the catalog current.
+        let is_saga = self.settings.saga.is_some();
+        let rows =
+            rows.and_then(|rows| self.broker.core.catalog().queue_of_kind(&self.settings.queue, is_saga).map(|_| rows));
         match rows {
             Ok(rows) if !rows.is_empty() && !self.is_paused() => {
                 let attempt = self.begin_attempt(&rows).await;

@@ -9,7 +9,7 @@
 //! | delivery to services that were defined late | 0 | the last outgoing entry that was handled |
 //! | back-off after a failure ends; for a hold, the time is infinity | of the side | side, start of the wait; for a hold also the error's name, code and stack, and the broker's name |
 //! | back-off of a delayed message ends | 0 | start of the wait |
-//! | endpoint in state CD is removed | of the conversation | conversation |
+//! | endpoint in state CD, or a saga's ended run, is removed | of the conversation | conversation |
 //! | transmission may be retried | of the side | |
 //! | a message of a lane may have expired | of the side | |
 //! | outcomes expire, from the stamp on (the list is a fifth part of the key) | of the queue | |
@@ -45,7 +45,7 @@ pub(crate) enum DueKind {
     Delivery,
     /// Records when a delayed message's back-off began. The message is dispatched by its own record, not by this row.
     PutBack,
-    /// An endpoint in state CD is removed.
+    /// An endpoint in state CD, or a saga's ended run, is removed.
     Closed,
     /// An endpoint may transmit again. Its outgoing entry stays until a context with the route transmits.
     Transmit,

@@ -67,6 +67,9 @@ pub struct Assessment {
     pub outage: Option<Outage>,
     /// Why the attempt has failed. Default: [`Reason::ERROR`].
     pub reason: Option<Reason>,
+    /// A wait for a retry ends at this time at the latest.
+    #[serde(skip)]
+    pub retry_by: Option<Instant>,
 }
 
 /// What earlier attempts and their [`Assessment`]s mean for the messages of a receive.

@@ -90,6 +90,11 @@ impl Lane {
         Some(Self { service: side.service, priority: side.priority, key: place.key.clone() })
     }
 
+    /// The lane of a saga's run.
+    pub(crate) fn of_run(service: u32, id: &Rc<str>) -> Self {
+        Self { service, priority: 5, key: LaneKey::Text(Rc::clone(id)) }
+    }
+
     /// The key of its record in `members`.
     pub(crate) fn name(&self) -> Key {
         let key = match &self.key {

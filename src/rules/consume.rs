@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{EndpointId, Error, ErrorCode};
+use crate::base::{EndpointId, Error, ErrorCode, Role};
 use crate::model::{Class, Conversation, EndpointRecord, Interval, System, message};
 use crate::rules::{poison, retry_state, sweep};
 use crate::store::{Change, StoreName};
@@ -52,6 +52,25 @@ pub(crate) struct ConsumedRun {
 }
 
 impl Consume {
+    /// No rows, at the cursor of an endpoint.
+    pub(crate) fn at_cursor(conversation: &Conversation, role: Role, side: &EndpointRecord) -> Self {
+        Self {
+            side: conversation.id_of(role),
+            group: conversation.group(role),
+            fence: side.fence,
+            from: side.cursor,
+            to: side.cursor,
+            system: Vec::new(),
+            ids: Vec::new(),
+            runs: Vec::new(),
+            left: None,
+            is_lane: conversation.lane.is_some(),
+            may_expire: side.expiry.is_some(),
+            is_unordered: conversation.is_unordered(),
+            was_cut_off: side.attempt_counts.unfinished > 0,
+        }
+    }
+
     pub(crate) fn count(&self) -> u64 {
         self.to.saturating_sub(self.from) + message::count(self.system.len())
     }

@@ -154,7 +154,12 @@ impl Hold {
     pub(crate) fn discard(&self, work: &mut Work<'_>) -> VerbResult<u64> {
         let conversation = work.require_conversation(self.id.conversation)?;
         let (class, number) = self.row;
-        if conversation.require_side(self.id.role)?.is_timer_or_error(self.row) {
+        let side = conversation.require_side(self.id.role)?;
+        // Only `abandon` gives up on a stuck run.
+        if work.catalog.is_saga(side.service) {
+            return Ok(0);
+        }
+        if side.is_timer_or_error(self.row) {
             return removal::remove_timer_or_error(work, self.id, &|row| row.number == number);
         }
         if conversation.lane.is_none() {

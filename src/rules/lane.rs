@@ -9,13 +9,13 @@ use std::rc::Rc;
 use crate::base::ids::conversation_id;
 use crate::base::{Error, Value};
 use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
-use crate::model::{Conversation, DEFAULT, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
+use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
 use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::{VerbResult, Work, for_all};
 
 /// The lane's conversation, if it has one.
-fn find(lane: &Lane, work: &mut Work<'_>) -> VerbResult<Option<Box<Conversation>>> {
+pub(crate) fn find(lane: &Lane, work: &mut Work<'_>) -> VerbResult<Option<Box<Conversation>>> {
     // Try lanes created by this unit of work, then the cache. Either may be outdated, so check the conversation.
     for number in work.changes.lanes.get(&lane.name()).copied().into_iter().chain(work.context.lanes.get(lane)) {
         if let Some(found) = at(lane, work, number)? {
@@ -126,6 +126,9 @@ pub(crate) fn remove(work: &mut Work<'_>, mut conversation: Box<Conversation>) -
         work.set_member(failed.lookup(conversation.number), None);
         touch_source(work, failed);
         work.count(side.service, |counters| counters.failed = counters.failed.saturating_sub(1))?;
+    }
+    if let Some(closes) = conversation.closes {
+        work.drop_due(&Due::closes(conversation.number, closes));
     }
     work.changes.drop_rows(&|pending| pending.side == id);
     sweep::remove(work, id, &side);

@@ -2,7 +2,6 @@
 //! This is the first half of RECEIVE; `consume` is the second.
 
 use std::collections::VecDeque;
-use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, Result, sort};
 use crate::model::delayed::run::read_ids;
@@ -155,21 +154,7 @@ pub(crate) fn read_rows(
         let to = side.gaps.iter().find(|gap| gap.from >= from).map_or(end, |gap| gap.from.min(end));
         let to = system.first().map_or(to, |next| next.before.min(to));
         let stretch = Readable { from, to, system: first };
-        let mut consume = Consume {
-            side: id,
-            group: Rc::clone(&owner.group_id),
-            fence: side.fence,
-            from,
-            to: from,
-            system: Vec::new(),
-            ids: Vec::new(),
-            runs: Vec::new(),
-            left: None,
-            is_lane: conversation.lane.is_some(),
-            may_expire: side.expiry.is_some(),
-            is_unordered: conversation.is_unordered(),
-            was_cut_off: side.attempt_counts.unfinished > 0,
-        };
+        let mut consume = Consume { from, to: from, ..Consume::at_cursor(conversation, id.role, side) };
         match fill(work, conversation, &stretch, owner, allowance, &mut consume, rows) {
             // If earlier rows were read, now or before in this transaction, succeed. The next reader meets the bad record.
             Err(Interrupt::Failed(error)) if (consume.count() > 0 || side.cursor < from) && error.is_corrupt() => {}

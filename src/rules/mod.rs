@@ -62,6 +62,7 @@ pub(crate) mod retention;
 pub(crate) mod retry_state;
 pub(crate) mod reuse;
 pub(crate) mod run_reader;
+pub(crate) mod saga;
 pub(crate) mod send;
 mod subjects;
 pub(crate) mod sweep;

@@ -206,7 +206,11 @@ impl ReceiveOrder {
                 self.walk.entries.front().filter(|rival| rival.priority == entry.priority).map(|rival| rival.order);
             // A reader stays with an unordered lane while it may keep the lock. Moving on costs a lock and three writes.
             let stays = conversation.is_unordered() && work.may_inherit(&entry.group);
-            if let Some(rival) = rival.filter(|_| !stays) {
+            // A saga's run keeps the place of its start, so that it ends before later ones begin.
+            if let Some(rival) = rival
+                && !stays
+                && !work.catalog.is_saga(side.service)
+            {
                 let order = first_order(work, &conversation, entry.side);
                 let Some(order) = pass_over(order, &mut self.problem)? else { continue };
                 if order > rival {

@@ -26,7 +26,7 @@ use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
 use crate::rules::resume::{MissedResume, end_outage};
 use crate::rules::run_reader::read_id;
-use crate::rules::{clock_skew, error_queue, holds, outcomes, pauses, replaced, retry_state};
+use crate::rules::{clock_skew, error_queue, holds, outcomes, pauses, replaced, retry_state, saga};
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The cap, in milliseconds, for waits that keep growing.
@@ -179,7 +179,18 @@ impl Recover {
         if self.waits_for_ended_pause(work, side.service)? && decision.wait.is_some() {
             decision = Decision::retry_after(0.0);
         }
+        if let Some(by) = self.assessment.retry_by {
+            decision.wait = decision.wait.map(|wait| wait.min(by - work.now).max(0.0));
+        }
+        let is_saga = work.catalog.is_saga(side.service);
+        // The run was cancelled during the attempt.
+        if is_saga && side.unread > 1 {
+            decision = Decision::retry_after(0.0);
+        }
         let is_replaced = side.is_replaced(row);
+        if is_saga && decision.is_final() {
+            saga::announce_result(work, &conversation)?;
+        }
         work.save(conversation.clone());
         if is_replaced && replaced::end(work, &conversation)? {
             return Ok(nothing);

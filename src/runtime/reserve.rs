@@ -14,6 +14,7 @@ use crate::model::Notification;
 use crate::runtime::core::Core;
 use crate::store::{Key, Mode, Range, StoreName, Tx, noise};
 use crate::verbs::Verb;
+use crate::verbs::saga::RunAction;
 
 /// They are released one at a time, because the origin's other writers may take what a commit leaves over.
 const BLOCKS: u32 = 4;
@@ -44,6 +45,7 @@ pub(super) fn share(verb: &Verb) -> u32 {
         // The staged copies are deleted afterwards. The last block is for finishing the messages.
         Verb::Relay(_) if verb.size() < f64::from((BLOCKS - 1) * BLOCK_BYTES) => BLOCKS - 1,
         Verb::Relay(_) | Verb::Send(_) | Verb::Enqueue(_) | Verb::BeginDialog(_) => 0,
+        Verb::ChangeRun(change) if matches!(change.action, RunAction::Start(..)) => 0,
         // The reserve had no room for this mark before, and what is left of it is for finishing the message.
         Verb::SetWaiting(waiting) if !waiting.is_marked => 0,
         Verb::Deliver(_) | Verb::BeginTimer(_) | Verb::SetGroupState(..) if verb.size() > 0.0 => 0,

@@ -24,6 +24,10 @@ pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOption
     if let Some(status) = options.status {
         (after.receive_enabled, after.enqueue_enabled) = (status == Status::On, status == Status::On);
     }
+    // A saga can only be paused.
+    if after != (QueueDefinition { activation: after.activation, ..before.clone() }) {
+        work.catalog.queue_of_kind(name, false)?;
+    }
 
     let mut defining = Defining::from(&work.catalog);
     defining.put_queue(&after, before != after);
@@ -57,7 +61,7 @@ pub(crate) fn alter_service(work: &mut Work<'_>, name: &str, change: &ServiceCha
     after.contracts = contracts(work, &before, change)?;
     let from = work.queue_of(before.number)?;
     let to = match &change.queue {
-        Some(queue) => work.look_up(|catalog| catalog.queue(queue))?,
+        Some(queue) => work.look_up(|catalog| catalog.queue_of_kind(queue, false))?,
         None => from.clone(),
     };
     after.queue = to.number;

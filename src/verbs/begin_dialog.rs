@@ -129,6 +129,7 @@ impl Begun {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
         let options = &self.options;
         let from = work.look_up(|catalog| catalog.service(&options.from))?;
+        work.catalog.check_ordinary(from.number)?;
         work.look_up(|catalog| catalog.contract(options.contract()))?;
         let before = options.reused().map(|reuse| reuse.find(work)).transpose()?.flatten();
         if let Some(open) = before.as_ref().filter(|before| is_open(before)) {

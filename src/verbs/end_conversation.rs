@@ -108,6 +108,9 @@ impl End {
         }
 
         let queue = work.queue_of(side.service)?;
+        if !cleanup {
+            work.catalog.check_ordinary(side.service)?;
+        }
         let is_asked = self.options.archive.unwrap_or(queue.archive);
         // Rows may be left from before retention was switched off.
         if is_asked && !queue.archive && !queue.retention && side.kept + side.copies == 0 {

@@ -32,6 +32,7 @@ mod receive_selection;
 pub(crate) mod redrive;
 pub(crate) mod relay;
 mod relay_failures;
+pub(crate) mod saga;
 pub(crate) mod send;
 pub(crate) mod timer;
 mod times;
@@ -61,6 +62,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Error, Result};
+use crate::model::saga::Plan;
 use crate::model::{Definitions, Dependency, Finally, Loss, MessageRef, OutcomeState, QueueOptions, ServiceChange};
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
@@ -85,6 +87,7 @@ use crate::verbs::pending::retry_with::RetryWith;
 use crate::verbs::receive::{Received, Span, check_timeout, receive};
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::relay::{Relay, Staged};
+use crate::verbs::saga::{ChangeRun, RecordStep, RunAction};
 use crate::work::{Interrupt, VerbResult, Work};
 
 /// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
@@ -112,6 +115,10 @@ pub(crate) enum Verb {
     /// Checks that a group state that a transaction read is unchanged.
     CheckGroupState(StateRead),
     Define(Definitions),
+    /// The plan is only checked.
+    DefineSaga(Rc<str>, Plan),
+    ChangeRun(ChangeRun),
+    RecordStep(RecordStep),
     AlterQueue(Rc<str>, QueueOptions),
     AlterService(Rc<str>, ServiceChange),
     DropService(Rc<str>),
@@ -175,6 +182,7 @@ impl Verb {
             Self::BeginTimer(timer) => timer.check(),
             Self::End(end) => end.options.check(),
             Self::Move(moved) => moved.check(),
+            Self::ChangeRun(change) => change.check(),
             _ => Ok(()),
         }
     }
@@ -257,6 +265,9 @@ impl Verb {
             Self::CheckGroupState(read) => read.check(work).map(|()| Answer::Done),
             Self::SetGroupState(group, state) => GroupState(group).set(work, state).map(|()| Answer::Done),
             Self::Define(definitions) => define::define(work, definitions).map(|()| Answer::Done),
+            Self::DefineSaga(name, _) => define::define_saga(work, name).map(|()| Answer::Done),
+            Self::ChangeRun(change) => change.run(work).map(Answer::Was),
+            Self::RecordStep(record) => record.run(work).map(|()| Answer::Done),
             Self::AlterQueue(name, options) => alter::alter_queue(work, name, options).map(|()| Answer::Done),
             Self::AlterService(name, change) => alter::alter_service(work, name, change).map(|()| Answer::Done),
             Self::DropService(name) => drop::drop_service(work, name).map(|()| Answer::Done),
@@ -348,7 +359,7 @@ impl Verb {
                 enqueue.options.delay.is_none() && !enqueue.options.replace && enqueue.options.after.is_empty()
             }
             Self::Relay(relay) => relay.records.iter().all(Staged::is_plain),
-            Self::Define(..) | Self::AlterQueue(..) | Self::AlterService(..) => false,
+            Self::Define(..) | Self::DefineSaga(..) | Self::AlterQueue(..) | Self::AlterService(..) => false,
             Self::DropService(_) | Self::DropQueue(_) => false,
             Self::Attempts(.., attempt) => attempt.is_harmless(),
             Self::Recover(recover) => recover.policy.finally != Finally::Rollback,
@@ -380,6 +391,8 @@ impl Verb {
             Self::Transmit(step) => step.size(),
             Self::Deliver(deliver) => deliver.size(),
             Self::SetGroupState(_, body) | Self::RetryWith(RetryWith { body, .. }) => body.size,
+            Self::ChangeRun(ChangeRun { action: RunAction::Start(_, input), .. }) => input.size,
+            Self::RecordStep(record) => record.events.iter().map(|event| event.body.size).sum(),
             Self::All(verbs, _) => verbs.iter().map(|verb| verb.size()).sum(),
             _ => 0.0,
         }

@@ -43,6 +43,7 @@ impl Move {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Self> {
         let (conversation, role) = work.endpoint(&self.handle)?;
         let Some(side) = conversation.side(role) else { return Err(work.not_found(&self.handle).into()) };
+        work.catalog.check_ordinary(side.service)?;
         let (understood, (to, member)) = self.find(work)?;
         match &member {
             Some((other, other_role)) => check_service(work, side.service, &to, other, *other_role)?,

@@ -12,7 +12,9 @@ use crate::rules::clock_skew::Scan;
 use crate::rules::delayed::due::{DueMessages, read_due};
 use crate::rules::local_delivery::Progress;
 use crate::rules::remote::closed;
-use crate::rules::{archive, arrival, clock_skew, dedupe, dropped, expiry, lifetime, local_delivery, outcomes, resume};
+use crate::rules::{
+    archive, arrival, clock_skew, dedupe, dropped, expiry, lifetime, local_delivery, outcomes, resume, saga,
+};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::verbs::{Answer, Verb};
 use crate::work::{Interrupt, VerbResult, Work};
@@ -219,7 +221,7 @@ fn run_row(work: &mut Work<'_>, due: &Due, body: Option<Body>, polled: &mut Poll
         DueKind::Archive => archive::expire(work, due)?,
         DueKind::PutBack | DueKind::Outcomes(_) => {}
         DueKind::Transmit => work.changes.notification.outgoing = true,
-        DueKind::Closed => closed::expire(work, due)?,
+        DueKind::Closed => remove_ended(work, due)?,
         _ => polled.moved += end_lifetime(work, due)?,
     }
     Ok(())
@@ -288,6 +290,15 @@ fn age_retained(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
         work.change_queue(number, |queue| queue.oldest_due = queue.oldest_due.filter(|at| *at != due.at));
     }
     Ok(())
+}
+
+/// Removes a target in state CD, or a saga's run that has been kept long enough.
+fn remove_ended(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
+    match work.conversation(due.number)?.filter(|ended| ended.closes == Some((due.at, due.stamp))) {
+        Some(run) if run.lane.is_some() => saga::remove(work, run),
+        Some(conversation) => closed::expire(work, conversation),
+        None => Ok(()),
+    }
 }
 
 fn end_lifetime(work: &mut Work<'_>, due: &Due) -> VerbResult<u64> {

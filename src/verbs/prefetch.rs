@@ -35,6 +35,8 @@ impl Verb {
                 }
             }
             Self::Enqueue(enqueue) => enqueue.prefetch(context, reads),
+            Self::ChangeRun(change) => change.prefetch(context, reads),
+            Self::RecordStep(record) => record.prefetch(reads),
             Self::Relay(relay) => {
                 reads.want(StoreName::Meta, RelayCheckpoint::key(&relay.source));
                 let first = relay

@@ -8,8 +8,8 @@ use serde::Deserialize;
 use crate::base::{Error, Result};
 use crate::model::{History, Precedents, QueueDefinition, Rows};
 use crate::rules::consume::Consume;
-use crate::rules::pauses;
 use crate::rules::poison::UNFINISHED;
+use crate::rules::{pauses, saga};
 use crate::verbs::errors;
 use crate::verbs::receive_batch::{self, Reservation};
 use crate::verbs::receive_selection::select;
@@ -82,6 +82,12 @@ pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions,
         add_history(work, &queue, &mut received)?;
         add_precedents(work, &queue, &mut received)?;
     }
+    if queue.is_saga
+        && let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first())
+    {
+        let lane = work.require_conversation(consume.side.conversation)?;
+        rows.run = saga::read(work, &lane)?.map(Rc::new);
+    }
     Ok(received)
 }
 
@@ -92,6 +98,9 @@ fn find_queue(work: &mut Work<'_>, name: &str, options: &ReceiveOptions) -> Verb
         _ => work.look_up(|catalog| catalog.queue(name))?,
     };
     receivable(work, &queue)?;
+    if !options.activated {
+        work.catalog.queue_of_kind(&queue.name, false)?;
+    }
     if options.activated && !queue.activation {
         return Err(errors::activation_is_off(&queue.name).into());
     }

@@ -73,9 +73,10 @@ impl BeginTimer {
         let (conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
         let id = conversation.id_of(role);
-        let Some(state) = conversation.side(role).map(|side| side.state) else {
+        let Some((state, service)) = conversation.side(role).map(|side| (side.state, side.service)) else {
             return Err(work.not_found(&self.handle).into());
         };
+        work.catalog.check_ordinary(service)?;
         if !state.may_have_timer() {
             return work.reject(errors::may_not_have_timer(&conversation, role, state));
         }

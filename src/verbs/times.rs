@@ -3,6 +3,7 @@
 use crate::base::{Instant, Result};
 use crate::model::time_units::{check_duration, check_instant};
 use crate::model::{Delay, QueueOptions};
+use crate::verbs::saga::{ChangeRun, RunAction};
 use crate::verbs::{Enqueue, EnqueueOptions, Send, Verb};
 
 impl Verb {
@@ -18,9 +19,15 @@ impl Verb {
             }
             Self::Redrive(redrive) => check_instant("failedBefore", redrive.filter.failed_before, now),
             Self::PurgeArchive(before) => check_instant("before", Some(*before), now),
+            Self::DefineSaga(_, plan) | Self::ChangeRun(ChangeRun { action: RunAction::Start(plan, _), .. }) => {
+                plan.check(now)
+            }
             Self::AlterQueue(_, options) => check_queue(options, now),
             Self::Define(definitions) => {
-                definitions.queues.iter().try_for_each(|(_, options)| check_queue(options, now))
+                for (_, options) in &definitions.queues {
+                    check_queue(options, now)?;
+                }
+                Ok(())
             }
             _ => Ok(()),
         }

@@ -13,10 +13,11 @@ use super::backoffs::RawBackoffs;
 use super::broker::RawBroker;
 use super::error::{promise, to_js};
 use super::rows::Batch;
+use super::saga::RawTask;
 use super::transaction::RawTransaction;
 use super::{history, input};
 use crate::activation::{
-    Activation, Call, Evidence, Failed, Handled, Handler, Policy, Request, Settings, Stored, Verdict,
+    Activation, Call, Evidence, Failed, Handled, Handler, Policy, Request, Settings, Stored, Task, Verdict,
 };
 use crate::base::{Error, Result, Value};
 use crate::model::record::float;
@@ -34,7 +35,7 @@ impl RawBroker {
     pub fn activate(
         &self,
         queue: &str,
-        max_readers: u32,
+        max_readers: Option<u32>,
         top: u32,
         options: JsValue,
         handler: JsValue,
@@ -42,13 +43,17 @@ impl RawBroker {
         let options = Value(options);
         let (recoverability, holds) =
             input::recoverability(&options.field("policy").0).map_err(|error| to_js(&error))?;
-        let settings = Settings {
-            queue: queue.into(),
-            max_readers,
-            top,
-            across_keys: flag(&options, "acrossKeys"),
-            policy: Policy { recoverability, holds },
-            is_replay: flag(&options, "isReplay"),
+        let settings = match read(&options.field("steps").0, "steps").map_err(|error| to_js(&error))? {
+            Some(steps) => Settings::of_saga(queue.into(), steps, max_readers),
+            None => Settings {
+                queue: queue.into(),
+                max_readers: max_readers.unwrap_or(1),
+                top,
+                across_keys: flag(&options, "acrossKeys"),
+                policy: Policy { recoverability, holds },
+                is_replay: flag(&options, "isReplay"),
+                saga: None,
+            },
         };
         let activation = Activation::new(self.member.clone(), settings, Box::new(Given(Value(handler))), Math::random);
         if flag(&options, "isDrain") {
@@ -120,12 +125,18 @@ async fn settled(promise: JsValue) -> Value {
 }
 
 impl Handler for Given {
-    fn handle<'a>(&'a self, call: &'a Call, poison: Option<&'static str>) -> LocalBoxFuture<'a, Handled> {
+    fn handle<'a>(
+        &'a self,
+        call: &'a Call,
+        task: Option<&'a Task<'a>>,
+        poison: Option<&'static str>,
+    ) -> LocalBoxFuture<'a, Handled> {
         let tx = RawTransaction { transaction: Rc::clone(&call.tx) }.into();
         let attempt = float(call.attempt).into();
+        let task = write(&task.map(RawTask::from)).unwrap_or_default();
         let handling = self.call(
             "handle",
-            &[&tx, &batches(&call.rows), &attempt, &call.is_announced.into(), &poison.into(), &call.earlier.0],
+            &[&tx, &batches(&call.rows), &attempt, &call.is_announced.into(), &poison.into(), &call.earlier.0, &task],
         );
         Box::pin(settled(handling).map(|context| {
             let (result, evidence) = read_handled(&context)

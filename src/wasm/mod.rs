@@ -32,6 +32,7 @@ mod panic;
 mod pending;
 mod relay;
 mod rows;
+mod saga;
 mod settings;
 mod signal;
 mod transaction;

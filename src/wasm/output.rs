@@ -5,6 +5,7 @@ use uuid::Uuid;
 use wasm_bindgen::JsValue;
 
 use super::rows::{Batch, RawDelayed, RawTransmissionRow};
+use super::saga::RawRun;
 use crate::base::{Body, Result, Value};
 use crate::features::views::stats::BrokerStats;
 use crate::features::views::{Page, QueryResult, View};
@@ -46,6 +47,7 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
         // `wasm::pending` converts these, over several tasks.
         QueryResult::Pending(_) | QueryResult::PendingChanges(_) => Ok(JsValue::UNDEFINED),
         QueryResult::Outcomes(outcomes) => page(outcomes, RawOutcome::from),
+        QueryResult::Runs(runs) => page(runs, RawRun::from),
         QueryResult::OutcomeChanges(changes) => write(&RawOutcomeChanges {
             added: changes.added.iter().map(RawOutcome::from).collect(),
             deleted: changes.deleted.as_ref().map(|stamps| stamps.iter().copied().map(float).collect()),

@@ -10,7 +10,7 @@ use web_sys::AbortSignal;
 
 use super::error::{checked, promise};
 use super::outgoing::{self, Columns};
-use super::{RawBroker, RawTransaction, input, output, signal};
+use super::{RawBroker, RawTransaction, input, output, saga, signal};
 use crate::runtime::call::Call;
 use crate::verbs::receive::Span;
 use crate::verbs::{BeginTimer, Destination, End, Move, TimerOptions, Verb};
@@ -103,6 +103,12 @@ macro_rules! shared_verbs {
                     let (enqueue, ids) = outgoing::enqueue(&self.$inner.core, queue, columns, headers, options)?;
                     Ok(self.call(Call::Verb(enqueue), None$(.or($signal))?, ids))
                 })
+            }
+
+            /// Starts, cancels, retries or abandons the run of a saga. Resolves to whether that has changed anything.
+            #[wasm_bindgen(js_name = changeRun)]
+            pub fn change_run(&self, saga: &str, id: &str, action: JsValue) -> Promise {
+                checked(|| Ok(self.verb(saga::change(saga, id, &action)?)))
             }
 
             /// RECEIVE.

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use futures_util::future::{LocalBoxFuture, poll_fn, poll_immediate, ready};
 
-use crate::activation::{Call, Evidence, Handled, Handler, Stored, Verdict};
+use crate::activation::{Call, Evidence, Handled, Handler, Stored, Task, Verdict};
 use crate::base::{Body, Error, Value};
 use crate::client::connection::Connection;
 use crate::client::error::Result;
@@ -38,7 +38,12 @@ pub(super) struct Caller {
 }
 
 impl Handler for Caller {
-    fn handle<'a>(&'a self, call: &'a Call, poison: Option<&'static str>) -> LocalBoxFuture<'a, Handled> {
+    fn handle<'a>(
+        &'a self,
+        call: &'a Call,
+        _: Option<&'a Task<'a>>,
+        poison: Option<&'static str>,
+    ) -> LocalBoxFuture<'a, Handled> {
         Box::pin(async move {
             let tx = Transaction::lend(&self.connection, &call.tx, &self.policy);
             let messages = Row::all(&call.rows);

@@ -75,6 +75,7 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
             across_keys: false,
             policy: Policy::default(),
             is_replay: false,
+            saga: None,
         };
         Self {
             connection: Rc::clone(connection),

@@ -261,6 +261,11 @@ impl Audit {
                 "only a target of another broker's is shown when it is finished"
             }
             State::StartedInbound => "this build never gets there",
+            State::Conversing
+                if self.catalog.is_saga(side.service) && conversation.closes.is_some() == (side.unread == 0) =>
+            {
+                return;
+            }
             state if (state == State::Closed) != (conversation.closes.is_some() && id.role == Role::Target) => {
                 "when it goes is not known, or nobody waits for it"
             }

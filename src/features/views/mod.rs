@@ -18,6 +18,7 @@ pub(crate) mod pending_changes;
 mod pending_count;
 mod pending_places;
 pub(crate) mod queues;
+pub(crate) mod runs;
 pub(crate) mod select;
 pub(crate) mod stats;
 mod streams;
@@ -41,10 +42,12 @@ use crate::features::views::pending::{PendingQuery, pending};
 use crate::features::views::pending_changes::{PendingChanges, changes};
 use crate::features::views::pending_count::count_pending;
 use crate::features::views::queues::{QueueInfo, count_rows, queues};
+use crate::features::views::runs::{RunFilter, runs};
 use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
 use crate::features::views::transmission::{Unsent, transmission_queue};
 use crate::features::views::transmittable::is_transmittable;
+use crate::model::saga::SagaRun;
 use crate::model::time_units::check_instant;
 use crate::model::{
     DelayedFilter, DelayedMessage, MessageOutcome, PendingFilter, PendingMessage, RowQuery, Rows, Services,
@@ -93,6 +96,8 @@ pub(crate) enum View {
     Outcomes(Rc<str>, PendingFilter),
     /// Of a queue, or of one of its keys. Its position is a version too.
     OutcomeChanges(Rc<str>, Option<Rc<str>>),
+    /// Of a saga.
+    Runs(Rc<str>, RunFilter),
     Queues,
     Stats,
     Conversations(EndpointFilter),
@@ -123,6 +128,7 @@ pub(crate) enum QueryResult {
     PendingChanges(PendingChanges),
     Outcomes(Page<MessageOutcome>),
     OutcomeChanges(OutcomeChanges),
+    Runs(Page<SagaRun>),
     Count(u64),
     CountIfKnown(Option<u64>),
     Queues(Vec<QueueInfo>),
@@ -278,6 +284,7 @@ fn look(work: &mut Work<'_>, view: &View, position: Option<&[f64]>, extent: Exte
             outcomes::changes(work, (queue, key.as_ref()), position.unwrap_or_default())
                 .map(QueryResult::OutcomeChanges)
         }
+        View::Runs(saga, filter) => runs(work, saga, filter, position).map(QueryResult::Runs),
         View::Info(handle) => info(work, handle)
             .map(|found| QueryResult::Endpoints(Page { rows: found.into_iter().collect(), next: None })),
         View::Inspect(handles) => inspect(work, handles).map(QueryResult::Inspected),

@@ -27,6 +27,8 @@ pub struct QueueInfo {
     pub is_poison_message_handling_enabled: bool,
     /// Activation may start readers.
     pub is_activation_enabled: bool,
+    /// It holds the runs of the saga with its name.
+    pub is_saga: bool,
     /// Rows of status 1.
     pub ready: u64,
     /// Rows of status 0 and 3.
@@ -48,6 +50,7 @@ pub(crate) fn queues(work: &mut Work<'_>) -> VerbResult<Vec<QueueInfo>> {
         is_retention_enabled: queue.retention,
         is_poison_message_handling_enabled: queue.poison_message_handling,
         is_activation_enabled: queue.activation,
+        is_saga: queue.is_saga,
         ready: record.total(|counters| counters.ready),
         retained: record.total(|counters| counters.kept + counters.copies),
         consecutive_rollbacks: record.rollbacks(),

@@ -120,7 +120,7 @@ pub(crate) struct Conversation {
     pub(crate) reuse: Option<Rc<str>>,
     /// Set if this is a lane, which has only a target.
     pub(crate) lane: Option<LaneRecord>,
-    /// For a target in state CD: when it is removed, and the stamp of the due row.
+    /// For a target in state CD, or a saga's ended run: when it is removed, and the stamp of the due row.
     pub(crate) closes: Option<(Instant, u64)>,
 }
 

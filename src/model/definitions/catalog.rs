@@ -91,6 +91,8 @@ pub(crate) struct QueueDefinition {
     pub(crate) max_length: f64,
     /// In milliseconds. 0: it stores no outcomes.
     pub(crate) keep_outcomes: f64,
+    /// Its lanes are the runs of a saga.
+    pub(crate) is_saga: bool,
 }
 
 impl QueueDefinition {
@@ -111,6 +113,7 @@ impl QueueDefinition {
             Value::from(self.time_to_live),
             Value::from(self.max_length),
             Value::from(self.keep_outcomes),
+            Value::from(self.is_saga),
         ]);
         Value::list(record)
     }
@@ -159,6 +162,31 @@ pub(crate) struct Catalog {
 impl Catalog {
     pub(crate) fn queue(&self, name: &str) -> Result<&QueueDefinition> {
         self.queues.get(name).ok_or_else(|| not_found(ErrorCode::QueueNotFound, "queue", name))
+    }
+
+    /// A queue that has to be a saga's, or must not be one.
+    pub(crate) fn queue_of_kind(&self, name: &str, is_saga: bool) -> Result<&QueueDefinition> {
+        let queue = self.queue(name)?;
+        if queue.is_saga == is_saga {
+            return Ok(queue);
+        }
+        let (code, problem) = match is_saga {
+            true => (ErrorCode::DefinitionConflict, "an ordinary queue. Give the saga another name"),
+            false => (ErrorCode::InvalidArgument, "a saga. Use the saga's own calls, or a queue with another name"),
+        };
+        Err(Error::new(code, format!("\"{name}\" is the name of {problem}.")).with("name", name))
+    }
+
+    /// Refuses a saga's service.
+    pub(crate) fn check_ordinary(&self, service: u32) -> Result<()> {
+        if let Some(queue) = self.queue_of(service) {
+            self.queue_of_kind(&queue.name, false)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_saga(&self, service: u32) -> bool {
+        self.queue_of(service).is_some_and(|queue| queue.is_saga)
     }
 
     pub(crate) fn service(&self, name: &str) -> Result<&ServiceDefinition> {
@@ -306,6 +334,7 @@ fn read_queue(name: Rc<str>, fields: &mut Fields) -> Read<QueueDefinition> {
         time_to_live: fields.any().number().unwrap_or(f64::INFINITY),
         max_length: fields.any().number().unwrap_or(f64::INFINITY),
         keep_outcomes: fields.any().number().unwrap_or(0.0),
+        is_saga: fields.any().boolean().unwrap_or(false),
     })
 }
 

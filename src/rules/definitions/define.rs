@@ -32,7 +32,7 @@ pub(crate) fn define(work: &mut Work<'_>, definitions: &Definitions) -> VerbResu
         defining.contract(name, entries)?;
     }
     for (name, options) in &definitions.queues {
-        defining.queue(work, name, options)?;
+        defining.queue(work, name, options, false)?;
     }
     for (name, options) in &definitions.services {
         defining.service(work, name, options)?;
@@ -43,6 +43,16 @@ pub(crate) fn define(work: &mut Work<'_>, definitions: &Definitions) -> VerbResu
     if defining.catalog.services.len() > work.catalog.services.len() {
         deliver_later(work)?;
     }
+    defining.finish(work)
+}
+
+/// Creates the queue of a saga, unless it exists.
+pub(crate) fn define_saga(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
+    work.after_others()?;
+    work.queue(FIRST_QUEUE)?;
+    let options = QueueOptions { retention: Some(true), poison_message_handling: Some(false), ..Default::default() };
+    let mut defining = Defining::from(&work.catalog);
+    defining.queue(work, name, &options, true)?;
     defining.finish(work)
 }
 
@@ -131,9 +141,10 @@ impl Defining {
         Ok(())
     }
 
-    fn queue(&mut self, work: &mut Work<'_>, name: &str, options: &QueueOptions) -> VerbResult<()> {
-        check_name("queue", name)?;
-        if let Some(known) = self.catalog.queues.get(name) {
+    fn queue(&mut self, work: &mut Work<'_>, name: &str, options: &QueueOptions, is_saga: bool) -> VerbResult<()> {
+        check_name(if is_saga { "saga" } else { "queue" }, name)?;
+        if self.catalog.queues.contains_key(name) {
+            let known = self.catalog.queue_of_kind(name, is_saga)?;
             let mut queue = known.clone();
             set_options(&mut queue, options)?;
             let changed = queue != *known;
@@ -149,7 +160,7 @@ impl Defining {
             .into());
         }
         let number = work.claim(Number::Queue, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?;
-        let mut queue = new_queue(name, number);
+        let mut queue = QueueDefinition { is_saga, ..new_queue(name, number) };
         set_options(&mut queue, options)?;
         if options.status == Some(Status::Off) {
             (queue.receive_enabled, queue.enqueue_enabled) = (false, false);
@@ -168,7 +179,7 @@ impl Defining {
             self.catalog.contract(contract)?;
         }
         let queue = match &options.queue {
-            Some(queue) => self.catalog.queue(queue)?.number,
+            Some(queue) => self.catalog.queue_of_kind(queue, false)?.number,
             None => {
                 return Err(
                     Error::invalid_argument("services", &format!("has no queue for the service \"{name}\"")).into()
@@ -291,6 +302,7 @@ pub(crate) fn new_queue(name: &str, number: u32) -> QueueDefinition {
         time_to_live: f64::INFINITY,
         max_length: f64::INFINITY,
         keep_outcomes: 0.0,
+        is_saga: false,
     }
 }
 
@@ -299,7 +311,7 @@ pub(crate) fn implicit_service(queue: &QueueDefinition, number: u32) -> ServiceD
         name: Rc::clone(&queue.name),
         number,
         queue: queue.number,
-        contracts: vec![DEFAULT.into()],
+        contracts: if queue.is_saga { Vec::new() } else { vec![DEFAULT.into()] },
         implicit: true,
     }
 }

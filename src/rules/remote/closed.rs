@@ -89,12 +89,9 @@ fn close(work: &mut Work<'_>, conversation: &mut Conversation) -> VerbResult<()>
     Ok(())
 }
 
-/// Removes a target in state CD when its due row fires.
-pub(crate) fn expire(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
-    let Some(mut conversation) = work.conversation(due.number)? else { return Ok(()) };
-    if conversation.closes == Some((due.at, due.stamp)) {
-        remove(work, &mut conversation, Role::Target)?;
-        work.save(conversation);
-    }
+/// Removes a target in state CD.
+pub(crate) fn expire(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> VerbResult<()> {
+    remove(work, &mut conversation, Role::Target)?;
+    work.save(conversation);
     Ok(())
 }

@@ -23,7 +23,7 @@ impl Transaction {
     /// unknown.
     pub async fn commit(&self) -> Result<()> {
         let state = self.borrow_state().await?;
-        let verbs = self.with_failures(&state.done);
+        let verbs = self.step.applied_to(self.with_failures(&state.done));
         if let Err(error) = check_failures(&verbs) {
             self.return_state(state);
             return Err(error);

@@ -18,6 +18,7 @@ mod ending;
 mod holding;
 mod preview;
 pub(crate) mod stages;
+mod steps;
 mod successor;
 mod verdicts;
 
@@ -31,6 +32,7 @@ use uuid::Uuid;
 
 use self::circumstances::Circumstances;
 pub(crate) use self::preview::{Preview, Replay};
+use self::steps::Step;
 use self::verdicts::FirstReceive;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, Means, Notifier, Result};
 use crate::context::group_locks::Caller;
@@ -87,6 +89,7 @@ pub struct Transaction {
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
     first_receive: RefCell<FirstReceive>,
+    step: Step,
     /// What it has received from lanes, where `cancel` can remove it.
     cancellable: RefCell<Vec<Consume>>,
     /// Its batch across keys, or the one that it reserves.
@@ -141,6 +144,7 @@ impl Transaction {
             results: Results::default(),
             first: RefCell::default(),
             first_receive: RefCell::default(),
+            step: Step::default(),
             cancellable: RefCell::default(),
             batch: RefCell::default(),
             next_locks: Cell::default(),
@@ -333,8 +337,7 @@ impl Transaction {
     async fn dry_run(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, marks: bool) -> VerbResult<Answer> {
         // What was read for an earlier call may have changed since.
         changes.forget_unchanged();
-        // The mark detects tabs that crash. It may be lost in a power failure, so relaxed durability is enough.
-        let mode = if marks { Mode::Relaxed } else { Mode::ReadOnly };
+        let mode = if marks { self.mode_of_mark(verb) } else { Mode::ReadOnly };
         let mut begun = None;
         let is_of_delayed = matches!(**verb, Verb::Cancel(_) | Verb::Reschedule(_) | Verb::Custom(_));
         let purpose = Purpose::DryRun(self.number);

@@ -125,9 +125,7 @@ impl Enqueue {
         }
         let keys = options.after.iter().map(|dependency| ("after", Some(&dependency.key)));
         for (argument, text) in keys.chain([("key", options.key.as_ref()), ("dedupeId", options.dedupe_id.as_ref())]) {
-            if text.is_some_and(|text| text.chars().take(MAX_TEXT + 1).count() > MAX_TEXT) {
-                return Err(Error::invalid_argument(argument, "is longer than 1 024 characters"));
-            }
+            check_key(argument, text.map_or("", |text| text))?;
         }
         if options.dedupe_id.is_some() && self.messages.len() > 1 {
             return Err(Error::invalid_argument("dedupeId", "is for one message: enqueue each with its own"));
@@ -159,7 +157,7 @@ impl Enqueue {
 
     /// Refuses a queue that was altered after the bodies were validated.
     fn find_queue(&self, work: &mut Work<'_>) -> VerbResult<QueueDefinition> {
-        let queue = work.look_up(|catalog| catalog.queue(&self.queue))?;
+        let queue = work.look_up(|catalog| catalog.queue_of_kind(&self.queue, false))?;
         work.queue(queue.number)?;
         if let Some(catalog) = &self.validated_by {
             let then = catalog.queue(&self.queue)?;
@@ -172,7 +170,7 @@ impl Enqueue {
 
     fn check_dependencies(&self, work: &mut Work<'_>) -> VerbResult<()> {
         for dependency in &self.options.after {
-            work.look_up(|catalog| catalog.queue(&dependency.queue))?;
+            work.look_up(|catalog| catalog.queue_of_kind(&dependency.queue, false))?;
         }
         if !self.options.after.is_empty() {
             self.check_store(work)?;
@@ -260,6 +258,13 @@ impl Enqueue {
         }
         shares
     }
+}
+
+pub(super) fn check_key(argument: &str, key: &str) -> Result<()> {
+    if key.chars().take(MAX_TEXT + 1).count() > MAX_TEXT {
+        return Err(Error::invalid_argument(argument, "is longer than 1 024 characters"));
+    }
+    Ok(())
 }
 
 /// A random number from the message's id, which selects an unordered lane.

@@ -137,6 +137,7 @@ impl ChangePending {
         let scope = Scope { state: self.state, has_running, size_limit, ..Scope::of(work, &self.queue)? };
         let is_cancel = self.action != Action::Retry;
         if is_cancel {
+            work.catalog.check_ordinary(scope.service)?;
             cancel::check_store(work)?;
         }
         let count = match &self.target {

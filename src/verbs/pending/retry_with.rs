@@ -29,6 +29,9 @@ impl RetryWith {
         // A view has found the address, so the message may be gone since.
         let Some(conversation) = work.conversation(self.address.0.conversation)? else { return Ok(false) };
         let scope = Decoded::parse(&self.queue).is_none().then(|| Scope::of(work, &self.queue)).transpose()?;
+        if let Some(scope) = &scope {
+            work.catalog.check_ordinary(scope.service)?;
+        }
         let is_retried = if conversation.has_failed() {
             self.redrive(work, &conversation)?
         } else {

@@ -1,0 +1,159 @@
+//! An attempt at a saga's run: it finds the call that is due, has the handler make it, and turns the verdict into events.
+//!
+//! The handler of a saga calls the function that the [`Task`] names, and gives what a step returns to
+//! [`Transaction::set_result`](crate::runtime::transaction::Transaction::set_result). With a failure, it reports
+//! `applied: Some(0)` if it has not called the function, and `Some(1)` if the step has succeeded with a result that
+//! can't be stored.
+
+use std::rc::Rc;
+
+use super::{Activation, Call, Evidence, Failed, Handled, Policy, Settings, Verdict};
+use crate::base::{Decoded, Error, ErrorCode, Value};
+use crate::model::saga::{Event, EventKind, Next, PlannedStep, READERS, RunHistory, SagaRun};
+use crate::model::{FailureKind, Finally, Recoverability, Thrown};
+use crate::verbs::Verb;
+use crate::verbs::saga::RecordStep;
+
+/// A call of a step's function.
+#[derive(Debug)]
+pub(crate) struct Task<'a> {
+    pub(crate) run: &'a SagaRun,
+    pub(crate) step: &'a Rc<str>,
+    pub(crate) is_undo: bool,
+    pub(crate) key: Rc<str>,
+    /// The idempotency key of the step's `run`.
+    pub(crate) run_key: Rc<str>,
+}
+
+impl Settings {
+    /// `steps` are those that this release has.
+    pub(crate) fn of_saga(name: Rc<str>, steps: Vec<PlannedStep>, max_readers: Option<u32>) -> Self {
+        let recoverability =
+            Recoverability { immediate_retries: 0, finally: Finally::RetryForever, ..Recoverability::default() };
+        Self {
+            queue: name,
+            max_readers: max_readers.unwrap_or(READERS),
+            top: 1,
+            across_keys: false,
+            policy: Policy { recoverability, holds: false },
+            // A step whose tab closes is tried again without limit.
+            is_replay: true,
+            saga: Some(steps),
+        }
+    }
+}
+
+impl Activation {
+    pub(super) async fn take_step(&self, call: &Call, release: &[PlannedStep]) -> Handled {
+        let Some(run) = call.rows.first().and_then(|rows| rows.run.as_deref()) else {
+            return self.wait(call, "The start of this run is lost or damaged. Abandon the run.");
+        };
+        let history = &run.history;
+        let next = history.next(release);
+        let mut handled = if run.is_overtaken || history.is_overdue(self.now()) {
+            self.record(call, run, unanswered(call, run));
+            uncalled(Verdict::Done(Vec::new()))
+        } else if let (Next::Run(index) | Next::Undo(index), Some(step)) = (next, history.step(next)) {
+            let is_undo = next != Next::Run(index);
+            let task = Task { run, step, is_undo, key: history.key(next), run_key: history.key(Next::Run(index)) };
+            self.call_step(call, &task, release).await
+        } else {
+            self.record(call, run, Vec::new());
+            uncalled(Verdict::Done(Vec::new()))
+        };
+        let retry_by = history.plan.deadline.filter(|_| history.cause().is_none());
+        handled.evidence.assessment.retry_by = retry_by;
+        if let Verdict::Failed(failed) = &mut handled.result {
+            failed.assessment.retry_by = retry_by;
+        }
+        handled
+    }
+
+    async fn call_step(&self, call: &Call, task: &Task<'_>, release: &[PlannedStep]) -> Handled {
+        let Task { run, step, is_undo, .. } = *task;
+        if !release.iter().any(|own| own.name == *step && (own.has_undo || !is_undo)) {
+            let what = if is_undo { "undo for the step" } else { "step" };
+            return self.wait(call, &format!("This release has no {what} \"{step}\". The run waits for one that has."));
+        }
+        // Without the mark, a crash would hide that the step may have been applied.
+        if !is_undo && !call.tx.is_marked() {
+            let error = Error::new(ErrorCode::QuotaExceeded, "The storage is full, so no step of a saga can begin.");
+            return uncalled(Verdict::Unseen(Some(Thrown::from(&error))));
+        }
+        let mut handled = self.handler.handle(call, Some(task), None).await;
+        match &mut handled.result {
+            Verdict::Done(_) => {
+                let kind = if is_undo { EventKind::Undone } else { EventKind::Done };
+                self.record(
+                    call,
+                    run,
+                    vec![Event { body: call.tx.take_result(), ..Event::new(kind, Some(step), None) }],
+                );
+            }
+            Verdict::Failed(failed) => match failed.failure.kind {
+                FailureKind::Unrecoverable if is_undo => failed.policy = Some(Policy::default()),
+                FailureKind::Unrecoverable => {
+                    call.tx.drop_calls();
+                    self.record(call, run, refusal(call, task, failed));
+                    handled.result = Verdict::Done(Vec::new());
+                }
+                FailureKind::Ordinary => failed.failure.kind = FailureKind::Later(None),
+                FailureKind::Later(_) => {}
+            },
+            _ => {}
+        }
+        handled
+    }
+
+    /// Makes the commit add events to the run.
+    fn record(&self, call: &Call, run: &SagaRun, mut events: Vec<Event>) {
+        let mut history = RunHistory { events: [&*run.history.events, &events].concat(), ..run.history.clone() };
+        if history.is_overdue(self.now()) {
+            let expired = Event::new(EventKind::Expired, None, Some("The deadline has passed."));
+            history.events.push(expired.clone());
+            events.push(expired);
+        }
+        let is_last = history.next(self.settings.saga.as_deref().unwrap_or_default()) == Next::End;
+        let lane = Decoded::parse(&run.handle).map_or(0, |handle| handle.side.conversation);
+        let record = RecordStep { lane, rows: run.rows, events, is_last, keep: history.plan.keep };
+        call.tx.end_with(Verb::RecordStep(record));
+    }
+
+    /// Postpones a run that this context can't go on with.
+    fn wait(&self, call: &Call, reason: &str) -> Handled {
+        let mut handled = uncalled(Verdict::Unseen(None));
+        let mut failed = self.refused(call, &Error::new(ErrorCode::InvalidState, reason), &handled.evidence);
+        failed.failure.kind = FailureKind::Later(None);
+        handled.result = Verdict::Failed(Box::new(failed));
+        handled
+    }
+
+    fn now(&self) -> f64 {
+        self.broker.core.host.clock.now()
+    }
+}
+
+/// An attempt that has called no function.
+fn uncalled(result: Verdict) -> Handled {
+    let mut evidence = Evidence::default();
+    evidence.assessment.applied = Some(0);
+    Handled { result, evidence, context: Value::undefined() }
+}
+
+/// The event for a step that gets no further attempt, if an earlier one may have taken effect.
+fn unanswered(call: &Call, run: &SagaRun) -> Vec<Event> {
+    let precedents = call.rows.first().and_then(|rows| rows.precedents());
+    if precedents.is_none_or(|precedents| precedents.applied.is_empty()) {
+        return Vec::new();
+    }
+    let error = run.failure.as_deref().unwrap_or("An attempt was cut off.");
+    vec![Event::new(EventKind::Unanswered, run.history.step(Next::Run(run.history.done())), Some(error))]
+}
+
+fn refusal(call: &Call, task: &Task<'_>, failed: &Failed) -> Vec<Event> {
+    let event = |kind| Event::new(kind, Some(task.step), Some(&failed.failure.error.message));
+    let is_applied = failed.assessment.applied == Some(1);
+    let mut events = if is_applied { vec![event(EventKind::Unanswered)] } else { unanswered(call, task.run) };
+    events.push(event(EventKind::Refused));
+    events
+}

@@ -1,0 +1,115 @@
+//! The events of a run, and the rows that store them. The kind is the message type, an input or a result is the body, and
+//! everything else is in headers.
+
+use std::rc::Rc;
+
+use num_traits::ToPrimitive;
+use serde::Serialize;
+use uuid::Uuid;
+
+use super::{Plan, PlannedStep, RunHistory};
+use crate::base::{Body, Instant, Value};
+use crate::model::expiry::NEVER;
+use crate::model::message::{Row, header_object};
+use crate::model::record::float;
+
+/// What has happened to a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum EventKind {
+    Started,
+    /// A step has succeeded.
+    Done,
+    Refused,
+    /// An attempt at a step may have taken effect, and no other one follows.
+    Unanswered,
+    Cancelled,
+    /// The deadline has passed.
+    Expired,
+    /// A step's undo has succeeded.
+    Undone,
+    Abandoned,
+    /// Nothing is left to run or to undo.
+    Ended,
+}
+
+/// The message type of each kind.
+const TYPES: [(EventKind, &str); 9] = [
+    (EventKind::Started, "Started"),
+    (EventKind::Done, "Done"),
+    (EventKind::Refused, "Refused"),
+    (EventKind::Unanswered, "Unanswered"),
+    (EventKind::Cancelled, "Cancelled"),
+    (EventKind::Expired, "Expired"),
+    (EventKind::Undone, "Undone"),
+    (EventKind::Abandoned, "Abandoned"),
+    (EventKind::Ended, "Ended"),
+];
+
+#[derive(Clone, Debug)]
+pub(crate) struct Event {
+    pub(crate) kind: EventKind,
+    pub(crate) step: Option<Rc<str>>,
+    pub(crate) error: Option<Rc<str>>,
+    pub(crate) body: Body,
+    /// The commit sets these two.
+    pub(crate) id: Uuid,
+    pub(crate) at: Instant,
+}
+
+impl Event {
+    pub(crate) fn new(kind: EventKind, step: Option<&Rc<str>>, error: Option<&str>) -> Self {
+        Self { kind, step: step.cloned(), error: error.map(Rc::from), body: Body::none(), id: Uuid::nil(), at: 0.0 }
+    }
+
+    /// Only a start has a `plan`.
+    pub(crate) fn row(&self, plan: Option<&Plan>, id: Uuid, time: Instant) -> Row {
+        let mut headers = Vec::new();
+        headers.extend(self.step.clone().map(|step| ("Step", step)));
+        headers.extend(self.error.clone().map(|error| ("Error", error)));
+        if let Some(Plan { steps, deadline, keep }) = plan {
+            let (mut names, mut undos) = (String::new(), String::new());
+            for step in steps {
+                names = names + &step.name + "\n";
+                undos.push(if step.has_undo { '1' } else { '0' });
+            }
+            headers.extend([("Steps", names.into()), ("Undos", undos.into())]);
+            headers.extend(deadline.map(|at| ("Deadline", digits(at))));
+            headers.extend(keep.map(|ms| ("Keep", digits(ms))));
+        }
+        let message_type = TYPES.iter().find(|(kind, _)| *kind == self.kind).map_or("", |(_, name)| name).into();
+        let headers = (!headers.is_empty()).then(|| header_object(&headers).into());
+        Row { message_type, id, time, expires: NEVER, headers, body: self.body.clone() }
+    }
+}
+
+/// Headers are texts, and a whole number needs no parser of floats.
+fn digits(ms: f64) -> Rc<str> {
+    ms.max(0.0).ceil().to_u64().unwrap_or(u64::MAX).to_string().into()
+}
+
+fn header(row: &Row, name: &'static str) -> Option<String> {
+    row.headers.as_ref().map(|headers| headers.value().field(name)).as_ref().and_then(Value::text)
+}
+
+impl RunHistory {
+    /// `None`: damage has taken the start.
+    pub(crate) fn of(rows: Vec<Row>) -> Option<Self> {
+        let start = rows.first()?;
+        let number = |name| header(start, name)?.parse().ok().map(float);
+        let names = header(start, "Steps")?;
+        let mut steps = Vec::new();
+        for (name, undo) in names.split('\n').zip(header(start, "Undos")?.bytes()) {
+            steps.push(PlannedStep { name: name.into(), has_undo: undo == b'1' });
+        }
+        let plan = Plan { steps, deadline: number("Deadline"), keep: number("Keep") };
+        let mut events = Vec::new();
+        for row in rows {
+            let (kind, _) = TYPES.into_iter().find(|(_, name)| **name == *row.message_type)?;
+            let step = header(&row, "Step").map(Rc::from);
+            let error = header(&row, "Error").map(Rc::from);
+            events.push(Event { kind, step, error, body: row.body, id: row.id, at: row.time });
+        }
+        Some(Self { plan, events })
+    }
+}

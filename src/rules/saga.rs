@@ -1,0 +1,96 @@
+//! Reads and extends the lane of a saga's run, and deletes it when its time is up. [`crate::model::saga`] has the rule.
+
+use std::rc::Rc;
+
+use crate::base::Error;
+use crate::model::lane::ROLE;
+use crate::model::message::{self, ABOVE_ALL_ROWS};
+use crate::model::saga::{Event, KEEP, Plan, RunHistory, SagaRun, result_subject};
+use crate::model::{Class, Conversation, Due, Number, Run, due};
+use crate::rules::consume::Consume;
+use crate::rules::run_reader::copy_row;
+use crate::rules::{arrival, lane};
+use crate::store::StoreName;
+use crate::work::{VerbResult, Work, for_all};
+
+/// The service that has a saga's lanes.
+pub(crate) fn service_of(work: &mut Work<'_>, saga: &str) -> VerbResult<u32> {
+    let queue = work.look_up(|catalog| catalog.queue_of_kind(saga, true))?.number;
+    work.queue(queue)?;
+    Ok(work.look_up(|catalog| catalog.service(saga))?.number)
+}
+
+/// `None`: damage has taken its start.
+pub(crate) fn read(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Option<SagaRun>> {
+    let range = message::keys_between(lane.id_of(ROLE), Class::Received, 0, ABOVE_ALL_ROWS);
+    let mut rows = Vec::new();
+    for run in work.read_range(StoreName::Messages, range, None, Run::read)? {
+        for_all(0..run.count, &mut |index| copy_row(&run, work, index).map(|row| rows.push(row)))?;
+    }
+    let side = lane.require_side(ROLE)?;
+    let retry = side.retry.as_deref();
+    Ok(RunHistory::of(rows).zip(id_of(lane)).map(|(history, id)| SagaRun {
+        id: Rc::clone(id),
+        handle: lane.handle(ROLE),
+        state: history.state(retry.is_some_and(|retry| retry.is_on_hold())),
+        history,
+        failure: retry.and_then(|retry| retry.error.clone()),
+        retry_at: retry.and_then(|retry| retry.retry_at()),
+        rows: side.next_expected,
+        is_overtaken: side.unread > 1,
+    }))
+}
+
+fn id_of(lane: &Conversation) -> Option<&Rc<str>> {
+    lane.lane.as_ref()?.key.text()
+}
+
+/// Adds events as unread rows. Only a start has a `plan`.
+pub(crate) fn append(
+    work: &mut Work<'_>,
+    mut lane: Box<Conversation>,
+    events: &[Event],
+    plan: Option<&Plan>,
+) -> VerbResult<()> {
+    let rows = events.iter().map(|event| event.row(plan, work.context.host.ids.uuid(), work.now)).collect();
+    arrival::arrive(work, &mut lane, ROLE, rows, false)?;
+    work.save(lane);
+    Ok(())
+}
+
+/// Retains the unread rows of a lane, except the last `left` ones.
+pub(crate) fn retain(work: &mut Work<'_>, number: u64, left: u64) -> VerbResult<()> {
+    let lane = work.require_conversation(number)?;
+    let side = lane.require_side(ROLE)?;
+    let to = side.next_expected.saturating_sub(left);
+    if side.cursor < to {
+        Consume { to, ..Consume::at_cursor(&lane, ROLE, side) }.run(work)?;
+    }
+    Ok(())
+}
+
+/// Ends a run whose last event has been added. It is deleted after `keep`.
+pub(crate) fn end(work: &mut Work<'_>, number: u64, keep: Option<f64>) -> VerbResult<()> {
+    retain(work, number, 0)?;
+    let mut lane = work.require_conversation(number)?;
+    let closes = (work.now + keep.unwrap_or(KEEP), work.claim(Number::Stamp, 1)?);
+    work.put_due(&Due::closes(number, closes), due::lifetime_record(number));
+    lane.closes = Some(closes);
+    announce_result(work, &lane)?;
+    work.save(lane);
+    Ok(())
+}
+
+/// Wakes the calls that wait until a run has ended or is stuck.
+pub(crate) fn announce_result(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<()> {
+    let id = id_of(lane).ok_or_else(|| Error::internal("a run is the lane of its id"))?;
+    work.changes.notification.subjects.add(&result_subject(id));
+    Ok(())
+}
+
+/// Deletes a run with its history.
+pub(crate) fn remove(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<()> {
+    let side = lane.require_side(ROLE)?;
+    work.count(side.service, |counters| counters.kept = counters.kept.saturating_sub(side.kept))?;
+    lane::remove(work, lane)
+}

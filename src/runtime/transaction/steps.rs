@@ -1,0 +1,50 @@
+//! What the attempt at a saga's step needs of its transaction.
+
+use std::cell::{Cell, OnceCell};
+use std::rc::Rc;
+
+use super::Transaction;
+use crate::base::Body;
+use crate::store::Mode;
+use crate::verbs::Verb;
+
+/// How an activation has changed a commit.
+#[derive(Default)]
+pub(super) struct Step {
+    drops_calls: Cell<bool>,
+    last: OnceCell<Rc<Verb>>,
+}
+
+impl Step {
+    pub(super) fn applied_to(&self, mut verbs: Vec<Rc<Verb>>) -> Vec<Rc<Verb>> {
+        if self.drops_calls.get() {
+            verbs.truncate(1);
+        }
+        verbs.extend(self.last.get().cloned());
+        verbs
+    }
+}
+
+impl Transaction {
+    /// Makes the commit leave out all calls after the first receive, also those that are still under way.
+    pub(crate) fn drop_calls(&self) {
+        self.step.drops_calls.set(true);
+    }
+
+    /// Makes the commit end with a verb that needs no dry run.
+    pub(crate) fn end_with(&self, verb: Verb) {
+        self.step.last.get_or_init(|| Rc::new(verb));
+    }
+
+    /// What the handler has given to [`set_result`](Self::set_result).
+    pub(crate) fn take_result(&self) -> Body {
+        self.results.take().pop().map_or_else(Body::none, |(_, result)| result)
+    }
+
+    /// The mark of an attempt detects tabs that crash, and a power failure may lose it. But a saga decides by it whether to
+    /// undo a step.
+    pub(super) fn mode_of_mark(&self, verb: &Verb) -> Mode {
+        let is_saga = matches!(verb, Verb::Receive(name, ..) if self.core.catalog().queues.get(name).is_some_and(|queue| queue.is_saga));
+        if is_saga { Mode::ReadWrite } else { Mode::Relaxed }
+    }
+}

@@ -1,0 +1,143 @@
+//! The changes of a saga's run. None waits for a reader: a cancel goes behind the event that the reader has, and an
+//! abandon makes its commit fail.
+
+use std::rc::Rc;
+
+use crate::base::{Body, Error, ErrorCode, Result};
+use crate::context::Context;
+use crate::model::lane::ROLE;
+use crate::model::saga::{Event, EventKind, Plan, RunState};
+use crate::model::{Conversation, Lane};
+use crate::rules::{lane, resume, saga};
+use crate::store::StoreName;
+use crate::verbs::enqueue::check_key;
+use crate::work::{Purpose, ReadSet, VerbResult, Work};
+
+/// What the application does to a run.
+#[derive(Debug)]
+pub(crate) enum RunAction {
+    /// With its input.
+    Start(Plan, Body),
+    Cancel,
+    Retry,
+    Abandon,
+}
+
+/// Answers whether it has changed anything.
+#[derive(Debug)]
+pub(crate) struct ChangeRun {
+    pub(crate) saga: Rc<str>,
+    pub(crate) id: Rc<str>,
+    pub(crate) action: RunAction,
+}
+
+impl ChangeRun {
+    pub(crate) fn check(&self) -> Result<()> {
+        if self.id.is_empty() { Err(Error::invalid_argument("id", "is empty")) } else { check_key("id", &self.id) }
+    }
+
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+        let name = Lane::of_run(saga::service_of(work, &self.saga)?, &self.id);
+        let found = lane::find(&name, work)?;
+        if let RunAction::Start(plan, input) = &self.action {
+            return if found.is_some() { self.refuse_start(work) } else { self.start(work, &name, plan, input) };
+        }
+        let Some(lane) = found.filter(|lane| lane.closes.is_none()) else { return Ok(false) };
+        // The history is read from the store.
+        work.after_others()?;
+        match self.action {
+            RunAction::Cancel => cancel(work, lane),
+            RunAction::Abandon => abandon(work, lane),
+            _ => end_wait(work, &lane),
+        }
+    }
+
+    fn start(&self, work: &mut Work<'_>, name: &Lane, plan: &Plan, input: &Body) -> VerbResult<bool> {
+        if work.is_dry_run() {
+            // Of two transactions that start the same run, the second waits for the first, and then finds the run.
+            let claim = format!("run:{}:{}", name.service, self.id).into();
+            work.lock(&claim)?;
+            let is_first = !work.changes.started.contains(&claim);
+            work.changes.started.push(claim);
+            return Ok(is_first);
+        }
+        let lane = lane::open(name, work, &self.saga)?;
+        let started = Event { body: input.clone(), ..Event::new(EventKind::Started, None, None) };
+        saga::append(work, lane, &[started], Some(plan)).map(|()| true)
+    }
+
+    pub(super) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        let catalog = context.catalog();
+        let (Ok(queue), Ok(service)) = (catalog.queue(&self.saga), catalog.service(&self.saga)) else { return };
+        reads.want_queue(queue.number);
+        reads.want(StoreName::Members, Lane::of_run(service.number, &self.id).name());
+    }
+
+    /// A transaction has been told that the id is free, and its other changes may rest on that.
+    fn refuse_start(&self, work: &Work<'_>) -> VerbResult<bool> {
+        if !matches!(work.purpose, Purpose::CommitOf(_)) {
+            return Ok(false);
+        }
+        let text = format!("The run \"{}\" was started elsewhere meanwhile. Run the transaction again.", self.id);
+        work.reject(Error::new(ErrorCode::Conflict, text))
+    }
+}
+
+fn cancel(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<bool> {
+    if saga::read(work, &lane)?.is_none_or(|run| run.state != RunState::Running) {
+        return Ok(false);
+    }
+    end_wait(work, &lane)?;
+    let lane = work.require_conversation(lane.number)?;
+    let cancelled = Event::new(EventKind::Cancelled, None, Some("The run was cancelled."));
+    saga::append(work, lane, &[cancelled], None).map(|()| true)
+}
+
+fn abandon(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<bool> {
+    let run = saga::read(work, &lane)?;
+    let number = lane.number;
+    let text = match run.as_ref().and_then(|run| run.last_error()) {
+        Some(error) => format!("The run was abandoned. Its last error: {error}"),
+        None => "The run was abandoned.".into(),
+    };
+    let abandoned = Event::new(EventKind::Abandoned, run.as_ref().and_then(|run| run.step()), Some(&text));
+    saga::append(work, lane, &[abandoned], None)?;
+    saga::end(work, number, run.and_then(|run| run.history.plan.keep)).map(|()| true)
+}
+
+fn end_wait(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<bool> {
+    Ok(resume::retry_now(work, &[lane.id_of(ROLE)], &|_, _| true)? > 0)
+}
+
+/// Adds what an attempt has shown to its run, in the commit that consumes the attempt's row.
+#[derive(Debug)]
+pub(crate) struct RecordStep {
+    /// The number of the run's lane.
+    pub(crate) lane: u64,
+    /// [`SagaRun::rows`](crate::model::saga::SagaRun::rows) when the attempt began.
+    pub(crate) rows: u64,
+    pub(crate) events: Vec<Event>,
+    /// With these events, nothing is left to run or to undo.
+    pub(crate) is_last: bool,
+    pub(crate) keep: Option<f64>,
+}
+
+impl RecordStep {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let lane = work.require_conversation(self.lane)?;
+        // After a cancel during the attempt, the next reader decides.
+        let ends = self.is_last && lane.require_side(ROLE)?.next_expected == self.rows;
+        let mut events = self.events.clone();
+        if ends {
+            events.push(Event::new(EventKind::Ended, None, None));
+        }
+        saga::append(work, lane, &events, None)?;
+        if ends { saga::end(work, self.lane, self.keep) } else { saga::retain(work, self.lane, 1) }
+    }
+
+    pub(super) fn prefetch(&self, reads: &mut ReadSet) {
+        if self.is_last {
+            reads.want_numbers();
+        }
+    }
+}

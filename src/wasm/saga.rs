@@ -1,0 +1,106 @@
+//! Sagas at the boundary. `changeRun` is in `verbs`, and the activation passes a [`RawTask`] to its handler.
+
+use js_sys::Promise;
+use serde::Serialize;
+use wasm_bindgen::prelude::*;
+
+use super::error::checked;
+use super::{RawBroker, input};
+use crate::activation::Task;
+use crate::base::{Result, Value};
+use crate::features::views::View;
+use crate::model::saga::{Event, EventKind, RunState, SagaRun};
+use crate::verbs::Verb;
+use crate::verbs::saga::{ChangeRun, RunAction};
+use crate::web::convert::{Opaque, read, read_or_default};
+
+#[wasm_bindgen]
+impl RawBroker {
+    /// Checks the steps and `keep` of a saga, and creates its queue.
+    #[wasm_bindgen(js_name = defineSaga)]
+    pub fn define_saga(&self, name: &str, plan: JsValue) -> Promise {
+        checked(|| Ok(self.verb(Verb::DefineSaga(name.into(), read(&plan, "options")?))))
+    }
+
+    /// A page of a saga's runs.
+    pub fn runs(&self, saga: &str, filter: JsValue, token: JsValue) -> Promise {
+        checked(|| Ok(self.see(View::Runs(saga.into(), read_or_default(&filter, "filter")?), token, false)))
+    }
+}
+
+/// `action` is a word, or for a start an object with the plan and the input.
+pub(super) fn change(saga: &str, id: &str, action: &JsValue) -> Result<Verb> {
+    let action = match Value(action.clone()).text().as_deref() {
+        Some("cancel") => RunAction::Cancel,
+        Some("retry") => RunAction::Retry,
+        Some("abandon") => RunAction::Abandon,
+        _ => RunAction::Start(read(action, "options")?, input::body_of(action, "input")?),
+    };
+    Ok(Verb::ChangeRun(ChangeRun { saga: saga.into(), id: id.into(), action }))
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RawRun<'a> {
+    id: &'a str,
+    conversation_handle: &'a str,
+    state: RunState,
+    steps: Vec<&'a str>,
+    step: Option<&'a str>,
+    last_error: Option<&'a str>,
+    cause: Option<EventKind>,
+    retry_at: Option<f64>,
+    deadline: Option<f64>,
+    events: Vec<RawEvent<'a>>,
+}
+
+#[derive(Serialize)]
+struct RawEvent<'a> {
+    outcome: EventKind,
+    at: f64,
+    step: Option<&'a str>,
+    error: Option<&'a str>,
+    body: Opaque,
+    packing: u32,
+}
+
+impl<'a> From<&'a SagaRun> for RawRun<'a> {
+    fn from(run: &'a SagaRun) -> Self {
+        let event = |event: &'a Event| RawEvent {
+            outcome: event.kind,
+            at: event.at,
+            step: event.step.as_deref(),
+            error: event.error.as_deref(),
+            body: (&event.body.value).into(),
+            packing: event.body.packing,
+        };
+        Self {
+            id: &run.id,
+            conversation_handle: &run.handle,
+            state: run.state,
+            steps: run.history.plan.steps.iter().map(|step| &*step.name).collect(),
+            step: run.step().map(|step| &**step),
+            last_error: run.last_error().map(|error| &**error),
+            cause: run.history.cause().map(|event| event.kind),
+            retry_at: run.retry_at,
+            deadline: run.history.plan.deadline,
+            events: run.history.events.iter().map(event).collect(),
+        }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RawTask<'a> {
+    run: RawRun<'a>,
+    step: &'a str,
+    is_undo: bool,
+    key: &'a str,
+    run_key: &'a str,
+}
+
+impl<'a> From<&'a Task<'a>> for RawTask<'a> {
+    fn from(task: &'a Task<'a>) -> Self {
+        Self { run: task.run.into(), step: task.step, is_undo: task.is_undo, key: &task.key, run_key: &task.run_key }
+    }
+}
