@@ -1,5 +1,5 @@
 import { unlessAborted } from "./util/abort.js";
-import { activate, type Drained, type Owner } from "./features/activation.js";
+import { activate, type Drained, OWNER, type Owner } from "./features/activation.js";
 import { bindMembers } from "./util/bind.js";
 import { abortSignal, flag, instant, options, text } from "./util/check.js";
 import type { Watched } from "./util/clock-hook.js";
@@ -55,7 +55,7 @@ import type { Outcome, OutcomeFilter } from "./types/outcomes.js";
 import type { PendingFilter } from "./types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
 import { bodyKey } from "./client/validation.js";
-import { VerbCalls } from "./client/verbs.js";
+import { VerbCalls, VERBS } from "./client/verbs.js";
 import { ViewCalls } from "./client/views.js";
 
 // The import must work where there is neither (on a server); opening a broker needs both.
@@ -259,9 +259,7 @@ export class PocketBroker extends Target implements Broker {
     return unlessAborted(this.#inTurn((raw) => raw.transmit()), signal);
   }
 
-  async poll(): Promise<number> {
-    return this.#inTurn((raw) => raw.poll());
-  }
+  async poll(): Promise<number> { return this.#inTurn((raw) => raw.poll()); }
 
   close(): Promise<void> {
     return this.#closing ??= this.#close();
@@ -305,13 +303,15 @@ export class PocketBroker extends Target implements Broker {
   /** For a test clock. */
   watched(): Watched { return watched(this.#owner, this.#routes); }
 
-  /** For the entry for service workers. */
   get [WATCH](): WatchHook { return watchHook(this.#core); }
+  get [OWNER](): Owner { return this.#owner; }
+  get [VERBS](): VerbCalls { return this.#verbs; }
 
   get [SYNC](): SyncHook {
     const core = this.#core;
     return {
       resume: (queues = []) => this.#endWaits(queues),
+      sagas: () => [...this.#owner.activations].filter(({ isSaga }) => isSaga),
       isAllOnHold: (queue) => this.#views.isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
       relay: async (source) => relayOnce(core, this.#noteSource(source)),

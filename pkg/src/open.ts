@@ -178,7 +178,7 @@ function readClock(value: unknown, argument: string): { hook: ClockHook | undefi
   if (functions === undefined) {
     functions = { now: () => (clock as Clock).now() };
     // In a microtask, outside of the wasm side; what it throws becomes a rejection.
-    if (sleep !== undefined) functions.sleep = async (ms, signal) => { await undefined; await sleep.call(clock, ms, signal); };
+    if (sleep !== undefined) functions.sleep = async (ms, signal, isLimit) => { await undefined; await (isLimit && hook ? hook.limit : sleep).call(clock, ms, signal); };
     clocks.set(clock as Clock, functions);
   }
   return { hook, functions };

@@ -24,6 +24,8 @@ export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-w
  * their handlers; what has failed before is tried at once. While anything is left that could go (staged records; messages for which there is a route; messages of `queues`, unless the queue or its
  * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
  *
+ * If `open` calls `saga`, the event also lasts while that saga's runs get further, and fails while one waits for a retry.
+ *
  * `handleSync(offline.broker)` sends the requests that `createOfflineFetch` has queued, and needs no options. For such a broker, `open` is called at each event and before each attempt.
  *
  * The event waits for a page that is sending, and takes over if that closes. After 165 s it starts no more handlers, requests another event and ends.
@@ -57,7 +59,7 @@ export function handleSync<D extends Definitions = any>(open: () => Promise<Brok
 }
 
 /**
- * Asks the browser for a `sync` event after each commit, of whatever tab, that leaves messages waiting in the transmission queue or in `queues`, and for those that wait already. Not
+ * Asks the browser for a `sync` event after each commit, of whatever tab, that leaves messages waiting in the transmission queue, in `queues` or in a saga of `broker`, and for those that wait already. Not
  * more often than once in a second. Does nothing where there is no Background Sync (`SyncManager`, in Chromium alone) and where it is not allowed, as in a cross-site iframe:
  * pages that are open do the work there.
  *

@@ -47,7 +47,7 @@ export function testClock(start?: Instant): TestClock {
   let stir = (): void => {};
   let last: Promise<unknown> = Promise.resolve();
 
-  const sleepIn = (sleepers: Set<Sleeper>) => (ms: number, signal?: AbortSignal): Promise<void> => new Promise((resolve, reject) => {
+  const sleepIn = (sleepers: Set<Sleeper>, mayBeHandler = true) => (ms: number, signal?: AbortSignal): Promise<void> => new Promise((resolve, reject) => {
     checked(() => [duration(ms, "ms"), signal === undefined || abortSignal(signal)]);
     if (signal?.aborted) {
       reject(signal.reason as Error);
@@ -65,7 +65,7 @@ export function testClock(start?: Instant): TestClock {
       end();
       reject(signal?.reason as Error);
     };
-    const sleeper: Sleeper = { at: now + ms, mayBeHandler: readers() > 0, wake: () => { end(); resolve(); } };
+    const sleeper: Sleeper = { at: now + ms, mayBeHandler: mayBeHandler && readers() > 0, wake: () => { end(); resolve(); } };
     sleepers.add(sleeper);
     signal?.addEventListener("abort", abort, { once: true });
     if (sleepers === others) stir();
@@ -155,7 +155,7 @@ export function testClock(start?: Instant): TestClock {
       return gone;
     },
   };
-  return withHook(clock, { sleep: sleepIn(own), watch: (broker) => void brokers.add(broker) });
+  return withHook(clock, { sleep: sleepIn(own), limit: sleepIn(others, false), watch: (broker) => void brokers.add(broker) });
 }
 
 function refused(argument: string, wanted: string, given: unknown): BrokerError {

@@ -7,7 +7,7 @@ import type { BrokerStats, ConversationEndpoint, ConversationGroup, Message, Que
 import type { Outcome, OutcomeFilter } from "../types/outcomes.js";
 import type { PendingFilter, Progress } from "../types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
-import type { VerbCalls } from "./verbs.js";
+import { VERBS, type VerbCalls } from "./verbs.js";
 import type { ViewCalls } from "./views.js";
 
 /** What the facade needs of its unit of work. */
@@ -79,6 +79,8 @@ export class TransactionFacade implements Transaction {
   failed(filter?: Parameters<Views["failed"]>[0]): ReturnType<Views["failed"]> { return this.#views.failed(filter); }
   get delayed(): DelayedMessages { return new DelayedCalls(this.#views, this.#verbs); }
   archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#views.archive(filter); }
+
+  get [VERBS](): VerbCalls { return this.#verbs; }
 
   /** For `replay`. */
   get [ATTEMPT](): AttemptContext | undefined { return this.#unit.attempt; }

@@ -10,6 +10,7 @@ import { deleteStagedBodies } from "./placeholders.js";
 import { together, type Line } from "./line.js";
 import { expand, idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
+import type { Plan } from "../wasm/generated.js";
 import type { Batch, Page, RawBroker, RawFilter, RawTransaction, RawVerbs } from "../wasm/raw.js";
 import { conversationHandle, groupOrHandle } from "./refs.js";
 import type { Message, Rows } from "../types/messages.js";
@@ -50,6 +51,9 @@ export interface Route {
   readonly watch?: <T>(call: Promise<T>) => Promise<T>;
 }
 
+/** How a saga reaches the verbs of a broker or a transaction. */
+export const VERBS: unique symbol = Symbol();
+
 const first = (ids: Uint8Array): string => idText(ids, 0);
 
 /** Fails a call that stores bodies, and names the part at fault. IndexedDB does not say whether a File was the cause, so they are read here. */
@@ -65,6 +69,8 @@ export class VerbCalls implements Verbs {
   constructor(route: Route) {
     this.#route = route;
   }
+
+  get broker(): string { return this.#route.core.name; }
 
   beginDialog(options: BeginDialog): Promise<Conversation> {
     return this.#call(() => {
@@ -239,6 +245,15 @@ export class VerbCalls implements Verbs {
       const taken: Body = takeBody(this.#route.core, state, "state");
       return this.#route.line().run(target, (raw) => raw.setGroupState(id, taken.value, taken.packing, taken.size), taken.ready)
         .then(nothing, (error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "state"));
+    });
+  }
+
+  startRun(saga: string, id: string, input: unknown, plan: Plan): Promise<boolean> {
+    return this.#call(() => {
+      const target = this.#route.target();
+      const taken: Body = takeBody(this.#route.core, input, "input");
+      const task = (raw: RawVerbs): Promise<boolean> => raw.changeRun(saga, id, { ...plan, body: taken.value, packing: taken.packing, size: taken.size });
+      return this.#route.line().run(target, task, taken.ready).catch((error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "input"));
     });
   }
 

@@ -12,10 +12,12 @@ const BATCH = 100;
 /** What an activation is to do, read and checked. */
 export interface Settings { maxReaders: number; top: number; acrossKeys: boolean; handlerTimeout: number | undefined; policy: RawRecoverability; signal: AbortSignal | undefined }
 
+export const readers = (value: unknown, name: string): number => whole(value, name, 1, 32_767);
+
 const count = (retries: unknown, name: string): number => whole(retries, name, 0, 1_000_000);
 
 /** Returns undefined for Infinity, which is no limit. */
-function timeLimit(value: unknown, name: string): number | undefined {
+export function timeLimit(value: unknown, name: string): number | undefined {
   const ms = positiveMilliseconds(value, name);
   if (ms === Infinity) return undefined;
   if (ms > LONGEST_TIMER) throw invalid(name, `must be at most ${LONGEST_TIMER} milliseconds, or Infinity for no limit, not ${ms}`);
@@ -48,7 +50,7 @@ export function activationSettings(given: unknown, handler: unknown): Settings {
   const misplaced = Object.keys(POLICY).find((name) => Object.hasOwn(given ?? {}, name));
   if (misplaced !== undefined) throw invalid(misplaced, `belongs in \`recoverability\`: pass { recoverability: { ${misplaced}: … } }`);
   const { maxReaders = 1, acrossKeys = false, top = acrossKeys ? BATCH : 1, handlerTimeout, recoverability = {}, signal } = options(given, "options", {
-    maxReaders: (value: unknown, name: string) => whole(value, name, 1, 32_767),
+    maxReaders: readers,
     ...BATCHING,
     handlerTimeout: timeLimit,
     recoverability: policy,

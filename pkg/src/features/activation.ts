@@ -25,6 +25,12 @@ export interface Owner {
   readonly activations: Set<ReaderPool>;
 }
 
+/** How `saga` reaches the owner of a broker. */
+export const OWNER: unique symbol = Symbol();
+
+/** What a saga leaves out, the engine sets. */
+type PoolSettings = { [Name in keyof Settings]?: Settings[Name] | undefined };
+
 /** The result of `drain`. */
 export interface Drained {
   handled: number;
@@ -35,6 +41,7 @@ export interface Drained {
 /** The readers of one `activate` or `drain`. */
 export class ReaderPool implements Activation {
   readonly queue: string;
+  readonly isSaga: boolean;
   readonly done: Promise<void>;
   /** Settles as `done` does. Waiting for it does not count as handling its failure. */
   readonly #finished: Promise<void>;
@@ -47,13 +54,15 @@ export class ReaderPool implements Activation {
   /** The broker has closed while it was running. */
   #closed: Error | undefined;
 
-  constructor({ core, open, activations }: Owner, queue: string, work: Work, settings: Settings, isDrain: boolean) {
-    const { maxReaders, top, acrossKeys, policy, handlerTimeout, signal } = settings;
+  constructor({ core, open, activations }: Owner, queue: string, work: Work, settings: PoolSettings, isDrain: boolean) {
+    const { maxReaders, top = 1, acrossKeys, policy, handlerTimeout, signal } = settings;
     this.queue = queue;
+    this.isSaga = work.steps !== undefined;
     this.#core = core;
     this.#waits = new HandlerWaits(core, queue);
     this.#handling = new Handling(core, open, queue, this.#waits.watching(work), handlerTimeout);
-    const options = { acrossKeys, policy, isReplay: work.isReplay, isDrain };
+    const options = { acrossKeys, policy, steps: work.steps, isReplay: work.isReplay, isDrain };
+    // The engine takes 32 bits, and no batch comes near that.
     const raw = core.raw.activate(queue, maxReaders, Math.min(top, 2 ** 32 - 1), options, this.#handling);
     this.#raw = raw;
     this.#handling.backoffs = raw.backoffs();
@@ -141,8 +150,18 @@ export function activate(
 ): ReaderPool {
   return reading(() => {
     const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given, handler)] as const;
-    openRaw(owner.core);
-    const run = keepZone(work.run);
-    return outsideAngular(() => new ReaderPool(owner, name, { ...work, run }, settings, isDrain));
+    return startPool(owner, name, work, settings, isDrain);
   });
+}
+
+export function startPool(
+  owner: Owner,
+  queue: string,
+  work: Work,
+  settings: PoolSettings,
+  isDrain: boolean,
+): ReaderPool {
+  openRaw(owner.core);
+  const run = keepZone(work.run);
+  return outsideAngular(() => new ReaderPool(owner, queue, { ...work, run }, settings, isDrain));
 }

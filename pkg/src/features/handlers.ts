@@ -5,6 +5,7 @@ import type { Attempt } from "../client/attempt.js";
 import type { Verdicts } from "../client/verdicts.js";
 import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
+import type { PlannedStep, RawTask } from "../wasm/generated.js";
 import type { RawFailure } from "../wasm/raw.js";
 import { epochOf } from "../util/instant.js";
 import { errorKind, waitOf } from "../util/retry-later.js";
@@ -70,7 +71,9 @@ function readWait(after: unknown): unknown {
 export interface Work {
   /** The handler is `replay` itself, which takes one message at a time. */
   readonly isReplay: boolean;
-  run(messages: Message[], tx: Transaction, context: Attempt, results: Results | undefined): Promise<HandlerResult>;
+  /** Those of a saga, whose `run` gets a `task`. */
+  readonly steps?: PlannedStep[];
+  run(messages: Message[], tx: Transaction, context: Attempt, results: Results | undefined, task: RawTask | null): Promise<HandlerResult>;
 }
 
 export function workOf(handler: unknown): Work {

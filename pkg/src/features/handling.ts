@@ -12,6 +12,7 @@ import type { Message } from "../types/messages.js";
 import type { HandlerFailure, HandlerResult } from "../util/attempts.js";
 import { BrokerError } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
+import type { RawTask } from "../wasm/generated.js";
 import type { RawBackoffs, RawHandled, RawHandler } from "../wasm/raw-activation.js";
 import type { Batch, RawThrown, RawTransaction } from "../wasm/raw.js";
 import { Destinations } from "./destinations.js";
@@ -54,8 +55,9 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
     batches: Batch[],
     number: number,
     isAnnounced: boolean,
-    poison?: string,
-    earlier?: Call | null,
+    poison: string | undefined,
+    earlier: Call | null | undefined,
+    task: RawTask | null,
   ): Promise<Call> {
     const { core, queue } = this;
     const unit = new UnitOfWork(core, tx);
@@ -77,8 +79,10 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
       const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
       attempt.replayed = results?.replayed;
       const refusal = damage.at(-1) ?? refusalOf(core, rows) ?? (poison && new UnrecoverableError(poison));
-      const result = refusal ? resultOfThrown(refusal) : await this.#run(call, attempt, results, isAnnounced);
+      const result = refusal ? resultOfThrown(refusal) : await this.#run(call, attempt, results, isAnnounced, task);
       if (result.kind !== "done") return this.#fail(call, "failed", result);
+      const body = result.result;
+      if (body !== undefined) tx.setResult(rows[0]?.messageId ?? "", body.value, body.packing, body.size);
       // If they can't be encoded now, that is not the messages' fault.
       const trouble = results && (await results.addTo(unit).catch((error) => resultOfThrown(reasonOf(core, error))));
       if (trouble) return this.#fail(call, "interrupted", trouble);
@@ -127,10 +131,11 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
     attempt: Attempt,
     results: Results | undefined,
     isAnnounced: boolean,
+    task: RawTask | null,
   ): Promise<HandlerResult> {
     const timeout = this.#timeout;
     const timers = isAnnounced ? [] : [setTimeout(() => this.core.hints.running(this.queue, rows), NOTICEABLE)];
-    const contenders = [unit.stopped, this.#work.run([...rows], unit.facade, attempt, results)];
+    const contenders = [unit.stopped, this.#work.run([...rows], unit.facade, attempt, results, task)];
     if (timeout !== undefined) {
       const text = `The handler took longer than \`handlerTimeout\`, ${timeout} ms.`;
       const late = (): BrokerError => new BrokerError("Timeout", text, { retryable: true });
@@ -159,7 +164,8 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
     sent?: string,
   ): NonNullable<Call["failures"]>[number] {
     counting.set(messageId, result.error);
-    return { ...failureOf(result, { messageId }, this.queue, this.core.name), ...unit.attempt?.report(sent) };
+    const failure = failureOf(result, { messageId }, this.queue, this.core.name);
+    return { ...failure, applied: result.applied, ...unit.attempt?.report(sent) };
   }
 
   #conclude(call: Call, kind: Call["kind"], failures: NonNullable<Call["failures"]>): Call {

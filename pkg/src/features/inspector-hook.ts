@@ -2,8 +2,10 @@
 import { type Core, openRaw, rethrowOf } from "../client/core.js";
 import { decodedState } from "../client/verbs.js";
 import type { PendingFilter } from "../types/pending.js";
+import type { SagaRuns } from "../types/saga.js";
 import type { RawBroker, RawInspected, RawPendingFilter } from "../wasm/raw.js";
 import type { Report, Reporter } from "./report.js";
+import { Runs } from "./saga/runs.js";
 import { deleteStagedBodies } from "../client/placeholders.js";
 
 /** A registered symbol, because the inspector is bundled separately. */
@@ -17,6 +19,8 @@ export interface InspectorHook {
   groupStates(groups: string[]): Promise<PromiseSettledResult<unknown>[]>;
   /** `cancel` with `running`, or `retryNow`, for those of `ids` that match. It leaves delayed messages. */
   changePending(queue: string, filter: PendingFilter, ids: string[], action: "cancel" | "retry"): Promise<number>;
+  /** Those of the saga whose queue has this name. */
+  runs(saga: string): SagaRuns;
   /** `discardFailed` or `returnToSource`, for those of `ids` that failed before a time. */
   changeFailed(ids: string[], failedBefore: number, action: "discard" | "retry"): Promise<number>;
 }
@@ -40,6 +44,7 @@ export function inspectorHook(core: Core, reporter: Reporter): InspectorHook {
       }
       return count;
     },
+    runs: (saga): SagaRuns => new Runs(core, saga),
     changeFailed: (ids, failedBefore, action): Promise<number> =>
       call((raw) => raw.redrive({ ids: [...ids].sort(), failedBefore }, action === "discard")),
   };

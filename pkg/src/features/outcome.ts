@@ -3,22 +3,19 @@ import { type Core, openRaw } from "../client/core.js";
 import { groupOptions } from "../client/outgoing.js";
 import type { Views } from "../types/broker.js";
 import type { Outcome } from "../types/outcomes.js";
-import { unlessAborted } from "../util/abort.js";
-import { LONGEST_TIMER, text } from "../util/check.js";
+import { text } from "../util/check.js";
 import { BrokerError, invalid, reading } from "../util/errors.js";
 import { sleep } from "../util/waiting.js";
 import type { Token } from "../wasm/raw.js";
+import { POLL, type Waiter, waitFor } from "./wait-for.js";
 
-/** Milliseconds between looks without a notification. A tab that dies right after its commit sends none. */
-const POLL = 15_000;
 /** So many calls are all woken by each change. For more, the watcher reads the newest outcomes and wakes only their calls. */
 const FEW = 4;
 /** Milliseconds between two such reads, which would otherwise follow every commit of a busy queue. */
 const PACE = 50;
 
-interface Call {
+interface Call extends Waiter {
   readonly messageId: string;
-  wake?: (value?: unknown) => void;
 }
 
 /** The calls that wait on one queue. `news` aborts when the queue changes, and `over` when the last call ends. */
@@ -40,35 +37,15 @@ export class OutcomeWaits {
 
   async wait<R>(name: unknown, id: unknown, given: unknown): Promise<Outcome<R>> {
     if (id === undefined) throw invalid("messageId", "is missing: call outcome(queue, messageId)");
-    const [queue, messageId, { timeout = Infinity, signal }] = reading(
+    const [queue, messageId, limits] = reading(
       () => [text(name, "queue"), text(id, "messageId"), groupOptions(given)] as const,
     );
     const call: Call = { messageId: messageId.toLowerCase() };
     const leave = this.#join(queue, call);
-    const ended = new AbortController();
-    let isLate = timeout === 0;
-    if (!isLate && timeout < Infinity) {
-      void this.#sleep(timeout, ended.signal).then((): void => {
-        isLate = true;
-        call.wake?.();
-      });
-    }
-    try {
-      for (;;) {
-        // Both before the read, so that nothing during it is missed.
-        const isLast = isLate;
-        const woken = new Promise((resolve): void => {
-          call.wake = resolve;
-        });
-        const outcome = await unlessAborted(this.#views.outcomes<R>(queue, { messageId }).first(), signal);
-        if (outcome !== undefined) return outcome;
-        if (isLast) break;
-        await unlessAborted(woken, signal);
-      }
-    } finally {
-      ended.abort();
-      leave();
-    }
+    const read = (): Promise<Outcome<R> | undefined> => this.#views.outcomes<R>(queue, { messageId }).first();
+    const outcome = await waitFor(this.#core, call, read, limits).finally(leave);
+    if (outcome !== undefined) return outcome;
+    const { timeout } = limits;
     throw new BrokerError(
       "Timeout",
       `The message ${JSON.stringify(messageId)} has no outcome after ${timeout} ms. It is pending, staged or unknown, or its outcome has expired.`,
@@ -83,12 +60,6 @@ export class OutcomeWaits {
   /** The next read of each call rejects. */
   close(): void {
     for (const { calls } of this.#watchers.values()) for (const call of calls) call.wake?.();
-  }
-
-  /** By the broker's clock, as the timeout of `receive`. */
-  #sleep(ms: number, signal: AbortSignal): Promise<void> {
-    const inRealTime = (): Promise<void> => sleep(ms > LONGEST_TIMER ? Infinity : ms, signal);
-    return this.#core.sleep?.(ms, signal).catch(inRealTime) ?? inRealTime();
   }
 
   /** Returns the function that removes the call again. */

@@ -51,34 +51,40 @@ export class Results {
     }
   }
 
-  async #take(value: unknown, isRepeated = false): Promise<Body | undefined> {
-    let body: Body | undefined;
-    try {
-      body = takeBody(this.#core, value, "result");
-      await body.ready;
-      // An unreadable File would fail every commit.
-      await checkFiles(body.value, "result");
-      return body;
-    } catch (error) {
-      if (body !== undefined && !isBrokerError(error, "NotCloneable")) throw error;
-      if (isCodecError(error)) {
-        await this.#core.codec?.sample().catch((): never => {
-          throw new BrokerError(
-            "StorageUnavailable",
-            "The codec can't encode the handler's result. The message is handled again when the codec has its key.",
-            { retryable: true, cause: error },
-          );
-        });
-        // It may have been unlocked just now.
-        if (!isRepeated) return this.#take(value, true);
-      }
-      const cause = isBrokerError(error, "MessageTooLarge") ? `It takes about ${error.details["size"]} bytes.` : error;
-      report(
-        `A handler's result in the queue "${this.#queue}" was stored as undefined`,
-        cause,
-        "Return a value of at most 1 MiB that can be cloned.",
+  async #take(value: unknown): Promise<Body | undefined> {
+    const taken = await takeResult(this.#core, value);
+    if (!("error" in taken)) return taken;
+    const { error } = taken;
+    const cause = isBrokerError(error, "MessageTooLarge") ? `It takes about ${error.details["size"]} bytes.` : error;
+    report(
+      `A handler's result in the queue "${this.#queue}" was stored as undefined`,
+      cause,
+      "Return a value of at most 1 MiB that can be cloned.",
+    );
+    return undefined;
+  }
+}
+
+/** Resolves with the body, or with why the value can never be stored. Rejects if the codec is locked or the storage unavailable. */
+export async function takeResult(core: Core, value: unknown, isRepeated = false): Promise<Body | { error: unknown }> {
+  let body: Body | undefined;
+  try {
+    body = takeBody(core, value, "result");
+    await body.ready;
+    // An unreadable File would fail every commit.
+    await checkFiles(body.value, "result");
+    return body;
+  } catch (error) {
+    if (body !== undefined && !isBrokerError(error, "NotCloneable")) throw error;
+    if (!isCodecError(error)) return { error };
+    await core.codec?.sample().catch((): never => {
+      throw new BrokerError(
+        "StorageUnavailable",
+        "The codec can't encode the handler's result. The message is handled again when the codec has its key.",
+        { retryable: true, cause: error },
       );
-      return undefined;
-    }
+    });
+    // It may have been unlocked just now.
+    return isRepeated ? { error } : takeResult(core, value, true);
   }
 }

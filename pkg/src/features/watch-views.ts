@@ -63,6 +63,14 @@ export class Footprint {
   }
 }
 
+/** By the views that `tracked` has made. */
+const footprints: WeakMap<object, Footprint> = /* @__PURE__ */ new WeakMap();
+
+/** Makes a watch depend on a queue or one of its keys. Returns false unless `views` are those of a watch. */
+export function follow(views: Views | undefined, queue: string, subject: string | undefined): boolean {
+  return footprints.get(views as Views)?.interests.push({ queue, subject }) !== undefined;
+}
+
 /** The same views. Each leaves its mark before it reads, so a commit during the read is not missed. */
 export function tracked(views: Views, footprint: Footprint, reported: Reported): Views {
   const { interests, running, unread } = footprint;
@@ -73,7 +81,7 @@ export function tracked(views: Views, footprint: Footprint, reported: Reported):
     const read = (): Rows<R> => (unread.delete(rows), rows);
     return { toArray: () => read().toArray(), first: () => read().first(), [Symbol.asyncIterator]: () => read()[Symbol.asyncIterator]() };
   };
-  return {
+  const tracking: Views = {
     select: (queue, filter) => noted("select", ofQueue(queue, subjectOf(filter, "conversation", "group")).select(queue, filter), queue),
     count: (queue, filter) => ofQueue(queue, subjectOf(filter, "conversation", "group")).count(queue, filter),
     pending: (queue, filter) => {
@@ -111,6 +119,8 @@ export function tracked(views: Views, footprint: Footprint, reported: Reported):
     failed: (filter) => noted("failed", of("failures", subjectOf(filter)).failed(filter)),
     stats: () => of("everything").stats(),
   };
+  footprints.set(tracking, footprint);
+  return tracking;
 }
 
 /** The same rows. `see` is called with each one that is read. */

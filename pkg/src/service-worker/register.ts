@@ -1,6 +1,6 @@
 // Asking the browser for `sync` events.
 import { safely } from "../util/errors.js";
-import { syncHookOf } from "../util/sync-hook.js";
+import { sagaNames, syncHookOf } from "../util/sync-hook.js";
 import type { Broker } from "../types/broker.js";
 import type { BrokerEvents } from "../types/events.js";
 
@@ -39,7 +39,7 @@ export class BackgroundSync {
   #hasFailed = false;
 
   readonly #heard = ({ detail: { transmission, queues } }: CustomEvent<BrokerEvents["changed"]>): void => {
-    if (transmission || queues.some((queue) => this.#queues.has(queue))) this.#want();
+    if (transmission || queues.some((queue) => this.#names().includes(queue))) this.#want();
   };
   readonly #wake = (): void => this.#want();
   readonly #hidden = (): void => {
@@ -73,6 +73,10 @@ export class BackgroundSync {
     for (const worker of this.#workers) worker.removeEventListener?.("statechange", this.#wake);
   }
 
+  #names(): string[] {
+    return [...this.#queues, ...sagaNames(this.#broker)];
+  }
+
   #want(): void {
     this.#isWanted = true;
     if (!this.#isLooking && this.#pause === undefined) void this.#look();
@@ -97,8 +101,9 @@ export class BackgroundSync {
   async #need(): Promise<"nothing" | "registered" | "event"> {
     try {
       const before = this.#count;
-      const [{ transmissionQueued }, queues] = await Promise.all([this.#broker.stats(), this.#queues.size === 0 ? [] : this.#broker.queues()]);
-      this.#count = queues.reduce((sum, { name, ready }) => sum + (this.#queues.has(name) ? ready : 0), transmissionQueued);
+      const names = this.#names();
+      const [{ transmissionQueued }, queues] = await Promise.all([this.#broker.stats(), names.length === 0 ? [] : this.#broker.queues()]);
+      this.#count = queues.reduce((sum, { name, ready }) => sum + (names.includes(name) ? ready : 0), transmissionQueued);
       if (this.#count === 0) return "nothing";
       return this.#count === before && (await this.#manager.getTags()).includes(this.#tag) ? "registered" : "event";
     } catch {

@@ -3,7 +3,7 @@ import { unlessAborted } from "../util/abort.js";
 import { describe } from "../util/check.js";
 import { BrokerError, isBrokerError } from "../index.js";
 import { IS_CURRENT, SEND_BACKLOG, type SendBacklog } from "../util/fetch-hooks.js";
-import { syncHookOf } from "../util/sync-hook.js";
+import { sagaNames, syncHookOf } from "../util/sync-hook.js";
 import { report } from "../util/unheard.js";
 import type { ActivationOptions, Handler } from "../types/activation.js";
 import type { Broker } from "../types/broker.js";
@@ -123,7 +123,7 @@ export class SyncAttempts {
 
   /** Runs rounds until nothing moves and no group is held. Returns whether it met another reader. */
   async #rounds(broker: Broker, signal: AbortSignal): Promise<boolean> {
-    const names = [...this.#queues.keys()];
+    const names = this.#names(broker);
     for (let hasMetReader = false; ;) {
       // A reader may release its group after `drain` has skipped it.
       const before = await activityIn(broker, names);
@@ -135,6 +135,11 @@ export class SyncAttempts {
       if (after.heldGroup !== undefined) await untilChanged(broker, names, after, () => this.#isAsked || signal.aborted);
       else if (isSame(before, after)) return hasMetReader;
     }
+  }
+
+  /** The queues that it works on. */
+  #names(broker: Broker): string[] {
+    return [...this.#queues.keys(), ...sagaNames(broker)];
   }
 
   #opened(): Promise<Broker> {
@@ -164,10 +169,11 @@ export class SyncAttempts {
     // If the relay fails, what is in the queues still goes. That may make room for the next round.
     const [relayed] = await Promise.allSettled([this.#relayStaged(broker)]);
     this.#relayFailure = relayed.status === "rejected" ? relayed : undefined;
-    if (isFull && this.#queues.size > 0) await this.#telling(broker, "transmission", hook?.resume([...this.#queues.keys()]));
+    if (isFull && this.#names(broker).length > 0) await this.#telling(broker, "transmission", hook?.resume([...this.#queues.keys()]));
     const moved = await Promise.allSettled([
       this.#telling(broker, "transmission", isFull ? broker.transmit().then(({ sent }) => sent) : broker.poll()),
       ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", this.#drain(broker, queue, handler, signal))),
+      ...(hook?.sagas() ?? []).map((saga) => saga.idleHere().then(() => 0)),
     ]);
     for (const outcome of moved) if (outcome.status === "rejected") throw outcome.reason;
     return moved.some((outcome) => outcome.status === "fulfilled" && outcome.value > 0) && !this.#isOver;
@@ -197,7 +203,7 @@ export class SyncAttempts {
     const [isTransmittable, waiting] = await this.#telling(broker, "transmission", Promise.all([
       // Any other broker knows no more than that something waits.
       hook === undefined ? broker.stats().then(({ transmissionQueued }) => transmissionQueued > 0) : hook.isTransmittable(),
-      waitingQueues(broker, [...this.#queues.keys()]),
+      waitingQueues(broker, this.#names(broker)),
     ]));
     // If a queue can't be read, its messages count as waiting.
     const isOnHold = await Promise.all(waiting.map(({ name }) => hook?.isAllOnHold(name).catch(() => false)));

@@ -259,6 +259,8 @@ export interface QueueInfo {
   isPoisonMessageHandlingEnabled: boolean;
   /** `activation` is on. */
   isActivationEnabled: boolean;
+  /** It holds the runs of the saga with its name, and only that saga changes it. */
+  isSaga: boolean;
   /** Messages that wait. Kept by the commits: never a scan of rows. */
   ready: number;
   /** Retained rows, received and sent. */

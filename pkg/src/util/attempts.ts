@@ -4,11 +4,16 @@ import type { Message } from "../types/messages.js";
 import type { Reason } from "../types/pending.js";
 
 /** How a call of a handler has ended. `after` is in milliseconds. */
-export type HandlerResult = { readonly kind: "done" } | HandlerFailure;
+export type HandlerResult =
+  /** Only the step of a saga has a `result`. */
+  | { readonly kind: "done"; readonly result?: { value: unknown; packing: number; size: number } }
+  | HandlerFailure;
 export interface HandlerFailure {
   readonly kind: "ordinary" | "unrecoverable" | "later";
   readonly error: unknown;
   readonly after?: number | undefined;
+  /** Of a saga's step: see src/activation/saga.rs. */
+  readonly applied?: 0 | 1;
 }
 
 /** What is known about the earlier attempts to send one message. */

@@ -21,6 +21,8 @@ export interface Watched {
 export interface ClockHook {
   /** For the broker's own waits: nobody has to go through each of them. */
   sleep(ms: number, signal: AbortSignal): Promise<void>;
+  /** For the time limit of an attempt: the clock goes on to it if the attempt gets no further. */
+  limit(ms: number, signal: AbortSignal): Promise<void>;
   watch(broker: Watched): void;
 }
 

@@ -7,6 +7,8 @@ export interface SyncHook {
   resume(queues?: readonly string[]): Promise<void>;
   /** Whether something waits that a route of this context could hand over, now or after a failure. */
   isTransmittable(): Promise<boolean>;
+  /** The sagas that this broker works on. */
+  sagas(): { readonly queue: string; idleHere(): Promise<void> }[];
   /** Whether every message of the queue is on hold, waits for its `after`, or is behind such a one. */
   isAllOnHold(queue: string): Promise<boolean>;
   /** Relays what is staged now, without waiting for room in a full queue. Resolves with whether records are left. */
@@ -21,3 +23,5 @@ export const SYNC = Symbol.for("pocket-broker.sync");
 export function syncHookOf(broker: object): SyncHook | undefined {
   return (broker as { [SYNC]?: SyncHook })[SYNC];
 }
+
+export const sagaNames = (broker: object): string[] => syncHookOf(broker)?.sagas().map(({ queue }) => queue) ?? [];

@@ -3,8 +3,10 @@ import type { Recoverability } from "../types/activation.js";
 import type * as Rust from "./generated.js";
 
 export interface RawActivationOptions {
-  acrossKeys: boolean;
-  policy: Recoverability;
+  acrossKeys: boolean | undefined;
+  policy: Recoverability | undefined;
+  /** Of a saga, which has settings of its own. */
+  steps: Rust.PlannedStep[] | undefined;
   isReplay: boolean;
   isDrain: boolean;
 }
@@ -29,8 +31,9 @@ export interface RawHandler<Transaction, Batch, Handled extends RawHandled = Raw
     batches: Batch[],
     attempt: number,
     isAnnounced: boolean,
-    poison?: string,
-    earlier?: Handled | null,
+    poison: string | undefined,
+    earlier: Handled | null | undefined,
+    task: Rust.RawTask | null,
   ): Promise<Handled>;
   /** Without `handled`, the engine has ended the attempt without a call. */
   ended(

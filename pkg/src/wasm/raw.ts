@@ -7,6 +7,7 @@ import type { StandardSchemaV1 } from "../types/definitions.js";
 import type { Outcome } from "../types/outcomes.js";
 import type { BrokerStats, Message } from "../types/messages.js";
 import type { RawActivation, RawActivationOptions, RawBackoffs, RawHandler } from "./raw-activation.js";
+import type { RawRunAction, RawSagas } from "./raw-saga.js";
 import type * as Rust from "./generated.js";
 
 export type {
@@ -184,6 +185,7 @@ export interface RawVerbs {
   endConversation(handle: string, options: Rust.EndOptions): Promise<Rust.EndResult>;
   getGroupState(group: string): Promise<Rust.RawGroupState>;
   setGroupState(group: string, value: unknown, packing: number, size: number): Promise<void>;
+  changeRun(saga: string, id: string, action: RawRunAction): Promise<boolean>;
   /** Delayed messages; they give whether it waited. */
   cancel(id: string): Promise<boolean>;
   reschedule(id: string, to: number): Promise<boolean>;
@@ -223,7 +225,7 @@ export interface RawTransaction extends RawVerbs {
   /** It ended by nobody's doing: its locks were taken away, or its broker was closed under it. */
   readonly isLost: boolean;
 }
-export interface RawBroker extends RawVerbs {
+export interface RawBroker extends RawVerbs, RawSagas {
   readonly instanceId: string;
   /** What the codec that the database was created with made of the sample. */
   readonly codecSample: unknown;
@@ -313,7 +315,7 @@ export interface RawBroker extends RawVerbs {
   whyUnrouted(handle: string): Promise<string | null | undefined>;
   begin(): RawTransaction;
   /** Throws. */
-  activate(queue: string, maxReaders: number, top: number, options: RawActivationOptions, handler: RawHandler<RawTransaction, Batch>): RawActivation;
+  activate(queue: string, maxReaders: number | undefined, top: number, options: RawActivationOptions, handler: RawHandler<RawTransaction, Batch>): RawActivation;
   /** Those of a route. */
   backoffs(): RawBackoffs;
   /** Running messages were cancelled. The transactions that have them are rolled back. */
@@ -324,7 +326,7 @@ export interface RawBroker extends RawVerbs {
 export interface RawOpenOptions extends Required<Rust.Settings>, Narrow<Rust.Objects, { store: RawDelayedStore; codec: [id: string, sample: Uint8Array] }> {
   fits(body: unknown, packing: number, size: number, headers: Headers | undefined): boolean;
   now?: () => number;
-  sleep?: (ms: number, signal: AbortSignal) => Promise<void>;
+  sleep?: (ms: number, signal: AbortSignal, isLimit?: boolean) => Promise<void>;
 }
 /** The generated module. */
 export interface Glue {

@@ -1,0 +1,77 @@
+// The steps of a saga: reading them, and calling the one that the engine names (src/activation/saga.rs).
+import type { Core } from "../../client/core.js";
+import type { Transaction } from "../../types/broker.js";
+import type { Run } from "../../types/saga.js";
+import type { HandlerResult } from "../../util/attempts.js";
+import { describe, member, options, plain, text } from "../../util/check.js";
+import { BrokerError, invalid } from "../../util/errors.js";
+import type { RawTask } from "../../wasm/generated.js";
+import { timeLimit } from "../activation-settings.js";
+import { resultOfThrown, thrown, UnrecoverableError } from "../handlers.js";
+import { takeResult } from "../results.js";
+import { sleepOn } from "../wait-for.js";
+import { runOf } from "./runs.js";
+
+type StepFunction = (input: unknown, step: object) => unknown;
+interface Step {
+  run: StepFunction;
+  undo?: StepFunction;
+  timeout?: number;
+}
+export type Steps = ReadonlyMap<string, Step>;
+
+function stepFunction(value: unknown, argument: string): StepFunction {
+  if (typeof value !== "function") throw invalid(argument, `must be a function, not ${describe(value)}`);
+  return value as StepFunction;
+}
+
+export function readSteps(value: unknown, argument: string): Steps {
+  const steps = new Map<string, Step>();
+  for (const [name, given] of Object.entries(plain(value, argument))) {
+    const path = member(argument, name);
+    if (/^(0|[1-9]\d*)$/.test(text(name, path))) {
+      throw invalid(path, "is named by a number, which JavaScript sorts before other keys. Name it by a word");
+    }
+    const step = options(given, path, { run: stepFunction, undo: stepFunction, timeout: timeLimit });
+    steps.set(name, { ...step, run: stepFunction(step.run, `${path}.run`) });
+  }
+  return steps;
+}
+
+export async function takeStep(core: Core, steps: Steps, task: RawTask, tx: Transaction): Promise<HandlerResult> {
+  let run: Run;
+  try {
+    run = await runOf(core, task.run);
+    tx.signal.throwIfAborted();
+  } catch (error) {
+    return { ...resultOfThrown(error), applied: 0 };
+  }
+  const { id, input, results } = run;
+  const { step: name, isUndo, key, runKey } = task;
+  // The engine names only functions that this release has.
+  const step = steps.get(name) as Required<Step>;
+  const context = { id, results, idempotencyKey: key, signal: tx.signal, tx };
+  if (isUndo) {
+    const result = Object.hasOwn(results, name) ? results[name] : undefined;
+    await within(core, step.timeout, () => step.undo(input, { ...context, result, runKey }));
+    return { kind: "done" };
+  }
+  const result = await takeResult(core, await within(core, step.timeout, () => step.run(input, context)));
+  if (!("error" in result)) return { kind: "done", result };
+  const error = new UnrecoverableError(`The result of the step "${name}" can't be stored. ${thrown(result.error)[1]}`);
+  return { kind: "unrecoverable", error, applied: 1 };
+}
+
+/** Rejects if `call` has not settled in time, by the broker's clock. */
+async function within(core: Core, timeout: number | undefined, call: () => unknown): Promise<unknown> {
+  if (timeout === undefined) return call();
+  const ended = new AbortController();
+  try {
+    const late = sleepOn(core, timeout, ended.signal, true).then((): never => {
+      throw new BrokerError("Timeout", `The step has had no answer within ${timeout} ms.`, { retryable: true });
+    });
+    return await Promise.race([late, (async () => call())()]);
+  } finally {
+    ended.abort();
+  }
+}

@@ -1,0 +1,162 @@
+import "./disposable.js";
+import type { Transaction, Views } from "./broker.js";
+import type { Rows } from "./messages.js";
+import type { Key } from "./pending.js";
+import type { Handle, Instant } from "./verbs.js";
+
+/** What a step's `run` gets beside the input. */
+export interface StepContext<Results = Record<string, any>> {
+  /** The run's id, as text. */
+  readonly id: string;
+  /** The results of the steps that are done, by name. */
+  readonly results: Results;
+  /** A UUID for the server. Every attempt at this call has the same one, and no other step, undo or run has it. */
+  readonly idempotencyKey: string;
+  /** Aborts when the attempt is over without a commit: its `timeout` has passed, the run was abandoned or the broker has closed. */
+  readonly signal: AbortSignal;
+  /** What you do on it commits together with the step, and not at all if the step throws. */
+  readonly tx: Transaction;
+}
+
+/** What a step's `undo` gets beside the input. */
+export interface UndoContext<Result = unknown, Results = Record<string, any>> extends StepContext<Results> {
+  /** What `run` resolved with. undefined if no answer came: the server may or may not have applied it. */
+  readonly result: Result | undefined;
+  /** The `idempotencyKey` of `run`, by which a server finds what to undo. */
+  readonly runKey: string;
+}
+
+/**
+ * One step of a saga. If one of its functions throws `UnrecoverableError`, that is a refusal. After any other error it is called again without
+ * limit, and the wait doubles from a second to a minute.
+ */
+export interface SagaStep<Input = any, Result = unknown> {
+  /**
+   * Does the work. A refusal makes the run undo the earlier steps. What it resolves with is stored, as by `structuredClone`. If that is
+   * impossible, as for a `Response`, the run undoes this step and the earlier ones.
+   */
+  run: (input: Input, step: StepContext) => Result | PromiseLike<Result>;
+  /** Takes the work back. A refusal makes the run "stuck". Default: there is nothing to take back. */
+  undo?: ((input: Input, step: UndoContext<Result>) => unknown) | undefined;
+  /** Milliseconds after which `step.signal` aborts, and a call of `run` or `undo` counts as one without an answer. Default: none. */
+  timeout?: number | undefined;
+}
+
+/** Options of `saga`. */
+export interface SagaOptions<Input = any, Results = Record<string, unknown>> {
+  /** In the order in which they run. A name has 1 to 128 characters, and is not a whole number. */
+  steps: { [Name in keyof Results]: SagaStep<Input, Results[Name]> };
+  /** For how many milliseconds an ended run is remembered, so that its id can't start another. Default: 30 days. */
+  keep?: number | undefined;
+  /** How many runs this tab works on at once. Default 16. */
+  maxReaders?: number | undefined;
+}
+
+/** "stuck": an undo was refused, and the run waits for `retry` or `abandon`. The last three are final. */
+export type RunState = "running" | "compensating" | "stuck" | "done" | "undone" | "abandoned";
+
+/** An entry of a run's history. */
+export interface RunEvent {
+  /**
+   * | Outcome | Meaning |
+   * |---|---|
+   * | `"done"`, `"refused"` | The step's `run` has succeeded, or has thrown `UnrecoverableError` |
+   * | `"unanswered"` | An attempt at the step's `run` may have taken effect, so the step is undone too |
+   * | `"undone"` | The step's `undo` has succeeded |
+   * | `"cancelled"`, `"expired"`, `"abandoned"` | `cancel` was called, the deadline has passed, or `abandon` was called |
+   */
+  outcome: "done" | "refused" | "unanswered" | "undone" | "cancelled" | "expired" | "abandoned";
+  /** Null if the entry concerns no step. */
+  step: string | null;
+  /** When it was committed. */
+  at: Date;
+  /** Null for "done" and "undone". */
+  error: string | null;
+}
+
+/** A run of a saga. Once it is "done", it has the result of every step. */
+export type Run<Input = unknown, Results = Record<string, unknown>> = {
+  /** As text. */
+  id: string;
+  /** What it was started with. */
+  input: Input;
+  /** The names of the steps that it was started with. */
+  steps: string[];
+  /** The step that it runs or undoes next, or at which it was abandoned. Otherwise null. */
+  step: string | null;
+  /** For people: why the last attempt at `step` has failed, or else why the run compensates or has not become "done". */
+  lastError: string | null;
+  /** For code: why it has begun to compensate. Null if it has not. */
+  cause: "refused" | "cancelled" | "expired" | null;
+  /** When `step` is tried again, while the run waits for that. */
+  retryAt: Date | null;
+  /** When `start` was committed. */
+  startedAt: Date;
+  /** Null until it has ended. */
+  endedAt: Date | null;
+  /** As given to `start`. */
+  deadline: Date | null;
+  /** What has happened between its start and its end, oldest first. Failed attempts that were repeated leave no entry. */
+  history: RunEvent[];
+  /** That of the conversation which retains its history. */
+  conversationHandle: Handle;
+} & (
+  | {
+      /** Where it stands. */
+      state: "done";
+      /** What each step's `run` resolved with. */
+      results: Results;
+    }
+  | {
+      /** Where it stands. */
+      state: Exclude<RunState, "done">;
+      /** Those of the steps that were done, even if they are undone since. */
+      results: Partial<Results>;
+    }
+);
+
+/** The runs of a saga, whichever tab works on them. An id is a string or a number, of at most 1 024 characters. */
+export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
+  /** The saga's name, which is also that of its queue. */
+  readonly name: string;
+  /** The run with this id, or undefined. In a `watch`, pass its `views`. */
+  get(id: Key, views?: Views): Promise<Run<Input, Results> | undefined>;
+  /** The runs, oldest first. In a `watch`, pass its `views`. Ended runs are read unless `state` is "running", "compensating" or "stuck". */
+  list(filter?: { state?: RunState | undefined }, views?: Views): Rows<Run<Input, Results>>;
+  /** Makes a "running" run compensate, after the attempt that is under way. Resolves with false for any other. */
+  cancel(id: Key): Promise<boolean>;
+  /** Ends a run's wait for its next attempt, or tries a stuck undo again. Resolves with false if it neither waits nor is stuck. */
+  retry(id: Key): Promise<boolean>;
+  /** Ends a run where it stands, and aborts the attempt that is under way. Resolves with false if it has ended or is unknown. */
+  abandon(id: Key): Promise<boolean>;
+}
+
+/** A saga that this tab works on. */
+export interface Saga<Input = any, Results = Record<string, unknown>>
+  extends SagaRuns<Input, Results>,
+    AsyncDisposable {
+  /**
+   * Stores a run. Resolves with false, and changes nothing, if the id has one.
+   *
+   * Errors: InvalidArgument, NotCloneable, MessageTooLarge; storage errors. If another tab starts the id without a transaction before `tx`
+   * commits, that commit fails with Conflict.
+   */
+  start(
+    id: Key,
+    input: Input,
+    options?: {
+      /** If the run is not done by then, it compensates. Undos have no deadline. Default: none. */
+      deadline?: Instant | undefined;
+      /** The run is stored when this transaction commits. */
+      tx?: Transaction | undefined;
+    },
+  ): Promise<boolean>;
+  /**
+   * Resolves with the run once it has ended or is stuck.
+   *
+   * Errors: ConversationNotFound if the id has no run; Timeout after `timeout` milliseconds, by default never.
+   */
+  result(id: Key, options?: { signal?: AbortSignal; timeout?: number }): Promise<Run<Input, Results>>;
+  /** This tab takes no more steps. Resolves when those that are under way have settled. The other calls keep working. */
+  stop(): Promise<void>;
+}

@@ -1,0 +1,10 @@
+// What crosses the boundary for sagas. src/wasm/saga.rs has the other side.
+import type * as Rust from "./generated.js";
+
+/** A word, or for a start the plan and the input. */
+export type RawRunAction = "cancel" | "retry" | "abandon" | (Rust.Plan & Rust.RawBody);
+
+export interface RawSagas {
+  defineSaga(name: string, plan: Rust.Plan): Promise<void>;
+  runs(saga: string, filter: Rust.RunFilter, token: unknown): Promise<Rust.Page<Rust.RawRun>>;
+}
