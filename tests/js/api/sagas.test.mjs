@@ -1,0 +1,266 @@
+/** Sagas in the package: what a step gets and gives, views, waiting, and bad input. tests/client has the rules. */
+import { inPage, withPages } from "../fixtures/harness.mjs";
+
+const withSagas = (body) =>
+  `async (h, pb, argument) => (${body})(h, pb, await import("/fixtures/sagas.mjs"), argument)`;
+const test = (title, body) => inPage(title, withSagas(body));
+
+test("a step gets the input, the earlier results and a key, and a run has them all", async (h, pb, t) => {
+  const broker = await t.open();
+  const seen = [];
+  const note =
+    (result) =>
+    (input, { id, results, idempotencyKey }) => {
+      seen.push([id, structuredClone(input), { ...results }, idempotencyKey]);
+      input.parts.push("changed");
+      return result;
+    };
+  const steps = { parts: { run: note(new Set([1])) }, charge: { run: note(undefined) }, report: { run: note(3) } };
+  const closing = await pb.saga(broker, "closing", { steps });
+  const input = { parts: ["valve"] };
+  const deadline = new Date(t.START + t.HOUR);
+  h.equal(await Promise.all([closing.start(7, input, { deadline }), closing.start("7", "again")]), [true, false]);
+  const { conversationHandle, ...run } = await closing.result(7);
+  const at = new Date(t.START);
+  h.equal(run, {
+    id: "7",
+    input,
+    state: "done",
+    steps: ["parts", "charge", "report"],
+    step: null,
+    results: { parts: new Set([1]), charge: undefined, report: 3 },
+    lastError: null,
+    cause: null,
+    retryAt: null,
+    startedAt: at,
+    endedAt: at,
+    deadline,
+    history: Object.keys(steps).map((step) => ({ outcome: "done", step, at, error: null })),
+  });
+  h.equal(
+    seen.map((call) => call.slice(0, 3)),
+    [{}, { parts: new Set([1]) }, { parts: new Set([1]), charge: undefined }].map((results) => ["7", input, results]),
+  );
+  h.equal(new Set(seen.map((call) => call[3])).size, 3);
+  h.equal(await broker.count("closing", { conversation: conversationHandle, messageType: "Done" }), 3);
+});
+
+test("an undo gets its step's result and key, and a refused step's transaction is dropped", async (h, pb, t) => {
+  const broker = await t.open();
+  const calls = [];
+  const steps = {
+    parts: {
+      async run(_, { tx, idempotencyKey }) {
+        calls.push(idempotencyKey);
+        await tx.enqueue("notes", "reserved");
+        return "receipt";
+      },
+      undo: (_, { runKey, result, idempotencyKey }) => calls.push(runKey, result, idempotencyKey === runKey),
+    },
+    charge: {
+      async run(_, { tx }) {
+        await tx.enqueue("notes", "awaited");
+        void tx.enqueue("notes", "not awaited");
+        t.refuse();
+      },
+    },
+  };
+  const closing = await pb.saga(broker, "closing", { steps });
+  await closing.start(1, null);
+  const run = await closing.result(1);
+  h.equal([run.state, run.cause, run.lastError], ["undone", "refused", "refused"]);
+  h.equal(t.story(run), ["parts done", "charge refused", "parts undone"]);
+  h.equal(calls, [calls[0], calls[0], "receipt", false]);
+  h.equal(h.bodies(await broker.select("notes").toArray()), ["reserved"]);
+});
+
+test("a result that can't be stored undoes its step, which is not repeated", async (h, pb, t) => {
+  const broker = await t.open({ maxMessageBytes: 1000 });
+  for (const [name, result] of Object.entries({ response: new Response(), large: "x".repeat(2000) })) {
+    const calls = [];
+    const run = () => calls.push("run") && result;
+    const saga = await pb.saga(broker, name, { steps: { charge: { run, undo: () => calls.push("undo") } } });
+    await saga.start(1, null);
+    const { state, lastError } = await saga.result(1);
+    h.equal([state, calls], ["undone", ["run", "undo"]]);
+    h.match(lastError, /"charge".*`result`/);
+  }
+});
+
+test("a test clock goes on to a step's timeout, which aborts its signal, and to the deadline", async (h, pb, t) => {
+  const clock = t.newClock();
+  const broker = await t.open({ clock });
+  const [signals, undone] = [[], []];
+  const run = (_, { signal }) => new Promise(() => signals.push(signal));
+  const undo = (_, { result }) => undone.push(result);
+  const saga = await pb.saga(broker, "closing", { steps: { charge: { run, undo, timeout: 30_000 } } });
+  await saga.start(1, null, { deadline: t.START + 30_100 });
+  await clock.advance(30_000);
+  const waiting = await saga.get(1);
+  h.equal([waiting.state, waiting.step, waiting.retryAt], ["running", "charge", new Date(t.START + 30_100)]);
+  h.match(waiting.lastError, /30000 ms/);
+  h.equal(signals[0].reason.code, "Timeout");
+  await clock.advance(100);
+  h.equal(t.story(await saga.get(1)), ["charge unanswered", "expired", "charge undone"]);
+  h.equal([signals.length, undone], [1, [undefined]]);
+});
+
+test("get and list are live with the views of a watch, and without them", async (h, pb, t) => {
+  const broker = await t.open();
+  const saga = await pb.saga(broker, "closing", { steps: { a: { run() {}, undo: t.refuse }, b: { run: t.refuse } } });
+  const lives = [
+    pb.watch(broker, async (views) => (await saga.get(1, views))?.state),
+    pb.watch(broker, async () => (await saga.get(1))?.state),
+    pb.watch(broker, async (views) => (await saga.list({ state: "stuck" }, views).first())?.state ?? "abandoned"),
+  ];
+  for (const live of lives) h.afterwards(live.subscribe(() => {}));
+  const failure = h.collect(broker, "message-failed");
+  await saga.start(1, null);
+  h.equal((await saga.result(1)).state, "stuck");
+  await h.until(() => lives.every((live) => live.getSnapshot() === "stuck"));
+  h.equal(
+    failure.map(({ queue, next }) => [queue, next]),
+    [["closing", "hold"]],
+  );
+  h.equal([await saga.cancel(1), await saga.abandon(1), await saga.retry(1)], [false, true, false]);
+  await h.until(() => lives.every((live) => live.getSnapshot() === "abandoned"));
+});
+
+test("a list has all runs, oldest first, over several pages", async (h, pb, t) => {
+  const saga = await pb.saga(await t.open({ storage: "memory" }), "closing", { steps: { a: { run() {} } } });
+  const ids = Array.from({ length: 600 }, (_, index) => String(600 - index));
+  await Promise.all(ids.map((id) => saga.start(id, null)));
+  await Promise.all(ids.map((id) => saga.result(id)));
+  const walked = [];
+  for await (const { id } of saga.list({ state: "done" })) walked.push(id);
+  h.equal([walked, (await saga.list().toArray()).map(({ id }) => id)], [ids, ids]);
+});
+
+test("abandon aborts the attempt, and result has a timeout, a signal and an end at close", async (h, pb, t) => {
+  const broker = await t.open({ clock: undefined });
+  const signals = [];
+  const run = (_, { signal }) => new Promise(() => signals.push(signal));
+  const saga = await pb.saga(broker, "closing", { steps: { a: { run } } });
+  await h.rejects(saga.result(1), { code: "ConversationNotFound" });
+  await Promise.all([saga.start(1, null), saga.start(2, null)]);
+  await h.rejects(saga.result(1, { timeout: 1 }), { code: "Timeout" });
+  h.equal(await saga.result(1, { signal: AbortSignal.abort("why") }).catch((reason) => reason), "why");
+  await h.until(() => signals.length === 2);
+  const results = [saga.result(1), h.rejects(saga.result(2), { code: "Closed" })];
+  await saga.abandon(1);
+  h.equal((await results[0]).state, "abandoned");
+  await h.until(() => signals[0].aborted);
+  h.equal(signals[1].aborted, false);
+  await broker.close();
+  await results[1];
+});
+
+test("a start is part of its transaction, and of two at once only one starts the run", async (h, pb, t) => {
+  const broker = await t.open();
+  const saga = await pb.saga(broker, "closing", { steps: { a: { run() {} } } });
+  const order = (id) =>
+    broker.transaction(async (tx) => {
+      if (await saga.start(id, null, { tx })) await tx.enqueue("notes", id);
+      h.equal(await saga.start(id, null, { tx }), false);
+      if (id === "lost") t.fail();
+    });
+  await Promise.all([order("twice"), order("twice"), order("lost").catch(() => {})]);
+  h.equal(h.bodies(await broker.select("notes").toArray()), ["twice"]);
+  h.equal([(await saga.result("twice")).state, await saga.get("lost")], ["done", undefined]);
+});
+
+test("a codec encodes the input and the results, and a step waits uncalled while it is locked", async (h, pb, t) => {
+  const { dump } = await import("/fixtures/database.mjs");
+  let isLocked = false;
+  const flip = (bytes) => (isLocked ? t.fail() : bytes.map((byte) => 255 - byte));
+  const codec = {
+    id: "flip",
+    encode: (body) => flip(new TextEncoder().encode(JSON.stringify(body))),
+    decode: (bytes) => JSON.parse(new TextDecoder().decode(flip(bytes))),
+  };
+  const broker = await t.open({ codec });
+  const calls = [];
+  const lock = () => {
+    isLocked = true;
+  };
+  const steps = {
+    a: { run: (input) => `${input} receipt`, undo: (input, { result }) => calls.push(input, result) },
+    lock: { run: lock },
+    b: { run: () => calls.push("run b"), undo: () => calls.push("undo b") },
+  };
+  const saga = await pb.saga(broker, "closing", { steps });
+  const failed = h.next(broker, "message-failed");
+  await saga.start(1, "secret");
+  await failed;
+  isLocked = false;
+  await saga.cancel(1);
+  h.equal((await saga.result(1)).results, { a: "secret receipt", lock: undefined });
+  h.equal(calls, ["secret", "secret receipt"]);
+  h.equal(JSON.stringify(await dump(broker.name)).includes("secret"), false);
+});
+
+test("bad input is refused by name, and stores nothing", async (h, pb, t) => {
+  const broker = await t.open();
+  const run = () => {};
+  const refused = (call, argument) => h.rejects(call, { code: "InvalidArgument", details: { argument } });
+  for (const [options, argument] of [
+    [undefined, "steps"],
+    [{ steps: {} }, "steps"],
+    [{ steps: [{ run }] }, "steps"],
+    [{ steps: { a: run } }, "steps.a"],
+    [{ steps: { a: {} } }, "steps.a.run"],
+    [{ steps: { a: { run, compensate: run } } }, "steps.a.compensate"],
+    [{ steps: { a: { run, timeout: 0 } } }, "steps.a.timeout"],
+    [{ steps: { b: { run }, 1: { run } } }, 'steps["1"]'],
+    [{ steps: { "": { run } } }, "step"],
+    [{ steps: { a: { run } }, keep: Date.now() }, "keep"],
+    [{ steps: { a: { run } }, maxreaders: 2 }, "maxreaders"],
+  ]) {
+    await refused(pb.saga(broker, "closing", options), argument);
+  }
+  const steps = { a: { run } };
+  await refused(pb.saga(Promise.resolve(broker), "closing", { steps }), "broker");
+  await refused(pb.saga(broker, { steps }), "name");
+  await h.rejects(pb.saga(broker, "notes", { steps }), { code: "DefinitionConflict" });
+  h.equal(
+    (await broker.queues()).filter(({ isSaga }) => isSaga),
+    [],
+  );
+
+  const saga = await pb.saga(broker, "closing", { steps });
+  for (const id of [undefined, null, NaN, {}, ""]) await refused(saga.start(id, null), "id");
+  await refused(saga.start(1, null, { deadline: t.START / 1000 }), "deadline");
+  await refused(saga.start(1, null, { deadline: 60_000 }), "deadline");
+  await refused(saga.start(1, null, { timeout: 1 }), "timeout");
+  await refused(saga.start(1, null, { tx: {} }), "tx");
+  await (await t.open()).transaction((tx) => refused(saga.start(1, null, { tx }), "tx"));
+  await h.rejects(saga.start(1, run), { code: "NotCloneable" });
+  await refused(saga.list({ state: "failed" }).first(), "filter.state");
+  h.equal(await broker.count("closing"), 0);
+});
+
+withPages(
+  "a step whose page has gone is undone by another tab, once the run is cancelled",
+  2,
+  async ([first, second]) => {
+    const name = await second.step(async (h) => {
+      h.state.broker = await h.open();
+      return h.state.broker.name;
+    });
+    await first.step(async (_, pb, name) => {
+      const called = Promise.withResolvers();
+      const run = () => new Promise(called.resolve);
+      const saga = await pb.saga(await pb.openBroker(name), "closing", { steps: { charge: { run, undo() {} } } });
+      await saga.start(1, null);
+      await called.promise;
+    }, name);
+    await second.step(async (h, pb) => {
+      h.state.calls = [];
+      const [run, undo] = ["run", "undo"].map((call) => () => h.state.calls.push(call));
+      h.state.saga = await pb.saga(h.state.broker, "closing", { steps: { charge: { run, undo } } });
+      h.ok(await h.state.saga.cancel(1));
+    });
+    await first.reload();
+    await second.run(async (h) => h.equal([(await h.state.saga.result(1)).state, h.state.calls], ["undone", ["undo"]]));
+  },
+);
