@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::Error;
+use crate::base::{EndpointId, Error};
 use crate::model::lane::ROLE;
 use crate::model::message::{self, ABOVE_ALL_ROWS};
 use crate::model::saga::{Event, KEEP, Plan, RunHistory, SagaRun, result_subject};
@@ -20,11 +20,24 @@ pub(crate) fn service_of(work: &mut Work<'_>, saga: &str) -> VerbResult<u32> {
     Ok(work.look_up(|catalog| catalog.service(saga))?.number)
 }
 
+fn records(work: &mut Work<'_>, id: EndpointId) -> VerbResult<Vec<Run>> {
+    let range = message::keys_between(id, Class::Received, 0, ABOVE_ALL_ROWS);
+    work.read_range(StoreName::Messages, range, None, Run::read)
+}
+
+/// Reads the histories of these lanes in one phase, and caches their last records, so that their next receives read nothing.
+pub(crate) fn read_ahead(work: &mut Work<'_>, lanes: &[EndpointId]) -> VerbResult<()> {
+    for_all(lanes.iter(), &mut |id| {
+        let last = records(work, *id)?.pop().map(Rc::new);
+        work.context.runs.put(last.as_slice());
+        Ok(())
+    })
+}
+
 /// `None`: damage has taken its start.
 pub(crate) fn read(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Option<SagaRun>> {
-    let range = message::keys_between(lane.id_of(ROLE), Class::Received, 0, ABOVE_ALL_ROWS);
     let mut rows = Vec::new();
-    for run in work.read_range(StoreName::Messages, range, None, Run::read)? {
+    for run in records(work, lane.id_of(ROLE))? {
         for_all(0..run.count, &mut |index| copy_row(&run, work, index).map(|row| rows.push(row)))?;
     }
     let side = lane.require_side(ROLE)?;

@@ -4,7 +4,8 @@ use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 
 use super::Transaction;
-use crate::base::Body;
+use crate::base::{Body, EndpointId};
+use crate::model::lane::ROLE;
 use crate::store::Mode;
 use crate::verbs::Verb;
 
@@ -22,6 +23,14 @@ impl Step {
         }
         verbs.extend(self.last.get().cloned());
         verbs
+    }
+
+    /// The lane whose run goes on after the commit.
+    pub(super) fn continued(&self) -> Option<EndpointId> {
+        match &**self.last.get()? {
+            Verb::RecordStep(record) if !record.is_last => Some(EndpointId { conversation: record.lane, role: ROLE }),
+            _ => None,
+        }
     }
 }
 
