@@ -20,13 +20,14 @@ import { LINES as OUTBOX } from "./outbox.mjs";
 import { LINES as PENDING } from "./pending.mjs";
 import { LINES as RIVALS } from "./rivals.mjs";
 import { LINES as RUST } from "./rust.mjs";
+import { GROWTH_LINES as MANY_RUNS, LINES as SAGAS } from "./sagas.mjs";
 import { LINES as SCALE } from "./scale.mjs";
 import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 const ROUNDS = 9;
 const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
-const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...RUST, ...RUST_APP, ...NATS];
-const ALL = [...FETCH, ...FETCH_LINK, ...FETCH_BACKLOG, ...APP, ...HANDLERS, ...GUARANTEES, ...BATCHES, ...DIALOGS, ...DAYS_BACKLOG, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
+const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...MANY_RUNS, ...RUST, ...RUST_APP, ...NATS];
+const ALL = [...FETCH, ...FETCH_LINK, ...FETCH_BACKLOG, ...APP, ...SAGAS, ...HANDLERS, ...GUARANTEES, ...BATCHES, ...DIALOGS, ...DAYS_BACKLOG, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
 const here = (ratio) => ratio?.[BROWSER] ?? ratio ?? null;
 /**
  * What applications do most comes first. Lines about growth run only on request.
