@@ -38,7 +38,8 @@ BINDGEN := cargo run --quiet --locked --package pocket-broker-bindgen --
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # Inlining and merging make the file smaller, but its gzip larger.
 # The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip, and so does --rereloop.
-WASM_PASSES := --flatten --rereloop -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 8 --skip-pass=merge-similar-functions --skip-pass=local-cse
+# --dealign gives all loads and stores the same alignment hint, which browsers ignore.
+WASM_PASSES := --flatten --rereloop -Oz -Oz --dealign --low-memory-unused --one-caller-inline-max-function-size 8 --skip-pass=merge-similar-functions --skip-pass=local-cse
 # Without these the engine is about 20 KiB over its limit. Small stack frames repeat their offsets, which compresses well, and the browser
 # shares and hoists expressions by itself. With a stack under 1 MiB, the address of a constant takes a byte less.
 LLVM_ARGS := -inline-max-stacksize=16 -disable-machine-cse -disable-machine-licm
@@ -93,6 +94,7 @@ $(MANIFEST): always
 	@node pkg/manifest.mjs
 
 # The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
+# The last wasm-opt needs the levels of -Oz too: without them it writes back locals that the first has removed.
 $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
 	@.ci/tools wasm-target
 	@$(MAKE) --jobs=2 compile-engine prepare-tools TOOLS="$(TOOLS)"
@@ -102,7 +104,7 @@ $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.m
 	node pkg/order-wasm.mjs $(BOUND)
 	mkdir -p pkg/wasm
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
-	$(WASM_OPT) --reorder-functions-by-name --strip-debug $(BOUND) -o $@
+	$(WASM_OPT) --optimize-level 2 --shrink-level 2 --reorder-functions-by-name --strip-debug $(BOUND) -o $@
 
 # Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
 .PHONY: compile-engine prepare-tools
