@@ -40,9 +40,10 @@ WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip, and so does --rereloop.
 # --dealign gives all loads and stores the same alignment hint, which browsers ignore.
 WASM_PASSES := --flatten --rereloop -Oz -Oz --dealign --low-memory-unused --one-caller-inline-max-function-size 8 --skip-pass=merge-similar-functions --skip-pass=local-cse
-# Without these the engine is about 20 KiB over its limit. Small stack frames repeat their offsets, which compresses well, and the browser
-# shares and hoists expressions by itself. With a stack under 1 MiB, the address of a constant takes a byte less.
-LLVM_ARGS := -inline-max-stacksize=16 -disable-machine-cse -disable-machine-licm
+# Without these the engine is about 30 KiB larger after gzip. Small stack frames repeat their offsets, which compresses well, and the browser
+# shares and hoists expressions by itself. Strength reduction (LSR) and partial redundancy elimination (PRE) add locals and copies.
+# With a stack under 1 MiB, the address of a constant takes a byte less.
+LLVM_ARGS := -inline-max-stacksize=16 -disable-machine-cse -disable-machine-licm -disable-lsr -enable-pre=false -enable-load-pre=false
 CODEGEN := $(LLVM_ARGS:%=-C llvm-args=%) -C link-arg=-zstack-size=917504
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
