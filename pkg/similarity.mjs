@@ -18,12 +18,13 @@ function compare(bodies, pieceLength) {
     );
     const entry = { index, size: body.length, distinct: own.size, weight: 0, score: 0, pieces: [] };
     for (const text of own) {
-      if (!pieces.has(text)) pieces.set(text, { owners: [], inWindow: 0 });
+      if (!pieces.has(text)) pieces.set(text, { owners: [], value: 0, inWindow: 0 });
       pieces.get(text).owners.push(entry);
     }
     return entry;
   });
   for (const piece of pieces.values()) {
+    piece.value = 1 / Math.sqrt(piece.owners.length);
     if (piece.owners.length > 1 && piece.owners.length <= COMMON)
       for (const owner of piece.owners) owner.pieces.push(piece);
   }
@@ -36,13 +37,17 @@ function slide({ pieces }, step) {
     const wasIn = piece.inWindow > 0;
     piece.inWindow += step;
     if (wasIn !== piece.inWindow > 0)
-      for (const owner of piece.owners) owner.score += (step * owner.weight) / Math.sqrt(piece.owners.length);
+      for (const owner of piece.owners) owner.score += step * owner.weight * piece.value;
   }
 }
 
 /** The next function is always the one that repeats most of the window. */
 function order(functions, { window, lengthExponent }) {
-  for (const entry of functions) entry.weight = (entry.distinct + 1) ** -lengthExponent;
+  for (const entry of functions) {
+    // A function that has few matches anywhere should not miss the chance of them.
+    const possible = entry.pieces.reduce((sum, piece) => sum + piece.value, 1) / (entry.distinct + 1);
+    entry.weight = (entry.distinct + 1) ** -lengthExponent / Math.sqrt(possible);
+  }
   const [left, placed] = [new Set(functions), []];
   for (let oldest = 0, size = 0; left.size > 0; ) {
     let best;
