@@ -53,6 +53,8 @@ const trapGuard = {
       ["wasm = instance.exports", "wasm = trap.guardExports(instance.exports)"],
       ["new Promise(", "trap.trackedPromise("],
       ["arg0.transaction(", "trap.trackedTransaction(arg0, "],
+      // src/wasm/load.ts passes a compiled module, so the glue's own loader is left out.
+      ["await __wbg_load(await module_or_path, imports)", "{ instance: await WebAssembly.instantiate(module_or_path, imports), module: module_or_path }"],
       // zone.js replaces the global Promise, but async functions still return the native one.
       ["arg0 instanceof Promise", 'typeof arg0?.then === "function"'],
     ]);
