@@ -192,7 +192,15 @@ impl Queue {
 
     /// Changes the counters of one service.
     pub(crate) fn count(&mut self, service: u32, change: impl FnOnce(&mut Counters)) {
-        change(self.services.entry(service).or_default());
+        change(self.counters_mut(service));
+        self.clear_outages_if_empty();
+    }
+
+    fn counters_mut(&mut self, service: u32) -> &mut Counters {
+        self.services.entry(service).or_default()
+    }
+
+    fn clear_outages_if_empty(&mut self) {
         if !self.outages.is_empty() && self.total(|counters| counters.ready) == 0 {
             self.outages.clear();
         }

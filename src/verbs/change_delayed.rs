@@ -52,7 +52,7 @@ impl Cancel {
             };
         };
         let delayed = &found.delayed;
-        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+        work.uncount_delayed(1)?;
         if let To::Conversation(handle) = &delayed.to
             && let Some((mut conversation, role)) = work.find(handle)?
         {

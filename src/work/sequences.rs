@@ -91,6 +91,11 @@ impl Work<'_> {
         Ok(changed)
     }
 
+    /// Counts `gone` fewer delayed messages.
+    pub(crate) fn uncount_delayed(&mut self, gone: u64) -> VerbResult<()> {
+        self.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(gone))
+    }
+
     fn save_numbers(&mut self, numbers: Numbers) {
         self.write(Change::Put(StoreName::Meta, Numbers::key(), numbers.record()));
         self.changes.numbers = Some(numbers);

@@ -98,7 +98,7 @@ pub(crate) fn forget_all(
     let fate = why.map(|Why(cause, _)| (&origin, cause));
     let handed = if side.delayed > 0 { handoff::forget_all(work, id, fate)? } else { Forgotten::default() };
     let built_in = side.delayed.saturating_sub(handed.all);
-    work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(built_in + handed.in_handoff))?;
+    work.uncount_delayed(built_in + handed.in_handoff)?;
     let mut lost = handed.dropped;
     if !work.is_dry_run() {
         lost.extend(delete_runs(work, id, why.is_some())?);

@@ -45,7 +45,7 @@ fn repair_row(work: &mut Work<'_>, key: &Key, stamp: u64, record: &Value) -> Ver
         }
         work.save(conversation);
     }
-    work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+    work.uncount_delayed(1)?;
     work.write(Change::Delete(StoreName::Delayed, key.clone()));
     work.write(Change::Delete(StoreName::Bodies, body_key));
     if let Some(id) = id {

@@ -97,7 +97,7 @@ pub(crate) fn cancel(work: &mut Work<'_>, id: Uuid) -> VerbResult<bool> {
     } else {
         let Some(delayed) = handoff::find(work, name.place.stamp)? else { return Ok(false) };
         handoff::withdraw(work, &delayed, true);
-        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+        work.uncount_delayed(1)?;
         headers = delayed.headers;
     }
     free_dedupe_key(work, id, &name)?;

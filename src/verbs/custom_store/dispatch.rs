@@ -167,7 +167,7 @@ fn claim(work: &mut Work<'_>, delayed: &Delayed, name: Option<&handoff::Location
             return Ok(ControlFlow::Break(Arrived::Moved));
         }
         handoff::withdraw(work, &row, true);
-        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+        work.uncount_delayed(1)?;
     } else if let Some(handle) = delayed.handle()
         && name.is_none()
         && work.find(handle)?.is_some()

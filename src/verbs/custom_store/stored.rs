@@ -32,7 +32,7 @@ impl Stored {
             }
             work.write(Change::Put(StoreName::Members, name(delayed.id), name_record(&delayed, true)));
         }
-        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(taken))?;
+        work.uncount_delayed(taken)?;
         work.changes.notification.delayed = true;
         Ok(())
     }
@@ -68,7 +68,7 @@ impl NotStored {
         }
         crate::verbs::custom_store::dispatch::leave_all(work, &delayed)?;
         withdraw(work, &delayed, true);
-        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+        work.uncount_delayed(1)?;
         fail_one(work, &delayed, &self.error, handoff.failures + 1)
     }
 }

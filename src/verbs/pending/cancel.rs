@@ -204,7 +204,7 @@ fn delayed_runs(work: &mut Work<'_>, stored: &[Run]) -> VerbResult<u64> {
         holders::free_delayed(work, delayed.message(), delayed.seen.as_ref())
     })?;
     if count > 0 {
-        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(count))?;
+        work.uncount_delayed(count)?;
         work.changes.notification.delayed = true;
     }
     Ok(count)
