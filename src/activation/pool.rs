@@ -104,7 +104,7 @@ impl Activation {
             }
         }
         self.end_waits().await;
-        self.fatal.take().map_or(Ok(()), Err)
+        if let Some(error) = self.fatal.take() { Err(error) } else { Ok(()) }
     }
 
     /// Takes no more messages.

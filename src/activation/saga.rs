@@ -61,7 +61,7 @@ impl Activation {
             self.record(call, run, Vec::new());
             uncalled(Verdict::Done(Vec::new()))
         };
-        let retry_by = history.plan.deadline.filter(|_| history.cause().is_none());
+        let retry_by = if history.cause().is_none() { history.plan.deadline } else { None };
         handled.evidence.assessment.retry_by = retry_by;
         if let Verdict::Failed(failed) = &mut handled.result {
             failed.assessment.retry_by = retry_by;

@@ -39,7 +39,7 @@ impl Send {
 
     pub(crate) fn check(&self) -> Result<()> {
         check_time_to_live(self.time_to_live)?;
-        self.delay.map_or(Ok(()), |delay| delay.check(0.0))
+        if let Some(delay) = self.delay { delay.check(0.0) } else { Ok(()) }
     }
 
     /// All or none: every conversation is checked before the first effect. Returns the messages' ids if they were given a delay.

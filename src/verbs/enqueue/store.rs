@@ -89,7 +89,7 @@ impl Enqueue {
         if !needs_room {
             return Ok(Vec::new());
         }
-        let replaced = self.options.key.as_ref().filter(|_| mode == Mode::Replace);
+        let replaced = if mode == Mode::Replace { self.options.key.as_ref() } else { None };
         if replaced.is_some() {
             cancel::check_store(work)?;
             work.after_others()?;
