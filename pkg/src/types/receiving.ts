@@ -20,8 +20,16 @@ export type Received<D, Q, B = Inferred<D>> = IsUntyped<D> extends true ? Messag
 export type Selected<D, Q, B = Inferred<D>> =
   IsUntyped<D> extends true ? Message<B> : UnlessNamed<B, Arriving<D, Q> | Copies<SentFrom<D, EndpointsOn<D, Q>>>>;
 
-/** A row of `tx.retained`: one of any queue that is defined with `retention`. */
-export type Retained<D, B = Inferred<D>> = Selected<D, [Retaining<D>] extends [never] ? "error" : Retaining<D>, B>;
+/** A row of `tx.retained`: one of any queue that is defined with `retention`. A union to narrow by `status` and `messageTypeName`. */
+export type Retained<D, B = Inferred<D>> =
+  IsUntyped<D> extends true ? Message<B> : UnlessNamed<B, RetainedOn<D, Retaining<D>>>;
+
+type RetainedOn<D, Q> = [Q] extends [never] ? Message : ByStatus<Arriving<D, Q>, Copies<SentFrom<D, EndpointsOn<D, Q>>>>;
+
+/** An untyped queue's `Message` stands for what it sends too. */
+type ByStatus<In, Out> =
+  | (In extends Message ? (string extends In["messageTypeName"] ? In : In & { status: 0 }) : never)
+  | (Out & { status: 3 });
 
 type Retaining<D> = D extends { queues: infer Queues }
   ? { [Q in keyof Queues]: Queues[Q] extends { retention: true | object } ? Q : never }[keyof Queues]

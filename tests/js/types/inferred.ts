@@ -1,5 +1,5 @@
 /** What is inferred from definitions. Exported values also show that a library can emit declarations for them. */
-import { openBroker, SystemMessage, type, watch } from "pocket-broker";
+import { MessageStatus, openBroker, SystemMessage, type, watch } from "pocket-broker";
 import type {
   BodyOf, Broker, Conversation, Definitions, Handler, HandlerOf, Live, Message, NamesOf, PendingMessage, QueueBodyOf,
   Received, Selected, Sends, Transaction, Verbs, Views,
@@ -148,7 +148,13 @@ registerBackgroundSync({}, broker, { queues: ["mail"] });
 
 await broker.transaction(async (tx) => {
   const rows = await tx.retained({ group: dialog, reverse: true }).toArray();
-  is<Equal<(typeof rows)[number], Selected<Shop, "counter">>>();
+  rows satisfies Selected<Shop, "counter">[];
+  for (const row of rows) {
+    if (row.status === MessageStatus.RetainedSent) is<Equal<typeof row.messageTypeName, "Order" | "Cancel" | "Note">>();
+    else is<Equal<typeof row.messageTypeName, "Confirm" | "Note" | System>>();
+    if (row.messageTypeName === "Order") is<Equal<[typeof row.body, typeof row.status], [Order, 3]>>();
+    if (row.status === MessageStatus.RetainedSent) await tx.send(row, "Cancel");
+  }
   // @ts-expect-error It needs a conversation or a group.
   tx.retained({ reverse: true });
 });
