@@ -1,26 +1,33 @@
 import "./disposable.js";
 import type { Transaction, Views } from "./broker.js";
+import type { Definitions } from "./definitions.js";
 import type { Rows } from "./messages.js";
 import type { Key } from "./pending.js";
 import type { Handle, Instant } from "./verbs.js";
 
+// biome-ignore lint/suspicious/noExplicitAny: a result that TypeScript can't infer must be usable without a cast
+type Untyped = any;
+// biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
+export type NoDefinitions = any;
+
 /** What a step's `run` gets beside the input. */
-export interface StepContext<Results = Record<string, any>> {
+export interface StepContext<Results = Record<string, Untyped>, D extends Definitions = NoDefinitions> {
   /** The run's id, as text. */
   readonly id: string;
-  /** The results of the steps that are done, by name. */
+  /** The results of the steps that are done, by name. Those of later steps are absent, although the type lists them. */
   readonly results: Results;
   /** A UUID for the server. Every attempt at this call has the same one, and no other step, undo or run has it. */
   readonly idempotencyKey: string;
-  /** Aborts when the attempt is over without a commit: its `timeout` has passed, the run was abandoned or the broker has closed. */
+  /** Aborts when the attempt is over without a commit, as when its `timeout` has passed, the run was abandoned or the broker has closed. */
   readonly signal: AbortSignal;
   /** What you do on it commits together with the step, and not at all if the step throws. */
-  readonly tx: Transaction;
+  readonly tx: Transaction<D>;
 }
 
 /** What a step's `undo` gets beside the input. */
-export interface UndoContext<Result = unknown, Results = Record<string, any>> extends StepContext<Results> {
-  /** What `run` resolved with. undefined if no answer came: the server may or may not have applied it. */
+export interface UndoContext<Result = unknown, Results = Record<string, Untyped>, D extends Definitions = NoDefinitions>
+  extends StepContext<Results, D> {
+  /** What `run` resolved with. undefined if no answer came, or if it could not be stored: the server may have applied the step. */
   readonly result: Result | undefined;
   /** The `idempotencyKey` of `run`, by which a server finds what to undo. */
   readonly runKey: string;
@@ -28,29 +35,62 @@ export interface UndoContext<Result = unknown, Results = Record<string, any>> ex
 
 /**
  * One step of a saga. If one of its functions throws `UnrecoverableError`, that is a refusal. After any other error it is called again without
- * limit, and the wait doubles from a second to a minute.
+ * limit. The wait is up to a second at first, and doubles up to a minute, unless a `RetryLater` names one.
  */
-export interface SagaStep<Input = any, Result = unknown> {
+export interface SagaStep<Input = unknown, Result = unknown, Context = StepContext, Undo = UndoContext<Result>> {
   /**
-   * Does the work. A refusal makes the run undo the earlier steps. What it resolves with is stored, as by `structuredClone`. If that is
-   * impossible, as for a `Response`, the run undoes this step and the earlier ones.
+   * Does the work. A refusal makes the run undo the earlier steps, and this one too if an earlier attempt had no answer. What it resolves with
+   * is stored, as by `structuredClone`. If that is impossible, as for a `Response`, the run undoes this step and the earlier ones.
    */
-  run: (input: Input, step: StepContext) => Result | PromiseLike<Result>;
+  run: (input: Input, step: Context) => Result | PromiseLike<Result>;
   /** Takes the work back. A refusal makes the run "stuck". Default: there is nothing to take back. */
-  undo?: ((input: Input, step: UndoContext<Result>) => unknown) | undefined;
+  undo?: ((input: Input, step: Undo) => unknown) | undefined;
   /** Milliseconds after which `step.signal` aborts, and a call of `run` or `undo` counts as one without an answer. Default: none. */
   timeout?: number | undefined;
 }
 
+/** The result of the step `Name`, if TypeScript has inferred it. */
+type ResultIn<Known, Name> = Name extends keyof Known ? (unknown extends Known[Name] ? Untyped : Known[Name]) : Untyped;
+
+/**
+ * The results as the steps see them. TypeScript fixes a type parameter as soon as a function's parameter needs it, which is before it has read
+ * what that function returns. So the steps get this early copy, in a type parameter of its own, and `Results` stays open until the last step.
+ */
+export type KnownResults<Results> = { [Name in keyof Results]: ResultIn<Results, Name> };
+
+/**
+ * The steps by name. Through `keyof Results`, TypeScript infers only `Results`. Through `Names`, it infers `Input` too. An intersection of two
+ * mapped types would leave the functions' parameters untyped in TypeScript 5.4.
+ */
+export type InferredSteps<
+  Input,
+  Results extends Record<Names, unknown>,
+  D extends Definitions,
+  Names extends PropertyKey,
+  Known,
+> = {
+  [Name in keyof Results | Names]: SagaStep<
+    Input,
+    Results[Name],
+    NoInfer<StepContext<Known, D>>,
+    NoInfer<UndoContext<ResultIn<Known, Name>, Known, D>>
+  >;
+};
+
 /** Options of `saga`. */
-export interface SagaOptions<Input = any, Results = Record<string, unknown>> {
-  /** In the order in which they run. A name has 1 to 128 characters, and is not a whole number. */
-  steps: { [Name in keyof Results]: SagaStep<Input, Results[Name]> };
+export interface SagaOptions<Steps = Record<string, SagaStep>> {
+  /** Each a {@link SagaStep}, in the order in which they run. A name has 1 to 128 characters, and is not a whole number. */
+  steps: Steps;
   /** For how many milliseconds an ended run is remembered, so that its id can't start another. Default: 30 days. */
   keep?: number | undefined;
   /** How many runs this tab works on at once. Default 16. */
   maxReaders?: number | undefined;
 }
+
+/** Refuses an unknown option in a sentence. The compiler's own message would print the types of all steps. */
+export type OnlyOptions<Given extends string> = {
+  [Name in Given]?: Name extends keyof SagaOptions ? unknown : `${Name} is not an option of a saga`;
+};
 
 /** "stuck": an undo was refused, and the run waits for `retry` or `abandon`. The last three are final. */
 export type RunState = "running" | "compensating" | "stuck" | "done" | "undone" | "abandoned";
@@ -132,7 +172,7 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
 }
 
 /** A saga that this tab works on. */
-export interface Saga<Input = any, Results = Record<string, unknown>>
+export interface Saga<Input = unknown, Results = Record<string, unknown>>
   extends SagaRuns<Input, Results>,
     AsyncDisposable {
   /**
@@ -154,7 +194,8 @@ export interface Saga<Input = any, Results = Record<string, unknown>>
   /**
    * Resolves with the run once it has ended or is stuck.
    *
-   * Errors: ConversationNotFound if the id has no run; Timeout after `timeout` milliseconds, by default never.
+   * Errors: ConversationNotFound if the id has no run; Timeout after `timeout` milliseconds, by default never; Closed. An abort of
+   * `signal` rejects with its reason.
    */
   result(id: Key, options?: { signal?: AbortSignal; timeout?: number }): Promise<Run<Input, Results>>;
   /** This tab takes no more steps. Resolves when those that are under way have settled. The other calls keep working. */
