@@ -6,7 +6,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, wr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { blocks, read as readPage } from "../support/code-blocks.mjs";
+import { blocks, plan, read as readPage } from "../support/code-blocks.mjs";
 import { packedPackage } from "../support/packed.mjs";
 import { ROOT } from "../support/paths.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
@@ -29,6 +29,11 @@ for (const [page, path] of [["typescript", "docs/frameworks.md"], ["frameworks",
   const typed = blocks(readPage(path)).filter(({ language, marker }) => language.startsWith("ts") && !marker.startsWith("from:"));
   writeFileSync(join(project, `libraries/docs-${page}.tsx`), typed.map(({ code }) => code).join(""));
 }
+for (const page of ["sagas", "retention"]) {
+  const [program] = plan(readPage(`docs/${page}.md`)).programs;
+  writeFileSync(join(project, `docs-${page}.ts`), program.code);
+}
+for (const name of ["saga-server.ts", "saga-routes.ts"]) cpSync(join(ROOT, "tests/js/fixtures", name), join(project, name));
 
 /** Removes the `says` directives from a folder, so that the compiler reports those errors. Returns "file:line" → text. */
 function takeExpectations(folder) {
