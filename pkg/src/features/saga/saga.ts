@@ -2,8 +2,17 @@
 import { type Core, openRaw, rethrowOf } from "../../client/core.js";
 import { VERBS, type VerbCalls } from "../../client/verbs.js";
 import type { Broker } from "../../types/broker.js";
+import type { Definitions } from "../../types/definitions.js";
 import type { Key } from "../../types/pending.js";
-import type { Run, Saga, SagaOptions } from "../../types/saga.js";
+import type {
+  InferredSteps,
+  KnownResults,
+  NoDefinitions,
+  OnlyOptions,
+  Run,
+  Saga,
+  SagaOptions,
+} from "../../types/saga.js";
 import { bindMembers } from "../../util/bind.js";
 import { describe, instant, options, positiveMilliseconds, text } from "../../util/check.js";
 import { asyncDispose } from "../../util/dispose.js";
@@ -22,12 +31,22 @@ import { readSteps, takeStep } from "./steps.js";
  *
  * A run keeps the list of steps that it was started with. If this release lacks the next one, the run waits for a release that has it.
  *
+ * The types of the input and the results are inferred. Inside the steps, a result is `any` if its `run` has a parameter without a type.
+ * `saga<Input, Results>(…)` types those too.
+ *
  * Errors: InvalidArgument; DefinitionConflict if an ordinary queue has the name; storage errors.
  */
-export function saga<Input, Results>(
-  broker: Broker<any>,
+export function saga<
+  Input,
+  Results extends Record<Names, unknown>,
+  D extends Definitions = NoDefinitions,
+  Names extends PropertyKey = never,
+  Known = KnownResults<Results>,
+  Given extends string = never,
+>(
+  broker: Broker<D>,
   name: string,
-  options: SagaOptions<Input, Results>,
+  options: SagaOptions<InferredSteps<Input, Results, D, Names, Known>> & OnlyOptions<Given>,
 ): Promise<Saga<Input, Results>>;
 export async function saga(broker: Broker, name: string, given: unknown): Promise<Saga> {
   const owner = reading(() => (broker as { [OWNER]?: Owner } | undefined)?.[OWNER]);
