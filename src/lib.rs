@@ -27,6 +27,7 @@
 //! | Store, list, cancel and retry messages | [`Queue`], [`Enqueue`] |
 //! | Handle messages, and retry after a failure | [`WorkerBuilder`], [`HandlerError`] |
 //! | Commit several changes together | [`Transaction`] |
+//! | Take several steps, and undo them if one is refused | [`Saga`], [`SagaBuilder`] |
 //! | Exchange messages between two services | [`Service`], [`Conversation`] |
 //! | Configure delayed delivery | [`DelayedDelivery`], [`DelayedStore`] |
 //! | Test without a browser | [`testing`] |
@@ -75,8 +76,8 @@ pub mod prelude {
     #[doc(no_inline)]
     pub use crate::client::{
         Client, ClientError, Contract, Conversation, ConversationHandle, DialogEvent, ErrorCode, Filter, Finally,
-        HandlerError, Message, MessageId, OutcomeState, PendingMessage, PendingState, Queue, Service, Transaction,
-        Worker,
+        HandlerError, Message, MessageId, OutcomeState, PendingMessage, PendingState, Queue, RunState, Saga, Service,
+        StepContext, StepName, Transaction, Worker,
     };
 }
 

@@ -108,10 +108,9 @@ impl ClientBuilder {
             // In a separate task, so that no application code runs inside a commit.
             platform::spawn(async move { on_error(error) }.boxed_local());
         }));
-        let has_test_clock = clock.is_some();
-        let open = async move {
-            Ok(Connection { broker: platform::open(settings, &signals).await?, signals, has_test_clock })
-        };
+        let test_clock = clock.clone();
+        let open =
+            async move { Ok(Connection { broker: platform::open(settings, &signals).await?, signals, test_clock }) };
         let client = Client { connection: Rc::new(in_task(open).await?) };
         if has_dispatch_time {
             client.connection.core.poller.has_dispatch_time.set(true);

@@ -12,6 +12,7 @@ use super::error::Result;
 use super::message::Row;
 use super::platform;
 use super::signals::Signals;
+use super::testing::TestClock;
 use crate::base::Error;
 use crate::broker::Broker;
 use crate::model::Notification;
@@ -23,7 +24,7 @@ pub(super) const RECHECK: f64 = 15_000.0;
 pub(super) struct Connection {
     pub(super) broker: Rc<platform::OpenBroker>,
     pub(super) signals: Rc<Signals>,
-    pub(super) has_test_clock: bool,
+    pub(super) test_clock: Option<TestClock>,
 }
 
 impl Connection {
@@ -39,6 +40,14 @@ impl Connection {
     /// Sleeps in real time, whatever clock the client has.
     pub(super) fn sleep(&self, millis: f64) -> LocalBoxFuture<'static, ()> {
         self.core.host.pulse.timer.sleep(millis)
+    }
+
+    /// Sleeps for a handler's time limit, by the client's clock.
+    pub(super) fn timeout(&self, millis: f64) -> LocalBoxFuture<'static, ()> {
+        match &self.test_clock {
+            Some(clock) => clock.timeout(millis),
+            None => self.core.host.timer.sleep(millis),
+        }
     }
 
     /// Tells the live lists of all contexts about a change that no commit announces: of these rows, or else of any.

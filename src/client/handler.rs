@@ -32,6 +32,8 @@ const LONGEST_TEXT: usize = 16_384;
 /// | [`give_up`](Self::give_up) | Fails at once |
 /// | A [`ClientError`] that no retry can mend, such as `ValidationFailed`, also inside an error that displays it | Skips its remaining attempts |
 ///
+/// In a saga, [only `give_up`](super::SagaBuilder) ends the retries.
+///
 /// An error is formatted with `{:#}`, so one of anyhow or eyre keeps its causes.
 ///
 /// It can't implement `Display` itself, because every type that does converts into it. Use [`message`](Self::message).
@@ -43,6 +45,8 @@ pub struct HandlerError {
     /// That of the [`ClientError`] that it was made from.
     code: Option<ErrorCode>,
     pub(super) is_unreadable: bool,
+    /// As [`Assessment::applied`].
+    applied: Option<u64>,
     pauses_queue: bool,
     gives_up: bool,
 }
@@ -80,7 +84,17 @@ impl HandlerError {
 
     /// The body can't be deserialized, so no handler has seen it.
     pub(crate) fn unreadable(error: ClientError) -> Self {
-        Self { name: "BrokerError", is_unreadable: true, ..Self::give_up(error) }
+        Self { name: "BrokerError", is_unreadable: true, applied: Some(0), ..Self::give_up(error) }
+    }
+
+    /// This release can't call a saga's step, and a later one may.
+    pub(super) fn uncalled(error: ClientError) -> Self {
+        Self { name: "BrokerError", applied: Some(0), ..Self::retry_later(error) }
+    }
+
+    /// A saga's step has succeeded, but its result can't be serialized.
+    pub(super) fn unstorable(error: ClientError) -> Self {
+        Self { applied: Some(1), ..Self::give_up(format_args!("The step's result can't be stored. {error}")) }
     }
 
     /// Too many attempts have ended with their tab. Unlike `give_up`, this leaves `RetryForever` in force.
@@ -96,6 +110,7 @@ impl HandlerError {
             message: text.chars().take(LONGEST_TEXT).collect(),
             code,
             is_unreadable: false,
+            applied: None,
             pauses_queue: false,
             gives_up: false,
         }
@@ -143,7 +158,7 @@ impl RetryPolicy {
         Failed {
             failure: error.failure(message_id, &self.queue, &self.broker),
             report: Report { is_firm: error.pauses_queue, ..Report::default() },
-            assessment: Assessment { applied: error.is_unreadable.then_some(0), ..Assessment::default() },
+            assessment: Assessment { applied: error.applied, ..Assessment::default() },
             policy: Some(policy),
         }
     }

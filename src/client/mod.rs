@@ -45,6 +45,7 @@ mod handler;
 mod id;
 mod info;
 mod list;
+mod live;
 mod message;
 #[cfg(target_arch = "wasm32")]
 mod outbox;
@@ -58,6 +59,7 @@ mod queue;
 mod receive;
 mod remote;
 mod retained;
+mod saga;
 mod scope;
 mod select;
 mod service;
@@ -87,6 +89,7 @@ pub use handler::{HandlerError, HandlerOutput};
 pub use id::{ConversationHandle, ConversationRef, GroupId, GroupRef, MessageId};
 pub use info::{ConversationError, ConversationFilter, ConversationInfo, ConversationState};
 pub use list::List;
+pub use live::Live;
 pub use message::{DialogEvent, Message, Row};
 #[cfg(target_arch = "wasm32")]
 pub use outbox::Outbox;
@@ -96,6 +99,7 @@ pub use queue::{Queue, QueueBuilder};
 pub use receive::Receive;
 pub use remote::*;
 pub use retained::Retained;
+pub use saga::{Run, RunEvent, RunFilter, RunOutcome, Saga, SagaBuilder, StartRun, StepContext, StepName, UndoContext};
 pub use select::RowFilter;
 pub use service::{Service, ServiceBuilder};
 pub use stats::Stats;
@@ -116,5 +120,7 @@ pub use crate::model::delayed::store::TransactionMode;
 pub use crate::model::message::Status as RowStatus;
 #[doc(inline)]
 pub use crate::model::pending::PendingState;
+#[doc(inline)]
+pub use crate::model::saga::RunState;
 #[doc(inline)]
 pub use crate::store::Durability;

@@ -23,7 +23,7 @@ use super::scope::Scope;
 use super::time::millis;
 use super::transaction::Transaction;
 use super::variant;
-use super::watch::Watch;
+use super::watch::{self, Watch};
 use super::worker::{Worker, WorkerBuilder};
 use crate::base::ErrorCode;
 use crate::features::views::Page;
@@ -264,7 +264,7 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
 
     /// [`watch`](Self::watch) for some of the messages.
     pub fn watch_matching(&self, filter: impl Into<Filter>) -> Watch<T> {
-        Watch::new(&self.connection, &self.name, filter.into())
+        watch::pending(&self.connection, &self.name, filter.into())
     }
 }
 

@@ -38,8 +38,8 @@ use super::signals::unless;
 use super::time::{instant, millis, system_time};
 use crate::base::{Clock, Instant, Timer};
 
-/// After so many stops, `advance` stops only for stored due times and the test's sleeps. An idle worker wakes every 15
-/// seconds, so a year would otherwise take millions of stops.
+/// After so many stops, `advance` stops only for stored due times, handlers' timeouts and the test's sleeps. An idle worker
+/// wakes every 15 seconds, so a year would otherwise take millions of stops.
 const FINE_STOPS: u64 = 500;
 
 /// How many pauses `advance` waits for a transport or a delayed store, and their length in milliseconds of real time.
@@ -81,8 +81,16 @@ struct Attached {
 #[derive(Debug)]
 struct Sleeper {
     until: Instant,
-    is_of_test: bool,
+    owner: Owner,
     sender: oneshot::Sender<()>,
+}
+
+/// Who sleeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Owner {
+    Engine,
+    Timeout,
+    Test,
 }
 
 impl TestClock {
@@ -104,10 +112,10 @@ impl TestClock {
     /// Resolves once the clock has advanced by `time` from this call. Await it in a handler, a transport or a delayed
     /// store, to make that take time. It does not move the clock.
     pub fn sleep(&self, time: Duration) -> impl Future<Output = ()> + use<> {
-        self.0.add_sleeper(millis(time), true)
+        self.0.add_sleeper(millis(time), Owner::Test)
     }
 
-    /// Moves the clock forward, and stops at each time at which a message, a retry or a timer is due.
+    /// Moves the clock forward, and stops at each time at which a message, a retry, a timer or a timeout is due.
     ///
     /// At each stop, the workers of an in-memory client do all that they can. It does not wait for a handler that awaits
     /// the network, nor for workers on IndexedDB: use [`Queue::watch`](super::Queue::watch) for those. It waits about
@@ -118,7 +126,7 @@ impl TestClock {
         for stops in 0_u64.. {
             let mut next = self.run_due().await;
             for sleeper in self.0.sleepers.borrow().iter() {
-                if !sleeper.sender.is_canceled() && (sleeper.is_of_test || stops < FINE_STOPS) {
+                if !sleeper.sender.is_canceled() && (sleeper.owner != Owner::Engine || stops < FINE_STOPS) {
                     next = next.min(sleeper.until);
                 }
             }
@@ -172,6 +180,10 @@ impl TestClock {
         moved > 0 || poll.now_or_never() == Some(Ok(true))
     }
 
+    pub(super) fn timeout(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
+        self.0.add_sleeper(ms, Owner::Timeout)
+    }
+
     pub(super) fn ports(&self) -> (Rc<dyn Clock>, Rc<dyn Timer>) {
         (self.0.clone(), self.0.clone())
     }
@@ -196,21 +208,21 @@ impl Clock for State {
 
 impl Timer for State {
     fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
-        self.add_sleeper(ms, false)
+        self.add_sleeper(ms, Owner::Engine)
     }
 }
 
 impl State {
     fn is_test_asleep(&self) -> bool {
-        self.sleepers.borrow().iter().any(|sleeper| sleeper.is_of_test && !sleeper.sender.is_canceled())
+        self.sleepers.borrow().iter().any(|sleeper| sleeper.owner == Owner::Test && !sleeper.sender.is_canceled())
     }
 
-    fn add_sleeper(&self, ms: f64, is_of_test: bool) -> LocalBoxFuture<'static, ()> {
+    fn add_sleeper(&self, ms: f64, owner: Owner) -> LocalBoxFuture<'static, ()> {
         let (sender, woken) = oneshot::channel();
         let mut sleepers = self.sleepers.borrow_mut();
         sleepers.retain(|sleeper| !sleeper.sender.is_canceled());
         if ms > 0.0 {
-            sleepers.push(Sleeper { until: self.now.get() + ms, is_of_test, sender });
+            sleepers.push(Sleeper { until: self.now.get() + ms, owner, sender });
         }
         woken.map(drop).boxed_local()
     }

@@ -36,7 +36,9 @@ use crate::runtime::transaction;
 pub struct Transaction {
     connection: Rc<Connection>,
     pub(super) engine: Rc<transaction::Transaction>,
-    /// That of the worker that has lent it to a handler, and will end it.
+    /// A worker will end it.
+    is_lent: bool,
+    /// That of the worker, if its handler may fail single messages.
     policy: Option<Rc<RetryPolicy>>,
     pub(super) failures: RefCell<Vec<Failed>>,
 }
@@ -44,7 +46,13 @@ pub struct Transaction {
 impl Transaction {
     pub(super) fn begin(connection: &Rc<Connection>) -> Result<Self> {
         let engine = connection.begin()?;
-        Ok(Self { connection: Rc::clone(connection), engine, policy: None, failures: RefCell::default() })
+        Ok(Self {
+            connection: Rc::clone(connection),
+            engine,
+            is_lent: false,
+            policy: None,
+            failures: RefCell::default(),
+        })
     }
 
     pub(super) fn lend(
@@ -55,7 +63,19 @@ impl Transaction {
         Self {
             connection: Rc::clone(connection),
             engine: Rc::clone(engine),
+            is_lent: true,
             policy: Some(Rc::clone(policy)),
+            failures: RefCell::default(),
+        }
+    }
+
+    /// The same transaction, for a step of a saga.
+    pub(super) fn lend_to_step(&self) -> Self {
+        Self {
+            connection: Rc::clone(&self.connection),
+            engine: Rc::clone(&self.engine),
+            is_lent: true,
+            policy: None,
             failures: RefCell::default(),
         }
     }
@@ -114,7 +134,7 @@ impl Transaction {
 impl Drop for Transaction {
     fn drop(&mut self) {
         // A builder or a running call may still own the engine's transaction.
-        if self.policy.is_none() {
+        if !self.is_lent {
             self.engine.rollback();
         }
     }

@@ -14,6 +14,8 @@ use crate::context::host::Host;
 use crate::context::locks::Sharing;
 use crate::model::Notification;
 use crate::store::MemoryStore;
+#[cfg(feature = "engine")]
+use crate::store::{FaultStore, Faults};
 
 /// Stands in for a browser's storage. It exists only outside a browser. Clients that open the same name
 /// [in it](ClientBuilder::storage) behave as tabs do: they share messages and locks, and learn of each other's commits. To
@@ -24,6 +26,8 @@ pub struct MemoryStorage(Rc<RefCell<BTreeMap<Rc<str>, Rc<Database>>>>);
 #[derive(Default)]
 struct Database {
     store: MemoryStore,
+    #[cfg(feature = "engine")]
+    faults: std::cell::OnceCell<Faults>,
     locks: Rc<LockTable>,
     tabs: RefCell<Vec<Weak<Tab>>>,
 }
@@ -40,14 +44,36 @@ impl MemoryStorage {
 
     /// Connects a host to the database of its name. The host keeps the tab alive.
     pub(super) fn connect(&self, host: &mut Host) -> Rc<Tab> {
-        let database = Rc::clone(self.0.borrow_mut().entry(Rc::clone(&host.name)).or_default());
+        let database = self.database(&host.name);
         let tab = Rc::<Tab>::default();
         database.tabs.borrow_mut().push(Rc::downgrade(&tab));
         host.store = Rc::new(database.store.clone());
+        #[cfg(feature = "engine")]
+        if let Some(faults) = database.faults.get() {
+            host.store = Rc::new(FaultStore::new(Rc::clone(&host.store), faults.clone()));
+        }
         host.sharing = Sharing::Locks(Rc::new(database.locks.join()));
         let sender = Rc::clone(&tab);
         host.wake = Rc::new(move |notification| database.broadcast(&sender, notification));
         tab
+    }
+
+    fn database(&self, name: &str) -> Rc<Database> {
+        Rc::clone(self.0.borrow_mut().entry(name.into()).or_default())
+    }
+}
+
+/// For the tests of this crate.
+#[cfg(feature = "engine")]
+impl MemoryStorage {
+    /// The records of a database.
+    pub fn store(&self, name: &str) -> MemoryStore {
+        self.database(name).store.clone()
+    }
+
+    /// The faults and counts of the clients that open a database after this call.
+    pub fn faults(&self, name: &str) -> Faults {
+        self.database(name).faults.get_or_init(Faults::new).clone()
     }
 }
 

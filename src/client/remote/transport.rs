@@ -53,7 +53,7 @@ impl<T: Transport> model::Transport for Adapter<T> {
         let connection = Weak::clone(&self.connection);
         // The engine's own limit is in real time.
         let limit = match connection.upgrade() {
-            Some(connection) if connection.has_test_clock => connection.core.host.timer.sleep(CALL),
+            Some(connection) if connection.test_clock.is_some() => connection.core.host.timer.sleep(CALL),
             _ => pending().boxed_local(),
         };
         async move {

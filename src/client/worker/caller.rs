@@ -18,7 +18,9 @@ use crate::client::transaction::Transaction;
 
 /// `Ok` holds the handler's result, or why that can't be serialized.
 type Output = Result<Result<Body>, HandlerError>;
-pub(super) type RowHandler = Box<dyn for<'a> Fn(&'a [Row], &'a Transaction) -> LocalBoxFuture<'a, Output>>;
+/// That of a saga gets a task.
+pub(in crate::client) type RowHandler =
+    Box<dyn for<'a> Fn(&'a [Row], Option<&'a Task<'a>>, &'a Transaction) -> LocalBoxFuture<'a, Output>>;
 
 /// What a worker's handle shares with its calls.
 #[derive(Default)]
@@ -41,7 +43,7 @@ impl Handler for Caller {
     fn handle<'a>(
         &'a self,
         call: &'a Call,
-        _: Option<&'a Task<'a>>,
+        task: Option<&'a Task<'a>>,
         poison: Option<&'static str>,
     ) -> LocalBoxFuture<'a, Handled> {
         Box::pin(async move {
@@ -54,7 +56,7 @@ impl Handler for Caller {
             let mut evidence = Evidence::default();
             let output = match poison {
                 Some(text) => Some(Err(HandlerError::poison(text))),
-                None => unless(interrupted, self.call(&messages, &tx, call.is_announced)).await,
+                None => unless(interrupted, self.call(&messages, task, &tx, call.is_announced)).await,
             };
             let result = match output {
                 None => Verdict::Interrupted(None),
@@ -83,8 +85,8 @@ impl Handler for Caller {
 }
 
 impl Caller {
-    async fn call(&self, messages: &[Row], tx: &Transaction, is_announced: bool) -> Output {
-        let mut handling = pin!(catch_panic((self.handler)(messages, tx)));
+    async fn call(&self, messages: &[Row], task: Option<&Task<'_>>, tx: &Transaction, is_announced: bool) -> Output {
+        let mut handling = pin!(catch_panic((self.handler)(messages, task, tx)));
         let mut handling = poll_fn(|context| {
             self.control.is_in_handler.set(true);
             let poll = handling.as_mut().poll(context);
@@ -98,7 +100,7 @@ impl Caller {
             self.connection.announce(&self.policy.queue, messages);
         }
         let timeout = self.timeout;
-        let handled = unless(self.connection.core.host.timer.sleep(timeout), handling).await;
+        let handled = unless(self.connection.timeout(timeout), handling).await;
         handled.unwrap_or_else(|| Err(format!("The handler took longer than `handler_timeout`, {timeout} ms.").into()))
     }
 

@@ -1,16 +1,18 @@
 //! [`Worker`]: the handle of a running activation.
 
+use std::cell::OnceCell;
 use std::fmt;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 use futures_util::{FutureExt, StreamExt};
 
-use super::caller::{Caller, Control};
+use super::caller::{Caller, Control, RowHandler};
 use crate::activation::{Activation, Settings};
 use crate::base::ErrorCode;
 use crate::client::connection::{Connection, SharedTask};
 use crate::client::error::{ClientError, Result};
+use crate::client::handler::RetryPolicy;
 use crate::client::platform;
 use crate::client::signals::unless;
 use crate::model::RowFilter;
@@ -50,13 +52,31 @@ pub struct Drained {
 }
 
 impl Worker {
-    pub(super) fn start(settings: Settings, caller: Caller) -> Self {
-        let connection = Rc::clone(&caller.connection);
-        let control = Rc::clone(&caller.control);
-        let policy = Rc::clone(&caller.policy);
+    /// `timeout` is that of each call of `handler`, in milliseconds.
+    pub(in crate::client) fn start(
+        connection: &Rc<Connection>,
+        settings: Settings,
+        timeout: f64,
+        handler: RowHandler,
+    ) -> Self {
+        let connection = Rc::clone(connection);
+        let control = Rc::<Control>::default();
         let queue = Rc::clone(&settings.queue);
+        let policy = Rc::new(RetryPolicy {
+            broker: Rc::clone(&connection.core.host.name),
+            queue: Rc::clone(&queue),
+            policy: settings.policy.clone(),
+            backoffs: OnceCell::new(),
+        });
+        let caller = Caller {
+            connection: Rc::clone(&connection),
+            policy: Rc::clone(&policy),
+            timeout,
+            handler,
+            control: Rc::clone(&control),
+        };
         // A test can name the time of each retry.
-        let random: fn() -> f64 = if connection.has_test_clock { || 0.0 } else { platform::random };
+        let random: fn() -> f64 = if connection.test_clock.is_some() { || 0.0 } else { platform::random };
         let activation = Activation::new(connection.clone(), settings, Box::new(caller), random);
         policy.backoffs.get_or_init(|| Rc::downgrade(&activation.backoffs));
         let (finish, finished) = oneshot::channel();

@@ -3,20 +3,19 @@
 mod caller;
 mod handle;
 
-use std::cell::OnceCell;
 use std::marker::PhantomData;
 use std::rc::Rc;
 use std::time::Duration;
 
 use serde::Serialize;
 
-use self::caller::{Caller, RowHandler};
+pub(super) use self::caller::RowHandler;
 pub use self::handle::{Drained, Worker};
 use super::body::encode;
 use super::connection::Connection;
 use super::contract::Untyped;
 use super::error::Result;
-use super::handler::{HandlerError, HandlerOutput, RetryPolicy};
+use super::handler::{HandlerError, HandlerOutput};
 use super::message::{Message, Read};
 use super::own_contracts::OwnContracts;
 use super::time::millis;
@@ -179,7 +178,7 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
         let handler = Rc::new(handler);
         let Self { connection, contracts, read, settings, timeout, .. } = self;
         // Without its types, so that the caller is compiled once.
-        let handler: RowHandler = Box::new(move |rows, tx| {
+        let handler: RowHandler = Box::new(move |rows, _, tx| {
             let handler = Rc::clone(&handler);
             let contracts = Rc::clone(&contracts);
             Box::pin(async move {
@@ -194,14 +193,7 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
                 handler(messages, tx).await
             })
         });
-        let policy = Rc::new(RetryPolicy {
-            broker: Rc::clone(&connection.core.host.name),
-            queue: Rc::clone(&settings.queue),
-            policy: settings.policy.clone(),
-            backoffs: OnceCell::new(),
-        });
-        let caller = Caller { connection, policy, timeout, handler, control: Rc::default() };
-        Worker::start(settings, caller)
+        Worker::start(&connection, settings, timeout, handler)
     }
 }
 

@@ -1,0 +1,160 @@
+//! The steps and options of a saga.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::Saga;
+use super::context::{StepContext, StepName, UndoContext};
+use super::driver::{self, Function, Step};
+use super::run::{Results, read_input};
+use crate::activation::Settings;
+use crate::base::{Body, Error};
+use crate::client::body::encode;
+use crate::client::connection::Connection;
+use crate::client::error::Result;
+use crate::client::handle::Client;
+use crate::client::handler::HandlerError;
+use crate::client::scope::Scope;
+use crate::client::time::millis;
+use crate::client::worker::Worker;
+use crate::model::saga::{Plan, PlannedStep};
+use crate::model::{PendingFilter, PendingState};
+use crate::runtime::call::Call;
+use crate::verbs::Verb;
+
+impl Client {
+    /// The saga `name`, whose runs have inputs of type `I`. Add its steps, and await it at every start of the app: that
+    /// defines the saga, and starts working on its runs in this tab.
+    pub fn saga<I>(&self, name: impl Into<String>) -> SagaBuilder<I> {
+        SagaBuilder {
+            connection: Rc::clone(&self.connection),
+            name: name.into().into(),
+            steps: Vec::new(),
+            keep: None,
+            max_readers: None,
+            types: PhantomData,
+        }
+    }
+}
+
+/// The steps and options of a [`Saga`]. `Last` is the [`StepName`] of the step that was added last.
+///
+/// | A step or an undo returns | The run |
+/// |---|---|
+/// | `Ok` | Goes on |
+/// | [`HandlerError::give_up`] | Undoes the earlier steps. After an undo, it is [stuck](crate::client::RunState::Stuck) |
+/// | Any other error, as with `?` | Calls it again without limit. The wait doubles from a second to a minute |
+///
+/// Where panics unwind, a panic is such an error too.
+///
+/// A run keeps the list of steps that it was started with. If this release lacks the next one, or can't deserialize the
+/// input or an earlier result, the run waits for a release that can go on.
+///
+/// # Errors
+/// `InvalidArgument` for no steps, a repeated name or a duration of zero; `DefinitionConflict` if an ordinary queue has the name.
+#[must_use = "it does nothing until it is awaited"]
+pub struct SagaBuilder<I, Last = ()> {
+    connection: Rc<Connection>,
+    name: Rc<str>,
+    steps: Vec<Step>,
+    keep: Option<f64>,
+    max_readers: Option<u32>,
+    types: PhantomData<fn(I) -> Last>,
+}
+
+awaitable!(SagaBuilder<I, Last> => Saga<I>);
+
+impl<I, Last> SagaBuilder<I, Last> {
+    /// Adds a step, which runs after those before it. `name` is a text of 1 to 128 characters, or a [`StepName`] by which
+    /// later steps read the result. If the result can't be serialized, the run undoes this step and the earlier ones.
+    pub fn step<R: Serialize + DeserializeOwned + 'static>(
+        self,
+        name: impl Into<StepName<R>>,
+        run: impl AsyncFn(I, &StepContext) -> Result<R, HandlerError> + 'static,
+    ) -> SagaBuilder<I, StepName<R>>
+    where
+        I: DeserializeOwned + 'static,
+    {
+        let run = Rc::new(run);
+        let run: Function = Box::new(move |task, context| {
+            let run = Rc::clone(&run);
+            let input = read_input(task.run)?;
+            Ok(async move { encode(&run(input, &context).await?).map_err(HandlerError::unstorable) }.boxed_local())
+        });
+        let check_result = |results: &Results, name: &str| results.get::<R>(name).map(drop);
+        let Self { connection, name: saga, mut steps, keep, max_readers, .. } = self;
+        steps.push(Step { name: name.into().as_str(), run, undo: None, timeout: f64::INFINITY, check_result });
+        SagaBuilder { connection, name: saga, steps, keep, max_readers, types: PhantomData }
+    }
+
+    /// How long an ended run is remembered, so that its id can't start another. The default is 30 days.
+    pub fn keep(mut self, time: Duration) -> Self {
+        self.keep = Some(millis(time));
+        self
+    }
+
+    /// How many runs this tab works on at once. The default is 16, and the minimum is 1.
+    pub fn max_readers(mut self, readers: usize) -> Self {
+        self.max_readers = Some(readers.max(1).try_into().unwrap_or(u32::MAX));
+        self
+    }
+
+    async fn run(self) -> Result<Saga<I>> {
+        let Self { connection, name, steps, keep, max_readers, .. } = self;
+        if let Some(step) = steps.iter().find(|step| step.timeout <= 0.0) {
+            return Err(Error::invalid_argument("timeout", &format!("of the step \"{}\" is zero", step.name)).into());
+        }
+        let planned = steps.iter().map(|step| PlannedStep { name: step.name.into(), has_undo: step.undo.is_some() });
+        let plan = Plan { steps: planned.collect(), deadline: None, keep };
+        Scope::new(&connection, None).call(Call::Verb(Verb::DefineSaga(Rc::clone(&name), plan.clone()))).await?;
+
+        // This release may have a step that a run waits for.
+        let queue = Rc::clone(&name);
+        let retrying = Some(PendingState::Retrying);
+        connection.run(async move |broker| broker.retry_now(&queue, &PendingFilter::default(), retrying).await).await?;
+
+        let settings = Settings::of_saga(Rc::clone(&name), plan.steps.clone(), max_readers);
+        let worker = Worker::start(&connection, settings, f64::INFINITY, driver::handler(&connection, &name, steps));
+        worker.clone().detach();
+        Ok(Saga { connection, name, plan: Rc::new(plan), worker, input: PhantomData })
+    }
+}
+
+impl<I: DeserializeOwned + 'static, R: DeserializeOwned + 'static> SagaBuilder<I, StepName<R>> {
+    /// Takes back the step that was added last. It is also called if that step got no answer, and so may have taken effect.
+    /// What it returns in `Ok` is ignored.
+    pub fn undo<T>(mut self, undo: impl AsyncFn(I, &UndoContext<R>) -> Result<T, HandlerError> + 'static) -> Self {
+        let undo = Rc::new(undo);
+        let undo: Function = Box::new(move |task, context| {
+            let undo = Rc::clone(&undo);
+            let input = read_input(task.run)?;
+            let context = UndoContext::new(task, context)?;
+            Ok(async move { undo(input, &context).await.map(|_| Body::none()) }.boxed_local())
+        });
+        if let Some(last) = self.steps.last_mut() {
+            last.undo = Some(undo);
+        }
+        self
+    }
+
+    /// Limits each attempt at the step that was added last, and at its undo. After this time its future is dropped, and
+    /// the attempt counts as one without an answer. By default there is no limit.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        if let Some(last) = self.steps.last_mut() {
+            last.timeout = millis(timeout);
+        }
+        self
+    }
+}
+
+impl<I, Last> fmt::Debug for SagaBuilder<I, Last> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SagaBuilder").field("name", &self.name).finish_non_exhaustive()
+    }
+}

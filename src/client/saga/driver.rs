@@ -1,0 +1,90 @@
+//! Calls the function that the engine names.
+
+use std::rc::Rc;
+
+use futures_util::future::LocalBoxFuture;
+
+use super::context::StepContext;
+use super::run::Results;
+use crate::activation::Task;
+use crate::base::{Body, Error};
+use crate::client::connection::{Connection, in_task};
+use crate::client::error::Result;
+use crate::client::handler::HandlerError;
+use crate::client::signals::unless;
+use crate::client::transaction::Transaction;
+use crate::client::worker::RowHandler;
+use crate::model::saga::result_subject;
+
+/// A call that has its arguments, and has not begun.
+type Attempt = LocalBoxFuture<'static, Result<Body, HandlerError>>;
+/// A step or an undo without its types. It fails if the arguments can't be deserialized.
+pub(super) type Function = Box<dyn Fn(&Task<'_>, StepContext) -> Result<Attempt>>;
+
+pub(super) struct Step {
+    pub(super) name: &'static str,
+    pub(super) run: Function,
+    pub(super) undo: Option<Function>,
+    /// In milliseconds.
+    pub(super) timeout: f64,
+    /// Fails if the result with this name does not have the step's type.
+    pub(super) check_result: fn(&Results, &str) -> Result<()>,
+}
+
+struct Driver {
+    connection: Rc<Connection>,
+    saga: Rc<str>,
+    steps: Vec<Step>,
+}
+
+pub(super) fn handler(connection: &Rc<Connection>, saga: &Rc<str>, steps: Vec<Step>) -> RowHandler {
+    let driver = Rc::new(Driver { connection: Rc::clone(connection), saga: Rc::clone(saga), steps });
+    Box::new(move |_, task, tx| {
+        let driver = Rc::clone(&driver);
+        Box::pin(async move {
+            let task = task.ok_or_else(|| Error::internal("the handler of a saga gets a task"))?;
+            driver.call(task, tx).await.map(Ok)
+        })
+    })
+}
+
+impl Driver {
+    async fn call(&self, task: &Task<'_>, tx: &Transaction) -> Result<Body, HandlerError> {
+        let (attempt, timeout) = self.prepare(task, tx).map_err(HandlerError::uncalled)?;
+        let attempt = unless(self.notice_abandon(&task.run.id, tx), attempt);
+        let answer = unless(self.connection.timeout(timeout), attempt).await.flatten();
+        answer.unwrap_or_else(|| Err(format!("The step has had no answer within {timeout} ms.").into()))
+    }
+
+    /// The attempt, and its timeout.
+    fn prepare(&self, task: &Task<'_>, tx: &Transaction) -> Result<(Attempt, f64)> {
+        let context = StepContext::new(task, tx);
+        for earlier in task.run.history.plan.steps.iter().take_while(|planned| planned.name != *task.step) {
+            if let Some(step) = self.step(&earlier.name) {
+                (step.check_result)(&context.results, step.name)?;
+            }
+        }
+        let unknown = || Error::internal("the engine names only functions that this release has");
+        let step = self.step(task.step).ok_or_else(unknown)?;
+        let function = if task.is_undo { step.undo.as_ref().ok_or_else(unknown)? } else { &step.run };
+        Ok((function(task, context)?, step.timeout))
+    }
+
+    fn step(&self, name: &str) -> Option<&Step> {
+        self.steps.iter().find(|step| step.name == name)
+    }
+
+    /// Never resolves. Once any tab has abandoned the run, the check rolls `tx` back, and the worker drops the attempt.
+    async fn notice_abandon(&self, id: &str, tx: &Transaction) {
+        let listen = || self.connection.signals.changes.listen(&self.saga, Some(result_subject(id)), None);
+        let mut ended = listen();
+        loop {
+            // The connection outlives the listener, so the result is never an error.
+            let _ = ended.await;
+            ended = listen();
+            let engine = Rc::clone(&tx.engine);
+            // If the check fails, the commit of an abandoned run is still refused.
+            let _ = in_task(async move { engine.check_received().await }).await;
+        }
+    }
+}

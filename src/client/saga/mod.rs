@@ -1,0 +1,180 @@
+//! Sagas. `model::saga` decides what a run does next, and `activation` names the function to call. This only converts types.
+
+mod builder;
+mod context;
+mod driver;
+mod run;
+mod views;
+
+use std::fmt::{self, Display};
+use std::marker::PhantomData;
+use std::rc::Rc;
+use std::time::SystemTime;
+
+use serde::Serialize;
+
+pub use self::builder::SagaBuilder;
+pub use self::context::{StepContext, StepName, UndoContext};
+pub use self::run::{Run, RunEvent, RunOutcome};
+pub use self::views::RunFilter;
+use super::body::encode;
+use super::connection::Connection;
+use super::error::Result;
+use super::scope::Scope;
+use super::time::instant;
+use super::transaction::Transaction;
+use super::worker::Worker;
+use crate::base::Body;
+use crate::model::saga::Plan;
+use crate::runtime::call::Call;
+use crate::verbs::saga::{ChangeRun, RunAction};
+use crate::verbs::{Answer, Verb};
+
+/// Steps that are either all done, or undone in reverse order. Each run has an id and an input of type `I`. See
+/// [`Client::saga`](super::Client::saga).
+///
+/// This tab works on the runs until [`stop`](Self::stop) is called or the client closes. Like a
+/// [detached](Worker::detach) worker, it goes on when the handle is dropped, so no run is left half done.
+///
+/// ```ignore-wasm32
+/// # use pocket_broker::prelude::*;
+/// # async fn post(_: &str, _: &str) -> Result<u32, HandlerError> { Ok(7) }
+/// # pocket_broker::testing::block_on(async {
+/// # let client = Client::builder("shop").in_memory().open().await?;
+/// const CHARGE: StepName<u32> = StepName::new("charge");
+///
+/// let checkout = client.saga::<String>("checkout")
+///     .step(CHARGE, async |_, step| post("/charge", &step.idempotency_key).await)
+///     .undo(async |_, step| post(&format!("/refund/{}", step.run_key), &step.idempotency_key).await)
+///     .step("ship", async |_, step| post(&format!("/ship/{}", step.result(CHARGE)?), &step.idempotency_key).await)
+///     .await?;
+///
+/// checkout.start("order-1", &"soup".into()).await?;
+/// let run = checkout.result("order-1").await?;
+/// assert_eq!((run.state, run.result(CHARGE)?), (RunState::Done, 7));
+/// # Ok::<_, ClientError>(()) }).unwrap();
+/// ```
+///
+/// An id is stored as its text, so `7` and `"7"` are the same. It has 1 to 1 024 characters. JavaScript's `saga` of the same
+/// name shares the runs, and sees inputs and results as it sees the bodies of a [`Queue`](super::Queue).
+pub struct Saga<I> {
+    connection: Rc<Connection>,
+    name: Rc<str>,
+    plan: Rc<Plan>,
+    worker: Worker,
+    input: PhantomData<fn(I) -> I>,
+}
+
+impl<I> Saga<I> {
+    /// The saga's name, which is also that of its queue.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Stores a run. Awaiting this gives false, and changes nothing, if the id has one.
+    pub fn start(&self, id: impl Display, input: &I) -> StartRun
+    where
+        I: Serialize,
+    {
+        StartRun::new(Scope::new(&self.connection, None), self, id, input)
+    }
+
+    /// Makes a running run compensate, after the attempt that is under way. Returns false for any other.
+    pub async fn cancel(&self, id: impl Display) -> Result<bool> {
+        self.change(id, RunAction::Cancel).await
+    }
+
+    /// Ends a run's wait for its next attempt, or tries a stuck undo again. Returns false if it neither waits nor is stuck.
+    pub async fn retry(&self, id: impl Display) -> Result<bool> {
+        self.change(id, RunAction::Retry).await
+    }
+
+    /// Ends a run where it stands, and undoes nothing more. The future of an attempt that is under way is dropped, in any
+    /// tab. Returns false if the run has ended or is unknown.
+    pub async fn abandon(&self, id: impl Display) -> Result<bool> {
+        self.change(id, RunAction::Abandon).await
+    }
+
+    /// Takes no more steps in this tab, and waits for those that are under way. In one of its own steps it returns at once.
+    /// The other calls keep working.
+    pub async fn stop(&self) {
+        self.worker.clone().stop().await;
+    }
+
+    async fn change(&self, id: impl Display, action: RunAction) -> Result<bool> {
+        let change = ChangeRun { saga: Rc::clone(&self.name), id: id.to_string().into(), action };
+        change_run(&Scope::new(&self.connection, None), change).await
+    }
+}
+
+async fn change_run(scope: &Scope, change: ChangeRun) -> Result<bool> {
+    Ok(matches!(scope.call(Call::Verb(Verb::ChangeRun(change))).await?, Answer::Was(true)))
+}
+
+/// A new run of a [`Saga`]. Awaiting it stores the run, and gives false if its id has one already.
+///
+/// # Errors
+/// `InvalidArgument`, `QuotaExceeded`; `NotCloneable` if the input can't be serialized.
+#[derive(Debug)]
+#[must_use = "it does nothing until it is awaited"]
+pub struct StartRun {
+    scope: Scope,
+    saga: Rc<str>,
+    id: Rc<str>,
+    plan: Plan,
+    input: Result<Body>,
+}
+
+awaitable!(StartRun => bool);
+
+impl StartRun {
+    fn new<I: Serialize>(scope: Scope, saga: &Saga<I>, id: impl Display, input: &I) -> Self {
+        let id = id.to_string().into();
+        Self { scope, saga: Rc::clone(&saga.name), id, plan: Plan::clone(&saga.plan), input: encode(input) }
+    }
+
+    /// If the run is not done by then, it compensates. Undos have no deadline. See [`Client::now`](super::Client::now).
+    pub fn deadline(mut self, time: SystemTime) -> Self {
+        self.plan.deadline = Some(instant(time));
+        self
+    }
+
+    async fn run(self) -> Result<bool> {
+        let Self { scope, saga, id, plan, input } = self;
+        change_run(&scope, ChangeRun { saga, id, action: RunAction::Start(plan, input?) }).await
+    }
+}
+
+impl Transaction {
+    /// [`Saga::start`] in this transaction. If the id is started outside a transaction before the commit, that fails with
+    /// `Conflict`.
+    pub fn start<I: Serialize>(&self, saga: &Saga<I>, id: impl Display, input: &I) -> StartRun {
+        StartRun::new(Scope::new(&saga.connection, Some(&self.engine)), saga, id, input)
+    }
+}
+
+impl<I> Clone for Saga<I> {
+    fn clone(&self) -> Self {
+        Self {
+            connection: Rc::clone(&self.connection),
+            name: Rc::clone(&self.name),
+            plan: Rc::clone(&self.plan),
+            worker: self.worker.clone(),
+            input: PhantomData,
+        }
+    }
+}
+
+impl<I> PartialEq for Saga<I> {
+    fn eq(&self, other: &Self) -> bool {
+        self.connection == other.connection && self.name == other.name
+    }
+}
+
+impl<I> Eq for Saga<I> {}
+
+impl<I> fmt::Debug for Saga<I> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Saga").field(&self.name).finish()
+    }
+}
