@@ -100,6 +100,12 @@ impl Client {
         let _ = close.await;
     }
 
+    /// The untyped broker, for the tests of this crate.
+    #[cfg(feature = "engine")]
+    pub fn engine(&self) -> &crate::broker::Broker {
+        &self.connection
+    }
+
     /// Deletes the database `name` with all its messages. The clients that have it open close, in every tab.
     ///
     /// A browser can't take back a deletion. So while another tab is frozen or hangs with the database open, this waits

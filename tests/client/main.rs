@@ -38,7 +38,8 @@ mod outbox;
 mod queues;
 mod reader_cases;
 mod remote;
-mod saga;
+#[cfg(not(target_arch = "wasm32"))]
+mod sagas;
 mod slow_fakes;
 #[cfg(not(target_arch = "wasm32"))]
 mod tabs;

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::Saga;
 use super::run::Run;
-use crate::base::{Error, ErrorCode};
+use crate::base::ErrorCode;
 use crate::client::connection::{Connection, RECHECK};
 use crate::client::error::{ClientError, Result};
 use crate::client::list::List;
@@ -16,6 +16,7 @@ use crate::client::live::{Live, Source};
 use crate::client::platform;
 use crate::features::views::{Page, QueryResult, View, runs};
 use crate::model::saga::{RunState, SagaRun, result_subject};
+use crate::runtime::call::unexpected;
 
 /// The filters of [`Saga::list`].
 #[derive(Clone, Debug, Default)]
@@ -95,7 +96,7 @@ fn list<T: 'static>(
     let mut list = List::new(connection, async move |broker, RunFilter(filter), position, extent| {
         match broker.see(&View::Runs(Rc::clone(&saga), filter), position, extent).await? {
             QueryResult::Runs(Page { rows, next }) => Ok(Page { rows: rows.iter().map(convert).collect(), next }),
-            _ => Err(Error::internal("the view of runs gives runs").into()),
+            _ => Err(unexpected().into()),
         }
     });
     list.filter = filter;

@@ -1,0 +1,140 @@
+//! What the typed API gives a step, an undo and a reader of runs.
+
+use futures_util::FutureExt;
+use futures_util::future::join;
+
+use super::support::*;
+
+const DOUBLE: StepName<u32> = StepName::new("double");
+const DESCRIBE: StepName<String> = StepName::new("describe");
+
+#[apply(scenario)]
+async fn a_step_and_a_run_have_the_input_and_the_results(world: &World) -> Result<()> {
+    let saga = world.tab().await?.saga::<u32>("sums");
+    let saga = saga
+        .step(DOUBLE, async |number, _| Ok(2 * number))
+        .step(DESCRIBE, async |number, step| Ok(format!("{}: {number}, {}", step.id, step.result(DOUBLE)?)))
+        .await?;
+    let now = world.clock.now();
+    saga.start("one", &21).deadline(now + HOUR).await?;
+    let run = saga.result("one").await?;
+    assert_eq!((run.result(DOUBLE)?, run.result(DESCRIBE)?), (42, "one: 21, 42".into()));
+    assert_eq!((run.started_at, run.ended_at, run.deadline), (now, Some(now), Some(now + HOUR)));
+    assert_eq!(run.result(StepName::<()>::new("other")).unwrap_err().code(), ErrorCode::InvalidState);
+    assert_eq!(story(&run), "Done: double Done, describe Done");
+    assert_eq!((run.input, run.step, run.last_error), (Ok(21), None, None));
+    assert_eq!(run.steps, ["double", "describe"]);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn an_undo_has_its_steps_key_and_its_result_unless_that_could_not_be_stored(world: &World) -> Result<()> {
+    #[derive(Serialize, Deserialize)]
+    enum Receipt {
+        Stored,
+        #[serde(skip_serializing)]
+        Unstorable,
+    }
+    let calls = Log::default();
+    let [on_step, on_undo] = [calls.writer(), calls.writer()];
+    let saga = world.tab().await?.saga::<bool>("trip");
+    let saga = saga
+        .step("charge", async move |is_storable, step| {
+            on_step((step.idempotency_key.clone(), None));
+            Ok(if is_storable { Receipt::Stored } else { Receipt::Unstorable })
+        })
+        .undo(async move |_, step| {
+            on_undo((step.run_key.clone(), Some(step.result.is_some())));
+            Ok(())
+        })
+        .step("ship", async |_, _| Err::<(), _>(HandlerError::give_up("refused")))
+        .await?;
+    for is_storable in [true, false] {
+        saga.start(is_storable, &is_storable).await?;
+        assert_eq!(saga.result(is_storable).await?.state, RunState::Undone);
+        let [step, undo] = calls.take().try_into().unwrap();
+        assert_eq!(undo, (step.0, Some(is_storable)));
+    }
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn a_steps_transaction_commits_only_if_it_succeeds(world: &World) -> Result<()> {
+    let tab = world.tab().await?;
+    let notes = tab.queue::<String>("notes").await?;
+    let queue = notes.clone();
+    let saga = tab.saga::<()>("trip").step("note", async move |(), step| {
+        let id = step.tx.enqueue(&queue, &step.id).await?;
+        match &*step.id {
+            "refused" => Err(HandlerError::give_up("refused")),
+            // An ordinary worker would not retry this `ClientError`.
+            "failed" => Ok(step.tx.fail(id, "only a worker can")?),
+            _ => Ok(()),
+        }
+    });
+    let saga = saga.await?;
+    for id in ["refused", "failed", "done"] {
+        saga.start(id, &()).await?;
+    }
+    world.clock.advance(secs(600)).await;
+    let states = Vec::from_iter(saga.list().await?.iter().map(|run| run.state));
+    assert_eq!(states, [RunState::Undone, RunState::Running, RunState::Done]);
+    assert_eq!(Vec::from_iter(notes.pending().await?.into_iter().map(|note| note.body.unwrap())), ["done"]);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn a_start_is_part_of_its_transaction(world: &World) -> Result<()> {
+    let tab = world.tab().await?;
+    let saga = world.steps(&tab, &["a"]).await?;
+    assert!(tab.begin()?.start(&saga, "rolled back", &()).await?);
+    let tx = tab.begin()?;
+    assert_eq!([tx.start(&saga, 1, &()).await?, tx.start(&saga, 1, &()).await?], [true, false]);
+    assert!(world.calls_after(0).await.is_empty());
+    tx.commit().await?;
+    assert_eq!(world.calls_after(0).await, ["a"]);
+
+    let tx = tab.begin()?;
+    assert!(tx.start(&saga, 2, &()).await? && saga.start(2, &()).await?);
+    assert_eq!(tx.commit().await.unwrap_err().code(), ErrorCode::Conflict);
+    assert_eq!(saga.list().await?.len(), 2);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn a_run_goes_on_after_all_handles_are_dropped(world: &World) -> Result<()> {
+    world.server.answer_after("a", secs(1), Answer::Accept);
+    world.saga().await?.start(1, &()).await?;
+    assert_eq!(world.calls_after(1).await, ["a", "b", "c"]);
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn result_and_the_live_views_follow_the_work_of_another_tab(world: &World) -> Result<()> {
+    let tab = world.tab().await?;
+    let saga = world.steps(&tab, &["a", "b"]).await?;
+    saga.stop().await;
+    world.saga().await?;
+    world.server.answer_after("b", secs(1), Answer::Refuse);
+    world.server.answer("undo a", Answer::Refuse);
+    let mut one = saga.watch(1);
+    let mut stuck = saga.watch_list(RunState::Stuck);
+    assert_eq!((one.next().await.unwrap()?, stuck.next().await.unwrap()?), (None, vec![]));
+
+    saga.start(1, &()).await?;
+    assert_eq!(story(&one.next().await.unwrap()?.unwrap()), "Running: a Done");
+    let mut result = Box::pin(saga.result(1));
+    assert!((&mut result).now_or_never().is_none());
+    world.clock.advance(secs(1)).await;
+    // By the notification, and not by the poll that backs it up.
+    let run = std::iter::repeat_with(|| (&mut result).now_or_never()).take(10).flatten().next().unwrap()?;
+    assert_eq!(run.state, RunState::Stuck);
+    assert_eq!(one.next().await.unwrap()?, Some(run.clone()));
+    assert_eq!(stuck.next().await.unwrap()?, [run]);
+
+    saga.start(2, &()).await?;
+    let (result, ()) = join(saga.result(2), tab.close()).await;
+    assert_eq!(result.unwrap_err().code(), ErrorCode::Closed);
+    assert!(one.next().await.is_none());
+    Ok(())
+}
