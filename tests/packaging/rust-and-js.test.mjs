@@ -1,4 +1,4 @@
-// examples/rust-and-js: the crate and the npm package as the two ends of a remote conversation.
+// examples/rust-and-js: the crate and the npm package as the two ends of a remote conversation, and on one saga.
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { test } from "node:test";
@@ -30,3 +30,63 @@ test("a Rust app and a JavaScript app converse, and each acknowledges the other"
   });
   page.check();
 });
+
+for (const languages of [
+  ["Rust", "JavaScript"],
+  ["JavaScript", "Rust"],
+]) {
+  test(`${languages[0]} starts a saga's runs, and ${languages[1]} finishes them`, { timeout: 120_000 }, async (t) => {
+    const url = await host(t, folder, { mounts: { "/pkg/": (await packed()).root } });
+    const page = await open(t, url, { allow: [/Error: Offline/] });
+    await outputOf(page);
+    const { states, calls } = await page.evaluate(async ([first, second]) => {
+      const { Checkout } = await import("/dist/rust_and_js.js");
+      const { openCheckout } = await import("/checkout.js");
+      const opening = { Rust: (server) => Checkout.open(server), JavaScript: openCheckout };
+      const calls = [];
+      const server = (answer) => ({
+        async post(path, key, json) {
+          const body = JSON.parse(json);
+          calls.push({ path, key, body });
+          return JSON.stringify(answer(path, body));
+        },
+      });
+
+      // The first language charges, and gets no answer from the kitchen.
+      let onCook;
+      const starter = await opening[first](
+        server((path, { dish }) => {
+          if (path === "charge") return { number: 7 };
+          onCook(dish);
+          throw new Error("Offline");
+        }),
+      );
+      for (const dish of ["soup", "eel"]) {
+        await new Promise((resolve) => {
+          onCook = (cooked) => cooked === dish && resolve();
+          starter.start(dish, dish);
+        });
+      }
+      await starter.stop();
+
+      const finisher = await opening[second](server((_, { dish }) => (dish === "eel" ? null : { number: 8 })));
+      const states = [finisher.result("soup"), finisher.result("eel"), starter.result("soup"), starter.result("eel")];
+      return { states: await Promise.all(states), calls };
+    }, languages);
+
+    assert.deepEqual(states, ["done", "undone", "done", "undone"]);
+    const sent = (wanted) => calls.filter(({ path }) => path === wanted);
+    const [soup, eel, ...repeats] = sent("charge");
+    assert.deepEqual([soup.body, eel.body, repeats], [{ dish: "soup" }, { dish: "eel" }, []]);
+    for (const dish of ["soup", "eel"]) {
+      const attempts = sent("cook").filter(({ body }) => body.dish === dish);
+      assert.ok(attempts.length >= 2);
+      assert.deepEqual(attempts.at(-1), { path: "cook", key: attempts[0].key, body: { dish, paid: 7 } });
+    }
+    assert.deepEqual(
+      sent("refund").map(({ body }) => body),
+      [{ undoes: eel.key }],
+    );
+    page.check();
+  });
+}

@@ -1,6 +1,8 @@
 //! A counter that orders dishes from a JavaScript kitchen. Each has its own database, and they share only a channel.
 #![cfg(target_arch = "wasm32")]
 
+mod checkout;
+
 use pocket_broker::client::{Delivery, Envelope, MessageEnvelope, SendResult};
 use pocket_broker::prelude::*;
 use serde::{Deserialize, Serialize};
