@@ -51,7 +51,7 @@ impl Client {
 /// | [`HandlerError::give_up`] | Undoes the earlier steps. After an undo, it is [stuck](crate::client::RunState::Stuck) |
 /// | Any other error, as with `?` | Calls it again without limit. The wait doubles from a second to a minute |
 ///
-/// Where panics unwind, a panic is such an error too.
+/// [`HandlerError::retry_after`] chooses the wait. Where panics unwind, a panic is retried too.
 ///
 /// A run keeps the list of steps that it was started with. If this release lacks the next one, or can't deserialize the
 /// input or an earlier result, the run waits for a release that can go on.

@@ -23,7 +23,6 @@ async fn post(path: &str, _: &impl Serialize, step: &StepContext) -> Result<Rece
 
 const CHARGE: StepName<Receipt> = StepName::new("charge");
 
-#[rustfmt::skip]
 async fn closing(client: &Client) -> Result<Saga<Job>, ClientError> {
     client.saga::<Job>("closing")
         .step("parts", async |job, step| post("reserve", &job, step).await)

@@ -20,6 +20,8 @@ macro_rules! scenario {
 mod api;
 mod cancels;
 mod costs;
+// The manual quotes its layout.
+#[rustfmt::skip]
 mod example;
 mod guards;
 mod outcomes;

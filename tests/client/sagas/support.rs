@@ -92,9 +92,11 @@ impl World {
     }
 
     fn add<Last>(&self, saga: SagaBuilder<(), Last>, name: &'static str) -> Builder {
-        let (server, clock) = (Rc::clone(&self.server), self.clock.clone());
+        let server = Rc::clone(&self.server);
+        let clock = self.clock.clone();
         let saga = saga.step(name, async move |(), step| server.call(&clock, name, step).await);
-        let (server, clock) = (Rc::clone(&self.server), self.clock.clone());
+        let server = Rc::clone(&self.server);
+        let clock = self.clock.clone();
         saga.undo(async move |(), step| server.call(&clock, &format!("undo {name}"), step).await)
     }
 
