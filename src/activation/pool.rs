@@ -14,6 +14,7 @@ use super::{Handler, Settings, SharedBroker};
 use crate::base::{Error, ErrorCode, Notifier, Result, doubled};
 use crate::model::{Notification, Thrown};
 use crate::runtime::core::Observer;
+use crate::runtime::transaction::Transaction;
 use crate::verbs::ReceiveOptions;
 
 /// A queue that is off is checked this often, because a notification can be lost. All times are in milliseconds.
@@ -46,6 +47,8 @@ pub(crate) struct Activation {
     is_woken: Cell<bool>,
     woken: Notifier,
     pub(super) stopping: Notifier,
+    /// The attempts whose steps are running, each with the [subject](crate::model::saga::result_subject) of its run's end.
+    pub(super) steps: RefCell<Vec<(Rc<str>, Rc<Transaction>)>>,
     /// The calls of `idle` that have no answer yet, oldest first.
     idlers: RefCell<Vec<Idler>>,
 }
@@ -87,6 +90,7 @@ impl Activation {
                 is_woken: Cell::new(false),
                 woken: Notifier::default(),
                 stopping: Notifier::default(),
+                steps: RefCell::default(),
                 idlers: RefCell::default(),
             }
         })
@@ -280,9 +284,10 @@ impl Activation {
 }
 
 impl Observer for Activation {
-    fn notified(&self, Notification { queues, enqueued, .. }: &Notification) {
+    fn notified(&self, Notification { queues, enqueued, subjects, .. }: &Notification) {
         let is_enqueued = enqueued.contains(&self.settings.queue);
         if is_enqueued || queues.contains(&self.settings.queue) {
+            self.abort_abandoned(subjects);
             self.backlog.note(if is_enqueued { News::Work } else { News::Change });
             self.dispatch(Event::News(if is_enqueued || self.has_news() { News::Work } else { News::Change }));
         }

@@ -9,7 +9,8 @@ use std::rc::Rc;
 
 use super::{Activation, Call, Evidence, Failed, Handled, Policy, Settings, Verdict};
 use crate::base::{Decoded, Error, ErrorCode, Value};
-use crate::model::saga::{Event, EventKind, Next, PlannedStep, READERS, RunHistory, SagaRun};
+use crate::model::notification::Subjects;
+use crate::model::saga::{Event, EventKind, Next, PlannedStep, READERS, RunHistory, SagaRun, result_subject};
 use crate::model::{FailureKind, Finally, Recoverability, Thrown};
 use crate::verbs::Verb;
 use crate::verbs::saga::RecordStep;
@@ -80,15 +81,14 @@ impl Activation {
             let error = Error::new(ErrorCode::QuotaExceeded, "The storage is full, so no step of a saga can begin.");
             return uncalled(Verdict::Unseen(Some(Thrown::from(&error))));
         }
+        self.steps.borrow_mut().push((result_subject(&run.id), Rc::clone(&call.tx)));
         let mut handled = self.handler.handle(call, Some(task), None).await;
+        self.steps.borrow_mut().retain(|(_, tx)| !Rc::ptr_eq(tx, &call.tx));
         match &mut handled.result {
             Verdict::Done(_) => {
                 let kind = if is_undo { EventKind::Undone } else { EventKind::Done };
-                self.record(
-                    call,
-                    run,
-                    vec![Event { body: call.tx.take_result(), ..Event::new(kind, Some(step), None) }],
-                );
+                let event = Event { body: call.tx.take_result(), ..Event::new(kind, Some(step), None) };
+                self.record(call, run, vec![event]);
             }
             Verdict::Failed(failed) => match failed.failure.kind {
                 FailureKind::Unrecoverable if is_undo => failed.policy = Some(Policy::default()),
@@ -103,6 +103,16 @@ impl Activation {
             _ => {}
         }
         handled
+    }
+
+    /// Rolls back the attempts at runs that a commit has ended. If a check fails, the attempt's own commit is still refused.
+    pub(super) fn abort_abandoned(&self, subjects: &Subjects) {
+        for (subject, tx) in self.steps.borrow().iter() {
+            if subjects.names().is_none_or(|names| names.contains(subject)) {
+                let tx = Rc::clone(tx);
+                (self.broker.core.host.spawn)(Box::pin(async move { drop(tx.check_received().await) }));
+            }
+        }
     }
 
     /// Makes the commit add events to the run.

@@ -120,7 +120,7 @@ impl<I, Last> SagaBuilder<I, Last> {
         connection.run(async move |broker| broker.retry_now(&queue, &PendingFilter::default(), retrying).await).await?;
 
         let settings = Settings::of_saga(Rc::clone(&name), plan.steps.clone(), max_readers);
-        let worker = Worker::start(&connection, settings, f64::INFINITY, driver::handler(&connection, &name, steps));
+        let worker = Worker::start(&connection, settings, f64::INFINITY, driver::handler(&connection, steps));
         worker.clone().detach();
         Ok(Saga { connection, name, plan: Rc::new(plan), worker, input: PhantomData })
     }

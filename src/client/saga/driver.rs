@@ -8,13 +8,12 @@ use super::context::StepContext;
 use super::run::Results;
 use crate::activation::Task;
 use crate::base::{Body, Error};
-use crate::client::connection::{Connection, in_task};
+use crate::client::connection::Connection;
 use crate::client::error::Result;
 use crate::client::handler::HandlerError;
 use crate::client::signals::unless;
 use crate::client::transaction::Transaction;
 use crate::client::worker::RowHandler;
-use crate::model::saga::result_subject;
 
 /// A call that has its arguments, and has not begun.
 type Attempt = LocalBoxFuture<'static, Result<Body, HandlerError>>;
@@ -33,12 +32,11 @@ pub(super) struct Step {
 
 struct Driver {
     connection: Rc<Connection>,
-    saga: Rc<str>,
     steps: Vec<Step>,
 }
 
-pub(super) fn handler(connection: &Rc<Connection>, saga: &Rc<str>, steps: Vec<Step>) -> RowHandler {
-    let driver = Rc::new(Driver { connection: Rc::clone(connection), saga: Rc::clone(saga), steps });
+pub(super) fn handler(connection: &Rc<Connection>, steps: Vec<Step>) -> RowHandler {
+    let driver = Rc::new(Driver { connection: Rc::clone(connection), steps });
     Box::new(move |_, task, tx| {
         let driver = Rc::clone(&driver);
         Box::pin(async move {
@@ -51,8 +49,7 @@ pub(super) fn handler(connection: &Rc<Connection>, saga: &Rc<str>, steps: Vec<St
 impl Driver {
     async fn call(&self, task: &Task<'_>, tx: &Transaction) -> Result<Body, HandlerError> {
         let (attempt, timeout) = self.prepare(task, tx).map_err(HandlerError::uncalled)?;
-        let attempt = unless(self.notice_abandon(&task.run.id, tx), attempt);
-        let answer = unless(self.connection.timeout(timeout), attempt).await.flatten();
+        let answer = unless(self.connection.timeout(timeout), attempt).await;
         answer.unwrap_or_else(|| Err(format!("The step has had no answer within {timeout} ms.").into()))
     }
 
@@ -72,19 +69,5 @@ impl Driver {
 
     fn step(&self, name: &str) -> Option<&Step> {
         self.steps.iter().find(|step| step.name == name)
-    }
-
-    /// Never resolves. Once any tab has abandoned the run, the check rolls `tx` back, and the worker drops the attempt.
-    async fn notice_abandon(&self, id: &str, tx: &Transaction) {
-        let listen = || self.connection.signals.changes.listen(&self.saga, Some(result_subject(id)), None);
-        let mut ended = listen();
-        loop {
-            // The connection outlives the listener, so the result is never an error.
-            let _ = ended.await;
-            ended = listen();
-            let engine = Rc::clone(&tx.engine);
-            // If the check fails, the commit of an abandoned run is still refused.
-            let _ = in_task(async move { engine.check_received().await }).await;
-        }
     }
 }

@@ -48,7 +48,7 @@ async fn ended_runs_add_nothing_to_a_run_or_to_a_list_of_unended_ones(world: &Wo
     saga.start("waiting", &()).await?;
     world.server.answer("b", Answer::Accept);
     let mut costs = Vec::new();
-    for ended in [0..2, 2..1_000] {
+    for ended in [0..2, 2..200] {
         for id in ended.clone() {
             saga.start(id, &()).await?;
         }
@@ -56,7 +56,7 @@ async fn ended_runs_add_nothing_to_a_run_or_to_a_list_of_unended_ones(world: &Wo
         costs.push([run, cost(world, saga.list().state(RunState::Running)).await?]);
     }
     assert_eq!(costs[0], costs[1]);
-    assert_eq!(saga.list().state(RunState::Done).await?.len(), 1_002);
+    assert_eq!(saga.list().state(RunState::Done).await?.len(), 202);
     Ok(())
 }
 

@@ -75,10 +75,8 @@ export class Runs implements SagaRuns {
     return this.#change(id, "retry");
   }
 
-  async abandon(id: Key): Promise<boolean> {
-    const hasEnded = await this.#change(id, "abandon");
-    if (hasEnded) this.#core.hints.cancelled();
-    return hasEnded;
+  abandon(id: Key): Promise<boolean> {
+    return this.#change(id, "abandon");
   }
 
   async #page(filter: RunFilter, token: unknown, views: Views | undefined): Promise<Page<Run>> {
