@@ -1,6 +1,6 @@
 // @ts-check
 // The package, for the demo pages that need the engine from the start.
-export { openBroker, deleteBroker, isBrokerError, MessageStatus, SystemMessage, watch } from "../pkg/dist/index.js";
+export { openBroker, deleteBroker, isBrokerError, MessageStatus, saga, SystemMessage, UnrecoverableError, watch } from "../pkg/dist/index.js";
 export { httpTransport, replay, toStoredRequest } from "../pkg/dist/http.js";
 export { testClock } from "../pkg/dist/testing.js";
 

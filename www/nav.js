@@ -8,6 +8,7 @@ const PAGES = {
   "tabs.html": "Tabs",
   "later.html": "Delays",
   "orders.html": "Orders",
+  "trip.html": "Saga",
   "inspector.html": "Inspector",
   "bench.html": "Benchmarks",
 };

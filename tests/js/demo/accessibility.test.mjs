@@ -104,7 +104,7 @@ for (const width of [1280, 360]) {
   });
 }
 
-for (const path of ["index.html", "tabs.html", "later.html", "orders.html"]) {
+for (const path of ["index.html", "tabs.html", "later.html", "orders.html", "trip.html"]) {
   onPage(`${path} in use, and its link to the inspector`, async (page) => {
     await visit(page, path);
     const log = await page.$eval("#log", (list) => list.textContent);

@@ -1,0 +1,155 @@
+// @ts-check
+// Shows the runs, and the suppliers' switches and ledger. What a visitor has typed is put in as text.
+import { byId, cell, el, fillTable, keyed, setText } from "./dom.js";
+import { log } from "./view-log.js";
+import { counted, remaining, shortId } from "./words.js";
+
+/** @typedef {import("../pkg/dist/index.js").Run<import("./trip-saga.js").Trip, {}>} Run */
+/** @typedef {import("./trip-records.js").Entry} Entry */
+
+const ENDED_RUNS = 10;
+const ENTRIES = 50;
+
+/** @type {Record<string, string>} */
+const STEPS = { flight: "Flight", hotel: "Hotel", payment: "Payment" };
+const OUTCOMES = {
+  booked: "booked",
+  refused: "booking refused",
+  cancelled: "cancelled",
+  kept: "cancellation refused",
+  voided: "nothing to cancel",
+  repeated: "repeat, no change",
+};
+/** @type {Record<string, { label: string, applies: (run: Run) => boolean }>} */
+const ACTIONS = {
+  cancel: { label: "Cancel", applies: (run) => run.state === "running" },
+  retry: { label: "Retry", applies: (run) => run.state === "stuck" || untilRetry(run) > 0 },
+  abandon: { label: "Abandon", applies: (run) => run.endedAt === null },
+};
+
+/** @param {string} destination @param {string} id */
+export const tripName = (destination, id) => `${destination} (${shortId(id)})`;
+/** @param {Run} run */
+const nameOf = (run) => tripName(run.input.destination, run.id);
+/** @param {Run} run */
+const untilRetry = ({ retryAt }) => (retryAt ? retryAt.getTime() - Date.now() : 0);
+/** @param {Element} parent @param {string} selector */
+const part = (parent, selector) => /** @type {HTMLElement} */ (parent.querySelector(selector));
+
+/** The step that is being booked. After a cancel, `run.step` names an undo while that attempt finishes. @param {Run} run */
+function bookingStep({ state, step, steps, history, retryAt }) {
+  if (state === "running") return step;
+  if (state !== "compensating" || retryAt !== null || history.at(-1)?.outcome !== "cancelled") return null;
+  if (history.some((event) => event.step === step && event.outcome === "unanswered")) return null;
+  return steps.find((name) => !history.some((event) => event.step === name && event.outcome === "done")) ?? null;
+}
+
+/** @param {Run} run @param {string} step */
+function stepState(run, step) {
+  const booking = bookingStep(run);
+  if (step === booking) return "booking";
+  if (step === run.step && booking === null) {
+    if (run.state === "compensating") return "undoing";
+    if (run.state === "stuck") return "stuck";
+  }
+  const outcome = run.history.findLast((event) => event.step === step && event.outcome !== "abandoned")?.outcome;
+  if (outcome === "done") return "booked";
+  if (outcome === "refused" || outcome === "undone") return outcome;
+  if (outcome === "unanswered" || (run.state === "abandoned" && step === run.step)) return "unknown";
+  return run.state === "running" ? "waiting" : "skipped";
+}
+
+/** What the run waits for, or how it has ended. @param {Run} run */
+function status(run) {
+  if (run.state === "done") return "Everything is booked.";
+  if (run.state === "abandoned") return "What was booked stays booked.";
+  if (run.state === "stuck") return `${run.lastError} Waits for Retry or Abandon.`;
+  if (untilRetry(run) > 0) return `${run.lastError} Next attempt ${remaining(untilRetry(run))}.`;
+  if (run.state === "running") return `Waits for the ${run.step} to be confirmed.`;
+  const refusal = run.history.find((event) => event.outcome === "refused");
+  const cause = run.cause === "cancelled" ? "You cancelled the trip." : refusal?.error;
+  if (run.state === "undone") return `${cause} Nothing stays booked.`;
+  const booking = bookingStep(run);
+  if (booking !== null) return `${cause} Waits for the answer about the ${booking}.`;
+  return `${cause} Waits for the ${run.step ?? "trip"} to be undone.`;
+}
+
+/** @param {Run} run */
+function createRun(run) {
+  const name = nameOf(run);
+  const buttons = Object.entries(ACTIONS).map(([action, { label }]) =>
+    el("button", { type: "button", class: "small", "data-action": action, "aria-label": `${label}: ${name}` }, label),
+  );
+  const steps = run.steps.map((step) =>
+    el("li", { "data-step": step }, el("strong", {}, STEPS[step] ?? step), " ", el("span")),
+  );
+  const title = el("h3", { tabindex: "-1" }, run.input.destination, " ", el("code", {}, shortId(run.id)));
+  return el(
+    "li",
+    {},
+    el("div", { class: "run-head" }, title, el("p", { class: "run-actions" }, ...buttons)),
+    el("ol", { class: "run-steps" }, ...steps),
+    el("p", { class: "run-foot" }, el("span", { class: "chip" }), " ", el("span", { class: "run-status" })),
+  );
+}
+
+/** @param {HTMLElement} row @param {Run} run */
+function updateRun(row, run) {
+  if (row.dataset.state && row.dataset.state !== run.state)
+    log(`${nameOf(run)} is ${run.state}. ${status(run)}`, { kind: "note" });
+  row.dataset.state = run.state;
+  setText(part(row, ".chip"), run.state);
+  setText(part(row, ".run-status"), status(run));
+  for (const step of run.steps) {
+    const item = part(row, `[data-step="${step}"]`);
+    item.dataset.state = stepState(run, step);
+    setText(part(item, "span"), item.dataset.state);
+  }
+  // A button that does not apply keeps its place and the focus, so that no other comes under the pointer.
+  for (const [action, { applies }] of Object.entries(ACTIONS)) {
+    part(row, `[data-action="${action}"]`).setAttribute("aria-disabled", String(!applies(run)));
+  }
+  if (run.endedAt === null) return;
+  const actions = part(row, ".run-actions");
+  if (actions.contains(document.activeElement)) part(row, "h3").focus({ preventScroll: true });
+  actions.hidden = true;
+}
+
+/** Shows every run that has not ended, and those that ended last. @param {Run[]} runs oldest first */
+export function showRuns(runs) {
+  const ended = runs.filter((run) => run.endedAt !== null).sort((a, b) => Number(b.endedAt) - Number(a.endedAt));
+  const omitted = new Set(ended.slice(ENDED_RUNS));
+  const shown = runs.filter((run) => !omitted.has(run)).reverse();
+  keyed(byId("runs"), shown, { key: (run) => run.id, create: createRun, update: updateRun, rest: byId("trips") });
+  byId("no-runs").hidden = runs.length > 0;
+  setText(byId("runs-more"), omitted.size > 0 ? `Not shown: ${counted(omitted.size, "trip")} that ended earlier.` : "");
+}
+
+/** @param {Entry & { number: number }} entry */
+function createEntry({ number, supplier, destination, tripId, outcome }) {
+  return el(
+    "tr",
+    { role: "row", class: "fresh", "data-supplier": supplier, "data-outcome": outcome },
+    cell("t-number", String(number)),
+    cell("t-trip", destination, " ", el("code", {}, shortId(tripId))),
+    cell("t-step", STEPS[supplier] ?? supplier),
+    cell("t-outcome", OUTCOMES[outcome]),
+  );
+}
+
+/** @param {import("./trip-records.js").Records} records */
+export function showRecords({ switches, ledger }) {
+  for (const [id, value] of Object.entries(switches)) {
+    const select = /** @type {HTMLSelectElement} */ (byId(id));
+    // Only a stored change moves a switch: an older read would put back one that the visitor has just moved.
+    if (select.dataset.stored !== value) select.value = value;
+    select.dataset.stored = value;
+  }
+  const shown = ledger.map((entry, index) => ({ ...entry, number: index + 1 })).slice(-ENTRIES);
+  fillTable("ledger", shown.reverse(), {
+    key: ({ number, key }) => `${number} ${key}`,
+    create: createEntry,
+    update() {},
+  });
+  setText(byId("ledger-more"), ledger.length > ENTRIES ? `The newest ${ENTRIES} of ${ledger.length} entries.` : "");
+}

@@ -1,0 +1,143 @@
+// @ts-check
+// Opens the saga of the trips, and wires the controls.
+import { deleteBroker, openBroker } from "./broker.js";
+import { byId, setText } from "./dom.js";
+import { keepLooking } from "./live.js";
+import { changeRecords, onRecordsChanged, readRecords, resetRecords } from "./trip-records.js";
+import { openTrips } from "./trip-saga.js";
+import { showRecords, showRuns, tripName } from "./trip-view.js";
+import { log, logRefusal } from "./view-log.js";
+import { reason } from "./words.js";
+
+/** @typedef {import("./broker.js").Broker} Broker */
+/** @typedef {Awaited<ReturnType<typeof openTrips>>} Trips */
+
+const DATABASE = "pocket-broker-trip";
+const TICK = 250;
+
+/** For whoever waits for the page: "done" once it can be used. */
+const outcome = document.documentElement.dataset;
+
+/** By the second click of a double click, another button may lie under the pointer. @param {MouseEvent} event */
+function ignoreSecondClick(event) {
+  if (event.detail < 2 || !(/** @type {Element} */ (event.target).closest("button"))) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+/** @param {Trips} trips */
+function wireBooking(trips) {
+  const field = /** @type {HTMLInputElement} */ (byId("destination"));
+  byId("trip-form").addEventListener("submit", async (event) => {
+    event.preventDefault();
+    const destination = field.value.trim();
+    // At once, so that a second submit has nothing to book.
+    field.value = "";
+    if (destination === "") {
+      field.reportValidity();
+      return;
+    }
+    const id = crypto.randomUUID();
+    try {
+      await trips.start(id, { destination });
+      log(`${tripName(destination, id)} is stored, and its booking begins.`);
+    } catch (error) {
+      field.value ||= destination;
+      logRefusal("Book", error);
+    }
+  });
+}
+
+/** @param {Trips} trips */
+function wireRuns(trips) {
+  byId("runs").addEventListener("click", async (event) => {
+    const button = /** @type {Element} */ (event.target).closest("button");
+    const id = button?.closest("li")?.dataset.key;
+    if (!button || !id || button.getAttribute("aria-disabled") === "true") return;
+    const action = /** @type {"cancel" | "retry" | "abandon"} */ (button.dataset.action);
+    const what = button.getAttribute("aria-label") ?? action;
+    try {
+      if (!(await trips[action](id))) log(`${what}: too late, the trip has moved on.`, { kind: "note" });
+    } catch (error) {
+      logRefusal(what, error);
+    }
+  });
+}
+
+function wireSwitches() {
+  byId("switches").addEventListener("change", ({ target }) => {
+    const { id, value } = /** @type {HTMLSelectElement} */ (target);
+    changeRecords(({ switches }) => Object.assign(switches, { [id]: value })).catch((error) =>
+      logRefusal("Changing a supplier", error),
+    );
+  });
+}
+
+/** @param {Broker} broker */
+function wirePage(broker) {
+  byId("start-over").addEventListener("click", async () => {
+    try {
+      await broker.close();
+      await deleteBroker(DATABASE);
+      await resetRecords();
+      location.reload();
+    } catch (error) {
+      logRefusal("Start over", error);
+    }
+  });
+  broker.addEventListener("message-failed", ({ detail }) => {
+    // A refused undo is logged as its trip gets stuck.
+    if (detail.next === "hold") return;
+    log(`${/** @type {Error} */ (detail.error).message} The request will be repeated.`, { kind: "note" });
+  });
+  broker.addEventListener("close", ({ detail }) => {
+    byId("panels").inert = true;
+    setText(byId("state"), `The broker was closed (${detail.reason}). Reload the page to go on.`);
+  });
+}
+
+/**
+ * Shows the runs and the suppliers from now on, whichever tab changes them. Both are read together, so that the steps
+ * keep up with the ledger.
+ * @param {Broker} broker
+ * @param {Trips} trips
+ */
+async function follow(broker, trips) {
+  /** @type {import("./trip-view.js").Run[]} */
+  let runs = [];
+  let isClosed = false;
+  async function look() {
+    if (isClosed) return;
+    runs = await trips.list().toArray();
+    showRuns(runs);
+    showRecords(await readRecords());
+  }
+  const view = keepLooking(broker, look, (error) => logRefusal("Reading the trips", error));
+  onRecordsChanged(view.refresh);
+  const countdown = setInterval(() => {
+    if (runs.some((run) => run.retryAt !== null)) showRuns(runs);
+  }, TICK);
+  broker.addEventListener("close", () => {
+    isClosed = true;
+    clearInterval(countdown);
+  });
+  await view.showNow();
+}
+
+try {
+  addEventListener("click", ignoreSecondClick, { capture: true });
+  const broker = await openBroker(DATABASE);
+  wirePage(broker);
+  const trips = await openTrips(broker);
+  wireBooking(trips);
+  wireRuns(trips);
+  wireSwitches();
+  await follow(broker, trips);
+  setText(byId("state"), "");
+  byId("panels").inert = false;
+  byId("panels").removeAttribute("aria-busy");
+  outcome.opened = "done";
+} catch (error) {
+  setText(byId("state"), `The page could not start. ${reason(error)}`);
+  outcome.opened = `failed: ${reason(error)}`;
+}
