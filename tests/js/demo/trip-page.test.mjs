@@ -46,7 +46,7 @@ onPage("a trip whose tab closes before an answer goes on, and is booked once", a
   await set(page, { pace: SLOW });
   const other = await open();
   await book(page);
-  await until(page, () => document.querySelector("#ledger tbody tr"));
+  await until(page, () => document.querySelector("#ledger tbody tr") !== null);
   // Either tab may have the step, so neither stays as it is.
   await Promise.all([page.close(), other.reload()]);
   await opened(other);
@@ -77,7 +77,7 @@ onPage("a trip that is cancelled while a supplier is offline voids the request w
   await set(page, { pace: FAST, hotel: "offline" });
   const startClock = await stopClock(page);
   await book(page);
-  await until(page, (selector) => document.querySelector(selector), button("retry"));
+  await until(page, (selector) => document.querySelector(selector) !== null, button("retry"));
   await press(page, button("cancel"));
   await showsSteps(page, ["booked", "undoing", "skipped"]);
   await set(page, { hotel: "works" });
@@ -115,13 +115,10 @@ onPage("a blank destination books nothing, and a double click is one action", as
   await page.click(BOOK, { count: 2 });
   await showsRuns(page, ["running", "running"]);
 
-  // The second click lands on the other trip, as if that had moved up.
-  await press(page, button("abandon"));
+  // The other trip moves up under the pointer between the two clicks.
+  await page.$eval("#runs > li", (row) => row.addEventListener("click", () => Object.assign(row, { hidden: true })));
+  await page.click(button("abandon"), { count: 2 });
   await showsRuns(page, ["abandoned", "running"]);
-  const { x, y } = await (await page.$(button("abandon"))).clickablePoint();
-  await page.mouse.move(x, y);
-  await page.mouse.down({ clickCount: 2 });
-  await page.mouse.up({ clickCount: 2 });
   await set(page, { flight: "works" });
   await showsRuns(page, ["abandoned", "done"]);
 });
