@@ -44,6 +44,7 @@ const NOT_IN_WEBKIT = [
   "later-page",
   "orders-page",
   "tabs-page",
+  "trip-page",
 ];
 
 /** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. The others test Chromium's stores, or compare libraries. */
@@ -240,6 +241,7 @@ const SLOW = [
   "orders-page",
   "page",
   "tabs-page",
+  "trip-page",
 ];
 
 /** What the quick suite runs in the other browsers: Blobs and the end of a page differ between engines. */
