@@ -36,12 +36,9 @@ const untilRetry = ({ retryAt }) => (retryAt ? retryAt.getTime() - Date.now() : 
 /** @param {Element} parent @param {string} selector */
 const part = (parent, selector) => /** @type {HTMLElement} */ (parent.querySelector(selector));
 
-/** The step that is being booked. After a cancel, `run.step` names an undo while that attempt finishes. @param {Run} run */
-function bookingStep({ state, step, steps, history, retryAt }) {
-  if (state === "running") return step;
-  if (state !== "compensating" || retryAt !== null || history.at(-1)?.outcome !== "cancelled") return null;
-  if (history.some((event) => event.step === step && event.outcome === "unanswered")) return null;
-  return steps.find((name) => !history.some((event) => event.step === name && event.outcome === "done")) ?? null;
+/** The step that is being booked. After a cancel, its attempt finishes first. @param {Run} run */
+function bookingStep({ endedAt, step, history }) {
+  return endedAt === null && !history.some((event) => event.step === step) ? step : null;
 }
 
 /** @param {Run} run @param {string} step */

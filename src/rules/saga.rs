@@ -51,6 +51,7 @@ pub(crate) fn read(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Optio
         retry_at: retry.and_then(|retry| retry.retry_at()),
         rows: side.next_expected,
         is_overtaken: side.unread > 1,
+        may_be_applied: side.may_be_applied(side.first_message()),
     }))
 }
 

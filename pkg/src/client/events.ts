@@ -8,6 +8,9 @@ import type { Message } from "../types/messages.js";
 
 const ON_HOLD = "It is on hold, and the later messages of its key or conversation wait until you call `returnToSource` or `discardFailed`. ";
 
+const STUCK = "Its run is stuck until you call the saga's `retry` or `abandon`. ";
+const REPEATED = "It is tried again. If that is expected, throw `RetryLater`. ";
+
 /** By the detail of a `changed` event. */
 const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();
 
@@ -19,7 +22,7 @@ export function watchHook(core: Core): WatchHook {
 }
 
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */
-export function announce(target: Source, notice: Notice): void {
+export function announce(target: Source, notice: Notice, isSaga?: (queue: string) => boolean): void {
   const originals = notice.failed.length > 0 ? new Map(counting) : counting;
   queueMicrotask(() => {
     const { queues, conversations, delayed, transmission, archive } = notice;
@@ -42,8 +45,13 @@ export function announce(target: Source, notice: Notice): void {
       const isHandlerless = hasNoQueue || rest.conversationHandle === "" || error.name === "Expired";
       // A handler's failure is reported only where it ran. The others belong to no context, and are reported in each.
       if (isOwn ? errorKind(original) === "later" : !isHandlerless) continue;
+      const isHeld = rest.next === "hold";
+      if (isSaga?.(rest.queue)) {
+        reportUnlessHeard(target, event, `A step of the saga "${rest.queue}" failed`, original, rest.messageId, isHeld ? STUCK : REPEATED);
+        continue;
+      }
       const subject = hasNoQueue ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;
-      reportUnlessHeard(target, event, subject, original, rest.messageId, rest.next === "hold" ? ON_HOLD : "");
+      reportUnlessHeard(target, event, subject, original, rest.messageId, isHeld ? ON_HOLD : "");
     }
     for (const [messageId, conversationHandle] of notice.transmitted) fire(target, "message-transmitted", { messageId, conversationHandle });
     for (const [conversationHandle, status] of notice.unsent) fire(target, "transmission-failed", { conversationHandle, status });

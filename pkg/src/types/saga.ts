@@ -122,7 +122,7 @@ export type Run<Input = unknown, Results = Record<string, unknown>> = {
   input: Input;
   /** The names of the steps that it was started with. */
   steps: string[];
-  /** The step that it runs or undoes next, or at which it was abandoned. Otherwise null. */
+  /** The step that it runs or undoes, or at which it was abandoned. Otherwise null. After `cancel`, an attempt that is under way comes first. */
   step: string | null;
   /** For people: why the last attempt at `step` has failed, or else why the run compensates or has not become "done". */
   lastError: string | null;

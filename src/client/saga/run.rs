@@ -25,7 +25,7 @@ pub struct Run<I> {
     pub state: RunState,
     /// The names of the steps that it was started with.
     pub steps: Vec<String>,
-    /// The step that it runs or undoes next, or at which it was abandoned.
+    /// The step that it runs or undoes, or at which it was abandoned. After a cancel, an attempt that is under way comes first.
     pub step: Option<String>,
     /// For people: why the last attempt at `step` has failed, or else why the run compensates or was abandoned.
     pub last_error: Option<String>,

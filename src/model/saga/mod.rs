@@ -179,12 +179,19 @@ pub(crate) struct SagaRun {
     pub(crate) rows: u64,
     /// An event has come after the one that a reader gets. Only a cancel does that.
     pub(crate) is_overtaken: bool,
+    /// An attempt at the call in hand is under way, or has ended and may have taken effect.
+    pub(crate) may_be_applied: bool,
 }
 
 impl SagaRun {
-    /// The step that it runs or undoes next, or at which it was abandoned.
+    /// The step that it runs or undoes next, or at which it was abandoned. After a cancel, the attempt that is under way comes first.
     pub(crate) fn step(&self) -> Option<&Rc<str>> {
-        self.history.step(self.history.next(&[]))
+        let history = &self.history;
+        history.step(if self.is_overtaken && self.may_be_applied {
+            Next::Run(history.done())
+        } else {
+            history.next(&[])
+        })
     }
 
     /// Why it waits, or else why it is not going to be done.

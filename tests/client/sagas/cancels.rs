@@ -39,6 +39,7 @@ async fn the_attempt_in_progress_finishes_and_is_undone_unless_it_is_refused(wor
             world.server.answer_after("b", secs(10), answer);
             interrupt(world, &saga, &id, cause).await?;
             assert_eq!(world.calls_after(4).await, ["a", "b"], "{id}");
+            assert_eq!(saga.get(&id).await?.unwrap().step.as_deref(), Some("b"), "{id}");
             assert_eq!(world.calls_after(1).await, undos, "{id}");
             assert_eq!(saga.get(&id).await?.unwrap().state, RunState::Undone, "{id}");
         }
