@@ -17,10 +17,12 @@ import { Outcomes } from "./views/outcomes.js";
 import { Overview } from "./views/overview.js";
 import { Pending } from "./views/pending.js";
 import { Queues } from "./views/queues.js";
+import { RunTimeline } from "./views/run.js";
+import { Sagas } from "./views/sagas.js";
 import { Timeline } from "./views/timeline.js";
 import { Transmission } from "./views/transmission.js";
 
-const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Queues, Messages, Pending, Outcomes, Conversations, Groups, Delayed, Transmission, Errors, Archive };
+const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Sagas, Queues, Messages, Pending, Outcomes, Conversations, Groups, Delayed, Transmission, Errors, Archive };
 const NAMES = Object.keys(VIEWS) as Place["view"][];
 const OVERVIEW: Place = { view: "Overview" };
 const CLOSED = {
@@ -48,6 +50,8 @@ export function App({ broker, settings: { isReadOnly, conversation }, reopen }: 
   const [action, confirm] = useState<Action>();
   const [outcome, setOutcome] = useState("");
   const tabs = useRef<HTMLDivElement>(null);
+  const hasSagas = place.view === "Sagas" || monitor.snapshot?.queues.some(({ isSaga }) => isSaga);
+  const names = NAMES.filter((view) => view !== "Sagas" || hasSagas);
 
   useLayoutEffect(() => {
     if (!conversation) return;
@@ -67,22 +71,22 @@ export function App({ broker, settings: { isReadOnly, conversation }, reopen }: 
   }
 
   function onKeyDown(event: KeyboardEvent) {
-    const index = NAMES.indexOf(place.view);
-    const target = { ArrowLeft: index - 1, ArrowRight: (index + 1) % NAMES.length, Home: 0, End: -1 }[event.key];
+    const index = names.indexOf(place.view);
+    const target = { ArrowLeft: index - 1, ArrowRight: (index + 1) % names.length, Home: 0, End: -1 }[event.key];
     if (target === undefined || event.altKey || event.metaKey) return;
     event.preventDefault();
-    go({ view: NAMES.at(target) ?? place.view }, []);
+    go({ view: names.at(target) ?? place.view }, []);
   }
 
   if (monitor.closed) return <p class="banner" role="alert">{CLOSED[monitor.closed]} {reopen}</p>;
   const { snapshot } = monitor;
   const View = VIEWS[place.view];
   const previous = trail.at(-2) ?? { view: place.view };
-  const back = { view: previous.timeline ? "Back" : previous.view, go: () => go(previous, trail.slice(0, -2)) };
+  const back = { view: previous.timeline || previous.run ? "Back" : previous.view, go: () => go(previous, trail.slice(0, -2)) };
   return (
     <>
       <div ref={tabs} role="tablist" aria-label={`Views of the broker ${broker.name}`} onKeyDown={onKeyDown}>
-        {NAMES.map((view) => (
+        {names.map((view) => (
           <button id={`tab-${view}`} role="tab" aria-controls="view" aria-selected={view === place.view} tabIndex={view === place.view ? 0 : -1}
             onClick={() => go({ view }, [])}>
             {view}{snapshot && tabCount(view, snapshot)}
@@ -93,7 +97,7 @@ export function App({ broker, settings: { isReadOnly, conversation }, reopen }: 
       <div id="view" role="tabpanel" aria-labelledby={`tab-${place.view}`} tabIndex={place.view === "Overview" ? 0 : undefined}>
         {snapshot && (
           <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, back, isReadOnly, say: setOutcome, confirm }}>
-            {place.timeline ? <Timeline key={visit} subject={place.timeline} /> : <View key={visit} />}
+            {place.run ? <RunTimeline key={visit} {...place.run} /> : place.timeline ? <Timeline key={visit} subject={place.timeline} /> : <View key={visit} />}
           </InspectionContext.Provider>
         )}
       </div>
@@ -106,6 +110,7 @@ export function App({ broker, settings: { isReadOnly, conversation }, reopen }: 
 function tabCount(view: Place["view"], { stats, queues }: Snapshot) {
   const pill = (count: number, tone: string, unit = "") => count > 0 && <> <span class={`count ${tone}`}>{number(count)}{unit}</span></>;
   switch (view) {
+    case "Sagas": return pill(sum(queues.map((queue) => (queue.isSaga ? queue.onHold : 0))), "bad", " stuck");
     case "Queues": return pill(queues.filter((queue) => !queue.isReceiveEnabled).length, "bad", " off");
     case "Pending": {
       // `ready` includes the retrying messages, those on hold and those in the error queue.

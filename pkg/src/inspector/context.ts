@@ -4,13 +4,14 @@ import { useContext, useLayoutEffect, useReducer, useRef } from "preact/hooks";
 import type { Broker, PendingMessage } from "../index.js";
 import type { Action } from "./confirm.js";
 import type { Monitor, Snapshot } from "./monitor.js";
+import type { RunName } from "./runs.js";
 
 /** A conversation, by its id or by either handle. Or a group, by its id. */
 export type Subject = { conversation: string } | { group: string };
 
 /** A view, and what it starts with. */
 export interface Place {
-  view: "Overview" | "Queues" | "Messages" | "Pending" | "Outcomes" | "Conversations" | "Groups" | "Delayed" | "Transmission" | "Errors" | "Archive";
+  view: "Overview" | "Sagas" | "Queues" | "Messages" | "Pending" | "Outcomes" | "Conversations" | "Groups" | "Delayed" | "Transmission" | "Errors" | "Archive";
   queue?: string;
   exactKey?: string;
   state?: PendingMessage["state"];
@@ -19,6 +20,8 @@ export interface Place {
   selected?: string;
   /** Shown instead of the view's list. */
   timeline?: Subject;
+  /** Likewise. */
+  run?: RunName;
 }
 
 export interface Inspection extends Snapshot {

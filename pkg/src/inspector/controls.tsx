@@ -25,6 +25,11 @@ export function GoButton({ children, isInGrid, ...place }: Place & { children: s
   return <button class="link" tabIndex={isInGrid ? -1 : undefined} onClick={() => go(place)}>{children}</button>;
 }
 
+/** Stands in for the actions that a saga's queue refuses. The key of a message there is its run's id. */
+export function RunLink({ saga, id }: { saga: string; id: string | null }) {
+  return id === null ? null : <GoButton view="Sagas" run={{ saga, id }}>Show run</GoButton>;
+}
+
 interface SelectProps {
   label: string;
   value: string;
@@ -40,8 +45,8 @@ export function Select({ label, value, options, onChange }: SelectProps) {
   );
 }
 
-export function KeyField({ value, onChange }: Pick<SelectProps, "value" | "onChange">): VNode {
-  return <input type="search" aria-label="Exact key" placeholder="Exact key" value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
+export function KeyField({ label = "Exact key", value, onChange }: Pick<SelectProps, "value" | "onChange"> & { label?: string }): VNode {
+  return <input type="search" aria-label={label} placeholder={label} value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
 }
 
 /** The queue that a view shows, at first the fullest by `size`, and the control that chooses it. */

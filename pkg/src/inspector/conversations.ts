@@ -46,15 +46,16 @@ export async function statePreviews(hook: InspectorHook, conversations: Conversa
   return new Map(groups.map((group, index) => [group, texts[index] ?? ""]));
 }
 
-/** Those that have a matching endpoint, without the lanes of the error queue. */
+/** Those that have a matching endpoint, without the lanes of the error queue. A saga's runs have a view of their own, and are found only by their group. */
 export async function listConversations(
   broker: Broker,
   hook: InspectorHook,
   filter?: Parameters<Broker["conversations"]>[0],
 ): Promise<Conversation[]> {
   const handles = new Map<string, string>();
-  for await (const endpoint of broker.conversations(filter))
-    handles.set(endpoint.conversationId, endpoint.conversationHandle);
+  const sagas = filter?.group === undefined ? (await broker.queues()).filter(({ isSaga }) => isSaga) : [];
+  for await (const { conversationId, conversationHandle, service } of broker.conversations(filter))
+    if (!sagas.some(({ name }) => name === service)) handles.set(conversationId, conversationHandle);
   return (await conversationsOf(hook, [...handles.values()])).filter(isOpen).filter(({ isFailure }) => !isFailure);
 }
 

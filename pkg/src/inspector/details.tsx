@@ -9,7 +9,7 @@ import { print } from "./print.js";
 
 const FIELD_LENGTH = 4_000;
 /** Fields that explain a problem come first, and get the full width. */
-const PROMINENT: Record<string, string> = { waitsFor: "Waits for", exceptionMessage: "Error", error: "Error", lastError: "Last error", transmissionStatus: "Reason", stackTrace: "Stack trace" };
+const PROMINENT: Record<string, string> = { waitsFor: "Waits for", outcome: "Outcome", exceptionMessage: "Error", error: "Error", lastError: "Last error", transmissionStatus: "Reason", stackTrace: "Stack trace" };
 /** The first of these that a row has is its id. */
 const ID_FIELDS = ["messageId", "conversationId", "conversationGroupId"];
 
@@ -105,7 +105,7 @@ export function CopyButton({ what, text }: { what: string; text(): string }) {
 
 function Body<R extends object>({ entry, whole, note }: { entry: Entry<R>; whole: R | undefined; note: string | undefined }) {
   const text = useMemo(() => (whole ? print(bodyOf(whole), BODY_LENGTH, "  ") : entry.preview), [whole]);
-  const title = bodyField(entry.row) === "result" ? "Result" : "Body";
+  const title = { body: "Body", result: "Result", input: "Input" }[bodyField(entry.row)];
   return (
     <>
       <div class="heading">

@@ -8,7 +8,7 @@ import { counted } from "./format.js";
 import { print } from "./print.js";
 
 /** The fields that hold the application's own values. */
-const BODIES = ["body", "result", "groupState"];
+const BODIES = ["body", "result", "input", "groupState"];
 const PRINTED_LENGTH = 100_000;
 
 /** As JSON if that keeps the value whole, and else as the inspector prints it. */

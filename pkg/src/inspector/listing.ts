@@ -38,8 +38,8 @@ export interface Entry<R> {
   isBodyDropped: boolean;
 }
 
-/** An outcome's result is treated like a message's body. */
-export const bodyField = (row: object): "body" | "result" => ("result" in row ? "result" : "body");
+/** A result, and a run's input, are treated like a message's body. */
+export const bodyField = (row: object): "body" | "result" | "input" => ("result" in row ? "result" : "input" in row ? "input" : "body");
 export const bodyOf = (row: object): unknown => Reflect.get(row, bodyField(row));
 
 interface Walk<R> {

@@ -6,7 +6,7 @@ import { pageTests, press, shows } from "./on-page.mjs";
 export const VIEWS = ["Overview", "Queues", "Messages", "Pending", "Outcomes", "Conversations", "Groups", "Delayed", "Transmission", "Errors", "Archive"];
 
 function serveShop({ url }, response) {
-  if (url !== "/inspected-shop.mjs" && url !== "/inspected-saga.mjs") return false;
+  if (!/^\/inspected-(shop|saga|trips)\.mjs$/.test(url)) return false;
   response.writeHead(200, { "Content-Type": "text/javascript" }).end(readFileSync(new URL(`../fixtures${url}`, import.meta.url)));
   return true;
 }
@@ -32,6 +32,14 @@ export function openSaga(page) {
     globalThis.broker = await saga.open(name);
     return name;
   }, `travel-${crypto.randomUUID()}`);
+}
+
+/** After `openShop`: works on the saga "trip", and sets the globals `trips` and `suppliers` (fixtures/inspected-trips.mjs). */
+export function workOnTrips(page, steps) {
+  return page.evaluate(async (steps) => {
+    const { suppliers, work } = await import("/inspected-trips.mjs");
+    Object.assign(globalThis, { suppliers, trips: await work(broker, steps ?? undefined) });
+  }, steps);
 }
 
 /** Shows the database `db` in a page, or the page's own `broker` without it. */

@@ -1,6 +1,7 @@
 // One row of the sequence diagram. Lines are SVG. Labels are HTML, which can shorten a long name.
 import type { VNode } from "preact";
-import { clipped } from "../format.js";
+import { clipped, countdown, localTime } from "../format.js";
+import type { Column } from "../grid.js";
 import type { Step } from "./steps.js";
 
 export const STEP_HEIGHT = 48;
@@ -43,6 +44,21 @@ function statusText({ status, storedAs, from, to }: Step): string {
   if (status === "Timer") return "Timer running";
   return storedAs === undefined ? status : `${status}, ${storedAs}`;
 }
+
+function time({ time }: Pick<Step, "time">): VNode {
+  if (time === null) return <span class="quiet">–</span>;
+  const [day] = localTime(time).split(" ");
+  const isToday = day === localTime(new Date()).split(" ")[0];
+  const exact = isToday ? `.${String(time.getMilliseconds()).padStart(3, "0")}` : day;
+  return (
+    <time dateTime={time.toJSON()}>
+      {localTime(time).split(" ")[1]}
+      <small>{Number(time) > Date.now() ? countdown(time) : exact}</small>
+    </time>
+  );
+}
+
+export const TIME: Column<Pick<Step, "time">> = { title: "Time", width: 76, kind: "time", cell: time };
 
 export function Services({ services }: { services: string[] }): VNode {
   return (

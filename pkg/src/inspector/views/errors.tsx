@@ -2,12 +2,13 @@ import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { FailedMessage } from "../../index.js";
 import { BulkButton, outcomeOf, type Bulk } from "../bulk.js";
 import { useInspection } from "../context.js";
-import { ActionButton, GoButton, Select } from "../controls.js";
+import { ActionButton, GoButton, RunLink, Select } from "../controls.js";
 import { EditButton } from "../edit.js";
 import type { Failure } from "../failures.js";
 import { age, counted, errorText, number, quoted } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
+import { isSaga } from "../runs.js";
 import { Table, type LiveSource } from "../table.js";
 
 type Cause = Pick<Failure, "failedQueue" | "exceptionType" | "exceptionMessage">;
@@ -32,7 +33,7 @@ const GROUP_COLUMNS: Column<ErrorGroup>[] = [
 
 const causeOf = (row: Cause) => JSON.stringify([sourceOf(row), row.exceptionType, row.exceptionMessage]);
 
-type Target = Pick<Failure, "messageId" | "timeOfFailure">;
+type Target = Pick<Failure, "messageId" | "timeOfFailure" | "failedQueue">;
 
 /** The time spares a message that was retried meanwhile and has failed again. */
 function change({ hook }: Monitor, rows: Target[], action: "retry" | "discard") {
@@ -47,6 +48,7 @@ function actionsOf(monitor: Monitor): [retry: Bulk<Target>, discard: Bulk<Target
       "A message can’t return if its conversation or queue is gone, if it is unreadable, or if it has left the error queue."),
   }, {
     verb: "Discard", consequence: "A discarded message is deleted. Its sender is not told, so a conversation that needs a reply goes on waiting. This can’t be undone.", isDestructive: true,
+    applies: (row) => !isSaga(monitor.snapshot?.queues ?? [], row.failedQueue),
     run: async (rows) => outcomeOf("Discarded", await change(monitor, rows, "discard"), rows.length, "The rest had changed meanwhile."),
   }];
 }
@@ -101,11 +103,17 @@ export function Errors() {
     isAffected,
   }), [queue]);
 
+  /** Only Abandon gives up on a stuck run. */
+  function bulkFor(failedQueue: string) {
+    const [retry, discard] = actionsOf(monitor);
+    return isSaga(queues, failedQueue) ? [retry] : [retry, discard];
+  }
+
   function groupActions(group: ErrorGroup) {
     async function* rows() {
       yield* (await monitor.failures.read()).all.filter((row) => causeOf(row) === causeOf(group));
     }
-    return actionsOf(monitor).map((bulk) => <BulkButton key={bulk.verb} bulk={bulk} noun="failed message" scope="group" rows={rows} />);
+    return bulkFor(group.failedQueue).map((bulk) => <BulkButton key={bulk.verb} bulk={bulk} noun="failed message" scope="group" rows={rows} />);
   }
 
   const empty = queue === "" ? "No message has failed." : `No message of ${quoted(queue)} has failed.`;
@@ -119,8 +127,10 @@ export function Errors() {
     </>
   );
   return isGrouped ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="queues and errors" empty={empty}>{filters}</Table> : (
-    <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={actionsOf(monitor)} empty={empty}
-      actions={(row, whole) => <><FailedButtons row={row} whole={whole} /><SourceLink row={row} /></>}>
+    <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={bulkFor(queue)} empty={empty}
+      actions={(row, whole) => (isSaga(queues, row.failedQueue)
+        ? <RunLink saga={row.failedQueue} id={row.key} />
+        : <><FailedButtons row={row} whole={whole} /><SourceLink row={row} /></>)}>
       {filters}
     </Table>
   );

@@ -4,11 +4,12 @@ import type { Broker, PendingFilter, PendingMessage } from "../../index.js";
 import { BlockerButton } from "../blocker.js";
 import { type Bulk, outcomeOf } from "../bulk.js";
 import { useInspection } from "../context.js";
-import { ActionButton, Badge, KeyField, Select, type Tone, useQueueChoice } from "../controls.js";
+import { ActionButton, Badge, KeyField, RunLink, Select, type Tone, useQueueChoice } from "../controls.js";
 import { EditButton } from "../edit.js";
 import { countdown, counted, quoted, shortId } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import { Running } from "../progress.js";
+import { isSaga } from "../runs.js";
 import { Table, type LiveSource } from "../table.js";
 
 const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
@@ -88,7 +89,7 @@ async function retry(broker: Broker, queue: string, row: PendingMessage): Promis
 }
 
 export function Pending(): VNode {
-  const { broker, monitor, place } = useInspection();
+  const { broker, monitor, queues, place } = useInspection();
   const [queue, queueSelect] = useQueueChoice(({ ready }) => ready);
   const [key, setKey] = useState(place.exactKey ?? "");
   const [state, setState] = useState<PendingMessage["state"] | "">(place.state ?? "");
@@ -139,22 +140,21 @@ export function Pending(): VNode {
       early.filter(Boolean).length + (await monitor.hook.changePending(queue, filter, idsOf(rows), "cancel"));
     return outcomeOf("Cancelled", count, rows.length, "The rest belong to a dialog, or had changed meanwhile.");
   }
-  const bulk: Bulk<PendingMessage>[] = [
-    {
-      verb: "Retry",
-      applies: (row) => canRetry(row) || row.reason?.kind === "paused" || row.reason?.kind === "outage",
-      consequence: `Those are the ones that have failed or wait for a retry. They become ready. ${ENDS_BACKOFF}`,
-      run: async (rows) =>
-        `Made ${counted(await monitor.hook.changePending(queue, filter, idsOf(rows), "retry"), "message")} ready.`,
-    },
-    {
-      verb: "Cancel",
-      isDestructive: true,
-      consequence: `They are deleted, except those of dialogs. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`,
-      run: cancelAll,
-    },
-  ];
+  const bulkRetry: Bulk<PendingMessage> = {
+    verb: "Retry",
+    applies: (row) => canRetry(row) || row.reason?.kind === "paused" || row.reason?.kind === "outage",
+    consequence: `Those are the ones that have failed or wait for a retry. They become ready. ${ENDS_BACKOFF}`,
+    run: async (rows) =>
+      `Made ${counted(await monitor.hook.changePending(queue, filter, idsOf(rows), "retry"), "message")} ready.`,
+  };
+  const bulkCancel: Bulk<PendingMessage> = {
+    verb: "Cancel",
+    isDestructive: true,
+    consequence: `They are deleted, except those of dialogs. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`,
+    run: cancelAll,
+  };
 
+  const hasRuns = isSaga(queues, queue);
   const withKey = key === "" ? "" : ` with the key ${quoted(key)}`;
   const chosen = state === "" ? withKey : `${withKey} in the state “${state}”`;
   return (
@@ -162,8 +162,8 @@ export function Pending(): VNode {
       noun="pending message"
       source={source}
       columns={COLUMNS}
-      actions={actions}
-      bulk={bulk}
+      actions={hasRuns ? (row) => <RunLink saga={queue} id={row.key} /> : actions}
+      bulk={hasRuns ? [bulkRetry] : [bulkRetry, bulkCancel]}
       empty={`“${queue}” has no pending messages${chosen}.`}
     >
       <KeyField value={key} onChange={setKey} />

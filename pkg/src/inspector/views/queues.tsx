@@ -48,11 +48,11 @@ export function Queues() {
     key: (queue) => queue.name,
   }), []);
 
-  function actions({ name, isReceiveEnabled, isActivationEnabled, failed }: Queue) {
+  function actions({ name, isReceiveEnabled, isActivationEnabled, isSaga, failed }: Queue) {
     const alter = (options: QueueOptions, outcome: string) => () => broker.alterQueue(name, options).then(() => outcome);
     return (
       <>
-        {isReceiveEnabled ? (
+        {isSaga ? <GoButton view="Sagas" queue={name}>Show runs</GoButton> : isReceiveEnabled ? (
           <ActionButton label="Switch off" question={`Switch “${name}” off?`} run={alter({ status: "off" }, `Switched “${name}” off.`)}
             consequence="No tab can receive from it. New messages wait in the transmission queue." />
         ) : (
@@ -69,7 +69,7 @@ export function Queues() {
         {failed > 0 && <GoButton view="Errors" queue={name}>Show failed</GoButton>}
         <GoButton view="Messages" queue={name}>Show messages</GoButton>
         <GoButton view="Pending" queue={name}>Show pending</GoButton>
-        <GoButton view="Outcomes" queue={name}>Show outcomes</GoButton>
+        {!isSaga && <GoButton view="Outcomes" queue={name}>Show outcomes</GoButton>}
       </>
     );
   }

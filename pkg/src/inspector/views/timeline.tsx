@@ -6,33 +6,21 @@ import { servicesOf } from "../conversations.js";
 import { CopyButton, Text } from "../details.js";
 import { EditButton } from "../edit.js";
 import { EndButtons } from "../end.js";
-import { clockTime, countdown, localTime, quoted, shortId } from "../format.js";
+import { clockTime, quoted, shortId } from "../format.js";
 import type { Column } from "../grid.js";
 import { print } from "../print.js";
+import { isSaga } from "../runs.js";
 import { Table, type LiveSource } from "../table.js";
-import { Arrow, COLUMN_WIDTH, Services, STEP_HEIGHT } from "../timeline/diagram.js";
+import { Arrow, COLUMN_WIDTH, Services, STEP_HEIGHT, TIME } from "../timeline/diagram.js";
 import { lossesOf } from "../timeline/losses.js";
 import { type Group, hasState, type Outline, OutlineReader } from "../timeline/outline.js";
 import { servicesIn, stepsOf } from "../timeline/sources.js";
 import type { Step } from "../timeline/steps.js";
 import { endedBy, failureWaits, WAITS, type Wait, waitOf, worst } from "../waits.js";
 import { FailedButtons } from "./errors.js";
+import { RunTimeline } from "./run.js";
 
-const TIME_WIDTH = 76;
 const STATE_LENGTH = 20_000;
-
-function time({ time }: Step): VNode {
-  if (time === null) return <span class="quiet">–</span>;
-  const [day] = localTime(time).split(" ");
-  const isToday = day === localTime(new Date()).split(" ")[0];
-  const exact = isToday ? `.${String(time.getMilliseconds()).padStart(3, "0")}` : day;
-  return (
-    <time dateTime={time.toJSON()}>
-      {localTime(time).split(" ")[1]}
-      <small>{Number(time) > Date.now() ? countdown(time) : exact}</small>
-    </time>
-  );
-}
 
 function summary({ lastError, retryAt }: Step, preview: string): VNode | string {
   if (!lastError) return preview;
@@ -41,7 +29,7 @@ function summary({ lastError, retryAt }: Step, preview: string): VNode | string 
 
 function columnsFor(services: string[]): Column<Step>[] {
   return [
-    { title: "Time", width: TIME_WIDTH, kind: "time", cell: time },
+    TIME,
     {
       title: "Messages",
       header: <Services services={services} />,
@@ -121,6 +109,8 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
   }
   const losses = outline && lossesOf(outline, queues);
   const lane = outline?.conversations.find(({ isLane }) => isLane)?.sides[0];
+  if (lane?.queue && lane.endpoint.key !== null && isSaga(queues, lane.queue))
+    return <RunTimeline saga={lane.queue} id={lane.endpoint.key} />;
 
   return (
     <>
@@ -163,7 +153,7 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
         source={source}
         columns={columnsFor(services)}
         rowHeight={STEP_HEIGHT}
-        minWidth={TIME_WIDTH + services.length * COLUMN_WIDTH}
+        minWidth={TIME.width + services.length * COLUMN_WIDTH}
         aside={groups.some(hasState) && <States groups={groups} />}
         about={{ title, id, state: wait?.[0], waitsFor: wait?.[1], losses, groups }}
         actions={(step, whole) => <StepButtons step={step} whole={whole} isInGroup={isGroup} outline={outline} />}

@@ -1,0 +1,124 @@
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { isBrokerError, type Run, type RunState } from "../../index.js";
+import { type Place, useInspection } from "../context.js";
+import { Badge, GoButton, KeyField, Select } from "../controls.js";
+import { age, clipped } from "../format.js";
+import type { Column } from "../grid.js";
+import type { Monitor } from "../monitor.js";
+import { findRun, type InspectedRun, listRuns, RUN_STATES, type RunName, waitOfRun } from "../runs.js";
+import { type LiveSource, Table } from "../table.js";
+import { RunButtons } from "./run.js";
+
+type Row = RunName &
+  Pick<Run, "state" | "step" | "input" | "startedAt" | "retryAt" | "deadline" | "endedAt"> &
+  ({ waitsFor: string } | { outcome: string });
+
+const STATE_CHOICES = [
+  ["", "Any state"] as const,
+  ...Object.entries(RUN_STATES).map(([state, [name]]) => [state, name] as const),
+];
+
+const placeOf = ({ saga, id }: RunName): Place => ({ view: "Sagas", run: { saga, id } });
+
+const COLUMNS: Column<Row>[] = [
+  {
+    title: "Run",
+    width: 120,
+    kind: "wide",
+    cell: (row) => (
+      <GoButton isInGrid {...placeOf(row)}>
+        {clipped(row.id, 300)}
+      </GoButton>
+    ),
+  },
+  { title: "Saga", width: 96, kind: "minor", cell: (row) => row.saga },
+  {
+    title: "State",
+    width: 128,
+    cell: ({ state }) => <Badge tone={RUN_STATES[state][1]}>{RUN_STATES[state][0]}</Badge>,
+  },
+  {
+    title: "Waits for, or outcome",
+    width: 340,
+    kind: "wide grow minor",
+    cell: (row) => ("outcome" in row ? row.outcome : row.waitsFor.replace(/^It waits for /, "")),
+  },
+  { title: "Input", width: 200, kind: "mono extra", cell: (_, preview) => preview },
+  { title: "Age", width: 72, kind: "number", cell: (row) => age(row.startedAt) },
+];
+
+function rowOf(found: InspectedRun, monitor: Monitor): Row {
+  const { id, state, input, startedAt, retryAt, deadline, endedAt } = found.run;
+  const text = waitOfRun(found, monitor);
+  const said = endedAt === null ? { waitsFor: text } : { outcome: text };
+  const step = found.call?.step ?? found.run.step;
+  return { saga: found.saga, id, state, ...said, step, input, startedAt, retryAt, deadline, endedAt };
+}
+
+async function* withId(monitor: Monitor, sagas: string[], id: string, state?: RunState): AsyncGenerator<InspectedRun> {
+  for (const saga of sagas) {
+    const found = await findRun(monitor, { saga, id });
+    if (found !== undefined && (state === undefined || found.run.state === state)) yield found;
+  }
+}
+
+export function Sagas(): VNode {
+  const { monitor, queues, place, go } = useInspection();
+  const [chosen, setSaga] = useState(place.queue);
+  const [state, setState] = useState<RunState>();
+  const [id, setId] = useState("");
+  const all = queues.filter(({ isSaga }) => isSaga).map(({ name }) => name);
+  const saga = all.find((name) => name === chosen);
+  const sagas = saga === undefined ? all : [saga];
+  const source = useMemo<LiveSource<Row>>(() => {
+    const live: LiveSource<Row> = {
+      async *rows(): AsyncGenerator<Row> {
+        live.isVolatile = false;
+        for await (const found of id === "" ? listRuns(monitor, sagas, state) : withId(monitor, sagas, id, state)) {
+          // Attempts begin, tabs close and a codec gets its key without a commit.
+          live.isVolatile ||= found.run.endedAt === null || isBrokerError(found.run.input);
+          yield rowOf(found, monitor);
+        }
+      },
+      async *near(row): AsyncGenerator<Row> {
+        for await (const found of withId(monitor, [row.saga], row.id)) yield rowOf(found, monitor);
+      },
+      key: (row) => JSON.stringify([row.saga, row.id]),
+      isAffected: (change) => change.queues.some((name) => sagas.includes(name)),
+    };
+    return live;
+  }, [JSON.stringify(sagas), state, id]);
+
+  const actions = (row: Row): VNode => (
+    <>
+      <RunButtons saga={row.saga} id={row.id} state={row.state} retryAt={row.retryAt} />
+      <GoButton {...placeOf(row)}>Show timeline</GoButton>
+    </>
+  );
+  return (
+    <Table
+      noun="run"
+      source={source}
+      columns={COLUMNS}
+      actions={actions}
+      onOpen={(row) => go(placeOf(row))}
+      searched="ids, waits and the start of each input"
+      empty={`There are no ${state !== undefined || id !== "" ? "such " : ""}runs.`}
+    >
+      <KeyField label="Exact id" value={id} onChange={setId} />
+      <Select
+        label="Saga"
+        value={saga ?? ""}
+        options={[["", "All sagas"], ...all.map((name) => [name, name] as const)]}
+        onChange={setSaga}
+      />
+      <Select
+        label="State"
+        value={state ?? ""}
+        options={STATE_CHOICES}
+        onChange={(value) => setState(value === "" ? undefined : (value as RunState))}
+      />
+    </Table>
+  );
+}

@@ -1,0 +1,135 @@
+/** The inspector's view of sagas: the list, a run's timeline, and repairs. */
+import assert from "node:assert/strict";
+import { inspect, inspectorTests, openShop, workOnTrips } from "../support/inspector.mjs";
+import { MARKUP, shows } from "../support/on-page.mjs";
+
+const { onPage } = inspectorTests();
+
+const STUCK = { payment: "refuse", "undo car": "refuse" };
+
+const start = (page, runs) =>
+  page.evaluate(async (runs) => {
+    for (const [id, input] of runs) await globalThis.trips.start(id, input);
+  }, Object.entries(runs));
+const draws = (ui, expected) => shows(async () => (await ui.text(".label")).split("|"), expected);
+const offers = (ui, within, expected) =>
+  shows(async () => (await ui.text(`${within} [aria-haspopup]`)).split("|").filter(Boolean), expected);
+
+async function openRun(ui, id) {
+  await ui.view("Sagas");
+  await ui.click("[role=row] .link", id);
+}
+
+onPage("runs are listed by urgency, drawn, and repaired while another tab works on them", async (app, open) => {
+  const name = await openShop(app);
+  const ui = await inspect(await open(), name);
+  assert.equal(await ui.text("#tab-Sagas"), "");
+  await workOnTrips(app);
+  await start(app, { booked: {}, slow: { hotel: "hang" }, offline: { car: "fail" }, refund: STUCK });
+  await ui.view("Sagas");
+  await ui.hasRows(["Run", "State"], ["refund|Stuck", "slow|Running", "offline|Running", "booked|Done"]);
+  await ui.set("[aria-label=State]", "done");
+  await ui.hasRows(["Run"], ["booked"]);
+  await ui.set("[aria-label=State]", "");
+  await ui.set("[aria-label='Exact id']", "refund");
+  await ui.hasRows(["Run"], ["refund"]);
+
+  await openRun(ui, "refund");
+  const forward = ["Started", "flight: Done", "hotel: Done", "car: Done", "payment: Refused"];
+  await draws(ui, [...forward, "Undo car: Stuck", "Undo hotel: Not undone", "Undo flight: Not undone"]);
+  await offers(ui, ".toolbar", ["Retry", "Abandon", "Download"]);
+  await ui.select("car: Done");
+  await ui.says(".body", /car-1/);
+  await app.evaluate(() => Object.assign(globalThis.suppliers, { isRepaired: true }));
+  await ui.act("Retry", /refund/);
+  await draws(ui, [...forward, "Undo car: Undone", "Undo hotel: No undo", "Undo flight: Undone", "Ended"]);
+  await offers(ui, ".toolbar", ["Download"]);
+
+  await openRun(ui, "slow");
+  await offers(ui, ".toolbar", ["Cancel run", "Abandon", "Download"]);
+  await ui.act("Cancel run", /slow/);
+  const cancelled = ["Started", "flight: Done", "Cancelled"];
+  const unreached = ["car: Not reached", "payment: Not reached"];
+  await draws(ui, [...cancelled, "hotel: Under way", ...unreached, "Undo flight: Not undone"]);
+  await app.evaluate(() => globalThis.suppliers.answer());
+  await draws(ui, [...cancelled, "hotel: Done", ...unreached, "Undo hotel: No undo", "Undo flight: Undone", "Ended"]);
+
+  await openRun(ui, "offline");
+  await offers(ui, ".toolbar", ["Retry", "Cancel run", "Abandon", "Download"]);
+  await ui.act("Abandon", /offline/);
+  await draws(ui, ["Started", "flight: Done", "hotel: Done", "car: No outcome", "payment: Not reached", "Abandoned"]);
+});
+
+onPage("a run says what it waits for", async (page) => {
+  await openShop(page);
+  await workOnTrips(page);
+  await page.evaluate(async () => {
+    await globalThis.trips.stop();
+    await globalThis.trips.start("late", {}, { deadline: Date.now() - 1 });
+    await globalThis.trips.start("waiting", { hotel: "fail" });
+  });
+  const ui = await inspect(page);
+  await openRun(ui, "waiting");
+  await ui.says(".wait", /no open one/);
+  await page.evaluate(() => globalThis.broker.alterQueue("trip", { activation: "off" }));
+  await ui.says(".wait", /paused/);
+  await workOnTrips(page, ["flight"]);
+  await page.evaluate(() => globalThis.broker.alterQueue("trip", { activation: "on" }));
+  await ui.says(".wait", /release/);
+  await page.evaluate(() => globalThis.trips.stop());
+  await workOnTrips(page);
+  await ui.says(".wait", /“hotel”.*\d\d:\d\d:\d\d.*Sold out/);
+  await openRun(ui, "late");
+  const unreached = ["flight", "hotel", "car", "payment"].map((step) => `${step}: Not reached`);
+  await draws(ui, ["Started", "Deadline passed", ...unreached, "Ended"]);
+});
+
+onPage("other views lead to a run instead of changing it, and texts stay texts", async (page) => {
+  await openShop(page);
+  await workOnTrips(page, [MARKUP, "car", "payment"]);
+  await page.evaluate((error) => Object.assign(globalThis.suppliers, { error }), MARKUP);
+  await start(page, { [MARKUP]: { ...STUCK, note: MARKUP } });
+  const ui = await inspect(page);
+  await ui.says("#tab-Sagas", /1/);
+  await ui.view("Queues");
+  await ui.select("trip");
+  await offers(ui, ".details", ["Pause activation"]);
+  for (const [view, link] of Object.entries({ Pending: "Show run", Errors: "Show run", Messages: "Show timeline" })) {
+    await ui.view(view);
+    await ui.set("[aria-label=Queue]", "trip");
+    await ui.select();
+    await offers(ui, "#view", view === "Messages" ? ["Download"] : ["Retry all", "Download"]);
+    await ui.click(".details .link", link);
+    await offers(ui, "#view", ["Retry", "Abandon", "Download"]);
+  }
+  for (const selector of [".subject h2", ".wait", ".label", ".summary"]) await ui.says(selector, /<img/);
+  assert.equal(await page.evaluate(() => globalThis.root.querySelectorAll("img").length), 0);
+  await page.$eval("broker-inspector", (inspector) => inspector.toggleAttribute("readonly"));
+  await offers(ui, "#view", ["Download"]);
+});
+
+onPage("runs can be seen and abandoned while the codec is locked", async (page) => {
+  await page.evaluate(async () => {
+    const encode = (body) => new TextEncoder().encode(JSON.stringify([body]));
+    const decode = (bytes) => {
+      if (globalThis.isLocked) throw new Error("locked");
+      return JSON.parse(new TextDecoder().decode(bytes))[0];
+    };
+    const shop = await import("/inspected-shop.mjs");
+    globalThis.broker = await shop.open(crypto.randomUUID(), { codec: { id: "json", encode, decode } });
+  });
+  await workOnTrips(page);
+  await start(page, { refund: { city: "Lisbon", ...STUCK } });
+  await page.evaluate(async () => {
+    await globalThis.trips.result("refund");
+    globalThis.isLocked = true;
+  });
+  const ui = await inspect(page);
+  await ui.view("Sagas");
+  await ui.select("Stuck");
+  await ui.says(".body", /codec/);
+  await ui.act("Abandon", /refund/);
+  await ui.hasRows(["Run", "State"], ["refund|Abandoned"]);
+  await page.evaluate(() => delete globalThis.isLocked);
+  await ui.says(".body", /Lisbon/);
+});
