@@ -18,6 +18,10 @@ export const RUN_STATES: Record<RunState, [name: string, tone: Tone]> = {
   undone: ["Undone", "quiet"],
   abandoned: ["Abandoned", "quiet"],
 };
+/** A run whose step keeps failing is still "running". */
+export const toneOf = ({ state, retryAt }: Pick<Run, "state" | "retryAt">): Tone =>
+  retryAt === null ? RUN_STATES[state][1] : "warn";
+
 /** The most urgent first. The broker lists these without reading the ended runs. */
 const UNENDED: RunState[] = ["stuck", "compensating", "running"];
 
@@ -100,6 +104,8 @@ export function waitOfRun({ saga, run, call, isUnderWay, failure }: InspectedRun
     return `It waits for the saga, which is paused, to be resumed in Queues.${lastError}`;
   if (!monitor.peers.isActivated(saga))
     return `It waits for a tab or worker: no open one works on ${quoted(saga)}.${lastError}`;
+  if (run.state === "running" && run.retryAt !== null && run.deadline !== null && run.retryAt >= run.deadline)
+    return `It waits for its deadline, which comes before the next retry of ${what}.${lastError}`;
   // If no open release has the step, the error says so.
   if (run.retryAt !== null) return `It waits for a retry of ${what} at ${clockTime(run.retryAt)}: ${error}`;
   return `It waits for a free reader to take ${what}.${lastError}`;

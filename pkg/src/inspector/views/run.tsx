@@ -6,7 +6,7 @@ import { ActionButton, Badge } from "../controls.js";
 import { CopyButton } from "../details.js";
 import { clipped, clockTime, quoted } from "../format.js";
 import type { Column } from "../grid.js";
-import { findRun, type InspectedRun, RUN_STATES, type RunName, waitOfRun } from "../runs.js";
+import { findRun, type InspectedRun, RUN_STATES, type RunName, toneOf, waitOfRun } from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
 import { TIME } from "../timeline/diagram.js";
 import { RUN_ROW_HEIGHT, RunMark } from "../timeline/run-diagram.js";
@@ -84,7 +84,6 @@ export function RunTimeline({ saga, id }: RunName): VNode {
   );
   const run = found?.run;
   const waitsFor = found && waitOfRun(found, monitor);
-  const [state, tone] = run ? RUN_STATES[run.state] : [];
 
   return (
     <>
@@ -96,9 +95,9 @@ export function RunTimeline({ saga, id }: RunName): VNode {
           <h2>{`Run ${quoted(id)} of ${clipped(saga, NAME_LENGTH)}`}</h2>
           <CopyButton what="id" text={() => id} />
         </div>
-        {tone && (
-          <p class={`wait ${tone}`}>
-            <Badge tone={tone}>{state}</Badge> <span>{waitsFor}</span>
+        {run && (
+          <p class={`wait ${toneOf(run)}`}>
+            <Badge tone={toneOf(run)}>{RUN_STATES[run.state][0]}</Badge> <span>{waitsFor}</span>
           </p>
         )}
         {run?.state === "running" && run.deadline && (

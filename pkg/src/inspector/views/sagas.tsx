@@ -6,7 +6,7 @@ import { Badge, GoButton, KeyField, Select } from "../controls.js";
 import { age, clipped } from "../format.js";
 import type { Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
-import { findRun, type InspectedRun, listRuns, RUN_STATES, type RunName, waitOfRun } from "../runs.js";
+import { findRun, type InspectedRun, listRuns, RUN_STATES, type RunName, toneOf, waitOfRun } from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
 import { RunButtons } from "./run.js";
 
@@ -36,13 +36,13 @@ const COLUMNS: Column<Row>[] = [
   {
     title: "State",
     width: 128,
-    cell: ({ state }) => <Badge tone={RUN_STATES[state][1]}>{RUN_STATES[state][0]}</Badge>,
+    cell: (row) => <Badge tone={toneOf(row)}>{RUN_STATES[row.state][0]}</Badge>,
   },
   {
-    title: "Waits for, or outcome",
+    title: "Progress",
     width: 340,
     kind: "wide grow minor",
-    cell: (row) => ("outcome" in row ? row.outcome : row.waitsFor.replace(/^It waits for /, "")),
+    cell: (row) => ("outcome" in row ? row.outcome : row.waitsFor.replace(/^It waits/, "Waits")),
   },
   { title: "Input", width: 200, kind: "mono extra", cell: (_, preview) => preview },
   { title: "Age", width: 72, kind: "number", cell: (row) => age(row.startedAt) },
