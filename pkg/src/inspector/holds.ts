@@ -1,4 +1,5 @@
 // Finds the messages that are on hold. The broker keeps no count of them by queue, and a search reads the whole queue, so it is repeated only when needed.
+import type { InspectorHook } from "../features/inspector-hook.js";
 import type { Broker } from "../index.js";
 import { Pacer } from "./pacer.js";
 
@@ -13,6 +14,7 @@ export class Holds {
   /** Resolves when every queue has been searched once. */
   readonly searched: Promise<void>;
   readonly #broker: Broker;
+  readonly #hook: InspectorHook;
   readonly #signal: AbortSignal;
   readonly #pacer: Pacer;
   readonly #ids = new Map<string, OnHold>();
@@ -21,8 +23,9 @@ export class Holds {
   /** Queues that have changed since their last search began. */
   readonly #changed = new Set<string>();
 
-  constructor(broker: Broker, notify: () => void, signal: AbortSignal) {
+  constructor(broker: Broker, hook: InspectorHook, notify: () => void, signal: AbortSignal) {
     this.#broker = broker;
+    this.#hook = hook;
     this.#signal = signal;
     let done = (): void => {};
     this.searched = new Promise((resolve) => {
@@ -56,17 +59,28 @@ export class Holds {
   }
 
   async #update(notify: () => void): Promise<void> {
-    for (const { name } of await this.#broker.queues()) {
+    for (const { name, isSaga } of await this.#broker.queues()) {
       const hasChanged = this.#changed.delete(name);
       if (!this.#suspected.delete(name) && this.#ids.has(name) && !(hasChanged && this.in(name).size > 0)) continue;
       try {
-        this.#ids.set(name, await this.#search(name));
+        this.#ids.set(name, await (isSaga ? this.#searchSaga(name) : this.#search(name)));
         notify();
       } catch {
         // The Pending view shows why this queue can't be read. The next change tries again.
         this.#suspected.add(name);
       }
     }
+  }
+
+  /** A search of a saga's queue would read the history of every ended run. */
+  async #searchSaga(saga: string): Promise<OnHold> {
+    const ids = new Map<string, boolean>();
+    for await (const { id } of this.#hook.runs(saga).list({ state: "stuck" })) {
+      if (this.#signal.aborted) break;
+      const row = await this.#broker.pending(saga, { key: id }).first();
+      if (row?.onHold) ids.set(row.messageId, false);
+    }
+    return ids;
   }
 
   async #search(queue: string): Promise<OnHold> {

@@ -16,7 +16,7 @@ const FEW_MESSAGES = 1_000;
 export const FAILED_HEADER = "FailedQ";
 
 export interface Queue extends QueueInfo {
-  /** When its first ready message was sent. Null if there is none, and in an error queue, where messages don't wait for a reader. */
+  /** When its first ready message was sent. Null if there is none, in a saga's queue, and in an error queue, where messages don't wait for a reader. */
   oldestReady: Date | null;
   /** How many of its `ready` messages have failed and are on hold. */
   onHold: number;
@@ -65,7 +65,7 @@ export class Monitor {
     this.failures = new Failures(broker, this.hook, signal);
     this.peers = new Peers(broker, signal);
     const pacer = new Pacer(() => this.#read(), signal);
-    this.holds = new Holds(broker, () => pacer.request(), signal);
+    this.holds = new Holds(broker, this.hook, () => pacer.request(), signal);
     let changedAt = -Infinity;
     const tick = () => {
       this.peers.ask();
@@ -117,7 +117,8 @@ export class Monitor {
   }
 
   async #complete(queue: QueueInfo): Promise<Queue> {
-    if (queue.ready === 0) {
+    // In a saga's queue, the search would read the history of every ended run.
+    if (queue.ready === 0 || queue.isSaga) {
       this.#oldest.delete(queue.name);
     } else if (!this.#oldest.has(queue.name)) {
       // One unreadable message must not blank every view. The Messages view reports it, and the next read tries again.
