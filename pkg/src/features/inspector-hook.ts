@@ -19,7 +19,7 @@ export interface InspectorHook {
   groupStates(groups: string[]): Promise<PromiseSettledResult<unknown>[]>;
   /** `cancel` with `running`, or `retryNow`, for those of `ids` that match. It leaves delayed messages. */
   changePending(queue: string, filter: PendingFilter, ids: string[], action: "cancel" | "retry"): Promise<number>;
-  /** Those of the saga whose queue has this name. */
+  /** Those of the saga whose queue has this name. An input or a result that the codec can't decode is replaced by that error. */
   runs(saga: string): SagaRuns;
   /** `discardFailed` or `returnToSource`, for those of `ids` that failed before a time. */
   changeFailed(ids: string[], failedBefore: number, action: "discard" | "retry"): Promise<number>;
@@ -44,7 +44,7 @@ export function inspectorHook(core: Core, reporter: Reporter): InspectorHook {
       }
       return count;
     },
-    runs: (saga): SagaRuns => new Runs(core, saga),
+    runs: (saga): SagaRuns => new Runs(core, saga, true),
     changeFailed: (ids, failedBefore, action): Promise<number> =>
       call((raw) => raw.redrive({ ids: [...ids].sort(), failedBefore }, action === "discard")),
   };

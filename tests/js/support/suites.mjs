@@ -39,6 +39,7 @@ const NOT_IN_WEBKIT = [
   "inspector-actions",
   "inspector-pending",
   "inspector-requests",
+  "inspector-sagas",
   "inspector-stress",
   "inspector-timeline",
   "later-page",

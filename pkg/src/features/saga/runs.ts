@@ -15,14 +15,23 @@ import { follow } from "../watch-views.js";
 
 const STATES = ["running", "compensating", "stuck", "done", "undone", "abandoned"] as const;
 
-/** With its input and results decoded. */
-export async function runOf(core: Core, { events, retryAt, deadline, ...rest }: RawRun): Promise<Run> {
+/** With its input and results decoded. `isLenient`: the codec's error stands in for a body. */
+export async function runOf(
+  core: Core,
+  { events, retryAt, deadline, ...rest }: RawRun,
+  isLenient = false,
+): Promise<Run> {
   const { conversationHandle } = rest;
   const bodies = await Promise.all(
     events.map(async ({ body, packing }) => {
       const stored = { body, packing, conversationHandle, messageId: `of the run "${rest.id}"` };
-      const row = (await core.codec?.row(stored)) ?? stored;
-      return unpack(row.body, row.packing);
+      try {
+        const row = (await core.codec?.row(stored)) ?? stored;
+        return unpack(row.body, row.packing);
+      } catch (error) {
+        if (isLenient) return error;
+        throw error;
+      }
     }),
   );
   const all = events.map(({ outcome, step, at, error }) => ({ outcome, step, at: new Date(at), error }));
@@ -44,10 +53,12 @@ export const runId = (id: unknown): string => reading(() => keyText(id, "id"));
 export class Runs implements SagaRuns {
   readonly name: string;
   readonly #core: Core;
+  readonly #isLenient: boolean;
 
-  constructor(core: Core, name: string) {
+  constructor(core: Core, name: string, isLenient = false) {
     this.name = name;
     this.#core = core;
+    this.#isLenient = isLenient;
   }
 
   async get(id: Key, views?: Views): Promise<Run | undefined> {
@@ -83,7 +94,7 @@ export class Runs implements SagaRuns {
     const core = this.#core;
     if (!follow(views, this.name, filter.id)) noteRead(core.name);
     const { rows, next } = await openRaw(core).runs(this.name, filter, token).catch(rethrowOf(core));
-    return { rows: await Promise.all(rows.map((run) => runOf(core, run))), next };
+    return { rows: await Promise.all(rows.map((run) => runOf(core, run, this.#isLenient))), next };
   }
 
   /** After the starts before it, whose inputs may not be ready yet. */
