@@ -43,20 +43,15 @@ export interface InspectedRun {
 export const isSaga = (queues: readonly QueueInfo[], name: string | null): boolean =>
   queues.some((queue) => queue.isSaga && queue.name === name);
 
-/** The step after those that are done. */
-export const nextStep = ({ steps, history }: Run): string | undefined =>
-  steps[history.filter(({ outcome }) => outcome === "done").length];
-
-function callOf(run: Run, lane: Side | undefined): Call | undefined {
-  // A second unread event is a cancel, which takes effect once the step in hand has its outcome.
-  const isUndo = run.cause !== null && (lane?.ready ?? 0) <= 1;
-  const step = isUndo ? run.step : nextStep(run);
-  return run.endedAt === null && typeof step === "string" ? { step, isUndo } : undefined;
+/** A step that has an entry in the history is not run again. */
+function callOf({ step, history, endedAt }: Run): Call | undefined {
+  if (endedAt !== null || step === null) return undefined;
+  return { step, isUndo: history.some((event) => event.step === step) };
 }
 
 function inspected(saga: string, run: Run, lane?: Side): InspectedRun {
   const isUnderWay = run.endedAt === null && lane?.isGroupLocked === true;
-  return { saga, run, call: callOf(run, lane), isUnderWay, failure: lane?.handling?.error };
+  return { saga, run, call: callOf(run), isUnderWay, failure: lane?.handling?.error };
 }
 
 async function withLanes({ hook }: Monitor, saga: string, runs: Run[]): Promise<InspectedRun[]> {

@@ -1,6 +1,6 @@
 // The rows of a run's timeline: its history, the call in hand, and the steps and undos that have no entry in the history.
 import type { Run, RunEvent } from "../../index.js";
-import { type InspectedRun, nextStep } from "../runs.js";
+import type { InspectedRun } from "../runs.js";
 
 export type Status =
   | "Started"
@@ -82,14 +82,13 @@ function inHand({ run, call, isUnderWay, failure }: InspectedRun, step: string):
 function forward(inspected: InspectedRun): Entry[] {
   const { run, call } = inspected;
   const events = run.history.filter(({ outcome }) => outcome !== "undone" && outcome !== "abandoned");
-  // An abandon does not wait for the attempt that may be under way.
-  const wasCutOff = run.state === "abandoned" && (run.cause === null || run.history.at(-2)?.outcome === "cancelled");
   const untried = run.steps.filter((step) => !events.some((event) => event.step === step));
   return [
     ...events.map((event) => recorded(run, event)),
     ...untried.map((step) => {
       if (step === call?.step && !call.isUndo) return inHand(inspected, step);
-      return entry(step, wasCutOff && step === nextStep(run) ? "No outcome" : "Not reached");
+      // An abandon does not wait for the attempt that may be under way.
+      return entry(step, run.state === "abandoned" && step === run.step ? "No outcome" : "Not reached");
     }),
   ];
 }
