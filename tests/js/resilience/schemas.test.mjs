@@ -42,27 +42,30 @@ for (const file of readdirSync(folder).filter((name) => /^\d+\.json\.gz$/.test(n
   }, { argument: saved(file) });
 }
 
-inPage("an upgrade from format 6 writes no record, and keeps that format's builds out", async (h, pb, encoded) => {
-  const { dump, restore } = await import("/fixtures/database.mjs");
-  const { openAt } = await import("/fixtures/stocked.mjs");
-  const name = await restore(pb.decodeBody(encoded));
-  const written = [];
-  for (const method of ["add", "put", "delete"]) {
-    h.patch(IDBObjectStore.prototype, method, (original) => function (...given) {
-      // Any open may fill the reserve.
-      if (this.name !== "journal") written.push([this.name, method, given.at(-1)]);
-      return original.apply(this, given);
+for (const format of [6, 7]) {
+  inPage(`an upgrade from format ${format} writes no record, and keeps that format's builds out`, async (h, pb, encoded) => {
+    const { dump, restore } = await import("/fixtures/database.mjs");
+    const { openAt } = await import("/fixtures/stocked.mjs");
+    const copy = pb.decodeBody(encoded);
+    const name = await restore(copy);
+    const written = [];
+    for (const method of ["add", "put", "delete"]) {
+      h.patch(IDBObjectStore.prototype, method, (original) => function (...given) {
+        // Any open may fill the reserve.
+        if (this.name !== "journal") written.push([this.name, method, given.at(-1)]);
+        return original.apply(this, given);
+      });
+    }
+    await (await openAt(0, name)).close();
+    h.equal(written, []);
+    const upgraded = await dump(name);
+    h.patch(IDBFactory.prototype, "open", (original) => function (name, version) {
+      return original.call(this, name, version && copy.version);
     });
-  }
-  await (await openAt(0, name)).close();
-  h.equal(written, []);
-  const upgraded = await dump(name);
-  h.patch(IDBFactory.prototype, "open", (original) => function (name, version) {
-    return original.call(this, name, version && 6);
-  });
-  await h.rejects(pb.openBroker(name), { code: "VersionTooNew" });
-  h.equal(await dump(name), upgraded);
-}, { argument: saved("6.json.gz") });
+    await h.rejects(pb.openBroker(name), { code: "VersionTooNew" });
+    h.equal(await dump(name), upgraded);
+  }, { argument: saved(`${format}.json.gz`) });
+}
 
 /** Turns a page's package into the next release: it asks for a higher version, and its upgrade has one more step. */
 const becomeNewer = (h) => {

@@ -190,7 +190,7 @@ withOldDatabase(
 withOldDatabase("the build that wrote it can't open it afterwards, and leaves it unchanged", async (h, pb, t) => {
   await (await t.open()).close();
   const upgraded = await t.dump(t.name);
-  h.equal(upgraded.version, 7);
+  h.equal(upgraded.version, 8);
   // Such a build asks for its own version.
   h.patch(
     IDBFactory.prototype,
