@@ -75,6 +75,7 @@ async fn b04_a_queue_without_options_is_on_and_has_no_retention(shop: &Shop) {
         is_retention_enabled: false,
         is_poison_message_handling_enabled: true,
         is_activation_enabled: true,
+        is_saga: false,
         ready: 0,
         retained: 0,
         consecutive_rollbacks: 0,
