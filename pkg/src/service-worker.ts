@@ -24,11 +24,11 @@ export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-w
  * their handlers; what has failed before is tried at once. While anything is left that could go (staged records; messages for which there is a route; messages of `queues`, unless the queue or its
  * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
  *
- * If `open` calls `saga`, the event also lasts while that saga's runs get further, and fails while one waits for a retry.
+ * If `open` calls `saga`, the event also lasts while that saga's runs get further, and fails while one waits for a retry. A stuck run does not fail it.
  *
  * `handleSync(offline.broker)` sends the requests that `createOfflineFetch` has queued, and needs no options. For such a broker, `open` is called at each event and before each attempt.
  *
- * The event waits for a page that is sending, and takes over if that closes. After 165 s it starts no more handlers, requests another event and ends.
+ * The event waits for a page that is sending, and takes over if that closes. After 165 s it starts no more handlers, requests another event and ends. A saga goes on as long as the worker lives.
  *
  * The broker is this function's: it stays open from the first event on, as long as the browser lets the worker live, and `open` is called again after it was closed.
  * What `open` throws fails the event and is logged on the console. Errors of the store fail it too, and fire `critical-error`.

@@ -1,6 +1,6 @@
 // Asking the browser for `sync` events.
 import { safely } from "../util/errors.js";
-import { sagaNames, syncHookOf } from "../util/sync-hook.js";
+import { syncHookOf } from "../util/sync-hook.js";
 import type { Broker } from "../types/broker.js";
 import type { BrokerEvents } from "../types/events.js";
 
@@ -25,6 +25,8 @@ export class BackgroundSync {
   readonly #broker: Broker;
   readonly #tag: string;
   readonly #queues: ReadonlySet<string>;
+  /** The queues that were neither named nor a saga's at the last look. */
+  #ignored: ReadonlySet<string> = new Set();
   /** Set while nothing is to be asked for yet. */
   #pause: ReturnType<typeof setTimeout> | undefined;
   #isLooking = false;
@@ -39,7 +41,7 @@ export class BackgroundSync {
   #hasFailed = false;
 
   readonly #heard = ({ detail: { transmission, queues } }: CustomEvent<BrokerEvents["changed"]>): void => {
-    if (transmission || queues.some((queue) => this.#names().includes(queue))) this.#want();
+    if (transmission || queues.some((queue) => !this.#ignored.has(queue))) this.#want();
   };
   readonly #wake = (): void => this.#want();
   readonly #hidden = (): void => {
@@ -73,10 +75,6 @@ export class BackgroundSync {
     for (const worker of this.#workers) worker.removeEventListener?.("statechange", this.#wake);
   }
 
-  #names(): string[] {
-    return [...this.#queues, ...sagaNames(this.#broker)];
-  }
-
   #want(): void {
     this.#isWanted = true;
     if (!this.#isLooking && this.#pause === undefined) void this.#look();
@@ -101,9 +99,9 @@ export class BackgroundSync {
   async #need(): Promise<"nothing" | "registered" | "event"> {
     try {
       const before = this.#count;
-      const names = this.#names();
-      const [{ transmissionQueued }, queues] = await Promise.all([this.#broker.stats(), names.length === 0 ? [] : this.#broker.queues()]);
-      this.#count = queues.reduce((sum, { name, ready }) => sum + (names.includes(name) ? ready : 0), transmissionQueued);
+      const [{ transmissionQueued }, queues] = await Promise.all([this.#broker.stats(), this.#broker.queues()]);
+      this.#ignored = new Set(queues.filter(({ name, isSaga }) => !isSaga && !this.#queues.has(name)).map(({ name }) => name));
+      this.#count = queues.reduce((sum, { name, ready }) => sum + (this.#ignored.has(name) ? 0 : ready), transmissionQueued);
       if (this.#count === 0) return "nothing";
       return this.#count === before && (await this.#manager.getTags()).includes(this.#tag) ? "registered" : "event";
     } catch {

@@ -258,6 +258,43 @@ withWorker("a page is closed while it sends a request: the event that was waitin
   delivered({}, 3);
 }, { only: "chromium" });
 
+withWorker("a page starts a saga's run and is closed in a step: the event that it has asked for finishes the run", ["module"], async ({ database, type, open }) => {
+  await offer(database, type);
+  scripts.set("/sw.js", `
+    import { openBroker, saga } from "/pkg/dist/index.js";
+    import { handleSync } from "/pkg/dist/service-worker.js";
+    const step = { run: (_, { idempotencyKey }) => idempotencyKey };
+    handleSync(async () => {
+      const broker = await openBroker("${database}", { wasm: "${WASM}" });
+      await saga(broker, "trips", { steps: { flight: step, hotel: step } });
+      new BroadcastChannel("opened").postMessage(0);
+      return broker;
+    });`);
+  const [last, page] = [await open(), await open()];
+  await register(page, type);
+  const key = await page.step(async (h, pb, database) => {
+    const { registerBackgroundSync } = await import("pocket-broker/service-worker");
+    const broker = await pb.openBroker(database);
+    const called = Promise.withResolvers();
+    const step = { run: (_, { idempotencyKey }) => new Promise(() => called.resolve(idempotencyKey)) };
+    const trips = await pb.saga(broker, "trips", { steps: { flight: step, hotel: step } });
+    await trips.start(1, null);
+    await called.promise;
+    h.state.channel = new BroadcastChannel("opened");
+    const opened = new Promise((resolve) => { h.state.channel.onmessage = resolve; });
+    registerBackgroundSync(h.state.registration, broker);
+    await opened;
+    return called.promise;
+  }, database);
+  await page.close();
+  await last.run(async (h, pb, [database, key]) => {
+    const registration = await navigator.serviceWorker.ready;
+    await h.until(async () => (await registration.sync.getTags()).length === 0, "an event that succeeds", 60_000);
+    const done = await (await h.open({}, database)).select("trips", { messageType: "Done" }).toArray();
+    h.equal([done.map(({ headers }) => headers.Step), done[0].body], [["flight", "hotel"], key]);
+  }, [database, key]);
+}, { only: "chromium" });
+
 withWorker("while the worker transmits a page waits, and it goes on when the worker is ended", ["module"], async ({ database, type, open }) => {
   await offer(database, type);
   const page = await open();

@@ -221,6 +221,7 @@ const SLOW = [
   "react",
   "unsent-element",
   "background-sync",
+  "saga-sync",
   "codec",
   "inline",
   "progress",
