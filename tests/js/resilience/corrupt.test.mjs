@@ -104,7 +104,7 @@ inPage("garbage in any object store is rebuilt, set aside or named, and costs no
   async function check(store, key) {
     const opening = openAt(2, first.name);
     // Nothing else says which database, queue or service this was.
-    const isIrreplaceable = key === "birth" || (store === "definitions" && /^(counter|kitchen|jobs|notes|error)$/i.test(key[1]));
+    const isIrreplaceable = key === "birth" || (store === "definitions" && /^(counter|kitchen|jobs|notes|trips|error)$/i.test(key[1]));
     if (isIrreplaceable) return h.rejects(opening, { code: "StorageCorrupt", details: { store, key } });
     let broker = await opening;
     try {
@@ -144,4 +144,33 @@ inPage("garbage in any object store is rebuilt, set aside or named, and costs no
     }
   }
   h.ok(problems.length === 0, problems.join("\n"));
+}, { argument: Boolean(process.env.EVERY_RECORD), timeout: 200_000 });
+
+// By default, the events of the last three runs are damaged.
+inPage("a run that has lost an event makes no call and can be abandoned, and the others go on", async (h, _, isExhaustive) => {
+  const { dump, restore } = await import("/fixtures/database.mjs");
+  const { openAt } = await import("/fixtures/stocked.mjs");
+  const { FINISHED, finishRuns, stockRuns } = await import("/fixtures/stocked-runs.mjs");
+  const first = await openAt(0);
+  await stockRuns(first);
+  await first.close();
+  const intact = await dump(first.name);
+  const { records } = intact.stores.messages;
+  const sides = [...new Set(records.map(([[side]]) => side))];
+  for (const record of records) {
+    const [key, value] = record;
+    const id = Object.keys(FINISHED)[sides.indexOf(key[0])];
+    if (id === "forgotten" || !(isExhaustive || sides.slice(-3).includes(key[0]))) continue;
+    record[1] = "garbage";
+    await restore(intact, first.name);
+    record[1] = value;
+    const broker = await openAt(2, first.name);
+    const { trips, finished } = await finishRuns(broker);
+    const hadEnded = FINISHED[id].length === 1;
+    const state = value.t === "Started" ? undefined : hadEnded ? "abandoned" : "stuck";
+    h.equal(finished, { ...FINISHED, [id]: [state] }, `${id}, without ${value.t}`);
+    h.equal(await trips.abandon(id), !hadEnded);
+    h.equal(h.bodies(await broker.failed().toArray()).map((body) => body.key), [key]);
+    await broker.close();
+  }
 }, { argument: Boolean(process.env.EVERY_RECORD), timeout: 200_000 });
