@@ -10,10 +10,17 @@ use std::rc::Rc;
 use super::{Activation, Call, Evidence, Failed, Handled, Policy, Settings, Verdict};
 use crate::base::{Decoded, Error, ErrorCode, Value};
 use crate::model::notification::Subjects;
-use crate::model::saga::{Event, EventKind, Next, PlannedStep, READERS, RunHistory, SagaRun, result_subject};
+use crate::model::saga::{
+    DAMAGED, Event, EventKind, Next, PlannedStep, READERS, RunHistory, RunState, SagaRun, result_subject,
+};
 use crate::model::{FailureKind, Finally, Recoverability, Thrown};
 use crate::verbs::Verb;
 use crate::verbs::saga::RecordStep;
+
+/// A newer release may be open in another tab, and any tab may get a retry. So a run whose step is unknown is first
+/// offered again this often, at this interval in milliseconds, before its waits grow.
+const OFFERS: u64 = 20;
+const OFFER_INTERVAL: f64 = 500.0;
 
 /// A call of a step's function.
 #[derive(Debug)]
@@ -46,9 +53,9 @@ impl Settings {
 
 impl Activation {
     pub(super) async fn take_step(&self, call: &Call, release: &[PlannedStep]) -> Handled {
-        let Some(run) = call.rows.first().and_then(|rows| rows.run.as_deref()) else {
-            return self.wait(call, "The start of this run is lost or damaged. Abandon the run.");
-        };
+        // A run that is stuck on an undo reaches no reader.
+        let run = call.rows.first().and_then(|rows| rows.run.as_deref()).filter(|run| run.state != RunState::Stuck);
+        let Some(run) = run else { return self.decline(call, DAMAGED, FailureKind::Unrecoverable) };
         let history = &run.history;
         let next = history.next(release);
         let mut handled = if run.is_overtaken || history.is_overdue(self.now()) {
@@ -74,7 +81,9 @@ impl Activation {
         let Task { run, step, is_undo, .. } = *task;
         if !release.iter().any(|own| own.name == *step && (own.has_undo || !is_undo)) {
             let what = if is_undo { "undo for the step" } else { "step" };
-            return self.wait(call, &format!("This release has no {what} \"{step}\". The run waits for one that has."));
+            let reason = format!("This release has no {what} \"{step}\". The run waits for one that has.");
+            let waits = call.rows.first().and_then(|rows| rows.retry.as_ref()).map_or(0, |retry| retry.postponed);
+            return self.decline(call, &reason, FailureKind::Later((waits < OFFERS).then_some(OFFER_INTERVAL)));
         }
         // Without the mark, a crash would hide that the step may have been applied.
         if !is_undo && !call.tx.is_marked() {
@@ -129,11 +138,12 @@ impl Activation {
         call.tx.end_with(Verb::RecordStep(record));
     }
 
-    /// Postpones a run that this context can't go on with.
-    fn wait(&self, call: &Call, reason: &str) -> Handled {
+    /// Fails without a call, for a run that this context can't go on with.
+    fn decline(&self, call: &Call, reason: &str, kind: FailureKind) -> Handled {
         let mut handled = uncalled(Verdict::Unseen(None));
         let mut failed = self.refused(call, &Error::new(ErrorCode::InvalidState, reason), &handled.evidence);
-        failed.failure.kind = FailureKind::Later(None);
+        failed.failure.kind = kind;
+        failed.policy = Some(Policy::default());
         handled.result = Verdict::Failed(Box::new(failed));
         handled
     }

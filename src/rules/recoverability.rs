@@ -184,7 +184,7 @@ impl Recover {
         }
         let is_saga = work.catalog.is_saga(side.service);
         // The run was cancelled during the attempt.
-        if is_saga && side.unread > 1 {
+        if is_saga && side.unread > 1 && !decision.is_final() {
             decision = Decision::retry_after(0.0);
         }
         let is_replaced = side.is_replaced(row);

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Error};
 use crate::model::lane::ROLE;
 use crate::model::message::{self, ABOVE_ALL_ROWS};
-use crate::model::saga::{Event, KEEP, Plan, RunHistory, SagaRun, result_subject};
+use crate::model::saga::{DAMAGED, Event, KEEP, Plan, RunHistory, RunState, SagaRun, result_subject};
 use crate::model::{Class, Conversation, Due, Number, Run, due};
 use crate::rules::consume::Consume;
 use crate::rules::run_reader::copy_row;
@@ -42,12 +42,17 @@ pub(crate) fn read(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Optio
     }
     let side = lane.require_side(ROLE)?;
     let retry = side.retry.as_deref();
+    let is_damaged = message::count(rows.len()) < side.next_expected;
     Ok(RunHistory::of(rows).zip(id_of(lane)).map(|(history, id)| SagaRun {
         id: Rc::clone(id),
         handle: lane.handle(ROLE),
-        state: history.state(retry.is_some_and(|retry| retry.is_on_hold())),
+        state: match (is_damaged, lane.closes) {
+            (false, _) => history.state(retry.is_some_and(|retry| retry.is_on_hold())),
+            (true, None) => RunState::Stuck,
+            (true, Some(_)) => RunState::Abandoned,
+        },
         history,
-        failure: retry.and_then(|retry| retry.error.clone()),
+        failure: if is_damaged { Some(DAMAGED.into()) } else { retry.and_then(|retry| retry.error.clone()) },
         retry_at: retry.and_then(|retry| retry.retry_at()),
         rows: side.next_expected,
         is_overtaken: side.unread > 1,
@@ -74,13 +79,15 @@ pub(crate) fn append(
 
 /// Retains the unread rows of a lane, except the last `left` ones.
 pub(crate) fn retain(work: &mut Work<'_>, number: u64, left: u64) -> VerbResult<()> {
-    let lane = work.require_conversation(number)?;
-    let side = lane.require_side(ROLE)?;
-    let to = side.next_expected.saturating_sub(left);
-    if side.cursor < to {
-        Consume { to, ..Consume::at_cursor(&lane, ROLE, side) }.run(work)?;
+    // One at a time, because damage may have left a gap between them.
+    loop {
+        let lane = work.require_conversation(number)?;
+        let side = lane.require_side(ROLE)?;
+        if side.unread <= left {
+            return Ok(());
+        }
+        Consume { to: side.cursor + 1, ..Consume::at_cursor(&lane, ROLE, side) }.run(work)?;
     }
-    Ok(())
 }
 
 /// Ends a run whose last event has been added. It is deleted after `keep`.

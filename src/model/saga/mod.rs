@@ -20,6 +20,8 @@ use crate::model::time_units::{check_duration, check_instant};
 pub(crate) const KEEP: f64 = 2_592_000_000.0;
 /// How many steps a context takes at once by default.
 pub(crate) const READERS: u32 = 16;
+/// Why nothing follows from a history that has a gap.
+pub(crate) const DAMAGED: &str = "A part of this run's history is lost, so the run can only be abandoned.";
 
 /// A step of a saga, without its functions.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

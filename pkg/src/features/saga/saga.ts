@@ -16,7 +16,8 @@ import type {
 import { bindMembers } from "../../util/bind.js";
 import { describe, instant, options, positiveMilliseconds, text } from "../../util/check.js";
 import { asyncDispose } from "../../util/dispose.js";
-import { invalid, reading } from "../../util/errors.js";
+import { invalid, isBrokerError, reading } from "../../util/errors.js";
+import { report } from "../../util/unheard.js";
 import type { Plan, RawTask } from "../../wasm/generated.js";
 import { OWNER, type Owner, type ReaderPool, startPool } from "../activation.js";
 import { readers } from "../activation-settings.js";
@@ -85,6 +86,10 @@ class RunningSaga extends Runs implements Saga {
     this.#plan = plan;
     this.#pool = pool;
     this.#results = new ResultWaits(core, broker, this);
+    // A saga has no `done` to catch, and the broker has an event for its close.
+    pool.done.catch((error: unknown) => {
+      if (!isBrokerError(error, "Closed")) report(`The saga "${name}" has stopped`, error, "Call `saga` again.");
+    });
     bindMembers(this);
   }
 
