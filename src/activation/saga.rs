@@ -59,7 +59,7 @@ impl Activation {
         let history = &run.history;
         let next = history.next(release);
         let mut handled = if run.is_overtaken || history.is_overdue(self.now()) {
-            self.record(call, run, unanswered(run));
+            self.record(call, run, unanswered(call, run));
             uncalled(Verdict::Done(Vec::new()))
         } else if let (Next::Run(index) | Next::Undo(index), Some(step)) = (next, history.step(next)) {
             let is_undo = next != Next::Run(index);
@@ -103,7 +103,7 @@ impl Activation {
                 FailureKind::Unrecoverable if is_undo => failed.policy = Some(Policy::default()),
                 FailureKind::Unrecoverable => {
                     call.tx.drop_calls();
-                    self.record(call, run, refusal(task, failed));
+                    self.record(call, run, refusal(call, task, failed));
                     handled.result = Verdict::Done(Vec::new());
                 }
                 FailureKind::Ordinary => failed.failure.kind = FailureKind::Later(None),
@@ -161,18 +161,20 @@ fn uncalled(result: Verdict) -> Handled {
 }
 
 /// The event for a step that gets no further attempt, if an earlier one may have taken effect.
-fn unanswered(run: &SagaRun) -> Vec<Event> {
+fn unanswered(call: &Call, run: &SagaRun) -> Vec<Event> {
     if !run.may_be_applied {
+        // That holds only while no later attempt has begun.
+        call.tx.require_mark();
         return Vec::new();
     }
     let error = run.failure.as_deref().unwrap_or("An attempt was cut off.");
     vec![Event::new(EventKind::Unanswered, run.step(), Some(error))]
 }
 
-fn refusal(task: &Task<'_>, failed: &Failed) -> Vec<Event> {
+fn refusal(call: &Call, task: &Task<'_>, failed: &Failed) -> Vec<Event> {
     let event = |kind| Event::new(kind, Some(task.step), Some(&failed.failure.error.message));
     let is_applied = failed.assessment.applied == Some(1);
-    let mut events = if is_applied { vec![event(EventKind::Unanswered)] } else { unanswered(task.run) };
+    let mut events = if is_applied { vec![event(EventKind::Unanswered)] } else { unanswered(call, task.run) };
     events.push(event(EventKind::Refused));
     events
 }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use super::Transaction;
 use crate::base::{Body, EndpointId};
 use crate::model::lane::ROLE;
+use crate::rules::turn::SetWaiting;
 use crate::store::Mode;
 use crate::verbs::Verb;
 
@@ -13,6 +14,7 @@ use crate::verbs::Verb;
 #[derive(Default)]
 pub(super) struct Step {
     drops_calls: Cell<bool>,
+    first: OnceCell<Rc<Verb>>,
     last: OnceCell<Rc<Verb>>,
 }
 
@@ -20,6 +22,9 @@ impl Step {
     pub(super) fn applied_to(&self, mut verbs: Vec<Rc<Verb>>) -> Vec<Rc<Verb>> {
         if self.drops_calls.get() {
             verbs.truncate(1);
+        }
+        if let Some(first) = self.first.get() {
+            verbs.insert(0, Rc::clone(first));
         }
         verbs.extend(self.last.get().cloned());
         verbs
@@ -38,6 +43,15 @@ impl Transaction {
     /// Makes the commit leave out all calls after the first receive, also those that are still under way.
     pub(crate) fn drop_calls(&self) {
         self.step.drops_calls.set(true);
+    }
+
+    /// Makes the commit fail if another reader has received the row since, after this one has lost its lock.
+    pub(crate) fn require_mark(&self) {
+        if self.is_marked() {
+            let received = self.cancellable.borrow().clone();
+            let check = SetWaiting { reader: self.attempts.reader, received, is_waiting: false, is_marked: true };
+            self.step.first.get_or_init(|| Rc::new(Verb::SetWaiting(check)));
+        }
     }
 
     /// Makes the commit end with a verb that needs no dry run.
