@@ -101,6 +101,7 @@ pub mod engine {
     #[cfg(target_arch = "wasm32")]
     pub use crate::web::browser_broker::BrowserBroker;
     pub use crate::{
+        activation::test_driver::{StepCall, StepError, TestRun, TestSaga},
         base::circuit_breaker::BreakerState,
         base::{body, clock, error, ids},
         broker::deliver::MAX_INBOUND_CONVERSATIONS,
@@ -133,6 +134,7 @@ pub mod engine {
         model::relay::{Receipt, RelayCheckpoint},
         model::row_filter::RowFilter,
         model::rows::{Message, Rows},
+        model::saga::RunState,
         model::stats::Counts,
         model::transmission::envelope::{Acknowledgement, MessageEnvelope},
         model::transmission::inbound::{GivenBody, GivenEnvelope},

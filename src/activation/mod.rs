@@ -21,6 +21,8 @@ mod phase;
 mod pool;
 mod reader;
 mod saga;
+#[cfg(feature = "engine")]
+pub(crate) mod test_driver;
 
 use std::ops::Deref;
 use std::rc::Rc;

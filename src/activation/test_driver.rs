@@ -1,0 +1,230 @@
+//! An untyped driver of a saga, for the simulation. It makes the same calls as the package's.
+
+use std::rc::Rc;
+
+use futures_util::future::LocalBoxFuture;
+
+use super::health::first_id;
+use super::{Activation, Call, Evidence, Failed, Handled, Handler, Settings, Stored, Task, Verdict};
+use crate::base::{Body, Error, Instant, Result, Value};
+use crate::broker::Broker;
+use crate::features::views::runs::RunFilter;
+use crate::features::views::{Extent, QueryResult, View};
+use crate::model::saga::{EventKind, Plan, PlannedStep, RunState, SagaRun};
+use crate::model::{Assessment, Failure, FailureKind, PendingFilter, PendingState, Report, Thrown};
+use crate::runtime::call::{self, unexpected};
+use crate::runtime::transaction::Transaction;
+use crate::verbs::saga::{ChangeRun, RunAction};
+use crate::verbs::{Answer, Verb};
+
+/// A run.
+#[derive(Debug)]
+#[expect(missing_docs, reason = "as in the package")]
+pub struct TestRun {
+    pub id: Rc<str>,
+    pub state: RunState,
+    pub input: Value,
+    pub results: Vec<(Rc<str>, Value)>,
+    /// The steps whose undo has succeeded.
+    pub undone: Vec<Rc<str>>,
+    pub last_error: Option<Rc<str>>,
+    pub retry_at: Option<Instant>,
+    /// The time of its last event.
+    pub changed_at: Option<Instant>,
+}
+
+impl From<&SagaRun> for TestRun {
+    fn from(run: &SagaRun) -> Self {
+        let events = &run.history.events;
+        let steps = |kind| {
+            let events = events.iter().filter(move |event| event.kind == kind);
+            events.filter_map(|event| Some((event.step.clone()?, event.body.value.value())))
+        };
+        Self {
+            id: Rc::clone(&run.id),
+            state: run.state,
+            input: events.first().map_or_else(Value::undefined, |start| start.body.value.value()),
+            results: steps(EventKind::Done).collect(),
+            undone: steps(EventKind::Undone).map(|(step, _)| step).collect(),
+            last_error: run.last_error().cloned(),
+            retry_at: run.retry_at,
+            changed_at: events.last().map(|last| last.at),
+        }
+    }
+}
+
+/// A call of a step's `run` or `undo`.
+#[derive(Debug)]
+#[expect(missing_docs, reason = "as in the package")]
+pub struct StepCall {
+    pub run: TestRun,
+    pub step: Rc<str>,
+    pub is_undo: bool,
+    pub key: Rc<str>,
+    pub run_key: Rc<str>,
+    pub tx: Rc<Transaction>,
+}
+
+/// How a call has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepError {
+    /// It may have taken effect.
+    Unanswered,
+    /// `UnrecoverableError`.
+    Refused,
+    /// It has succeeded with a result that can't be stored.
+    Unstorable,
+    /// The driver has failed before it called the function.
+    Uncalled,
+    /// The storage has failed, or the transaction is lost.
+    Interrupted,
+}
+
+type Function = Box<dyn Fn(StepCall) -> LocalBoxFuture<'static, Result<Value, StepError>>>;
+
+/// A saga in one context.
+#[expect(missing_debug_implementations, reason = "it holds a function")]
+pub struct TestSaga {
+    activation: Rc<Activation>,
+    plan: Plan,
+}
+
+impl TestSaga {
+    /// `steps`: the name of each, and whether it has an undo. `function` stands for all their functions.
+    pub async fn define(
+        broker: Rc<Broker>,
+        name: &str,
+        steps: &[(&str, bool)],
+        max_readers: u32,
+        function: Function,
+    ) -> Result<Self> {
+        let steps: Vec<_> = steps.iter().map(|&(name, has_undo)| PlannedStep { name: name.into(), has_undo }).collect();
+        let plan = Plan { steps: steps.clone(), deadline: None, keep: None };
+        broker.call(call::Call::Verb(Verb::DefineSaga(name.into(), plan.clone())), None).await?;
+        broker.retry_now(name, &PendingFilter::default(), Some(PendingState::Retrying)).await?;
+        let settings = Settings::of_saga(name.into(), steps, Some(max_readers));
+        let handler = Box::new(Steps { saga: name.into(), function });
+        Ok(Self { activation: Activation::new(Rc::new(broker), settings, handler, || 0.5), plan })
+    }
+
+    /// Takes steps until it is stopped.
+    pub async fn work(&self) -> Result<()> {
+        Rc::clone(&self.activation).run().await
+    }
+
+    /// Takes no more steps.
+    pub fn stop(&self) {
+        self.activation.stop();
+    }
+
+    /// False: the id has a run.
+    pub async fn start(
+        &self,
+        id: &str,
+        input: Value,
+        deadline: Option<Instant>,
+        tx: Option<&Transaction>,
+    ) -> Result<bool> {
+        self.change(id, RunAction::Start(Plan { deadline, ..self.plan.clone() }, Body::small(input)), tx).await
+    }
+
+    /// False: the run is not running.
+    pub async fn cancel(&self, id: &str) -> Result<bool> {
+        self.change(id, RunAction::Cancel, None).await
+    }
+
+    /// False: the run does not wait.
+    pub async fn retry(&self, id: &str) -> Result<bool> {
+        self.change(id, RunAction::Retry, None).await
+    }
+
+    /// False: the run has ended.
+    pub async fn abandon(&self, id: &str) -> Result<bool> {
+        self.change(id, RunAction::Abandon, None).await
+    }
+
+    /// The runs in a state, or all.
+    pub async fn list(&self, state: Option<RunState>) -> Result<Vec<TestRun>> {
+        let view = View::Runs(Rc::clone(&self.activation.settings.queue), RunFilter { id: None, state });
+        let (mut runs, mut position) = (Vec::new(), None);
+        loop {
+            let seen = self.activation.broker.see(&view, position.as_deref(), Extent::All).await?;
+            let QueryResult::Runs(page) = seen else { return Err(unexpected()) };
+            runs.extend(page.rows.iter().map(TestRun::from));
+            position = page.next;
+            if position.is_none() {
+                return Ok(runs);
+            }
+        }
+    }
+
+    async fn change(&self, id: &str, action: RunAction, tx: Option<&Transaction>) -> Result<bool> {
+        let saga = Rc::clone(&self.activation.settings.queue);
+        let call = call::Call::Verb(Verb::ChangeRun(ChangeRun { saga, id: id.into(), action }));
+        let answer = match tx {
+            Some(tx) => tx.call(call, None).await?,
+            None => self.activation.broker.call(call, None).await?,
+        };
+        if let Answer::Was(has_changed) = answer { Ok(has_changed) } else { Err(unexpected()) }
+    }
+}
+
+struct Steps {
+    saga: Rc<str>,
+    function: Function,
+}
+
+impl Steps {
+    fn verdict(&self, call: &Call, error: StepError) -> Verdict {
+        let (kind, applied) = match error {
+            StepError::Unanswered => (FailureKind::Ordinary, None),
+            StepError::Refused => (FailureKind::Unrecoverable, None),
+            StepError::Unstorable => (FailureKind::Unrecoverable, Some(1)),
+            StepError::Uncalled => (FailureKind::Ordinary, Some(0)),
+            StepError::Interrupted => return Verdict::Interrupted(None),
+        };
+        let failure = Failure {
+            kind,
+            error: Thrown { name: "Error".into(), message: format!("{error:?}").into(), code: None },
+            message_id: first_id(&call.rows),
+            queue: Rc::clone(&self.saga),
+            stack: "".into(),
+            endpoint: "".into(),
+        };
+        let assessment = Assessment { applied, ..Assessment::default() };
+        Verdict::Failed(Box::new(Failed { failure, report: Report::default(), assessment, policy: None }))
+    }
+}
+
+impl Handler for Steps {
+    fn handle<'a>(
+        &'a self,
+        call: &'a Call,
+        task: Option<&'a Task<'a>>,
+        _poison: Option<&'static str>,
+    ) -> LocalBoxFuture<'a, Handled> {
+        Box::pin(async move {
+            let handled = |result| Handled { result, evidence: Evidence::default(), context: Value::undefined() };
+            let Some(task) = task else { return handled(Verdict::Unseen(None)) };
+            let step = StepCall {
+                run: task.run.into(),
+                step: Rc::clone(task.step),
+                is_undo: task.is_undo,
+                key: Rc::clone(&task.key),
+                run_key: Rc::clone(&task.run_key),
+                tx: Rc::clone(&call.tx),
+            };
+            handled(match (self.function)(step).await {
+                Ok(result) => match call.tx.set_result(&first_id(&call.rows), Body::small(result)) {
+                    Ok(()) => Verdict::Done(Vec::new()),
+                    Err(error) => Verdict::Interrupted(Some(Thrown::from(&error))),
+                },
+                Err(error) => self.verdict(call, error),
+            })
+        })
+    }
+
+    fn ended(&self, _context: &Value, _stored: Stored, _refusal: Option<&Error>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+}
