@@ -129,7 +129,7 @@ git-package: build
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
 
 # Filters for the tests that run random seeds. The other tests of the simulations break the broker on purpose, which is slow.
-SEEDED := seeds brokers_receive relays_move dependents_wait
+SEEDED := seeds brokers_receive relays_move dependents_wait sagas_end
 ifeq ($(QUICK),1)
 # Clippy compiles the quick suite, which saves lint-rust a pass over the same code. Its output needs a folder of its own.
 test-native: export RUSTC_WORKSPACE_WRAPPER := clippy-driver
@@ -153,7 +153,7 @@ simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 5 s
 	@.ci/tools npm-js
 	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),5,20000))" node tests/js/simulation/run.mjs
 
-simulate-rust: ## the engine's simulations of several tabs, of several brokers, of relays and of dependencies
+simulate-rust: ## the engine's simulations of several tabs, of several brokers, of relays, of dependencies and of sagas
 	@.ci/tools rust
 	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- $(SEEDED) --nocapture
 

@@ -36,6 +36,7 @@ mod relay;
 mod run;
 mod running;
 mod sabotage;
+mod sagas;
 mod seeds;
 mod successor;
 mod time;

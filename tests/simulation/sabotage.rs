@@ -106,6 +106,12 @@ pub(crate) enum Sabotage {
     FalseAlarm,
     /// `check_received` looks at nothing.
     NoAlarm,
+    /// An attempt at a saga's step has an idempotency key of its own.
+    FreshKey,
+    /// An attempt without an answer is reported as never made.
+    NoDoubt,
+    /// A step's effect is committed apart from the step.
+    OwnCommit,
 }
 
 impl Sabotage {
