@@ -122,13 +122,13 @@ fn note_outcome(tab: &Tab, call: &StepCall, error: Option<StepError>) {
     let world = &tab.world;
     let mut notes = world.notes.borrow_mut();
     let run = notes.of(&call.run.id);
-    if run.last_caller != tab.id {
-        world.reach(Case::TakenOver);
-    }
     let is_refused = error == Some(StepError::Refused);
     if call.is_undo {
         run.was_undo_refused |= is_refused;
         return;
+    }
+    if is_refused && run.last_caller != tab.id {
+        world.reach(Case::RefusedAfterTakeover);
     }
     run.was_refused |= is_refused || error == Some(StepError::Unstorable);
     let step = run.steps.entry(Rc::clone(&call.step)).or_default();

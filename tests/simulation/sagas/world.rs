@@ -36,8 +36,8 @@ pub(super) enum Case {
     Blocked,
     /// An attempt was refused after an earlier one had been applied.
     RefusedAfterApplied,
-    /// Two tabs were at a step at once.
-    TakenOver,
+    /// A tab has heard of its step's refusal after another tab had taken the run over.
+    RefusedAfterTakeover,
     AddedUndo,
     SecondStart,
     StartedInTransaction,
