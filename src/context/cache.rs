@@ -39,6 +39,22 @@ impl Runs {
         stretch.runs.iter().find(|run| (run.first()..=run.last).contains(&number)).cloned()
     }
 
+    /// The runs of an endpoint's rows `0..end`, if all are cached.
+    pub(crate) fn whole(&self, side: EndpointId, end: u64) -> Option<Vec<Rc<Run>>> {
+        let stretches = self.0.borrow();
+        let runs = &stretches.iter().rfind(|stretch| stretch.side == side)?.runs;
+        let rows: u64 = runs.iter().map(|run| count(run.count)).sum();
+        (rows == end && runs.last()?.last + 1 == end).then(|| runs.clone())
+    }
+
+    /// Adds a new run of an endpoint, if all earlier ones are cached.
+    pub(crate) fn extend(&self, run: Run) {
+        if let Some(mut runs) = self.whole(run.side, run.first()) {
+            runs.push(Rc::new(run));
+            self.put(&runs);
+        }
+    }
+
     pub(crate) fn has(&self, side: EndpointId) -> bool {
         self.0.borrow().iter().any(|stretch| stretch.side == side)
     }

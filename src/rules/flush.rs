@@ -121,6 +121,9 @@ fn put_runs(work: &mut Work<'_>, pending: &Pending, first_order: u64) {
         }
         work.changes.writes.push(Change::Put(StoreName::Messages, run.key(), run.record()));
         runs += 1;
+        if work.catalog.is_saga(pending.service) {
+            work.context.runs.extend(run);
+        }
     }
     let cached =
         work.changes.conversations.get_mut(&pending.side.conversation).and_then(|cached| cached.current.as_mut());

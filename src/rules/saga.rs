@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error};
+use crate::base::Error;
 use crate::model::lane::ROLE;
 use crate::model::message::{self, ABOVE_ALL_ROWS};
 use crate::model::saga::{DAMAGED, Event, KEEP, Plan, RunHistory, RunState, SagaRun, result_subject};
@@ -20,25 +20,36 @@ pub(crate) fn service_of(work: &mut Work<'_>, saga: &str) -> VerbResult<u32> {
     Ok(work.look_up(|catalog| catalog.service(saga))?.number)
 }
 
-fn records(work: &mut Work<'_>, id: EndpointId) -> VerbResult<Vec<Run>> {
-    let range = message::keys_between(id, Class::Received, 0, ABOVE_ALL_ROWS);
-    work.read_range(StoreName::Messages, range, None, Run::read)
-}
-
-/// Reads the histories of these lanes in one phase, and caches their last records, so that their next receives read nothing.
-pub(crate) fn read_ahead(work: &mut Work<'_>, lanes: &[EndpointId]) -> VerbResult<()> {
-    for_all(lanes.iter(), &mut |id| {
-        let last = records(work, *id)?.pop().map(Rc::new);
-        work.context.runs.put(last.as_slice());
-        Ok(())
-    })
+fn records(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Vec<Rc<Run>>> {
+    let range = message::keys_between(lane.id_of(ROLE), Class::Received, 0, ABOVE_ALL_ROWS);
+    work.read_range(StoreName::Messages, range, None, |record| Run::read(record).map(Rc::new))
 }
 
 /// `None`: damage has taken its start.
 pub(crate) fn read(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Option<SagaRun>> {
+    let records = records(work, lane)?;
+    assemble(work, lane, &records)
+}
+
+/// [`read`] for a reader. The records stay cached, and the flush adds those of the next events, so a run that goes on in
+/// this context reads nothing. A step may change its input and results, so it gets copies.
+pub(crate) fn receive(work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Option<SagaRun>> {
+    let cached = work.context.runs.whole(lane.id_of(ROLE), lane.require_side(ROLE)?.next_expected);
+    let records = if let Some(cached) = cached { cached } else { records(work, lane)? };
+    work.context.runs.put(&records);
+    let mut run = assemble(work, lane, &records)?;
+    for event in run.iter_mut().flat_map(|run| &mut run.history.events) {
+        if !event.body.is_large() {
+            event.body.value = event.body.value.value().copy()?.into();
+        }
+    }
+    Ok(run)
+}
+
+fn assemble(work: &mut Work<'_>, lane: &Conversation, records: &[Rc<Run>]) -> VerbResult<Option<SagaRun>> {
     let mut rows = Vec::new();
-    for run in records(work, lane.id_of(ROLE))? {
-        for_all(0..run.count, &mut |index| copy_row(&run, work, index).map(|row| rows.push(row)))?;
+    for run in records {
+        for_all(0..run.count, &mut |index| copy_row(run, work, index).map(|row| rows.push(row)))?;
     }
     let side = lane.require_side(ROLE)?;
     let retry = side.retry.as_deref();

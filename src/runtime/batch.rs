@@ -6,10 +6,10 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::future::join;
 
-use crate::base::{EndpointId, Error, ErrorCode, Value};
+use crate::base::{Error, ErrorCode, Value};
 use crate::context::lease;
 use crate::model::{Catalog, Counts, Tally};
-use crate::rules::{retention, saga};
+use crate::rules::retention;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::runtime::transaction::stages;
@@ -17,7 +17,7 @@ use crate::store::{Key, StoreName, Tx};
 use crate::verbs::automatic_end::end_deferred;
 use crate::verbs::receive_next::Forecast;
 use crate::verbs::{Answer, Verb};
-use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult, Work};
+use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
 
 /// Returns whether the caller has cancelled the call.
 pub type Cancelled = Rc<dyn Fn() -> bool>;
@@ -49,10 +49,6 @@ pub(super) enum DroppedRows {
 impl Command {
     pub(super) fn is_successor(&self) -> bool {
         matches!(self.purpose, Purpose::Successor(_))
-    }
-
-    fn continued(&self) -> Option<EndpointId> {
-        if let Verb::ReceiveNext(next) = &*self.verb { next.continued } else { None }
     }
 }
 
@@ -124,7 +120,11 @@ async fn run_verbs(
         driver.read_definitions().await?;
     }
     for forecast in forecasts {
-        read_ahead(driver, &|work| forecast.read_ahead(work)).await?;
+        // Any other failure that matters comes again in the verbs.
+        match driver.run(Purpose::Commit, |work| forecast.read_ahead(work)).await {
+            Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
+            _ => {}
+        }
     }
     let mut results = Vec::with_capacity(batch.len());
     // Consuming rows leaves outdated entries in the stored ready index, which a successor skips. Other verbs may add entries.
@@ -134,8 +134,6 @@ async fn run_verbs(
             is_index_usable &= command.verb.consumes(&mut Vec::new());
         } else if !std::mem::replace(&mut is_index_usable, true) {
             driver.hand_over().await?;
-            let lanes: Vec<EndpointId> = batch.iter().filter_map(Command::continued).collect();
-            read_ahead(driver, &|work| saga::read_ahead(work, &lanes)).await?;
         }
         let result = run_verb(driver, command).await?;
         let timer_sides = command.verb.timer_sides();
@@ -160,14 +158,6 @@ async fn run_verbs(
     }
     tx.flush()?;
     Ok(results)
-}
-
-/// Fails only if the storage does. Any other failure that matters comes again in the verbs.
-async fn read_ahead(driver: &mut Driver<'_>, read: &dyn Fn(&mut Work<'_>) -> VerbResult<()>) -> VerbResult<()> {
-    match driver.run(Purpose::Commit, read).await {
-        Err(Interrupt::Failed(error)) if error.is_storage() => Err(error.into()),
-        _ => Ok(()),
-    }
 }
 
 /// The inner result is the verb's own. The outer one ends the storage transaction.

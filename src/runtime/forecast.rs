@@ -25,7 +25,7 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forec
     for (verb, call) in verbs {
         verb.consumes(&mut consumes);
         if let Verb::ReceiveNext(next) = verb
-            && next.continued.is_none()
+            && !next.continues_run
             && let Some(queue) = catalog.queues.get(&next.queue)
         {
             readers.entry(queue.number).or_default().push(*call);

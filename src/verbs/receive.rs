@@ -86,7 +86,7 @@ pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions,
         && let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first())
     {
         let lane = work.require_conversation(consume.side.conversation)?;
-        rows.run = saga::read(work, &lane)?.map(Rc::new);
+        rows.run = saga::receive(work, &lane)?.map(Rc::new);
     }
     Ok(received)
 }

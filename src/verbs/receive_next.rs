@@ -26,8 +26,8 @@ pub(crate) struct ReceiveNext {
     pub(crate) after: Cell<Option<u64>>,
     /// Identifies the new transaction in the marks on lanes.
     pub(crate) reader: u64,
-    /// The lane of a saga's run to which that commit adds the next event. It is first in receive order, and needs no forecast.
-    pub(crate) continued: Option<EndpointId>,
+    /// That commit leaves the next event of a saga's run. It is first in receive order, so this needs no forecast.
+    pub(crate) continues_run: bool,
 }
 
 impl ReceiveNext {

@@ -4,8 +4,7 @@ use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 
 use super::Transaction;
-use crate::base::{Body, EndpointId};
-use crate::model::lane::ROLE;
+use crate::base::Body;
 use crate::rules::turn::SetWaiting;
 use crate::store::Mode;
 use crate::verbs::Verb;
@@ -30,12 +29,9 @@ impl Step {
         verbs
     }
 
-    /// The lane whose run goes on after the commit.
-    pub(super) fn continued(&self) -> Option<EndpointId> {
-        match &**self.last.get()? {
-            Verb::RecordStep(record) if !record.is_last => Some(EndpointId { conversation: record.lane, role: ROLE }),
-            _ => None,
-        }
+    /// Whether the run goes on after the commit.
+    pub(super) fn continues_run(&self) -> bool {
+        self.last.get().is_some_and(|last| matches!(&**last, Verb::RecordStep(record) if !record.is_last))
     }
 }
 

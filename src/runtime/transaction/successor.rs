@@ -25,8 +25,8 @@ impl Transaction {
             return self.check_open().map(|()| Answer::Received(Vec::new(), Vec::new()));
         }
         let (after, reader) = (Cell::new(Some(previous.number)), self.attempts.reader);
-        let continued = previous.step.continued();
-        let next = Verb::ReceiveNext(ReceiveNext { queue: queue.into(), options, after, reader, continued });
+        let continues_run = previous.step.continues_run();
+        let next = Verb::ReceiveNext(ReceiveNext { queue: queue.into(), options, after, reader, continues_run });
         let this = Rc::clone(self);
         let began = self.core.host.pulse.clock.now();
         let answer = self.call(Call::Verb(next), Some(Rc::new(move || !this.is_open()))).await;
