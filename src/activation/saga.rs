@@ -57,11 +57,14 @@ impl Activation {
         let run = call.rows.first().and_then(|rows| rows.run.as_deref()).filter(|run| run.state != RunState::Stuck);
         let Some(run) = run else { return self.decline(call, DAMAGED, FailureKind::Unrecoverable) };
         let history = &run.history;
-        let next = history.next(release);
+        // An added undo does not go before one that may have been applied.
+        let next = history.next(if run.may_be_applied { &[] } else { release });
         let mut handled = if run.is_overtaken || history.is_overdue(self.now()) {
             self.record(call, run, unanswered(call, run));
             uncalled(Verdict::Done(Vec::new()))
-        } else if let (Next::Run(index) | Next::Undo(index), Some(step)) = (next, history.step(next)) {
+        } else if let (Next::Run(index) | Next::Undo(index), Some(step)) = (next, history.step(next))
+            && next == history.next(&[])
+        {
             let is_undo = next != Next::Run(index);
             let task = Task { run, step, is_undo, key: history.key(next), run_key: history.key(Next::Run(index)) };
             self.call_step(call, &task, release).await
@@ -127,12 +130,12 @@ impl Activation {
     /// Makes the commit add events to the run.
     fn record(&self, call: &Call, run: &SagaRun, mut events: Vec<Event>) {
         let mut history = RunHistory { events: [&*run.history.events, &events].concat(), ..run.history.clone() };
-        if history.is_overdue(self.now()) {
-            let expired = Event::new(EventKind::Expired, None, Some("The deadline has passed."));
-            history.events.push(expired.clone());
-            events.push(expired);
+        let release = self.settings.saga.as_deref().unwrap_or_default();
+        while let Some(event) = history.due_event(release, self.now()) {
+            history.events.push(event.clone());
+            events.push(event);
         }
-        let is_last = history.next(self.settings.saga.as_deref().unwrap_or_default()) == Next::End;
+        let is_last = history.next(release) == Next::End;
         let lane = Decoded::parse(&run.handle).map_or(0, |handle| handle.side.conversation);
         let record = RecordStep { lane, rows: run.rows, events, is_last, keep: history.plan.keep };
         call.tx.end_with(Verb::RecordStep(record));

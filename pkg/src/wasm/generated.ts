@@ -42,8 +42,8 @@ export type Endpoint = { conversationHandle: string; conversationId: string; isI
   sendSequence: number; receiveSequence: number; createdAt: number };
 export type EndpointFilter = { service?: string | undefined; state?: string | undefined; group?: string | undefined;
   conversationId?: string | undefined; createdBefore?: number | undefined };
-export type EventKind = "started" | "done" | "refused" | "unanswered" | "cancelled" | "expired" | "undone" |
-  "abandoned" | "ended";
+export type EventKind = "started" | "done" | "refused" | "unanswered" | "cancelled" | "expired" | "undoadded" |
+  "undone" | "abandoned" | "ended";
 export type FailedFilter = { messageId?: string | undefined; failedQueue?: string | undefined;
   failedBefore?: number | undefined; limit?: number | undefined };
 export type FailureHeaders = { HttpStatus?: string | undefined; HttpBody?: string | undefined;

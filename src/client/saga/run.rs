@@ -122,10 +122,10 @@ pub(super) fn read_input<I: DeserializeOwned>(run: &SagaRun) -> Result<I> {
 }
 
 impl RunEvent {
-    /// `None` for the start and the end.
+    /// `None` for the start, the end and the engine's own notes.
     fn of(event: &Event) -> Option<Self> {
         let outcome = match event.kind {
-            EventKind::Started | EventKind::Ended => return None,
+            EventKind::Started | EventKind::UndoAdded | EventKind::Ended => return None,
             EventKind::Done => RunOutcome::Done,
             EventKind::Refused => RunOutcome::Refused,
             EventKind::Unanswered => RunOutcome::Unanswered,

@@ -26,6 +26,8 @@ pub(crate) enum EventKind {
     Cancelled,
     /// The deadline has passed.
     Expired,
+    /// The next undo is one that the run was started without. From here on, a release that lacks it has to wait.
+    UndoAdded,
     /// A step's undo has succeeded.
     Undone,
     Abandoned,
@@ -34,13 +36,14 @@ pub(crate) enum EventKind {
 }
 
 /// The message type of each kind.
-const TYPES: [(EventKind, &str); 9] = [
+const TYPES: [(EventKind, &str); 10] = [
     (EventKind::Started, "Started"),
     (EventKind::Done, "Done"),
     (EventKind::Refused, "Refused"),
     (EventKind::Unanswered, "Unanswered"),
     (EventKind::Cancelled, "Cancelled"),
     (EventKind::Expired, "Expired"),
+    (EventKind::UndoAdded, "UndoAdded"),
     (EventKind::Undone, "Undone"),
     (EventKind::Abandoned, "Abandoned"),
     (EventKind::Ended, "Ended"),

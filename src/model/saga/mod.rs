@@ -111,8 +111,13 @@ impl RunHistory {
         }
         let applied = self.position(&[EventKind::Done, EventKind::Unanswered]).map_or(0, |last| last + 1);
         let left = self.position(&[EventKind::Undone]).unwrap_or(applied);
-        let has_undo =
-            |step: &PlannedStep| step.has_undo || release.iter().any(|own| own.name == step.name && own.has_undo);
+        let has_undo = |step: &PlannedStep| {
+            let adds_undo =
+                |event: &Event| event.kind == EventKind::UndoAdded && event.step.as_ref() == Some(&step.name);
+            step.has_undo
+                || self.events.iter().any(adds_undo)
+                || release.iter().any(|own| own.name == step.name && own.has_undo)
+        };
         self.plan.steps.iter().take(left).rposition(has_undo).map_or(Next::End, Next::Undo)
     }
 
@@ -136,6 +141,15 @@ impl RunHistory {
     pub(crate) fn cause(&self) -> Option<&Event> {
         use EventKind::{Cancelled, Expired, Refused};
         self.events.iter().find(|event| matches!(event.kind, Refused | Cancelled | Expired))
+    }
+
+    /// What has to be recorded before the next call: that the deadline has passed, or that only `release` has the next undo.
+    pub(crate) fn due_event(&self, release: &[PlannedStep], now: Instant) -> Option<Event> {
+        if self.is_overdue(now) {
+            return Some(Event::new(EventKind::Expired, None, Some("The deadline has passed.")));
+        }
+        let next = self.next(release);
+        (next != self.next(&[])).then(|| Event::new(EventKind::UndoAdded, self.step(next), None))
     }
 
     pub(crate) fn is_overdue(&self, now: Instant) -> bool {

@@ -41,6 +41,15 @@ fn an_undo_counts_if_the_run_or_the_release_has_it() {
 }
 
 #[test]
+fn an_added_undo_is_recorded_before_its_call_and_then_binds_every_release() {
+    let release = [PlannedStep { name: "c".into(), has_undo: true }];
+    let mut history = history(&[(Done, "c"), (Refused, "d")]);
+    history.events.extend(history.due_event(&release, 0.0));
+    assert_eq!(history.next(&[]), Next::Undo(2));
+    assert!(history.due_event(&release, 0.0).is_none());
+}
+
+#[test]
 fn a_plan_survives_its_row() {
     let plan = history(&[]).plan;
     let row = Event::new(Started, None, None).row(Some(&plan), uuid::Uuid::nil(), 0.0);

@@ -69,7 +69,9 @@ fn check_ledger(world: &World, run: &TestRun, start: &Start, entries: &[Entry]) 
     let planned: Vec<&str> = start.release.iter().map(|(name, _)| *name).collect();
     let applied = booked(false);
     require(planned.starts_with(&applied), Kind::OutOfOrder, "the steps are not applied in their order")?;
-    // An undo that only some tabs have may be left out, or overlap with the next one.
+    let is_reversed = booked(true).iter().map(|step| planned.iter().position(|name| name == step)).rev().is_sorted();
+    require(is_reversed, Kind::OutOfOrder, "an undo comes after that of an earlier step")?;
+    // An undo that only some tabs have may be left out.
     let has_undo = |step: &&str| start.release.iter().any(|(name, has_undo)| name == step && *has_undo);
     let (undone, added): (Vec<&str>, Vec<&str>) = booked(true).into_iter().partition(has_undo);
     if !added.is_empty() {

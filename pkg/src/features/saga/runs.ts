@@ -44,7 +44,7 @@ export async function runOf(
     deadline: dateOrNull(deadline),
     startedAt: all[0]?.at,
     endedAt: all.find(({ outcome }) => outcome === "ended" || outcome === "abandoned")?.at ?? null,
-    history: all.filter(({ outcome }) => outcome !== "started" && outcome !== "ended"),
+    history: all.filter(({ outcome }) => !["started", "undoadded", "ended"].includes(outcome)),
   } as Run;
 }
 
