@@ -116,7 +116,10 @@ pub(crate) fn put(work: &mut Work<'_>, failed: FailedAt, row: Row) -> VerbResult
 
 /// [`put`] for a message that may have a node or a dedupe key.
 pub(crate) fn put_with(work: &mut Work<'_>, failed: FailedAt, row: Row, node: Option<Node>) -> VerbResult<()> {
-    store(work, failed, row, node)?.map_or(Ok(()), |message| holders::note(work, &message, Fate::Failed))
+    if let Some(message) = store(work, failed, row, node)? {
+        holders::note(work, &message, Fate::Failed)?;
+    }
+    Ok(())
 }
 
 /// Returns the message, if it was enqueued.

@@ -4,10 +4,14 @@ import { useContext, useLayoutEffect, useReducer, useRef } from "preact/hooks";
 import type { Broker, PendingMessage } from "../index.js";
 import type { Action } from "./confirm.js";
 import type { Monitor, Snapshot } from "./monitor.js";
-import type { RunName } from "./runs.js";
 
 /** A conversation, by its id or by either handle. Or a group, by its id. */
 export type Subject = { conversation: string } | { group: string };
+
+export interface RunName {
+  saga: string;
+  id: string;
+}
 
 /** A view, and what it starts with. */
 export interface Place {

@@ -1,14 +1,10 @@
 // The runs of sagas, and what each waits for.
 import type { QueueInfo, Run, RunState } from "../index.js";
+import type { RunName } from "./context.js";
 import type { Tone } from "./controls.js";
 import { conversationsOf, type Side } from "./conversations.js";
 import { clockTime, quoted, sentence } from "./format.js";
 import type { Monitor } from "./monitor.js";
-
-export interface RunName {
-  saga: string;
-  id: string;
-}
 
 export const RUN_STATES: Record<RunState, [name: string, tone: Tone]> = {
   stuck: ["Stuck", "bad"],

@@ -3,11 +3,9 @@ import type { Transaction } from "../types/broker.js";
 import type { Message } from "../types/messages.js";
 import type { Reason } from "../types/pending.js";
 
-/** How a call of a handler has ended. `after` is in milliseconds. */
+/** How a call of a handler has ended. `after` is in milliseconds. Only the step of a saga has a `result`. */
 export type HandlerResult =
-  /** Only the step of a saga has a `result`. */
-  | { readonly kind: "done"; readonly result?: { value: unknown; packing: number; size: number } }
-  | HandlerFailure;
+  { readonly kind: "done"; readonly result?: { value: unknown; packing: number; size: number } } | HandlerFailure;
 export interface HandlerFailure {
   readonly kind: "ordinary" | "unrecoverable" | "later";
   readonly error: unknown;

@@ -89,12 +89,12 @@ impl Locks for ClientLocks {
     }
 
     fn steal(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>> {
-        if let Some(robbed) = self.table.holder(name) {
-            self.table.remove(&robbed);
+        if let Some(former) = self.table.holder(name) {
+            self.table.remove(&former);
             spawn(Box::pin(async move {
-                let on_lost = robbed.owner.on_lost.borrow().clone();
+                let on_lost = former.owner.on_lost.borrow().clone();
                 if let Some(on_lost) = on_lost {
-                    on_lost(&robbed.name);
+                    on_lost(&former.name);
                 }
             }));
         }
@@ -140,13 +140,13 @@ mod tests {
         let lost = Rc::new(RefCell::new(Vec::new()));
         let log = Rc::clone(&lost);
         first.on_lost(Rc::new(move |name| log.borrow_mut().push(name.to_owned())));
-        let robbed = block_on(first.lock("a"));
+        let former = block_on(first.lock("a"));
         assert!(block_on(second.try_lock("a")).is_none());
         let withdrawn = first.lock("a");
         let mut waiting = first.lock("a");
 
         let stolen = block_on(second.steal("a"));
-        drop((robbed, withdrawn));
+        drop((former, withdrawn));
         assert_eq!(lost.take(), ["a"]);
         assert_eq!(block_on(first.held()), [("a".to_owned(), "2".to_owned())]);
         assert!((&mut waiting).now_or_never().is_none());

@@ -1,12 +1,12 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Run } from "../../index.js";
-import { useInspection } from "../context.js";
+import { type RunName, useInspection } from "../context.js";
 import { ActionButton, Badge } from "../controls.js";
 import { CopyButton } from "../details.js";
 import { clipped, clockTime, quoted } from "../format.js";
 import type { Column } from "../grid.js";
-import { findRun, type InspectedRun, RUN_STATES, type RunName, toneOf, waitOfRun } from "../runs.js";
+import { findRun, type InspectedRun, RUN_STATES, toneOf, waitOfRun } from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
 import { TIME } from "../timeline/diagram.js";
 import { RUN_ROW_HEIGHT, RunMark } from "../timeline/run-diagram.js";

@@ -1,12 +1,12 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { isBrokerError, type Run, type RunState } from "../../index.js";
-import { type Place, useInspection } from "../context.js";
+import { type Place, type RunName, useInspection } from "../context.js";
 import { Badge, GoButton, KeyField, Select } from "../controls.js";
 import { age, clipped } from "../format.js";
 import type { Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
-import { findRun, type InspectedRun, listRuns, RUN_STATES, type RunName, toneOf, waitOfRun } from "../runs.js";
+import { findRun, type InspectedRun, listRuns, RUN_STATES, toneOf, waitOfRun } from "../runs.js";
 import { type LiveSource, Table } from "../table.js";
 import { RunButtons } from "./run.js";
 
