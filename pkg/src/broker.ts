@@ -38,7 +38,7 @@ import { request } from "./features/request.js";
 import { retryWith } from "./client/retry-with.js";
 import { watched } from "./features/watched.js";
 import { cancelTime } from "./util/staged.js";
-import { sagaNames, SYNC, type SyncHook } from "./util/sync-hook.js";
+import { SYNC, type SyncHook } from "./util/sync-hook.js";
 import { WATCH, type WatchHook } from "./util/watch-hook.js";
 import { transact, type UnitOfWork } from "./client/transaction.js";
 import { onTrap, terminated } from "./wasm/trap.js";
@@ -290,7 +290,7 @@ export class PocketBroker extends Target implements Broker {
     for (const { attempt } of this.#open) attempt?.notify(notice.queues);
     for (const { reason, message } of notice.dropped) this.#reporter.dropped(reason, message);
     this.#outcomes.changed(notice.queues);
-    announce(this, notice, (queue) => sagaNames(this).includes(queue));
+    announce(this, notice);
     this.#routes.servicesChanged();
   }
 

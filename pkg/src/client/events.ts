@@ -1,6 +1,6 @@
 import { errorKind } from "../util/retry-later.js";
 import type { Core } from "./core.js";
-import { counting, reportUnlessHeard, type Source } from "./failure-events.js";
+import { counting, countingSteps, reportUnlessHeard, type Source } from "./failure-events.js";
 import type { Particulars, WatchHook } from "../util/watch-hook.js";
 import type { Notice, RawThrown } from "../wasm/raw.js";
 import type { BrokerEvents } from "../types/events.js";
@@ -8,8 +8,7 @@ import type { Message } from "../types/messages.js";
 
 const ON_HOLD = "It is on hold, and the later messages of its key or conversation wait until you call `returnToSource` or `discardFailed`. ";
 
-const STUCK = "Its run is stuck until you call the saga's `retry` or `abandon`. ";
-const REPEATED = "It is tried again. If that is expected, throw `RetryLater`. ";
+const STUCK = "was refused, so the run is stuck until you call `retry` or `abandon`";
 
 /** By the detail of a `changed` event. */
 const particulars: WeakMap<object, Particulars> = /* @__PURE__ */ new WeakMap();
@@ -22,8 +21,9 @@ export function watchHook(core: Core): WatchHook {
 }
 
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */
-export function announce(target: Source, notice: Notice, isSaga?: (queue: string) => boolean): void {
+export function announce(target: Source, notice: Notice): void {
   const originals = notice.failed.length > 0 ? new Map(counting) : counting;
+  const steps = notice.failed.map(({ messageId }) => countingSteps.get(messageId));
   queueMicrotask(() => {
     const { queues, conversations, delayed, transmission, archive } = notice;
     if (queues.length > 0 || conversations || delayed || transmission || archive) {
@@ -36,7 +36,7 @@ export function announce(target: Source, notice: Notice, isSaga?: (queue: string
     for (const { cause, reason, message, envelope } of notice.dropped) {
       fire(target, "message-dropped", envelope === undefined ? { cause, reason, message: partialMessage(message) } : { cause, reason, envelope, message: partialMessage(message) });
     }
-    for (const { error, retryAt, ...rest } of notice.failed) {
+    for (const [index, { error, retryAt, ...rest }] of notice.failed.entries()) {
       const event = fire(target, "message-failed", { ...rest, error: thrown(error), retryAt: retryAt === null ? null : new Date(retryAt) });
       const isOwn = originals.has(rest.messageId);
       const original = originals.get(rest.messageId) ?? line(error);
@@ -46,8 +46,8 @@ export function announce(target: Source, notice: Notice, isSaga?: (queue: string
       // A handler's failure is reported only where it ran. The others belong to no context, and are reported in each.
       if (isOwn ? errorKind(original) === "later" : !isHandlerless) continue;
       const isHeld = rest.next === "hold";
-      if (isSaga?.(rest.queue)) {
-        reportUnlessHeard(target, event, `A step of the saga "${rest.queue}" failed`, original, rest.messageId, isHeld ? STUCK : REPEATED);
+      if (steps[index] !== undefined) {
+        reportUnlessHeard(target, event, `A step of the saga "${rest.queue}" failed`, original, rest.messageId, `${steps[index]} ${isHeld ? STUCK : "is tried again"}. `);
         continue;
       }
       const subject = hasNoQueue ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;

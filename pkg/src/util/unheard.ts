@@ -26,7 +26,7 @@ export function report(subject: string, error: unknown, advice: string): void {
   // A "%" in a name would be read as a format. A console that throws must not stop the broker.
   safely(() =>
     console.error(
-      `pocket-broker: ${subject.replaceAll("%", "%%")}. ${advice} Similar failures are not logged.\n`,
+      `pocket-broker: ${subject.replaceAll("%", "%%")}. ${advice.replaceAll("%", "%%")} Similar failures are not logged.\n`,
       error,
     ),
   );
