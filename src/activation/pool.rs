@@ -47,7 +47,7 @@ pub(crate) struct Activation {
     is_woken: Cell<bool>,
     woken: Notifier,
     pub(super) stopping: Notifier,
-    /// The attempts whose steps are running, each with the [subject](crate::model::saga::result_subject) of its run's end.
+    /// The attempts whose steps are running, each with the id of its run.
     pub(super) steps: RefCell<Vec<(Rc<str>, Rc<Transaction>)>>,
     /// The calls of `idle` that have no answer yet, oldest first.
     idlers: RefCell<Vec<Idler>>,
@@ -287,7 +287,7 @@ impl Observer for Activation {
     fn notified(&self, Notification { queues, enqueued, subjects, .. }: &Notification) {
         let is_enqueued = enqueued.contains(&self.settings.queue);
         if is_enqueued || queues.contains(&self.settings.queue) {
-            self.abort_abandoned(subjects);
+            self.abort_steps(subjects);
             self.backlog.note(if is_enqueued { News::Work } else { News::Change });
             self.dispatch(Event::News(if is_enqueued || self.has_news() { News::Work } else { News::Change }));
         }

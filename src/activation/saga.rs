@@ -11,7 +11,8 @@ use super::{Activation, Call, Evidence, Failed, Handled, Policy, Settings, Verdi
 use crate::base::{Decoded, Error, ErrorCode, Value};
 use crate::model::notification::Subjects;
 use crate::model::saga::{
-    DAMAGED, Event, EventKind, Next, PlannedStep, READERS, RunHistory, RunState, SagaRun, result_subject,
+    DAMAGED, Event, EventKind, GRACE, Next, PlannedStep, READERS, RunHistory, RunState, SagaRun, cancel_subject,
+    result_subject,
 };
 use crate::model::{FailureKind, Finally, Recoverability, Thrown};
 use crate::verbs::Verb;
@@ -31,6 +32,8 @@ pub(crate) struct Task<'a> {
     pub(crate) key: Rc<str>,
     /// The idempotency key of the step's `run`.
     pub(crate) run_key: Rc<str>,
+    /// The milliseconds after which the call times out, whatever the step's own timeout is. Infinity without a deadline.
+    pub(crate) time_limit: f64,
 }
 
 impl Settings {
@@ -57,6 +60,7 @@ impl Activation {
         let run = call.rows.first().and_then(|rows| rows.run.as_deref()).filter(|run| run.state != RunState::Stuck);
         let Some(run) = run else { return self.decline(call, DAMAGED, FailureKind::Unrecoverable) };
         let history = &run.history;
+        let deadline = if history.cause().is_none() { history.plan.deadline } else { None };
         // An added undo does not go before one that may have been applied.
         let next = history.next(if run.may_be_applied { &[] } else { release });
         let mut handled = if run.is_overtaken || history.is_overdue(self.now()) {
@@ -66,16 +70,17 @@ impl Activation {
             && next == history.next(&[])
         {
             let is_undo = next != Next::Run(index);
-            let task = Task { run, step, is_undo, key: history.key(next), run_key: history.key(Next::Run(index)) };
+            let time_limit = deadline.map_or(f64::INFINITY, |at| at + GRACE - self.now());
+            let run_key = history.key(Next::Run(index));
+            let task = Task { run, step, is_undo, key: history.key(next), run_key, time_limit };
             self.call_step(call, &task, release).await
         } else {
             self.record(call, run, Vec::new());
             uncalled(Verdict::Done(Vec::new()))
         };
-        let retry_by = if history.cause().is_none() { history.plan.deadline } else { None };
-        handled.evidence.assessment.retry_by = retry_by;
+        handled.evidence.assessment.retry_by = deadline;
         if let Verdict::Failed(failed) = &mut handled.result {
-            failed.assessment.retry_by = retry_by;
+            failed.assessment.retry_by = deadline;
         }
         handled
     }
@@ -93,7 +98,7 @@ impl Activation {
             let error = Error::new(ErrorCode::QuotaExceeded, "The storage is full, so no step of a saga can begin.");
             return uncalled(Verdict::Unseen(Some(Thrown::from(&error))));
         }
-        self.steps.borrow_mut().push((result_subject(&run.id), Rc::clone(&call.tx)));
+        self.steps.borrow_mut().push((Rc::clone(&run.id), Rc::clone(&call.tx)));
         let mut handled = self.handler.handle(call, Some(task), None).await;
         self.steps.borrow_mut().retain(|(_, tx)| !Rc::ptr_eq(tx, &call.tx));
         match &mut handled.result {
@@ -117,12 +122,17 @@ impl Activation {
         handled
     }
 
-    /// Rolls back the attempts at runs that a commit has ended. If a check fails, the attempt's own commit is still refused.
-    pub(super) fn abort_abandoned(&self, subjects: &Subjects) {
-        for (subject, tx) in self.steps.borrow().iter() {
-            if subjects.names().is_none_or(|names| names.contains(subject)) {
-                let tx = Rc::clone(tx);
-                (self.broker.core.host.spawn)(Box::pin(async move { drop(tx.check_received().await) }));
+    /// Rolls back the attempts at runs that a commit has abandoned, and after [`GRACE`] those at runs that it has cancelled.
+    pub(super) fn abort_steps(&self, subjects: &Subjects) {
+        let host = &self.broker.core.host;
+        for (id, tx) in self.steps.borrow().iter() {
+            let tx = Rc::clone(tx);
+            if subjects.names().is_none_or(|names| names.contains(&result_subject(id))) {
+                // If the check fails, the attempt's commit is still refused.
+                (host.spawn)(Box::pin(async move { drop(tx.check_received().await) }));
+            } else if subjects.names().is_some_and(|names| names.contains(&cancel_subject(id))) {
+                let grace = host.timer.sleep(GRACE);
+                (host.spawn)(Box::pin(async move { tx.lose_after(grace).await }));
             }
         }
     }

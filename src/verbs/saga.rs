@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crate::base::{Body, Error, ErrorCode, Result};
 use crate::context::Context;
 use crate::model::lane::ROLE;
-use crate::model::saga::{Event, EventKind, Plan, RunState};
+use crate::model::saga::{Event, EventKind, Plan, RunState, cancel_subject};
 use crate::model::{Conversation, Lane};
 use crate::rules::{lane, resume, saga};
 use crate::store::StoreName;
@@ -46,7 +46,7 @@ impl ChangeRun {
         // The history is read from the store.
         work.after_others()?;
         match self.action {
-            RunAction::Cancel => cancel(work, lane),
+            RunAction::Cancel => cancel(work, lane, &self.id),
             RunAction::Abandon => abandon(work, lane),
             _ => end_wait(work, &lane),
         }
@@ -83,12 +83,13 @@ impl ChangeRun {
     }
 }
 
-fn cancel(work: &mut Work<'_>, lane: Box<Conversation>) -> VerbResult<bool> {
+fn cancel(work: &mut Work<'_>, lane: Box<Conversation>, id: &str) -> VerbResult<bool> {
     if saga::read(work, &lane)?.is_none_or(|run| run.state != RunState::Running) {
         return Ok(false);
     }
     end_wait(work, &lane)?;
     let lane = work.require_conversation(lane.number)?;
+    work.changes.notification.subjects.add(&cancel_subject(id));
     let cancelled = Event::new(EventKind::Cancelled, None, Some("The run was cancelled."));
     saga::append(work, lane, &[cancelled], None).map(|()| true)
 }

@@ -79,7 +79,8 @@ impl<I> Saga<I> {
         StartRun::new(Scope::new(&self.connection, None), self, id, input)
     }
 
-    /// Makes a running run compensate, after the attempt that is under way. Returns false for any other.
+    /// Makes a running run compensate, after the attempt that is under way, which is dropped 30 seconds later.
+    /// Returns false for any other.
     pub async fn cancel(&self, id: impl Display) -> Result<bool> {
         self.change(id, RunAction::Cancel).await
     }
@@ -133,7 +134,8 @@ impl StartRun {
         Self { scope, saga: Rc::clone(&saga.name), id, plan: Plan::clone(&saga.plan), input: encode(input) }
     }
 
-    /// If the run is not done by then, it compensates. Undos have no deadline. See [`Client::now`](super::Client::now).
+    /// If the run is not done by then, it compensates, as after [`Saga::cancel`]. Undos have no deadline.
+    /// See [`Client::now`](super::Client::now).
     pub fn deadline(mut self, time: SystemTime) -> Self {
         self.plan.deadline = Some(instant(time));
         self

@@ -161,7 +161,8 @@ impl Results {
     pub(super) fn require<R: DeserializeOwned>(&self, step: StepName<R>) -> Result<R> {
         let name = step.as_str();
         self.get(name)?.ok_or_else(|| {
-            ClientError::new(ErrorCode::InvalidState, format!("The step \"{name}\" is not done in this run."))
+            let text = format!("This run has done no step \"{name}\". Check the name, and the order of the steps.");
+            ClientError::new(ErrorCode::InvalidState, text)
         })
     }
 }

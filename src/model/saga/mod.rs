@@ -20,6 +20,8 @@ use crate::model::time_units::{check_duration, check_instant};
 pub(crate) const KEEP: f64 = 2_592_000_000.0;
 /// How many steps a context takes at once by default.
 pub(crate) const READERS: u32 = 16;
+/// How long an attempt may go on after a cancel or the deadline, in milliseconds. Then it counts as one without an answer.
+pub(crate) const GRACE: f64 = 30_000.0;
 /// Why nothing follows from a history that has a gap.
 pub(crate) const DAMAGED: &str = "A part of this run's history is lost, so the run can only be abandoned.";
 
@@ -47,9 +49,11 @@ impl Plan {
         }
         for (index, step) in self.steps.iter().enumerate() {
             check_name("step", &step.name)?;
-            if step.name.contains('\n') || self.steps.iter().take(index).any(|other| other.name == step.name) {
-                let problem = format!("has the name \"{}\" twice, or with a line break", step.name);
-                return Err(Error::invalid_argument("steps", &problem));
+            if step.name.contains('\n') {
+                return Err(Error::invalid_argument("step", "has a line break in its name"));
+            }
+            if self.steps.iter().take(index).any(|other| other.name == step.name) {
+                return Err(Error::invalid_argument("step", &format!("is called twice for \"{}\"", step.name)));
             }
         }
         if self.keep.is_some_and(|keep| keep.is_nan() || keep <= 0.0) {
@@ -220,4 +224,9 @@ impl SagaRun {
 /// The subject of the notification that a run has ended or is stuck. The package's `features/saga/results.ts` knows it too.
 pub(crate) fn result_subject(id: &str) -> Rc<str> {
     format!("result:{id}").into()
+}
+
+/// The subject of the notification that a run was cancelled.
+pub(crate) fn cancel_subject(id: &str) -> Rc<str> {
+    format!("cancel:{id}").into()
 }

@@ -3,8 +3,11 @@
 use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 
+use futures_util::future::{LocalBoxFuture, select};
+
 use super::Transaction;
 use crate::base::Body;
+use crate::model::Loss;
 use crate::rules::turn::SetWaiting;
 use crate::store::Mode;
 use crate::verbs::Verb;
@@ -47,6 +50,14 @@ impl Transaction {
             let received = self.cancellable.borrow().clone();
             let check = SetWaiting { reader: self.attempts.reader, received, is_waiting: false, is_marked: true };
             self.step.first.get_or_init(|| Rc::new(Verb::SetWaiting(check)));
+        }
+    }
+
+    /// Rolls back as if its message were cancelled, unless it ends before `wait` does.
+    pub(crate) async fn lose_after(&self, wait: LocalBoxFuture<'static, ()>) {
+        if self.is_open() {
+            select(self.ended.listen(), wait).await;
+            self.lose(Loss::Cancelled);
         }
     }
 

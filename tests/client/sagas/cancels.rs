@@ -27,6 +27,20 @@ async fn assert_undone(saga: &Saga<()>, id: &str, cause: RunOutcome) {
 }
 
 #[apply(scenario)]
+async fn an_attempt_that_hangs_is_dropped_after_half_a_minute_and_undone(world: &World) -> Result<()> {
+    let saga = world.saga().await?;
+    world.server.answer_after("b", HOUR, Answer::Accept);
+    for cause in CAUSES {
+        let id = format!("{cause:?}");
+        interrupt(world, &saga, &id, cause).await?;
+        assert_eq!(world.calls_after(29).await, ["a", "b"], "{id}");
+        assert_eq!(world.calls_after(2).await, ["undo b", "undo a"], "{id}");
+        assert_undone(&saga, &id, cause).await;
+    }
+    Ok(())
+}
+
+#[apply(scenario)]
 async fn the_attempt_in_progress_finishes_and_is_undone_unless_it_is_refused(world: &World) -> Result<()> {
     let saga = world.saga().await?;
     for (answer, undos) in [

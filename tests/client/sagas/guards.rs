@@ -30,7 +30,7 @@ async fn bad_input_is_refused_by_name_and_stores_nothing(world: &World) -> Resul
     let tab = world.tab().await?;
     assert_eq!(refused(tab.saga::<()>("trip").await).argument(), Some("steps"));
     for (saga, argument) in [
-        (world.steps(&tab, &["a", "a"]), "steps"),
+        (world.steps(&tab, &["a", "a"]), "step"),
         (world.steps(&tab, &[""]), "step"),
         (world.steps(&tab, &["a"]).keep(Duration::ZERO), "keep"),
         (world.steps(&tab, &["a"]).timeout(Duration::ZERO), "timeout"),

@@ -105,6 +105,16 @@ test("a test clock goes on to a step's timeout, which aborts its signal, and to 
   h.equal([signals.length, undone], [1, [undefined]]);
 });
 
+test("a step without a timeout is aborted 30 s after the deadline", async (h, pb, t) => {
+  const clock = t.newClock();
+  const saga = await pb.saga(await t.open({ clock }), "closing", {
+    steps: { a: { run: () => new Promise(() => {}), undo() {} } },
+  });
+  await saga.start(1, null, { deadline: t.START + t.HOUR });
+  await clock.advance(t.HOUR + 30_000);
+  h.equal(t.story(await saga.get(1)), ["a unanswered", "expired", "a undone"]);
+});
+
 test("get and list are live with the views of a watch, and without them", async (h, pb, t) => {
   const broker = await t.open();
   const saga = await pb.saga(broker, "closing", { steps: { a: { run() {}, undo: t.refuse }, b: { run: t.refuse } } });
