@@ -77,7 +77,7 @@ pub mod prelude {
     pub use crate::client::{
         Client, ClientError, Contract, Conversation, ConversationHandle, DialogEvent, ErrorCode, Filter, Finally,
         HandlerError, Message, MessageId, OutcomeState, PendingMessage, PendingState, Queue, RunState, Saga, Service,
-        StepContext, StepName, Transaction, Worker,
+        StepContext, StepName, Transaction, UndoContext, Worker,
     };
 }
 

@@ -343,7 +343,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * Errors: InvalidArgument for a field without a value, unless `messageId` has one.
    */
   returnToSource(filter?: FailedFilter): Promise<number>;
-  /** Deletes the messages that `failed` lists; {} means all. Resolves with their number. Errors: as `returnToSource`. */
+  /** Deletes the messages that `failed` lists, except the stuck runs of sagas; {} means all. Resolves with their number. Errors: as `returnToSource`. */
   discardFailed(filter: FailedFilter): Promise<number>;
   /** Deletes archive rows older than `before`; resolves with their number. */
   purgeArchive(before: Instant): Promise<number>;

@@ -34,8 +34,8 @@ export interface UndoContext<Result = unknown, Results = Record<string, Untyped>
 }
 
 /**
- * One step of a saga. If one of its functions throws `UnrecoverableError`, that is a refusal. After any other error it is called again without
- * limit. The wait is up to a second at first, and doubles up to a minute, unless a `RetryLater` names one.
+ * One step of a saga. If one of its functions throws `UnrecoverableError`, that is a refusal: throw it only if the call has had no effect.
+ * After any other error it is called again without limit. The wait is up to a second at first, and doubles up to a minute, unless a `RetryLater` names one.
  */
 export interface SagaStep<Input = unknown, Result = unknown, Context = StepContext, Undo = UndoContext<Result>> {
   /**
@@ -163,7 +163,7 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
   get(id: Key, views?: Views): Promise<Run<Input, Results> | undefined>;
   /** The runs, oldest first. In a `watch`, pass its `views`. Ended runs are read unless `state` is "running", "compensating" or "stuck". */
   list(filter?: { state?: RunState | undefined }, views?: Views): Rows<Run<Input, Results>>;
-  /** Makes a "running" run compensate, after the attempt that is under way. Resolves with false for any other. */
+  /** Makes a "running" run compensate, after the attempt that is under way, which is aborted 30 s later. Resolves with false for any other. */
   cancel(id: Key): Promise<boolean>;
   /** Ends a run's wait for its next attempt, or tries a stuck undo again. Resolves with false if it neither waits nor is stuck. */
   retry(id: Key): Promise<boolean>;
@@ -185,7 +185,7 @@ export interface Saga<Input = unknown, Results = Record<string, unknown>>
     id: Key,
     input: Input,
     options?: {
-      /** If the run is not done by then, it compensates. Undos have no deadline. Default: none. */
+      /** If the run is not done by then, it compensates, as after `cancel`. Undos have no deadline. Default: none. */
       deadline?: Instant | undefined;
       /** The run is stored when this transaction commits. */
       tx?: Transaction | undefined;

@@ -48,7 +48,7 @@ impl Client {
 /// | A step or an undo returns | The run |
 /// |---|---|
 /// | `Ok` | Goes on |
-/// | [`HandlerError::give_up`] | Undoes the earlier steps. After an undo, it is [stuck](crate::client::RunState::Stuck) |
+/// | [`HandlerError::give_up`], which says that the call has had no effect | Undoes the earlier steps. After an undo, it is [stuck](crate::client::RunState::Stuck) |
 /// | Any other error, as with `?` | Calls it again without limit. The wait doubles from a second to a minute |
 ///
 /// [`HandlerError::retry_after`] chooses the wait. Where panics unwind, a panic is retried too.

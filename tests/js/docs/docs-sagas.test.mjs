@@ -17,7 +17,7 @@ const shop = await import(`data:text/javascript,${encodeURIComponent(backend)}`)
 
 /** What the network does to the next requests for a path. A fault gets a function that passes its request on. */
 const faults = new Map();
-const json = (status, headers) => Response.json({ error: `Status ${status}` }, { status, headers });
+const json = (status) => Response.json({ error: `Status ${status}` }, { status });
 const proxyPage = (status) => new Response("<h1>Proxy</h1>", { status, headers: { "Content-Type": "text/html" } });
 const refuseOnce = (path) => shop.before.set(path, async () => json(422));
 
@@ -107,10 +107,11 @@ story("a reload during the charge charges once", async ({ start, ends }) => {
   await ends("done", DONE);
 });
 
-story("a proxy's page and a temporary status are no refusal", async ({ start, ends }) => {
-  faults.set("/api/reserve", [() => proxyPage(200), () => proxyPage(403), () => json(401)]);
-  faults.set("/api/charge", [() => json(408), () => json(429)]);
-  faults.set("/api/report", [() => json(503), () => json(409, { "Retry-After": "1" })]);
+story("a proxy's page and a gateway's status are no refusal", async ({ start, ends }) => {
+  faults.set("/api/reserve", [() => proxyPage(200), () => proxyPage(422)]);
+  // The page sees one attempt if the browser repeats a request whose connection was lost.
+  faults.set("/api/charge", [(pass) => pass().then(() => json(403))]);
+  faults.set("/api/report", [() => json(503)]);
   await start();
   await ends("done", DONE);
 });
