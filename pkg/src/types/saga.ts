@@ -161,8 +161,14 @@ export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
   readonly name: string;
   /** The run with this id, or undefined. In a `watch`, pass its `views`. */
   get(id: Key, views?: Views): Promise<Run<Input, Results> | undefined>;
-  /** The runs, oldest first. In a `watch`, pass its `views`. Ended runs are read unless `state` is "running", "compensating" or "stuck". */
-  list(filter?: { state?: RunState | undefined }, views?: Views): Rows<Run<Input, Results>>;
+  /** The runs, oldest first. In a `watch`, pass its `views`. */
+  list(
+    filter?: {
+      /** Only the runs in this state. With "running", "compensating" or "stuck", no ended run is read. Default: all. */
+      state?: RunState | undefined;
+    },
+    views?: Views,
+  ): Rows<Run<Input, Results>>;
   /** Makes a "running" run compensate, after the attempt that is under way, which is aborted 30 s later. Resolves with false for any other. */
   cancel(id: Key): Promise<boolean>;
   /** Ends a run's wait for its next attempt, or tries a stuck undo again. Resolves with false if it neither waits nor is stuck. */
@@ -194,10 +200,17 @@ export interface Saga<Input = unknown, Results = Record<string, unknown>>
   /**
    * Resolves with the run once it has ended or is stuck.
    *
-   * Errors: ConversationNotFound if the id has no run; Timeout after `timeout` milliseconds, by default never; Closed. An abort of
-   * `signal` rejects with its reason.
+   * Errors: ConversationNotFound if the id has no run; Timeout; Closed.
    */
-  result(id: Key, options?: { signal?: AbortSignal; timeout?: number }): Promise<Run<Input, Results>>;
+  result(
+    id: Key,
+    options?: {
+      /** An abort ends the wait with the signal's reason. The run goes on. */
+      signal?: AbortSignal;
+      /** After so many milliseconds, the wait ends with Timeout. The run goes on. Default: no limit. */
+      timeout?: number;
+    },
+  ): Promise<Run<Input, Results>>;
   /** This tab takes no more steps. Resolves when those that are under way have settled. The other calls keep working. */
   stop(): Promise<void>;
 }

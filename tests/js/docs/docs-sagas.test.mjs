@@ -88,7 +88,8 @@ function slowCharge() {
 
 story("a double click and a lost answer charge once", async ({ start, ends }) => {
   faults.set("/api/charge", [lose]);
-  assert.deepEqual(await Promise.all([start(), start()]), [true, false]);
+  // Both calls wait for the import, so either can be first.
+  assert.deepEqual((await Promise.all([start(), start()])).sort(), [false, true]);
   await ends("done", DONE);
 });
 
