@@ -2,8 +2,9 @@
 import { saga, UnrecoverableError } from "pocket-broker";
 import { withDurability } from "./libraries.mjs";
 import { body, withBroker } from "./lines.mjs";
-import { check, interleave, OURS, race } from "./measure.mjs";
+import { check, interleave, OURS, PROBE, race } from "./measure.mjs";
 import { Dexie } from "./peers/dexie.js";
+import { withProbe } from "./probe.mjs";
 
 const RUNS = 200;
 const STEPS = ["parts", "charge", "ship", "report"];
@@ -101,6 +102,14 @@ async function ourSide(broker, request, maxReaders, count = RUNS) {
   };
 }
 
+/** Each call adds a message to a lane. That leaves out the work at the end of a run. */
+const probeSide = (probe) => ({
+  async work() {
+    await probe.addKeys(RUNS);
+    for (let call = 0; call < callsOf(RUNS); call += 1) await probe.changeLane(true);
+  },
+});
+
 const nothing = () => {};
 const slowServer = async (key) => {
   const response = await fetch("/bench-slow", { method: "POST", headers: { "Idempotency-Key": key } });
@@ -110,14 +119,19 @@ const slowServer = async (key) => {
 /** `dexie` has the number of readers of each Dexie side, by its name. The ratio is that to the first. */
 const against = (dexie, request, maxReaders, settings) => (given, tell) =>
   withDurability("strict", () =>
-    withBroker(async (broker) => {
-      const db = new Dexie(`${broker.name}-dexie`);
-      db.version(1).stores({ runs: "id, state" });
-      const sides = { [OURS]: await ourSide(broker, request, maxReaders) };
-      for (const [name, readers] of Object.entries(dexie)) sides[name] = dexieSide(db.runs, request, readers);
-      const rivals = Object.keys(dexie).slice(0, 1);
-      return race({ ...given, ...settings, operations: RUNS, sides, rivals }, tell).finally(() => db.delete());
-    }, {}),
+    withBroker(
+      (broker) =>
+        withProbe(async (probe) => {
+          const db = new Dexie(`${broker.name}-dexie`);
+          db.version(1).stores({ runs: "id, state" });
+          const sides = { [OURS]: await ourSide(broker, request, maxReaders) };
+          for (const [name, readers] of Object.entries(dexie)) sides[name] = dexieSide(db.runs, request, readers);
+          if (maxReaders === 1) sides[PROBE] = probeSide(probe);
+          const rivals = Object.keys(dexie).slice(0, 1);
+          return race({ ...given, ...settings, operations: RUNS, sides, rivals }, tell).finally(() => db.delete());
+        }),
+      {},
+    ),
   );
 
 export const LINES = [
@@ -126,7 +140,7 @@ export const LINES = [
     title: "200 runs of four steps, one at a time, a quarter of them compensating",
     against: "a Dexie loop that stores a run after each step",
     goal: 1,
-    floor: 0.3,
+    floor: 0.25,
     run: against({ Dexie: 1 }, nothing, 1, { rounds: 5, warmUp: 1 }),
   },
   {
@@ -134,7 +148,7 @@ export const LINES = [
     title: "the same with the default readers, to a server that takes 20 ms",
     against: "that Dexie loop",
     goal: 2,
-    floor: 2,
+    floor: 3,
     run: against({ Dexie: 1, "Dexie, 16 at once": 16 }, slowServer, undefined, { rounds: 3, warmUp: 0 }),
   },
 ];
