@@ -132,7 +132,7 @@ async fn run_verbs(
     for command in batch {
         if !command.is_successor() {
             is_index_usable &= command.verb.consumes(&mut Vec::new());
-        } else if !std::mem::replace(&mut is_index_usable, true) {
+        } else if !std::mem::replace(&mut is_index_usable, true) || driver.changes.has_unstored_rows_to_receive() {
             driver.hand_over().await?;
         }
         let result = run_verb(driver, command).await?;

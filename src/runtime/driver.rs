@@ -58,6 +58,10 @@ impl<'a> Driver<'a> {
         self.run(Purpose::Commit, flush).await?;
         let writes = body_references::resolve(self.tx, std::mem::take(&mut self.changes.writes)).await?;
         let writes = range_deletes::merge(self.tx, writes).await?;
+        // A commit and the receive that follows it write the same records.
+        for store in [StoreName::Conversations, StoreName::Queues] {
+            self.tx.drop_replaced(store, &writes);
+        }
         for change in writes {
             self.tx.apply(change);
         }

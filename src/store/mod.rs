@@ -114,6 +114,13 @@ pub enum Change {
 }
 
 impl Change {
+    fn key_put_into(&self, store: StoreName) -> Option<&Key> {
+        match self {
+            Self::Put(own, key, _) if *own == store => Some(key),
+            _ => None,
+        }
+    }
+
     /// The object store that is written.
     pub fn store(&self) -> StoreName {
         match self {

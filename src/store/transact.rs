@@ -8,6 +8,7 @@ use std::task::Poll;
 use futures_util::future::{LocalBoxFuture, poll_fn};
 
 use super::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
+use crate::base::Map;
 use crate::base::body::Value;
 use crate::base::error::{Error, Result};
 
@@ -96,6 +97,19 @@ impl Tx {
     /// A write, whichever it is.
     pub fn apply(&self, change: Change) {
         self.changes.borrow_mut().push(change);
+    }
+
+    /// Drops the puts into `store` that have not been issued, and that `writes` will replace.
+    pub(crate) fn drop_replaced(&self, store: StoreName, writes: &[Change]) {
+        let mut waiting = self.changes.borrow_mut();
+        if waiting.is_empty() {
+            return;
+        }
+        let mut replaced = Map::default();
+        for key in writes.iter().filter_map(|change| change.key_put_into(store)) {
+            replaced.insert(key.clone(), ());
+        }
+        waiting.retain(|change| change.key_put_into(store).is_none_or(|key| !replaced.contains_key(key)));
     }
 
     /// Issues the writes now, instead of before the next read or the commit.

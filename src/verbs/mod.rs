@@ -314,7 +314,7 @@ impl Verb {
         }
     }
 
-    /// Adds the rows that it consumes to `found`. Returns whether it does nothing else.
+    /// Adds the rows that it consumes to `found`. Returns whether it does nothing else, except to extend a saga's run.
     pub(crate) fn consumes<'a>(&'a self, found: &mut Vec<&'a Consume>) -> bool {
         match self {
             Self::Consume(consumes, _) => {
@@ -322,6 +322,7 @@ impl Verb {
                 true
             }
             Self::All(verbs, _) => verbs.iter().filter(|verb| !verb.consumes(found)).count() == 0,
+            Self::RecordStep(_) => true,
             _ => false,
         }
     }

@@ -69,6 +69,14 @@ impl ChangeSet {
         }
     }
 
+    /// Whether an endpoint with pending rows has any to receive.
+    pub(crate) fn has_unstored_rows_to_receive(&self) -> bool {
+        self.pending.iter().any(|Pending { side, .. }| {
+            let conversation = self.conversations.get(&side.conversation).and_then(|cached| cached.current.as_ref());
+            conversation.and_then(|current| current.side(side.role)).is_some_and(|endpoint| endpoint.unread > 0)
+        })
+    }
+
     /// A row that is not stored yet.
     pub(crate) fn row(&self, side: EndpointId, class: Class, number: u64) -> Option<&Row> {
         let mut own = self.pending.iter().rev().filter(|pending| (pending.side, pending.class) == (side, class));

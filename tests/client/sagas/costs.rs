@@ -42,6 +42,26 @@ async fn a_step_or_an_undo_costs_one_commit(world: &World) -> Result<()> {
 }
 
 #[apply(scenario)]
+async fn a_backlog_writes_each_record_once_per_step_and_reads_its_index_in_pages(world: &World) -> Result<()> {
+    let mut costs = Vec::new();
+    for (round, steps) in [&["a"][..], &["a", "b"]].into_iter().enumerate() {
+        let tab = world.tab().await?;
+        let stopped = world.steps(&tab, steps).await?;
+        stopped.stop().await;
+        for id in 0..100 {
+            stopped.start(100 * round + id, &()).await?;
+        }
+        costs.push(cost(world, world.steps(&tab, steps).max_readers(1)).await?);
+        tab.close().await;
+    }
+    // A step writes its event, its lane and the queue. The last one also ends its run, and marks the next.
+    assert_eq!([costs[0].writes, costs[1].writes], [700, 700 + 300]);
+    assert_eq!(costs[1].reads - costs[0].reads, 200);
+    assert!(costs[0].reads < 450, "{costs:?}");
+    Ok(())
+}
+
+#[apply(scenario)]
 async fn ended_runs_add_nothing_to_a_run_or_to_a_list_of_unended_ones(world: &World) -> Result<()> {
     let saga = world.steps(&world.tab().await?, &["a", "b"]).await?;
     world.server.answer("b", Answer::Postpone);
