@@ -86,6 +86,20 @@ function slowCharge() {
   return charge;
 }
 
+/** Cancels the run during its next charge, which then gets a gateway's 504. Resolves with the function that passes the charge on. */
+function cancelDuringCharge(id, first = () => {}) {
+  return new Promise((resolve) => {
+    faults.set("/api/charge", [
+      async (pass) => {
+        await first(pass);
+        await call("cancel", id);
+        resolve(pass);
+        return proxyPage(504);
+      },
+    ]);
+  });
+}
+
 story("a double click and a lost answer charge once", async ({ start, ends }) => {
   faults.set("/api/charge", [lose]);
   // Both calls wait for the import, so either can be first.
@@ -134,28 +148,19 @@ story("a refused refund is stuck until it is retried", async ({ id, start, ends 
 });
 
 story("a charge that arrives after its undo is refused", async ({ id, start, ends }) => {
-  let arrive;
-  faults.set("/api/charge", [
-    async (pass) => {
-      arrive = pass;
-      await call("cancel", id);
-      return proxyPage(504);
-    },
-  ]);
+  const cancelled = cancelDuringCharge(id);
   await start();
+  const arrive = await cancelled;
   await ends("undone", ["reserve", "release"]);
   assert.deepEqual([(await arrive()).status, shop.ledger], [422, ["reserve", "release"]]);
 });
 
 story("an undo that arrives during its charge waits for it", async ({ id, start, ends }) => {
   const charge = slowCharge();
-  faults.set("/api/charge", [
-    async (pass) => {
-      void pass();
-      await Promise.all([charge.begun, call("cancel", id)]);
-      return proxyPage(504);
-    },
-  ]);
+  const cancelled = cancelDuringCharge(id, (pass) => {
+    void pass();
+    return charge.begun;
+  });
   faults.set("/api/refund", [
     (pass) => {
       const refund = pass();
@@ -164,5 +169,6 @@ story("an undo that arrives during its charge waits for it", async ({ id, start,
     },
   ]);
   await start();
+  await cancelled;
   await ends("undone", REFUNDED);
 });
