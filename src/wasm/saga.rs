@@ -97,18 +97,10 @@ pub(super) struct RawTask<'a> {
     is_undo: bool,
     key: &'a str,
     run_key: &'a str,
-    time_limit: f64,
 }
 
 impl<'a> From<&'a Task<'a>> for RawTask<'a> {
     fn from(task: &'a Task<'a>) -> Self {
-        Self {
-            run: task.run.into(),
-            step: task.step,
-            is_undo: task.is_undo,
-            key: &task.key,
-            run_key: &task.run_key,
-            time_limit: task.time_limit,
-        }
+        Self { run: task.run.into(), step: task.step, is_undo: task.is_undo, key: &task.key, run_key: &task.run_key }
     }
 }

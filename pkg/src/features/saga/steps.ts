@@ -51,21 +51,20 @@ export async function takeStep(core: Core, steps: Steps, task: RawTask, tx: Tran
   // The engine names only functions that this release has.
   const step = steps.get(name) as Required<Step>;
   const context = { id, results, idempotencyKey: key, signal: tx.signal, tx };
-  const timeout = Math.min(step.timeout ?? Infinity, task.timeLimit);
   if (isUndo) {
     const result = Object.hasOwn(results, name) ? results[name] : undefined;
-    await within(core, timeout, () => step.undo(input, { ...context, result, runKey }));
+    await within(core, step.timeout, () => step.undo(input, { ...context, result, runKey }));
     return { kind: "done" };
   }
-  const result = await takeResult(core, await within(core, timeout, () => step.run(input, context)));
+  const result = await takeResult(core, await within(core, step.timeout, () => step.run(input, context)));
   if (!("error" in result)) return { kind: "done", result };
   const error = new UnrecoverableError(`The result of the step "${name}" can't be stored. ${thrown(result.error)[1]}`);
   return { kind: "unrecoverable", error, applied: 1 };
 }
 
 /** Rejects if `call` has not settled in time, by the broker's clock. */
-async function within(core: Core, timeout: number, call: () => unknown): Promise<unknown> {
-  if (timeout === Infinity) return call();
+async function within(core: Core, timeout: number | undefined, call: () => unknown): Promise<unknown> {
+  if (timeout === undefined) return call();
   const ended = new AbortController();
   try {
     const late = sleepOn(core, timeout, ended.signal, true).then((): never => {
