@@ -15,6 +15,7 @@ use crate::model::saga::{
     result_subject,
 };
 use crate::model::{FailureKind, Finally, Recoverability, Thrown};
+use crate::runtime::transaction::Transaction;
 use crate::verbs::Verb;
 use crate::verbs::saga::RecordStep;
 
@@ -32,8 +33,6 @@ pub(crate) struct Task<'a> {
     pub(crate) key: Rc<str>,
     /// The idempotency key of the step's `run`.
     pub(crate) run_key: Rc<str>,
-    /// The milliseconds after which the call times out, whatever the step's own timeout is. Infinity without a deadline.
-    pub(crate) time_limit: f64,
 }
 
 impl Settings {
@@ -70,9 +69,10 @@ impl Activation {
             && next == history.next(&[])
         {
             let is_undo = next != Next::Run(index);
-            let time_limit = deadline.map_or(f64::INFINITY, |at| at + GRACE - self.now());
-            let run_key = history.key(Next::Run(index));
-            let task = Task { run, step, is_undo, key: history.key(next), run_key, time_limit };
+            let task = Task { run, step, is_undo, key: history.key(next), run_key: history.key(Next::Run(index)) };
+            if let Some(deadline) = deadline {
+                self.abort_after_grace(&call.tx, deadline - self.now());
+            }
             self.call_step(call, &task, release).await
         } else {
             self.record(call, run, Vec::new());
@@ -124,17 +124,23 @@ impl Activation {
 
     /// Rolls back the attempts at runs that a commit has abandoned, and after [`GRACE`] those at runs that it has cancelled.
     pub(super) fn abort_steps(&self, subjects: &Subjects) {
-        let host = &self.broker.core.host;
         for (id, tx) in self.steps.borrow().iter() {
-            let tx = Rc::clone(tx);
             if subjects.names().is_none_or(|names| names.contains(&result_subject(id))) {
+                let tx = Rc::clone(tx);
                 // If the check fails, the attempt's commit is still refused.
-                (host.spawn)(Box::pin(async move { drop(tx.check_received().await) }));
+                (self.broker.core.host.spawn)(Box::pin(async move { drop(tx.check_received().await) }));
             } else if subjects.names().is_some_and(|names| names.contains(&cancel_subject(id))) {
-                let grace = host.timer.sleep(GRACE);
-                (host.spawn)(Box::pin(async move { tx.lose_after(grace).await }));
+                self.abort_after_grace(tx, 0.0);
             }
         }
+    }
+
+    /// Rolls back an attempt that is still under way after `wait` milliseconds and [`GRACE`].
+    fn abort_after_grace(&self, tx: &Rc<Transaction>, wait: f64) {
+        let host = &self.broker.core.host;
+        let limit = host.timer.limit(wait + GRACE);
+        let tx = Rc::clone(tx);
+        (host.spawn)(Box::pin(async move { tx.lose_after(limit).await }));
     }
 
     /// Makes the commit add events to the run.

@@ -24,6 +24,11 @@ pub trait Clock {
 pub trait Timer {
     /// Resolves after `ms` milliseconds, which may be any length. Dropping the future cancels the timer.
     fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()>;
+
+    /// [`sleep`](Self::sleep) for the time limit of a handler. A test clock goes on to it, although the handler has not ended.
+    fn limit(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
+        self.sleep(ms)
+    }
 }
 
 /// Real time, independent of the clock that the application supplies. Used for heartbeats, leases and time limits.

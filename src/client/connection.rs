@@ -44,10 +44,7 @@ impl Connection {
 
     /// Sleeps for a handler's time limit, by the client's clock.
     pub(super) fn timeout(&self, millis: f64) -> LocalBoxFuture<'static, ()> {
-        match &self.test_clock {
-            Some(clock) => clock.timeout(millis),
-            None => self.core.host.timer.sleep(millis),
-        }
+        self.core.host.timer.limit(millis)
     }
 
     /// Tells the live lists of all contexts about a change that no commit announces: of these rows, or else of any.

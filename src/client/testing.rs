@@ -180,10 +180,6 @@ impl TestClock {
         moved > 0 || poll.now_or_never() == Some(Ok(true))
     }
 
-    pub(super) fn timeout(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
-        self.0.add_sleeper(ms, Owner::Timeout)
-    }
-
     pub(super) fn ports(&self) -> (Rc<dyn Clock>, Rc<dyn Timer>) {
         (self.0.clone(), self.0.clone())
     }
@@ -209,6 +205,10 @@ impl Clock for State {
 impl Timer for State {
     fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
         self.add_sleeper(ms, Owner::Engine)
+    }
+
+    fn limit(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
+        self.add_sleeper(ms, Owner::Timeout)
     }
 }
 

@@ -64,7 +64,7 @@ impl Driver {
         let unknown = || Error::internal("the engine names only functions that this release has");
         let step = self.step(task.step).ok_or_else(unknown)?;
         let function = if task.is_undo { step.undo.as_ref().ok_or_else(unknown)? } else { &step.run };
-        Ok((function(task, context)?, step.timeout.min(task.time_limit)))
+        Ok((function(task, context)?, step.timeout))
     }
 
     fn step(&self, name: &str) -> Option<&Step> {
