@@ -31,8 +31,11 @@ const ROUNDS_ASLEEP = 8;
 /** The same if one is not. It may still await a sleep that the test has begun. */
 const ROUNDS_AWAKE = 200;
 
-/** `mayBeHandler`: it began while a handler ran. */
-interface Sleeper { readonly at: number; mayBeHandler: boolean; wake(): void }
+/** The real milliseconds that a saga's step gets before time goes on to its limit, because it may await a local server. */
+const PATIENCE = 1000;
+
+/** `mayBeHandler`: it began while a handler ran. Only a limit has `patience`, which is a signal because fake timers leave that alone. */
+interface Sleeper { readonly at: number; mayBeHandler: boolean; readonly patience: AbortSignal | undefined; wake(): void }
 
 /**
  * Makes a clock that stands still.
@@ -47,7 +50,7 @@ export function testClock(start?: Instant): TestClock {
   let stir = (): void => {};
   let last: Promise<unknown> = Promise.resolve();
 
-  const sleepIn = (sleepers: Set<Sleeper>, mayBeHandler = true) => (ms: number, signal?: AbortSignal): Promise<void> => new Promise((resolve, reject) => {
+  const sleepIn = (sleepers: Set<Sleeper>, isLimit = false) => (ms: number, signal?: AbortSignal): Promise<void> => new Promise((resolve, reject) => {
     checked(() => [duration(ms, "ms"), signal === undefined || abortSignal(signal)]);
     if (signal?.aborted) {
       reject(signal.reason as Error);
@@ -65,7 +68,8 @@ export function testClock(start?: Instant): TestClock {
       end();
       reject(signal?.reason as Error);
     };
-    const sleeper: Sleeper = { at: now + ms, mayBeHandler: mayBeHandler && readers() > 0, wake: () => { end(); resolve(); } };
+    const patience = isLimit ? AbortSignal.timeout(PATIENCE) : undefined;
+    const sleeper: Sleeper = { at: now + ms, mayBeHandler: !isLimit && readers() > 0, patience, wake: () => { end(); resolve(); } };
     sleepers.add(sleeper);
     signal?.addEventListener("abort", abort, { once: true });
     if (sleepers === others) stir();
@@ -100,7 +104,8 @@ export function testClock(start?: Instant): TestClock {
       const state = `${started} ${running}`;
       if (state !== before) [quiet, before] = [0, state];
       const mayAllSleep = running > 0 && running <= [...others].filter(({ mayBeHandler }) => mayBeHandler).length;
-      if (quiet >= (mayAllSleep ? ROUNDS_ASLEEP : ROUNDS_AWAKE)) return;
+      const isPatient = [...others].some(({ patience }) => patience?.aborted === false);
+      if (mayAllSleep ? quiet >= ROUNDS_ASLEEP : quiet >= ROUNDS_AWAKE && !isPatient) return;
     }
   };
 
@@ -155,7 +160,7 @@ export function testClock(start?: Instant): TestClock {
       return gone;
     },
   };
-  return withHook(clock, { sleep: sleepIn(own), limit: sleepIn(others, false), watch: (broker) => void brokers.add(broker) });
+  return withHook(clock, { sleep: sleepIn(own), limit: sleepIn(others, true), watch: (broker) => void brokers.add(broker) });
 }
 
 function refused(argument: string, wanted: string, given: unknown): BrokerError {

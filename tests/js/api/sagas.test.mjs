@@ -105,14 +105,29 @@ test("a test clock goes on to a step's timeout, which aborts its signal, and to 
   h.equal([signals.length, undone], [1, [undefined]]);
 });
 
-test("a step without a timeout is aborted 30 s after the deadline", async (h, pb, t) => {
+test("a test clock goes on to abort a step 30 s after its deadline or a cancel", async (h, pb, t) => {
   const clock = t.newClock();
-  const saga = await pb.saga(await t.open({ clock }), "closing", {
-    steps: { a: { run: () => new Promise(() => {}), undo() {} } },
-  });
+  const signals = [];
+  const run = (_, { signal }) => new Promise(() => signals.push(signal));
+  const saga = await pb.saga(await t.open({ clock }), "closing", { steps: { a: { run, undo() {} } } });
   await saga.start(1, null, { deadline: t.START + t.HOUR });
+  await saga.start(2, null);
+  await h.until(() => signals.length === 2);
+  await saga.cancel(2);
   await clock.advance(t.HOUR + 30_000);
   h.equal(t.story(await saga.get(1)), ["a unanswered", "expired", "a undone"]);
+  h.equal(t.story(await saga.get(2)), ["cancelled", "a unanswered", "a undone"]);
+  h.equal([signals[0].aborted, signals[1].aborted], [true, true]);
+});
+
+test("a test clock does not pass the limits of a step that takes some real time", async (h, pb, t) => {
+  const clock = t.newClock();
+  const run = () => new Promise((resolve) => setTimeout(resolve, 300));
+  const broker = await t.open({ clock, storage: "memory" });
+  const saga = await pb.saga(broker, "closing", { steps: { a: { run, timeout: 30_000 } } });
+  await saga.start(1, null, { deadline: t.START + 60_000 });
+  await clock.advance(t.HOUR);
+  h.equal(t.story(await saga.get(1)), ["a done"]);
 });
 
 test("get and list are live with the views of a watch, and without them", async (h, pb, t) => {
