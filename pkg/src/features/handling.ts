@@ -77,7 +77,7 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
       if (task)
         countingSteps.set(
           rows[0]?.messageId ?? "",
-          `The ${task.isUndo ? "undo" : "step"} "${task.step}" of the run "${task.run.id}"`,
+          `The ${task.isUndo ? "undo of the " : ""}step "${task.step}" in the run "${task.run.id}"`,
         );
       unit.received.push({ queue, rows: [...rows] });
       const attempt = this.#begin(call, batches, number, earlier);
