@@ -70,7 +70,7 @@ impl<T, S> Conversation<T, S> {
         set_timer(self.scope(), self.handle.untyped(), name, None).await
     }
 
-    /// Ends this end, and deletes its waiting and retained messages, and its delayed sends.
+    /// Ends this end, and deletes its retained messages. Its unread messages and delayed sends go to the archive.
     pub fn end(&self) -> EndConversation {
         EndConversation::new(self.scope(), self.handle.untyped())
     }

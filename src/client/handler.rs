@@ -184,7 +184,8 @@ pub(super) fn catch_panic<T>(
     })
 }
 
-/// What the handler of [`activate`](super::WorkerBuilder::activate) may return: `()` or a `Result`.
+/// What the handler of [`activate`](super::WorkerBuilder::activate) may return: `()` or a `Result`. If the compiler
+/// asks for its type, end the handler with `Ok::<_, HandlerError>(())`.
 #[diagnostic::on_unimplemented(note = "a handler returns `()`, or `Result<impl Serialize, impl Into<HandlerError>>`")]
 pub trait HandlerOutput {
     /// The result for the message's [`Outcome`](crate::client::Outcome).

@@ -68,6 +68,9 @@ impl<T, S> Message<T, S> {
 }
 
 /// What arrives on a conversation.
+///
+/// A `Timer`, `Ended` or `Error` never moves to the error queue. If the handler keeps failing, even with `give_up`, it is
+/// retried each minute and its conversation waits. With `Finally::Hold`, it goes on hold instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DialogEvent<T> {

@@ -1,4 +1,5 @@
 // The application's codec. The wasm side carries encoded bodies like any others: they are encoded before it sees them, and decoded after.
+// If a message to transmit can't be decoded, its conversation waits until it can, or until it is ended with `cleanup: true`.
 import { AS_IS, ENCODED } from "./blobs.js";
 import { describe, text } from "../util/check.js";
 import { tagOf } from "../util/tag.js";

@@ -39,7 +39,7 @@ export interface OpenOptions<D extends Definitions = Definitions> {
   lockTimeout?: number;
   /** The largest message, body and headers together, in bytes as estimated at the call. By default it is 128 MiB, and without a codec, Blobs may take 4 GiB more. */
   maxMessageBytes?: number;
-  /** Encodes bodies and group state before they are stored, for encryption at rest. Fixed when the database is created. Default: none. */
+  /** Encodes bodies and group state before they are stored, for encryption at rest. Fixed when the database is created, so if passphrases may change, use a random key and wrap it with `crypto.subtle.wrapKey`. Default: none. */
   codec?: BodyCodec;
   /** Where the wasm comes from, when the bundler's `new URL(..., import.meta.url)` won't do. */
   wasm?: WasmSource;
@@ -47,13 +47,13 @@ export interface OpenOptions<D extends Definitions = Definitions> {
   signal?: AbortSignal;
 }
 
-/** Transforms the bodies that a broker stores. Calls may overlap; each must settle, and must not wait for the broker. */
+/** Transforms the bodies that a broker stores. Calls may overlap. Each must settle, and must not wait for the broker, whose later calls wait for `encode`. It slows `receive`, so receive in batches. */
 export interface BodyCodec {
   /** Names the format. Opening the database with another id, or without a codec, rejects with InvalidArgument. */
   readonly id: string;
-  /** Turns a body into the bytes to store. It also gets group state, the `{ name, body }` of timers, and a string that checks the key. */
+  /** Turns a body into the bytes to store. It also gets group state, the `{ name, body }` of timers, and a string that checks the key. If it fails, the call rejects with NotCloneable and stores nothing, and a server's reply is requested again. */
   encode(body: unknown): Promise<Uint8Array>;
-  /** Reverses `encode`. If it rejects, the body stays stored. */
+  /** Reverses `encode`. If it fails, the body stays stored. Calls reject with StorageCorrupt for one damaged body, which counts as a handler's failed attempt. If nothing decodes, they reject with StorageUnavailable, and `activate` fires `critical-error` and retries. The error's `cause` is what it threw. */
   decode(bytes: Uint8Array): Promise<unknown>;
 }
 

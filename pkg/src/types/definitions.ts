@@ -68,6 +68,7 @@ export interface QueueOptions {
   /**
    * Default false. true: every message that the queue's services handle or send goes to the archive. With `retention`, it goes there when its side ends
    * or a limit removes it. Without, it goes there in the commit that receives or sends it.
+   * The side of an enqueued message ends when you pass a message of its key to `endConversation`.
    */
   archive?: boolean;
   /** ACTIVATION (STATUS). Default "on". Durable, for all tabs. */
@@ -90,11 +91,11 @@ export interface QueueOptions {
 
 /** What ALTER SERVICE changes. */
 export interface ServiceChange {
-  /** The queue that the service goes to. */
+  /** The queue that the service goes to. A release whose definitions have the old queue can't open the broker afterwards. */
   queue?: string;
   /** Contracts that it accepts as a target from now on. */
   addContracts?: readonly string[];
-  /** Contracts that new conversations can't have with it any more. */
+  /** Contracts that new conversations can't have with it any more. A release whose definitions have one adds it again when it opens the broker. */
   dropContracts?: readonly string[];
 }
 

@@ -97,8 +97,8 @@ export interface Verbs<D extends Definitions = any> {
   ): Promise<Received<D, Q, B>[]>;
 
   /**
-   * BEGIN CONVERSATION TIMER: a DialogTimer message on this side, once, `timeout` milliseconds after the call; the far side hears nothing of it. It is
-   * received before everything else. Replaces the timer of the same name, even if that has fired and is unread; null cancels it; END cancels all.
+   * BEGIN CONVERSATION TIMER: a DialogTimer message on this side, once, `timeout` milliseconds after the call; the far side hears nothing of it. `receive` gives it
+   * first, and a handler gets it in its turn. Replaces the timer of the same name, even if that has fired and is unread; null cancels it; END cancels all.
    * It survives a reload: what was due meanwhile comes when a broker is opened.
    * Errors: ConversationNotFound, InvalidState, TimerBeyondLifetime, GroupLocked, NotCloneable, MessageTooLarge.
    */

@@ -38,7 +38,7 @@ export function wasmIsAt(source: () => WasmSource): void {
 /**
  * Loads the wasm ahead of time; otherwise the first `openBroker` does. Once a load has started, further calls share it and ignore their
  * argument. After a failure, the next call tries again. If a URL gives a wrong file, it is fetched once more past the browser's cache.
- * A download that gets no byte for 30 s fails.
+ * You must clear a CDN's or a service worker's cache yourself. A download that gets no byte for 30 s fails.
  *
  * Errors: LoadFailed, InvalidArgument.
  *

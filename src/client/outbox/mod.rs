@@ -61,6 +61,8 @@ impl Client {
 /// | The storage is full, or only JavaScript can check or read its body | Stays staged, as for a full queue. The cause goes to [`on_critical_error`](super::ClientBuilder::on_critical_error) |
 /// | It can't be read from the store, or a newer version has staged it | Stays staged with all later ones. The cause goes to `on_critical_error` |
 ///
+/// A message whose file the browser has lost can't be read, so it stays until a JavaScript relay runs or you delete it.
+///
 /// The relay tries again every 5 seconds. It skips values that are no staged messages, and reports that once.
 /// [`Queue::cancel`] also stops staged messages, but does not count them.
 #[derive(Clone)]

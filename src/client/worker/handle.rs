@@ -25,6 +25,9 @@ use crate::rules::resume::Resume;
 /// Dropping the last clone stops the worker at once. The futures of running handlers are dropped, and their messages stay
 /// in the queue. If the queue is dropped, the worker reports a critical error and stops.
 ///
+/// If a handler panics in a browser, the worker stops, and the message's key stays locked until the page is reloaded. That
+/// counts as an attempt that never ended.
+///
 /// It runs the same loop as JavaScript's `activate`, with `give_up` for `UnrecoverableError` and `retry_later` for
 /// `RetryLater`. Only [`give_up`](crate::client::HandlerError::give_up) differs: it also fails a message under `RetryForever`.
 #[derive(Clone)]

@@ -140,7 +140,8 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
     }
 
     /// [`activate`](Self::activate) for a handler that takes the whole message, and the transaction that removes it. What
-    /// the handler adds to the transaction is committed only if it returns `Ok`.
+    /// the handler adds to the transaction is committed only if it returns `Ok`. Call a function with another error type as
+    /// `Ok(handle(message, tx).await?)`.
     pub fn activate_with<R: Serialize>(
         self,
         handler: impl AsyncFn(Message<T, S>, &Transaction) -> Result<R, HandlerError> + 'static,
