@@ -60,7 +60,8 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  * - A plain form's redirect arrives after `wait`, on a Laravel site or a site with a sign-in. The browser hides its target, so raise `wait` for a slow server.
  *
  * **Slow servers.** A form is unsure after five minutes without an answer. Meanwhile the connection is checked with HEAD requests without cookies, to the service
- * worker's script or `/`. If the connection fails, the form is sent again. If you set `timeout`, that limit applies instead, without these checks.
+ * worker's script or `/`. If the connection fails, the form is sent again. If you set `timeout`, the form is sent again after that time, without these checks.
+ * If the page is left during an attempt, the form is sent again too, unless a service worker has an offline fetch with the same options and notes the answer.
  *
  * **Quotes and receipts.** Each result quotes the text that is new in the server's answer, with errors and alerts first, up to 5 000 characters. If nothing is
  * new, it quotes the page's main text. A failed row of `offline.unsent` has the quote in `headers.HttpBody`. A form that was sent leaves a receipt, which has

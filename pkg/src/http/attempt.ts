@@ -6,6 +6,9 @@
 // - After `onResponse` throws, the retry still obeys `Retry-After` and `maxServerFailures`. A status that is retried for an hour still
 //   fails the request after that hour, unless the error is a `RetryLater`.
 //
+// An origin backs off once five different requests in a row must be retried, not counting 403, 409, 413, 419 and 423. One request at a
+// time then tests it. A 429 or 503 with `Retry-After` pauses its origin in every tab, even after a reload. A `Retry-After` below 1 s is ignored.
+//
 // While `Retry-After` pauses one origin, requests to other origins are sent in queue order, regardless of priority. The option `request`
 // may still be called during the pause, because it can change a request's origin.
 import type { Reason } from "../types/pending.js";

@@ -38,7 +38,11 @@ export interface Kept { readonly copy: Response | undefined; readonly result?: R
 
 /**
  * A handler for `activate` and `drain` that sends stored requests. Each gets the message's id as `Idempotency-Key`, the same at each attempt, unless it has one.
- * A request is removed when the answer shows that the server applied it, retried while that can help, and otherwise moved to the error queue; docs/responses.md has the table.
+ * A request is removed when the answer shows that the server applied it, retried while that can help, and otherwise fails; docs/responses.md has the table.
+ * By default, a failed request with a `key` goes on hold, and one without moves to the error queue.
+ * Its headers `HttpStatus` and `HttpBody` have the status and the first 4 KiB of the answer.
+ * If your own code has already tried a request, enqueue it with `{ headers: { HttpAttempted: "true" } }`, so that it counts as possibly applied.
+ * A page sends at most four requests at a time to one origin, or four uploads and a small request. After an upload of 10 kB or more has timed out, uploads go one at a time.
  * Each request commits by itself, whatever `top` is. A conversation that the far side has ended is ended here, too.
  * With `keepOutcomes`, the result of each request is a {@link ReplayResult}. A handler that wraps this one must return what it resolves with.
  *

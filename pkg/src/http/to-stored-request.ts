@@ -37,6 +37,7 @@ const reading = new Map<string, Promise<unknown>>();
  * It also leaves out the headers that the browser adds, such as `sec-*` and `user-agent`, and the `redirect` of a navigation.
  *
  * Credential headers, such as `Authorization` and `X-Api-Key`, are left out too: return them from the option `headers` of `replay`.
+ * The user may delete a file of the body once the result is stored.
  * Calls for the same URL resolve in call order. The function of `pocket-broker/http` also refuses a body with a password, and notes the page's user.
  *
  * Errors: InvalidArgument.

@@ -15,6 +15,8 @@
 // A redirect back to the same path is hidden in two setups, so an HTML page then fails the request, because it may be a sign-in form:
 // - `progress` is on, and either a service worker answers or another origin sends no `Timing-Allow-Origin`.
 // - A replacement for `fetch` sets `url` but not `redirected`, as CapacitorHttp and @tauri-apps/plugin-http do.
+//
+// If the option `fetch` builds a new `Response` and does not set its `url`, no redirect shows at all.
 import type { Reason } from "../types/pending.js";
 import type { Evidence } from "../util/attempts.js";
 import { safely } from "../util/errors.js";

@@ -14,6 +14,9 @@ export type { OfflineSiteOptions } from "../types/site.js";
  *
  * It treats queued forms as `forms` does with `retryServerErrors: false`. It is tested with plain forms, htmx 2 and 4, Turbo and jQuery.
  *
+ * The meta tag `pocket-broker-user` must be empty while nobody is signed in. With Flask-Login, write `current_user.get_id() or ''`.
+ * Serve the script and the .wasm file compressed, with a long `max-age`.
+ *
  * Errors: InvalidArgument.
  *
  * @remarks
@@ -68,6 +71,11 @@ export type { OfflineSiteOptions } from "../types/site.js";
  * - In Firefox, a long download may break off once the last tab of the site is closed, because the browser then stops the worker.
  * - With `upgrade-insecure-requests` on `http://localhost`, Chromium lets no script follow a redirect. A queued form's row then lacks the page that follows it, and
  *   on a site with users it says that the form may have been saved. Helmet sends that directive by default, so set `"upgrade-insecure-requests": null` in development.
+ * - If a Content Security Policy lacks `'wasm-unsafe-eval'`, forms are sent only while a page is open, and users see an error. If its `connect-src` lacks
+ *   `'self'`, the site works only online.
+ * - With Helmet's defaults, also set `"script-src": ["'self'", "'wasm-unsafe-eval'"]`, and add `<meta name="referrer" content="same-origin">` to your pages.
+ *   A plain form without a referrer is not queued, because resending another site's form would defeat your CSRF check.
+ * - A plain form is unsure if the connection stalls while it is being sent.
  */
 export function offlineSite(options: OfflineSiteOptions): void {
   // Bundlers recognise exactly this form. The path is relative to dist/.

@@ -12,6 +12,8 @@ import type { Key, PendingFilter, PendingMessage } from "./pending.js";
  * A queued write waits for the user in its JWT's claim `sub`, `user_id`, `userId` or `id`. If the call has no JWT, `headers` is asked for one at the call.
  * If that throws, or has not answered when the page closes, the write's user stays unknown.
  *
+ * A write from a page with `<meta name="pocket-broker-user">` is not sent by a page whose tag names another user.
+ *
  * The origin of a string `match` counts as one of `origins`.
  * The option `fetch` is called with `(url, init)`.
  */
@@ -76,7 +78,8 @@ export interface OfflineFetch {
    *
    * A page that is closing stores a `keepalive` write without sending it if the write has no idempotency key, if an earlier request of
    * its key is unanswered, or if `headers` has to wait for something. A write that it can't store at once, such as one with a file, is sent
-   * instead, unless its key has queued requests. It stores in localStorage, and a slow device may end the page before it has stored megabytes.
+   * instead. That write is lost if its key has queued requests, or if it has more than the 64 KiB that browsers allow with `keepalive`.
+   * A closing page stores in localStorage, and a slow device may end the page before it has stored megabytes.
    *
    * After `deleteBroker`, this is plain `fetch` until any tab calls `createOfflineFetch` with the name again.
    *
@@ -86,6 +89,8 @@ export interface OfflineFetch {
   /**
    * The queued requests of all tabs, including failed ones. Until the engine has loaded, a request that an earlier visit has left in the
    * engine's database is listed without its body if that has at least 65 536 characters or 8 KiB of binary data.
+   *
+   * A key's rows are in call order, except for one that was retried after it failed. A request whose server is down has the state "ready".
    */
   unsent: Live<PendingMessage<StoredRequest>[]>;
   /**
@@ -113,7 +118,8 @@ export interface OfflineFetch {
     timeout?: number;
   }): Promise<number>;
   /**
-   * Loads the engine, and resolves with the broker that sends the queue "requests". Outcomes are kept for a day.
+   * Loads the engine, and resolves with the broker that sends the queue "requests". For a day, `broker.outcome("requests", messageId)`
+   * gives the response to a queued request.
    *
    * Without this call, the page retries queued requests itself, after waits that double from 1 to 10 s. It downloads the engine when:
    *
@@ -132,6 +138,9 @@ export interface OfflineFetch {
    * Errors: those of `openBroker`, Closed; NotSupported on a server.
    */
   broker(): Promise<Broker>;
-  /** Stops sending from this page and from the service worker. Queued requests stay stored. */
+  /**
+   * Stops sending from this page. The service worker neither stores nor sends under this name until a page uses the name again.
+   * Queued requests stay stored.
+   */
   close(): Promise<void>;
 }

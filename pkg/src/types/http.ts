@@ -19,7 +19,11 @@ export interface HttpOptions {
   timeout?: number;
   /** In place of the global `fetch`. */
   fetch?: typeof fetch;
-  /** false: no `Idempotency-Key` header is added. A function maps the default key to the header's value. Not for the envelope protocol. */
+  /**
+   * false: no `Idempotency-Key` header is added. A function maps the default key to the header's value. Not for the envelope protocol.
+   * The key is sent bare. To quote it, as the IETF's draft does, pass `(key) => JSON.stringify(key)`. Do not change this option while requests are pending,
+   * because the server may see two different keys.
+   */
   idempotencyKey?: false | ((key: string) => string);
 }
 
@@ -32,13 +36,14 @@ export interface ReplayOptions extends HttpOptions {
    */
   origins?: readonly (string | URL)[];
   /**
-   * The request fails once so many of its attempts have got a 5xx or no answer. Those made offline and answers with `Retry-After` are not counted,
+   * The request fails once so many of its attempts have got a 5xx or no answer. Those made offline or cut off by a reload, and answers with `Retry-After`, are not counted,
    * and `retryNow` starts the count again. Default: Infinity.
    */
   maxServerFailures?: number;
   /**
    * Reports how much of each body is sent, with `tx.progress`. An attempt then ends when no byte has moved for `timeout`. It needs XMLHttpRequest, so a request goes by `fetch`
    * and reports nothing in a service worker, under CapacitorHttp, with the option `fetch`, with `credentials: "omit"`, or with its own `redirect`, `cache`, `referrer`, `referrerPolicy` or `mode`.
+   * A service worker also hides the progress of a request that it answers with `respondWith`. With progress, a server on another origin always gets a CORS preflight.
    */
   progress?: boolean;
   /**
@@ -54,7 +59,7 @@ export interface ReplayOptions extends HttpOptions {
 }
 
 /**
- * The `result` in the outcome of a request that `replay` has sent.
+ * The `result` in the outcome of a request that `replay` has sent. A server on another origin must expose `Location` and `ETag` (CORS).
  * @typeParam B The body.
  */
 export interface ReplayResult<B = unknown> {

@@ -50,7 +50,7 @@ export interface RelaySource {
   store: string;
 }
 
-/** Moves staged records into their queues until it is stopped. */
+/** Moves staged records into their queues until it is stopped. The application can upgrade or delete its database meanwhile. */
 export interface Relay extends AsyncDisposable {
   /**
    * Resolves once everything staged before the call is in its queue and gone from the store. It waits for room in a full queue.

@@ -9,7 +9,7 @@ export interface OfflineSiteOptions extends Pick<FormsOptions, "signIn" | "after
   ahead?: readonly (string | URL)[];
   /** The URL of the service worker. Default: "/sw.js". */
   worker?: string | URL;
-  /** The URL of the .wasm file. Default: beside the classic script, or its place in the package. */
+  /** The URL of the .wasm file. Default: beside the classic script, or its place in the package. Set it if your bundler does not copy that file. */
   wasm?: string | URL;
   /** How many server errors fail a form that is being retried. Default: 5. */
   maxServerFailures?: number;
