@@ -290,8 +290,8 @@ impl EndConversation {
     }
 
     /// Copies this end's messages to the [archive](super::Client::archive) in the same commit, including those that its
-    /// transaction has received and sent. Without [`retention`](super::ServiceBuilder::retention), only the waiting
-    /// messages are left to copy.
+    /// transaction has received and sent, and the Error that it ends with. Without
+    /// [`retention`](super::ServiceBuilder::retention), the earlier messages are gone, so only the waiting ones are copied.
     pub fn with_archive(mut self) -> Self {
         self.end.options.archive = Some(true);
         self

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::{Body, EndpointId, Error, Result, Role};
 use crate::model::archive::DropCause;
 use crate::model::message::{self, system};
-use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State};
+use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State, Status};
+use crate::rules::archive::{self, Term};
 use crate::rules::delayed::schedule;
 use crate::rules::dropped::{ENDED, HAS_ENDED, IS_GONE, Tail, Why, drop_rows, why_over};
 use crate::rules::leftovers::{Leftovers, Unread};
@@ -31,7 +32,7 @@ pub struct EndOptions {
     pub error: Option<EndError>,
     /// `WITH CLEANUP`: the peer is not notified, and unread and unsent messages are deleted instead of archived.
     pub cleanup: bool,
-    /// Copies every row of this endpoint to the archive before deleting it. Default: the queue's setting.
+    /// Copies every row of this endpoint, and the Error that END sends, to the archive. Default: the queue's setting.
     pub archive: Option<bool>,
     /// For activation: no function of the handler takes the endpoint's EndDialog or Error. A timer without a reply still
     /// fires, the record of a failed conversation is archived, and the result is empty.
@@ -67,6 +68,13 @@ pub(crate) struct End {
 enum Outbound {
     Waiting,
     Drained,
+}
+
+/// What came of notifying the peer.
+struct Notice {
+    outbound: Outbound,
+    /// The EndDialog or Error, if it has reached the peer or is on its way.
+    sent: Option<Row>,
 }
 
 impl EndOptions {
@@ -137,7 +145,13 @@ impl End {
         archived += if cleanup { 0 } else { side.delayed };
         let discarded = discard_pending(work, &mut conversation, role, &side)?;
         remove_rows(work, &mut conversation, role, &side)?;
-        let outbound = self.notify_peer(work, &mut conversation, role, &side, why_unsent)?;
+        let Notice { outbound, sent } = self.notify_peer(work, &mut conversation, role, &side, why_unsent)?;
+        if is_asked
+            && self.options.error.is_some()
+            && let Some(error) = sent
+        {
+            archived += archive_sent(work, &conversation, role, error, side.next_send)?;
+        }
         self.close(work, &mut conversation, role, outbound)?;
         work.save(conversation);
         Ok(EndResult { discarded, archived })
@@ -151,7 +165,7 @@ impl End {
         role: Role,
         side: &EndpointRecord,
         why: Option<Why<'_>>,
-    ) -> VerbResult<Outbound> {
+    ) -> VerbResult<Notice> {
         let (peer, is_error, cleanup) = (role.other(), self.options.error.is_some(), self.options.cleanup);
         // The peer's held messages were removed with this endpoint's rows, so a peer in state DO has nothing to wait for.
         work.changes.notification.transmission |= side.held_count() > 0;
@@ -164,20 +178,22 @@ impl End {
         }
         if side.has_last_word() && !cleanup {
             // The Error that failed this endpoint, for example over an invalid body, must still be transmitted.
-            return Ok(Outbound::Waiting);
+            return Ok(Notice { outbound: Outbound::Waiting, sent: None });
         }
         let (notifies, peer_is_here) = (side.state == State::Conversing && !cleanup, conversation.side(peer).is_some());
         // The peer is remote, or its service is unknown or was defined late. A local peer that is gone is not notified.
         if conversation.transmits(role) {
             let notifies = notifies && (conversation.local == Some(false) || peer_is_here);
-            let row = notifies.then_some(self.last_row(work));
+            let sent = notifies.then_some(self.last_row(work));
             let unsent =
                 if notifies && !is_error { Unsent::Transmitted } else { why.map_or(Unsent::Deleted, Unsent::Dropped) };
-            append_last_word(work, conversation, role, row, unsent)?;
-            return Ok(if notifies { Outbound::Waiting } else { Outbound::Drained });
+            append_last_word(work, conversation, role, sent.clone(), unsent)?;
+            return Ok(Notice { outbound: if notifies { Outbound::Waiting } else { Outbound::Drained }, sent });
         }
+        let mut sent = None;
         if notifies {
             let (row, sequence) = (self.last_row(work), side.next_send);
+            sent = peer_is_here.then(|| row.clone());
             match (peer_is_here, is_error) {
                 (true, true) => arrival::arrive_error(work, conversation, peer, row, sequence)?,
                 (true, false) => arrival::arrive(work, conversation, peer, vec![row], true)?,
@@ -185,7 +201,7 @@ impl End {
             }
         }
         let is_held = conversation.side(peer).is_some_and(|side| side.held_from_far() > 0);
-        Ok(if is_held { Outbound::Waiting } else { Outbound::Drained })
+        Ok(Notice { outbound: if is_held { Outbound::Waiting } else { Outbound::Drained }, sent })
     }
 
     /// Closes the endpoint, or leaves it in state DO until its last messages have arrived.
@@ -214,6 +230,22 @@ impl End {
             None => arrival::system_row(work, system::END_DIALOG, Body::none()),
         }
     }
+}
+
+/// Archives the row that END itself sends, which no queue retains. Returns the count of archived rows.
+fn archive_sent(
+    work: &mut Work<'_>,
+    conversation: &Conversation,
+    role: Role,
+    row: Row,
+    sequence: u64,
+) -> VerbResult<u64> {
+    if work.is_dry_run() {
+        return Ok(1);
+    }
+    let origin = archive::origin(work, conversation, role);
+    let copy = archive::of_rows(work, &origin, vec![row], sequence, Status::RetainedSent)?;
+    archive::put(work, &origin, &copy, Term::UntilPurged)
 }
 
 /// Cancels the endpoint's timers and retries. Returns how many messages END discards, unread rows included.

@@ -250,7 +250,7 @@ export interface EndOptions {
   };
   /** END WITH CLEANUP: the far side is not told, and this side's unread, delayed and untransmitted messages are deleted instead of archived. */
   cleanup?: boolean;
-  /** Archives every row of this side, retained ones included, until `purgeArchive`. Default: as the queue's `archive`. */
+  /** Archives every row of this side, with the retained ones and the Error that this call sends, until `purgeArchive`. Default: as the queue's `archive`. */
   archive?: boolean;
 }
 

@@ -7,7 +7,7 @@ use pocket_broker::engine::definitions::QueueOptions;
 use pocket_broker::engine::error::ErrorCode;
 use pocket_broker::engine::{EndOptions, EndResult, Extent, Message, ReceiveOptions, RowFilter, Rows};
 
-use super::super::support::shop::{Dialog, Shop, archived, cleanup, refused, show_message, with_error};
+use super::super::support::shop::{Dialog, Shop, archived, cleanup, dialog_of, refused, show_message, with_error};
 
 async fn archive(shop: &Shop, filter: RowFilter) -> Vec<Message> {
     let page = shop.broker.archive(&filter, None, Extent::All).await.expect("the archive can be looked at");
@@ -27,6 +27,10 @@ async fn a_history(shop: &Shop) -> Dialog {
     shop.send(&dialog.target, "Confirm", "r1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     dialog
+}
+
+fn archived_error() -> EndOptions {
+    EndOptions { archive: Some(true), ..with_error(7.0, "no soup") }
 }
 
 const HISTORY: [&str; 3] = ["0 Order 0 m1", "3 Confirm 0 r1", "1 Note 1 m2"];
@@ -50,19 +54,47 @@ async fn archived_rows_keep_their_order_and_every_column(shop: &Shop) {
 
 #[apply(mount)]
 async fn a_plain_end_an_end_with_an_error_and_a_cleanup_can_each_archive(shop: &Shop) {
-    for options in [
-        archived(),
-        EndOptions { archive: Some(true), ..with_error(1.0, "x") },
-        EndOptions { archive: Some(true), ..cleanup() },
-    ] {
+    for (options, rows) in
+        [(archived(), 3), (archived_error(), 4), (EndOptions { archive: Some(true), ..cleanup() }, 3)]
+    {
         let dialog = a_history(shop).await;
-        assert_eq!(shop.broker.end_conversation(&dialog.target, options).await.expect("it can be ended").archived, 3);
+        let ended = shop.broker.end_conversation(&dialog.target, options).await.expect("it can be ended");
+        assert_eq!(ended.archived, rows);
         shop.clean_up(&dialog.initiator).await;
     }
     let begun = shop.begin().await;
     let nothing = shop.broker.end_conversation(&begun.handle, archived()).await.expect("it can be ended");
     assert_eq!(nothing, EndResult::default(), "nothing to archive is no error");
-    assert_eq!(shown(shop).await.len(), 9);
+    assert_eq!(shown(shop).await.len(), 10);
+}
+
+#[apply(mount)]
+async fn the_error_that_an_end_sends_is_the_last_archived_row(shop: &Shop) {
+    let dialog = a_history(shop).await;
+    let transaction = shop.broker.begin().expect("the broker is open");
+    let ended = transaction.end_conversation(&dialog.target, archived_error()).await.expect("it can be ended");
+    transaction.commit().await.expect("it commits");
+    assert_eq!(ended.archived, 4);
+    assert_eq!(shown(shop).await, [&HISTORY[..], &["3 Error 1 7"]].concat());
+
+    let rows = archive(shop, RowFilter::default()).await;
+    let sent = rows.last().expect("the archive has rows");
+    let arrived = shop.messages("counter", RowFilter::default()).await;
+    assert!(arrived.iter().any(|row| row.message_id == sent.message_id), "the peer has the same message");
+    assert!(rows.is_sorted_by_key(|row| row.queuing_order));
+
+    shop.broker.end_conversation(&dialog.initiator, archived_error()).await.expect("it can be ended");
+    let errors = shown(shop).await.into_iter().filter(|row| row.starts_with("3 Error"));
+    assert_eq!(errors.count(), 1, "the side that ends second sends no Error");
+}
+
+#[apply(mount)]
+async fn an_error_that_awaits_transmission_is_archived_too(shop: &Shop) {
+    let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("it begins");
+    shop.send(&begun.handle, "Order", "m1").await;
+    shop.broker.end_conversation(&begun.handle, archived_error()).await.expect("it can be ended");
+    assert_eq!(shown(shop).await, ["3 Order 0 m1", "3 Error 1 7"]);
+    assert_eq!(shop.transmission().await.len(), 1);
 }
 
 #[apply(mount)]
@@ -229,9 +261,9 @@ async fn retained_rows_can_be_compensated_newest_first_and_then_archived(shop: &
     );
     let history = archive(shop, RowFilter { reverse: true, ..RowFilter::default() }).await;
     assert_eq!(
-        history.iter().map(show_message).next().as_deref(),
-        Some("3 Note 3 undo reserve"),
+        history.iter().map(show_message).take(2).collect::<Vec<_>>(),
+        ["3 Error 4 7", "3 Note 3 undo reserve"],
         "newest first, sent among received"
     );
-    assert_eq!(history.len(), 8);
+    assert_eq!(history.len(), 9);
 }
