@@ -121,7 +121,7 @@ const CASES = [
   ],
   [
     "an attempt between `pending` and `cancel`",
-    "POST i, DELETE i",
+    "",
     async ({ broker, server, create, remove }) => {
       await create("i", 401);
       broker.cancel = async (...given) => {
@@ -131,10 +131,11 @@ const CASES = [
         const isBlocked = async () => (await navigator.locks.query()).pending.some(({ name }) => name === "record i");
         const hasEnded = async () => (await broker.pending("changes").first()).state === "retrying";
         while (!(await isBlocked()) && !(await hasEnded()));
-        server.fault = undefined;
         return broker.cancel(...given);
       };
       await remove("i");
+      // The attempt gets the lock first.
+      await navigator.locks.request("record i", () => broker.pending("changes").count());
     },
   ],
   [
