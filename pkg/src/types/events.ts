@@ -107,7 +107,11 @@ export interface BrokerEvents {
     /** Its new state. CD: it is gone. */
     state: ConversationState;
   };
-  /** The database of the last visit is gone, and this is a new one. Fires once, just after the first listener is added. See `lastInstanceId`. */
+  /**
+   * The database of the last visit is gone, and this is a new one. Fires once, just after the first listener is added.
+   * Without the option `lastInstanceId`, a page compares the id with a copy in localStorage. That misses an eviction, which deletes the copy too, and
+   * reports a loss after a worker's `deleteBroker`.
+   */
   "storage-lost": {
     /** The id of the database that was lost. */
     lostInstanceId: string;

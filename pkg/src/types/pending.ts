@@ -29,9 +29,12 @@ export type Dependency =
 export interface PendingFilter {
   /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. Null counts as absent, but `cancel` and `retryNow` accept it only with a `messageId`. */
   key?: Key | null;
-  /** The message with this id. If it is ready, and this tab has neither stored nor listed it lately, finding it reads the messages of `key`, or else of the queue. */
+  /**
+   * The message with this id. If it is ready or finished, and not among the last 8 192 that this tab has stored or listed, finding it reads the messages
+   * of `key`, or else of the queue.
+   */
   messageId?: MessageId;
-  /** Those in this state. */
+  /** Those in this state. For "retrying" or "failed", the call reads the queue's messages in both states. */
   state?: PendingMessage["state"];
 }
 
@@ -92,7 +95,7 @@ export interface Reason {
  * 3. Delayed messages, by due time. Those of a custom store come last.
  *
  * Messages that enter the queue in one commit may be grouped by key. So if you enqueue with the keys A, B and A in one transaction, or without awaiting
- * each call, the list can show A, A, B.
+ * each call, the list can show A, A, B. If you need the order of your calls, put a counter in each message and sort by it.
  *
  * In a `watch`, a large buffer or array in a body is copied only when your code reads it. If you show only progress, do not read the bodies.
  * @typeParam B The body.
