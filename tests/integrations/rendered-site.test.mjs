@@ -412,6 +412,19 @@ test("a site that leaves the copied worker keeps its waiting forms, and loses th
   assert.deepEqual(site.notes, ["ann: milk"]);
 });
 
+test("a new worker takes over although messages reach the old one while Chromium stops it", async (t) => {
+  const routes = {};
+  const site = await signedIn(t, {}, routes);
+  routes["/sw.js"] = script('importScripts("/static/pocket-broker/classic.js", "/static/offline.js"); // new');
+  await site.page.evaluate(async () => {
+    const { active, installing } = await (await navigator.serviceWorker.ready).update();
+    globalThis.newWorker = installing;
+    await new Promise((resolve) => installing.addEventListener("statechange", resolve));
+    for (let sent = 0; sent < 30; sent++) setTimeout(() => active.postMessage([]), sent * 5);
+  });
+  await site.reads(() => globalThis.newWorker.state, "activated");
+});
+
 test("Turbo 7, whose requests look like a script's, follows a queued form to afterQueued", async (t) => {
   const site = await signedIn(t, { script: "turbo7/dist/turbo.es2017-umd.js" });
   site.network.cut();

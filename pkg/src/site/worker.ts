@@ -17,12 +17,17 @@ import { isOwn, type SiteSettings } from "./settings.js";
 import { loadOf, noteMessage, noteSignOut, tabOf } from "./tabs.js";
 import { answerWrite, needsWorker, noteUnseenWrite, queueOf } from "./writes.js";
 
+/** Milliseconds after the installation at which a worker that still waits asks again to take over. */
+const SKIP_AGAIN = 2_000;
+
 export function startWorker(settings: SiteSettings): void {
   const inbox = new Inbox(settings);
   let policy: string | undefined;
   const install = async (): Promise<void> => {
     void scope.skipWaiting();
     policy = await readPolicy();
+    // If an event reaches the old worker while Chromium stops it, that one restarts and stays for up to five minutes.
+    setTimeout(() => scope.skipWaiting(), SKIP_AGAIN);
   };
   const activate = async (): Promise<void> => {
     // The site's former worker may have enabled navigation preload, and each page would then be requested twice.
