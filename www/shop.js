@@ -1,6 +1,6 @@
 // @ts-check
 // What the two sides do. Everything here talks to the broker only; nothing here touches the page.
-import { openBroker, SystemMessage } from "./broker.js";
+import { MessageStatus, openBroker, SystemMessage } from "./broker.js";
 import { COUNTER, KITCHEN, CONTRACT, ORDER, CONFIRMATION, READY, REJECTED, TAKEN_BACK, DATABASE, definitions } from "./names.js";
 import { undoing } from "./words.js";
 
@@ -52,11 +52,9 @@ export function receiveAnswer(broker) {
 export function undoOrders(broker, handle, archive) {
   return broker.transaction(async (tx) => {
     const steps = [];
-    // The page can switch retention off, and `retained` then rejects.
-    const counter = (await tx.queues()).find(({ name }) => name === COUNTER.queue);
-    if (counter?.isRetentionEnabled) {
-      for await (const row of tx.retained({ conversation: handle, reverse: true })) steps.push(undoing(row));
-    }
+    // Not `tx.retained`: it rejects once retention is off, although the queue keeps what it has retained.
+    const status = [MessageStatus.RetainedSent, MessageStatus.RetainedReceived];
+    for await (const row of tx.select(COUNTER.queue, { conversation: handle, status, reverse: true })) steps.push(undoing(row));
     const ended = await tx.endConversation(handle, { error: TAKEN_BACK, archive });
     return { steps, ...ended };
   });
