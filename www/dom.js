@@ -55,14 +55,12 @@ export function keyed(parent, items, { key, create, update, rest }) {
     if (gone.contains(document.activeElement)) rest?.focus({ preventScroll: true });
     gone.remove();
   }
-  const focused = /** @type {HTMLElement | null} */ (document.activeElement);
   let next = parent.firstElementChild;
   for (const element of elements) {
-    if (element === next) next = next.nextElementSibling;
+    // The others move around the focused element: moving it would cost it the focus, and a key press that is under way.
+    if (element === next || element.contains(document.activeElement)) next = element.nextElementSibling;
     else parent.insertBefore(element, next);
   }
-  // An element that moves loses the focus.
-  if (focused && focused !== document.activeElement && parent.contains(focused)) focused.focus({ preventScroll: true });
 }
 
 /**
@@ -70,7 +68,7 @@ export function keyed(parent, items, { key, create, update, rest }) {
  * @template I
  * @param {string} id of the table
  * @param {readonly I[]} items
- * @param {{ key: (item: I) => string, create: (item: I) => HTMLElement, update: (element: HTMLElement, item: I) => void, rest?: HTMLElement }} how
+ * @param {Parameters<typeof keyed<I, HTMLElement>>[2]} how
  */
 export function fillTable(id, items, how) {
   const table = byId(id);
@@ -78,6 +76,34 @@ export function fillTable(id, items, how) {
   table.hidden = items.length === 0;
   const empty = /** @type {HTMLElement | null} */ (table.parentElement?.querySelector(".empty"));
   if (empty) empty.hidden = items.length > 0;
+}
+
+/** The most rows that a long table shows. */
+export const ROWS = 100;
+/** How many rows to read for it: one more tells whether it is complete. */
+export const READ_LIMIT = ROWS + 1;
+
+/**
+ * As `fillTable`, but with at most ROWS rows, and a note if there are more.
+ * @template I
+ * @param {string} id of the table
+ * @param {readonly I[]} items
+ * @param {Parameters<typeof fillTable<I>>[2] & { total?: number }} how `total`: the number of all rows, if that is known
+ */
+export function fillLongTable(id, items, { total, ...how }) {
+  fillTable(id, items.slice(0, ROWS), how);
+  noteMore(id, (total ?? items.length) > ROWS, ROWS, total);
+}
+
+/**
+ * Says in the element "<id>-more" that a list is cut off, if it is.
+ * @param {string} id of the list
+ * @param {boolean} isCut
+ * @param {number} shown
+ * @param {number} [total]
+ */
+export function noteMore(id, isCut, shown, total) {
+  setText(byId(`${id}-more`), isCut ? `Only the first ${shown}${total ? ` of ${total}` : ""} rows are shown.` : "");
 }
 
 /** A table's cell. @param {string} name of its class @param {(Node | string)[]} children */

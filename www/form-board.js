@@ -1,6 +1,7 @@
 // @ts-check
 // The demo's view of its server: the two switches, and the orders that have arrived. An application needs none of this.
-import { byId, el, keyed } from "./dom.js";
+import { byId, el, keyed, noteMore } from "./dom.js";
+import { afterClick } from "./input.js";
 
 /** @typedef {{ online: boolean, open: boolean }} Switches */
 /** @typedef {Switches & { orders: { key: string, number: number, dish: string }[] }} Board */
@@ -20,6 +21,8 @@ function render({ online, open, orders }) {
       el("li", { class: "fresh" }, el("strong", {}, dish), el("span", { class: "chip" }, `order ${number}`)),
     update() {},
   });
+  const total = orders[0]?.number ?? 0;
+  noteMore("received", total > orders.length, orders.length, total);
 }
 
 /** Shows the state of the server, after making `change`. Never rejects. @param {Partial<Switches>} [change] @returns {Promise<void>} */
@@ -29,6 +32,7 @@ export function showServer(change) {
     const board = await fetch("/form/board", change && { method: "PATCH", body: JSON.stringify(change) })
       .then((response) => (response.ok ? response.json() : undefined))
       .catch(() => undefined); // The notice reports it.
+    await afterClick();
     byId("no-server").hidden = board !== undefined;
     // An older answer would put back a switch that the user has just moved.
     if (board && mine === last) render(board);

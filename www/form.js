@@ -50,9 +50,6 @@ byId("order-form").addEventListener("submit", async (event) => {
   input.readOnly = false;
 });
 
-// The second click of a double click would submit the emptied form.
-byId("place").addEventListener("click", (event) => event.detail > 1 && event.preventDefault());
-
 offline.unsent.subscribe((requests) => {
   if (offline.unsent.error) say("This browser’s storage can’t be read.", { isProblem: true });
   byId("inspect").hidden = !requests?.length;

@@ -1,7 +1,7 @@
 // @ts-check
 // What the page schedules, and where to. Everything here talks to the broker only; nothing here touches the page.
 import { deleteBroker, openBroker } from "./broker.js";
-import { chooseStore, forgetElsewhere, ownStore } from "./later-store.js";
+import { chooseStore, forgetElsewhere, ownStore, usesStore } from "./later-store.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
 /** @typedef {import("./broker.js").TestClock} TestClock */
@@ -51,6 +51,9 @@ export async function forgetEverything(broker) {
   await forgetElsewhere();
 }
 
+/** Whether it was scheduled while the custom store was in use. @param {import("./broker.js").DelayedMessage} message */
+export const isForStore = ({ headers }) => headers.Store === "custom";
+
 /**
  * Stores a message that is to be delivered later.
  * @param {Broker} broker
@@ -59,9 +62,11 @@ export async function forgetEverything(broker) {
  * @param {{ delay: number } | { deliverAt: Date }} time
  */
 export async function schedule(broker, destination, text, time) {
-  if (destination === REMINDERS) return broker.enqueue(REMINDERS, text, time);
+  // The broker does not tell which messages still have to reach the custom store, so the page marks them.
+  const options = { ...time, ...(usesStore() && { headers: { Store: "custom" } }) };
+  if (destination === REMINDERS) return broker.enqueue(REMINDERS, text, options);
   const conversation = await broker.beginDialog({ from: DESK.service, to: OFFICE.service, reuse: "notes" });
-  return conversation.send("DEFAULT", text, time);
+  return conversation.send("DEFAULT", text, options);
 }
 
 /** Takes what has arrived, all of it. @param {Broker} broker @param {readonly string[]} queues */

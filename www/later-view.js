@@ -1,8 +1,9 @@
 // @ts-check
 // Reads what waits, what has arrived and what failed, and shows it. Whatever a message says is put in as text.
 import { isBrokerError } from "./broker.js";
-import { byId, cell, el, fillTable, setText } from "./dom.js";
-import { CONVERSATION, DESK, OFFICE, REMINDERS } from "./later-messages.js";
+import { byId, cell, el, fillLongTable, READ_LIMIT, ROWS, setText } from "./dom.js";
+import { CONVERSATION, DESK, isForStore, OFFICE, REMINDERS } from "./later-messages.js";
+import { usesStore } from "./later-store.js";
 import { keepLooking } from "./live.js";
 import { log } from "./view-log.js";
 import { clock, counted, moment, remaining } from "./words.js";
@@ -12,7 +13,6 @@ import { clock, counted, moment, remaining } from "./words.js";
 /** @typedef {import("./broker.js").Message} Message */
 /** @typedef {import("./broker.js").FailedMessage} FailedMessage */
 
-const ROWS = 100;
 const TICK = 250;
 const OPENED = Date.now();
 /** A breaker that is not at rest. */
@@ -22,7 +22,7 @@ const BREAKER = { disarmed: "OK", armed: "failing", triggered: "triggered" };
 /** @param {Broker} broker @param {string} queue */
 async function rowsOf(broker, queue) {
   try {
-    const rows = await broker.select(queue, { status: 1, reverse: true, limit: ROWS }).toArray();
+    const rows = await broker.select(queue, { status: 1, reverse: true, limit: READ_LIMIT }).toArray();
     return rows.map((row) => ({ ...row, queue }));
   } catch (error) {
     // It has been dropped.
@@ -39,7 +39,7 @@ async function read(broker) {
     broker.delayed.count(),
     rowsOf(broker, REMINDERS),
     rowsOf(broker, OFFICE.queue),
-    broker.failed({ limit: ROWS }).toArray(),
+    broker.failed({ limit: READ_LIMIT }).toArray(),
   ]);
   // After the rows: a breaker is armed before the failure shows in a row, and no commit would make the page look again.
   const stats = await broker.stats();
@@ -67,12 +67,10 @@ function logDeliveries(arrived, now) {
 
 /** @param {Found} found @param {number} now */
 function show({ queues, waiting, count, arrived, failed, stats }, now) {
-  fillTable("waiting", waiting, { key: ({ messageId }) => messageId, create: createWaiting, update: (row, message) => updateWaiting(row, message, now), rest: byId("waiting-title") });
-  fillTable("arrived", arrived, { key: (row) => row.messageId, create: (row) => createArrived(row, now), update: () => {}, rest: byId("arrived-title") });
-  fillTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
+  fillLongTable("waiting", waiting, { key: ({ messageId }) => messageId, create: createWaiting, update: (row, message) => updateWaiting(row, message, stats.breakers, now), total: count, rest: byId("waiting-title") });
+  fillLongTable("arrived", arrived, { key: (row) => row.messageId, create: (row) => createArrived(row, now), update: () => {}, rest: byId("arrived-title") });
+  fillLongTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
   logDeliveries(arrived, now);
-  const more = count - waiting.length;
-  setText(byId("waiting-more"), more > 0 ? `And ${counted(more, "more", "more")}.` : "");
   const take = byId("take");
   take.hidden = arrived.length === 0 && document.activeElement !== take;
   setText(byId("stats"), `${counted(count, "message")} waiting, ${stats.delayedDispatched} delivered by this tab on this clock.`);
@@ -118,12 +116,21 @@ function createWaiting({ messageId, destination, body }) {
   const what = String(body);
   return el("tr", { role: "row", class: "fresh", "data-what": what, "data-message": messageId },
     named(what, destination),
-    cell("t-next", el("strong", { class: "countdown" }), " ", el("time"), " ", el("span", { class: "t-tried" })),
+    cell("t-next", el("strong", { class: "countdown" }), " ", el("time"), " ", el("span", { class: "t-tried" }), " ", el("span", { class: "t-why" })),
     cell("t-do", ...buttons(what, [["now", "Now", "Deliver now"], ["minute", "+1 min", "+1 min later"], ["hour", "+1 h", "+1 h later"], ["cancel", "Cancel"]])));
 }
 
-/** @param {HTMLElement} row @param {DelayedMessage} message @param {number} now */
-function updateWaiting(row, { time, numberOfRetries }, now) {
+/** What keeps a message from being delivered on time, if anything. @param {DelayedMessage} message @param {Found["stats"]["breakers"]} breakers @param {number} now */
+function obstacle(message, { store, fetch }, now) {
+  if (isForStore(message) && !usesStore()) return "Needs the custom store. Switch “Use a custom store” on.";
+  if (message.time.getTime() > now || (store === "disarmed" && fetch === "disarmed")) return "";
+  return `${usesStore() ? "The custom store" : "Reading due messages"} failed. Delivery resumes within 10 s of the repair.`;
+}
+
+/** @param {HTMLElement} row @param {DelayedMessage} message @param {Found["stats"]["breakers"]} breakers @param {number} now */
+function updateWaiting(row, message, breakers, now) {
+  const { time, numberOfRetries } = message;
+  setText(row.querySelector(".t-why"), obstacle(message, breakers, now));
   row.dataset.time = String(time.getTime());
   countdown(row, now);
   const instant = /** @type {HTMLTimeElement} */ (row.querySelector("time"));
@@ -162,7 +169,7 @@ function createFailed({ messageId, body, failedQueue, exceptionMessage, attempts
  */
 export function liveLater(broker, now, failed) {
   let isStopped = false;
-  const view = keepLooking(broker, async () => show(await read(broker), now()), (error) => { if (!isStopped) failed(error); });
+  const view = keepLooking(broker, () => read(broker), (found) => show(found, now()), (error) => { if (!isStopped) failed(error); });
   /** Shows the time, and how long each message has to wait by it. */
   function tick() {
     const time = now();

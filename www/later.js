@@ -2,11 +2,12 @@
 // Opens the queues by one clock or the other, and wires the controls.
 import { testClock } from "./broker.js";
 import { byId, setText } from "./dom.js";
+import { wireErrorQueue } from "./error-queue.js";
 import { failDelivering, failFetching } from "./later-fault.js";
 import * as later from "./later-messages.js";
 import { CHOICE, chooseStore, failStore, usesStore } from "./later-store.js";
 import { liveLater, showPart, showParts } from "./later-view.js";
-import { log, logRefusal } from "./view-log.js";
+import { log, logDropped, logRefusal, logResult } from "./view-log.js";
 import { counted, moment, reason } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
@@ -63,7 +64,7 @@ function wireSchedule() {
       const delay = Number(valueOf("when"));
       const at = valueOf("when") === "at" ? new Date(instant.value) : new Date(nowOf(open) + delay);
       await later.schedule(open.broker, valueOf("destination"), text, valueOf("when") === "at" ? { deliverAt: at } : { delay });
-      log(`“${text}” is stored, and will be delivered at ${moment(at, nowOf(open))}.`);
+      log(`“${text}” is stored, and is due ${at.getTime() > nowOf(open) ? `at ${moment(at, nowOf(open))}` : "now"}.`);
     });
   });
   byId("waiting").addEventListener("click", (event) => {
@@ -73,17 +74,19 @@ function wireSchedule() {
     const what = `“${row.dataset.what}”`;
     void act(action === "cancel" ? `Cancel ${what}` : `Reschedule ${what}`, async (open) => {
       const { delayed } = open.broker;
+      const tooLate = `${what} is not waiting any more, so nothing has changed.`;
       if (action === "cancel") {
-        log(await delayed.cancel(messageId) ? `${what} is cancelled: it will not be delivered.` : `${what} has been delivered already: there is nothing to cancel.`);
+        logResult(await delayed.cancel(messageId), `${what} is cancelled: it will not be delivered.`, tooLate);
         return;
       }
-      const at = action === "now" ? nowOf(open) : Number(row.dataset.time) + (JUMPS[action]?.ms ?? 0);
-      log(await delayed.reschedule(messageId, at) ? `${what} is rescheduled to ${moment(new Date(at), nowOf(open))}.` : `${what} has been delivered already.`);
+      const at = action === "now" ? nowOf(open) : Math.max(Number(row.dataset.time), nowOf(open)) + (JUMPS[action]?.ms ?? 0);
+      logResult(await delayed.reschedule(messageId, at), `${what} is rescheduled to ${moment(new Date(at), nowOf(open))}.`, tooLate);
     });
   });
   onPress("take", "Receive all", async ({ broker }) => {
     const queues = (await broker.queues()).map(({ name }) => name).filter((name) => name === later.REMINDERS || name === later.OFFICE.queue);
-    log(`${counted(await later.takeArrived(broker, queues), "message")} received.`);
+    const count = await later.takeArrived(broker, queues);
+    logResult(count, `${counted(count, "message")} received.`, "There is no message to receive.");
   });
 }
 
@@ -112,7 +115,7 @@ function wireClock() {
       const before = (await broker.stats()).delayedDispatched;
       await clock.advance(jump.ms);
       const count = (await broker.stats()).delayedDispatched - before;
-      log(`The clock jumped ${jump.name}. ${count === 0 ? "Nothing was delivered on the way." : `On the way ${counted(count, "message was", "messages were")} delivered, each when it was due.`}`);
+      log(`The clock jumped ${jump.name}. ${count === 0 ? "Nothing was delivered on the way." : `On the way ${counted(count, "message was", "messages were")} delivered.`}`);
       view.tick();
     });
   });
@@ -137,7 +140,7 @@ function wireStore() {
     reopen((clock) => clock);
     void act("Switch the store", async () => log(usesStore()
       ? "New messages wait in the custom store."
-      : "New messages wait in the broker’s own database. Those in the custom store stay there until you use it again."));
+      : "New messages wait in the broker’s own database. Those scheduled for the custom store are not delivered until you use it again."));
   };
   isOwn.addEventListener("change", () => {
     chooseStore(isOwn.checked);
@@ -207,21 +210,8 @@ function wireBreaking() {
       log(isWhole ? FAULTS[name].mended : FAULTS[name].broken);
     });
   }
-  byId("failed").addEventListener("click", (event) => {
-    const { row, action } = pressed(event);
-    const messageId = row?.dataset.message;
-    if (!row || !messageId) return;
-    const what = `“${row.dataset.what}”`;
-    void act(`${action === "return" ? "Retry" : "Discard"} ${what}`, async ({ broker }) => {
-      if (action === "return") {
-        // The view logs the delivery.
-        if (await broker.returnToSource({ messageId }) === 0) log(`${what} stays in the error queue: its destination is still missing.`);
-      } else {
-        await broker.discardFailed({ messageId });
-        log(`${what} was discarded.`);
-      }
-    });
-  });
+  // The view logs a retried message as it is delivered.
+  wireErrorQueue((what, action) => act(what, ({ broker }) => action(broker)));
 }
 
 // ── the page ──
@@ -239,7 +229,7 @@ async function open(clock) {
     log(`The breaker “${detail.source}” has triggered after 10 s of failures. ${error?.message}`, { kind: "note" });
     view.refresh();
   });
-  broker.addEventListener("message-dropped", ({ detail }) => log(`${detail.reason}`, { kind: "refused" }));
+  broker.addEventListener("message-dropped", logDropped);
   broker.addEventListener("close", ({ detail }) => {
     if (detail.reason === "closed") return;
     view.stop();

@@ -1,19 +1,28 @@
 // @ts-check
 // Looks again after each commit that any tab made.
+import { afterClick } from "./input.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
 
 /**
  * Looks at what the broker holds, at most once per frame and never twice at a time.
+ * @template T
  * @param {Broker} broker
- * @param {() => Promise<void>} look reads and shows
+ * @param {() => Promise<T>} read
+ * @param {(found: T) => void} show
  * @param {(error: unknown) => void} failed
  */
-export function keepLooking(broker, look, failed) {
+export function keepLooking(broker, read, show, failed) {
   let scheduled = false;
   let again = false;
   /** @type {Promise<void> | undefined} */
   let running;
+
+  async function look() {
+    const found = await read();
+    await afterClick();
+    show(found);
+  }
 
   function run() {
     scheduled = false;

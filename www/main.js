@@ -5,7 +5,7 @@ import { byId, setText } from "./dom.js";
 import { COUNTER, DATABASE, KITCHEN } from "./names.js";
 import * as shop from "./shop.js";
 import { liveView } from "./view.js";
-import { log, logRefusal } from "./view-log.js";
+import { log, logDropped, logRefusal, logResult } from "./view-log.js";
 import { chooseOnTray, clearTray, wireTray } from "./view-tray.js";
 import { counted, reason, received, shortId } from "./words.js";
 
@@ -42,10 +42,8 @@ async function act(what, action) {
 
 /** @param {EndResult} result */
 function ended({ discarded, archived }) {
-  const parts = [];
-  if (archived > 0) parts.push(`${counted(archived, "message")} archived`);
-  if (discarded > 0) parts.push(`${counted(discarded, "message")} discarded unread`);
-  return parts.length > 0 ? ` (${parts.join(", ")})` : "";
+  if (archived === 0) return "";
+  return ` (${counted(archived, "message")} archived${discarded > 0 ? `, ${discarded} unread` : ""})`;
 }
 
 const archiveCopy = () => /** @type {HTMLInputElement} */ (byId("archive-copy")).checked;
@@ -71,10 +69,11 @@ function wireCounter(broker) {
   }));
 
   wireConversations("counter-talks", {
-    end: async (handle, id) => log(`The counter ended conversation ${id}${ended(await shop.end(broker, handle, { archive: archiveCopy() }))}. Its messages are deleted; the kitchen keeps its own.`),
+    end: async (handle, id) => log(`The counter ended conversation ${id}${ended(await shop.end(broker, handle, { archive: archiveCopy() }))}.`),
     undo: async (handle, id) => {
       const { steps, ...result } = await shop.undoOrders(broker, handle, archiveCopy());
-      log(`The counter undid conversation ${id}, newest message first, and ended it with an error${ended(result)}.`, { steps: steps.length > 0 ? steps : ["nothing to undo without retention"] });
+      if (steps.length > 0) log(`The counter undid conversation ${id}, newest message first, and ended it with an error${ended(result)}.`, { steps });
+      else log(`The counter had retained nothing to undo in conversation ${id}, and ended it with an error${ended(result)}.`, { kind: "note" });
     },
   });
 }
@@ -101,7 +100,7 @@ function wireKitchen(broker) {
   async function end(handle, id, rejected) {
     if (await shop.isHeld(broker, handle)) log(`Conversation ${id} is in an open transaction. It ends after you commit or roll back.`, { kind: "note" });
     const result = await shop.end(broker, handle, { rejected });
-    log(`The kitchen ended conversation ${id}${rejected ? " with an error" : ""}${ended(result)}. Its messages are deleted; the counter keeps its own.`);
+    log(`The kitchen ended conversation ${id}${rejected ? " with an error" : ""}${ended(result)}.`);
   }
   wireConversations("kitchen-talks", {
     ready: async (handle, id) => { await shop.sayReady(broker, handle); log(`The kitchen sent Ready in conversation ${id}.`); },
@@ -142,14 +141,14 @@ function wireQueue(broker, id, queue, refresh) {
 function wirePage(broker) {
   byId("purge").addEventListener("click", () => void act("Empty the archive", async () => {
     const gone = await broker.purgeArchive(Date.now() + 1);
-    log(`${counted(gone, "message")} deleted from the archive.`);
+    logResult(gone, `${counted(gone, "message")} deleted from the archive.`, "The archive is already empty.");
   }));
   byId("start-over").addEventListener("click", () => void act("Start over", async () => {
     await broker.close();
     await deleteBroker(DATABASE);
     location.reload();
   }));
-  broker.addEventListener("message-dropped", ({ detail }) => log(`A message was dropped: ${detail.reason}.`, { kind: "note" }));
+  broker.addEventListener("message-dropped", logDropped);
   broker.addEventListener("queue-disabled", ({ detail }) => log(`${detail.queue} was switched off after five rollbacks in a row. The button above its messages switches it on.`, { kind: "note" }));
   broker.addEventListener("close", ({ detail }) => {
     byId("panels").inert = true;

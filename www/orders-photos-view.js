@@ -1,10 +1,11 @@
 // @ts-check
 // The photos on the page: their controls, those that wait or are under way, and those that the server has. File names are put in as text.
-import { byId, el, keyed, setText } from "./dom.js";
+import { byId, el, keyed, noteMore, ROWS, setText } from "./dom.js";
+import { afterClick } from "./input.js";
 import { addPhoto, cancelPhoto, nameOf, retryPhotos, watchPhotos } from "./orders-photos.js";
 import { samplePicture } from "./orders-sample.js";
 import { whyWaiting } from "./orders-view.js";
-import { log, logRefusal } from "./view-log.js";
+import { log, logRefusal, logResult } from "./view-log.js";
 import { counted } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
@@ -84,11 +85,17 @@ async function add(broker, file) {
 
 /** @param {Broker} broker @param {HTMLElement} row */
 async function cancel(broker, { dataset: { key = "", what } }) {
-  log(
-    (await cancelPhoto(broker, key))
-      ? `${what} is cancelled. If all of it was sent, the server may still accept it.`
-      : `${what} was no longer waiting.`,
+  logResult(
+    await cancelPhoto(broker, key),
+    `${what} is cancelled. If all of it was sent, the server may still accept it.`,
+    `${what} is not waiting any more, so nothing has changed.`,
   );
+}
+
+/** @param {Broker} broker */
+async function retry(broker) {
+  const count = await retryPhotos(broker);
+  logResult(count, `Trying ${counted(count, "photo")} again.`, "No photo is waiting for another attempt.");
 }
 
 /**
@@ -107,17 +114,17 @@ export function livePhotos(broker, act) {
     if (file) void act("Choose a photo", () => add(broker, file));
   });
   byId("sample-photo").addEventListener("click", () => void act("Add a sample", () => add(broker, samplePicture())));
-  byId("retry-photos").addEventListener(
-    "click",
-    () => void act("Try now", async () => log(`Trying ${counted(await retryPhotos(broker), "photo")} again.`)),
-  );
+  byId("retry-photos").addEventListener("click", () => void act("Try now", () => retry(broker)));
   byId("photos").addEventListener("click", ({ target }) => {
     const row = /** @type {HTMLElement} */ (target).closest("button")?.closest("li");
     if (row) void act("Cancel", () => cancel(broker, row));
   });
 
   const live = watchPhotos(broker);
-  const show = () => showWaiting(live.getSnapshot() ?? []);
+  async function show() {
+    await afterClick();
+    showWaiting(live.getSnapshot() ?? []);
+  }
   live.subscribe(() => (live.error === undefined ? show() : logRefusal("Reading the photos", live.error)));
   return show;
 }
@@ -150,4 +157,6 @@ function updateOffered(row, { name, bytes, read, offered, accepted, state }) {
 export function showOfferedPhotos(photos) {
   keyed(byId("offered-photos"), photos, { key: ({ key }) => key, create: createOffered, update: updateOffered });
   byId("no-offered-photos").hidden = photos.length > 0;
+  // The server lists no more, and does not say how many it has.
+  noteMore("offered-photos", photos.length >= ROWS, photos.length);
 }

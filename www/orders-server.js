@@ -1,5 +1,6 @@
 // @ts-check
 // Looks over the server's shoulder: what it has, and how it is to behave. None of this goes through the broker, nor through the network that can be cut.
+import { afterClick } from "./input.js";
 
 /** @typedef {{ key: string, conversationId: string, table?: string, dish?: string, count?: number, offered: number, accepted: number, tab: string, answer: string }} OfferedOrder */
 /** @typedef {{ key: string, name: string, bytes: number, read: number, offered: number, accepted: number, state: "receiving" | "arrived" | "broke off" }} OfferedPhoto */
@@ -30,6 +31,7 @@ export function watchBoard(show, failed) {
     const before = changes;
     try {
       const board = await ask();
+      await afterClick();
       if (before === changes) show(board);
     } catch (error) {
       failed(error);
@@ -55,6 +57,7 @@ export function watchBoard(show, failed) {
     changes += 1;
     const board = await ask({ method: "PUT", headers: { "Content-Type": "application/json" }, body: JSON.stringify(settings) });
     changes += 1;
+    await afterClick();
     show(board);
   }
 

@@ -1,6 +1,6 @@
 // @ts-check
 // Reads what waits, what has come back and what was refused, and shows it beside what the server has. Whatever a message says is put in as text.
-import { byId, cell, conversationMark, el, fillTable, setText } from "./dom.js";
+import { byId, cell, conversationMark, el, fillLongTable, READ_LIMIT, ROWS, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
 import { BOOK, lastStatus, orderName, PHOTOS } from "./orders-book.js";
 import { counted, moment, remaining } from "./words.js";
@@ -12,7 +12,6 @@ import { counted, moment, remaining } from "./words.js";
 /** @typedef {import("./orders-server.js").Board} Board */
 /** @typedef {import("./orders-server.js").OfferedOrder} OfferedOrder */
 
-const ROWS = 100;
 const TICK = 250;
 
 /** The tables by their endpoints, as far as their orders were seen. @type {Map<string, string>} */
@@ -40,8 +39,8 @@ async function firstWaiting(broker) {
 async function read(broker) {
   const [waiting, receipts, failed, stats] = await Promise.all([
     firstWaiting(broker),
-    broker.select(BOOK, { status: 1, reverse: true, limit: ROWS }).toArray(),
-    broker.failed({ limit: ROWS }).toArray(),
+    broker.select(BOOK, { status: 1, reverse: true, limit: READ_LIMIT }).toArray(),
+    broker.failed({ limit: READ_LIMIT }).toArray(),
     broker.stats(),
   ]);
   // A held photo has its own list.
@@ -51,11 +50,9 @@ async function read(broker) {
 /** @param {Awaited<ReturnType<typeof read>>} found */
 function showBook({ waiting, receipts, failed, stats }) {
   for (const { conversationHandle, body } of waiting) tables.set(conversationHandle, String(body?.table));
-  fillTable("waiting", waiting, { key: (row) => `${row.conversationHandle} ${row.messageSequenceNumber}`, create: createWaiting, update: updateWaiting, rest: byId("waiting-title") });
-  fillTable("receipts", receipts, { key: ({ messageId }) => messageId, create: createReceipt, update: () => {}, rest: byId("receipts-title") });
-  fillTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
-  const more = stats.transmissionQueued - waiting.length;
-  setText(byId("waiting-more"), more > 0 ? `And ${counted(more, "more", "more")}.` : "");
+  fillLongTable("waiting", waiting, { key: (row) => `${row.conversationHandle} ${row.messageSequenceNumber}`, create: createWaiting, update: updateWaiting, total: stats.transmissionQueued, rest: byId("waiting-title") });
+  fillLongTable("receipts", receipts, { key: ({ messageId }) => messageId, create: createReceipt, update: () => {}, rest: byId("receipts-title") });
+  fillLongTable("failed", failed, { key: ({ messageId }) => messageId, create: createFailed, update: () => {}, rest: byId("failed-title") });
   const take = byId("take");
   take.hidden = receipts.length === 0 && document.activeElement !== take;
   const attempt = byId("attempt");
@@ -140,7 +137,7 @@ export function showBoard({ network, behaviour, cut, count, offered, accepted, o
   if (chosen.value !== behaviour) chosen.value = behaviour;
   setText(byId("network-is"), network ? "is on" : "is off");
   document.documentElement.dataset.network = network ? "on" : "off";
-  fillTable("offered", orders, { key: ({ key }) => key, create: createOffered, update: updateOffered, rest: byId("offered-title") });
+  fillLongTable("offered", orders, { key: ({ key }) => key, create: createOffered, update: updateOffered, total: count, rest: byId("offered-title") });
   setText(byId("sum"), count === 0 ? "" : `${counted(count, "order")}, received ${times(offered, "never")}, accepted ${times(accepted, "never")}.`);
   setText(byId("cut"), cut === 0 ? "" : `${counted(cut, "request")} did not arrive while the network was off.`);
 }
@@ -155,5 +152,5 @@ export function liveBook(broker, failed) {
     if (document.hidden) return;
     for (const row of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll("#waiting tbody tr"))) countdown(row);
   }, TICK);
-  return keepLooking(broker, async () => showBook(await read(broker)), failed);
+  return keepLooking(broker, () => read(broker), showBook, failed);
 }

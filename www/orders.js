@@ -1,12 +1,13 @@
 // @ts-check
 // Opens the order book, gives it its way to the server, and wires the controls.
 import { byId, setText } from "./dom.js";
+import { wireErrorQueue } from "./error-queue.js";
 import * as book from "./orders-book.js";
 import { retryPhotos, sendPhotos } from "./orders-photos.js";
 import { livePhotos, showOfferedPhotos } from "./orders-photos-view.js";
 import { watchBoard } from "./orders-server.js";
 import { liveBook, showBoard, tableOf, whyWaiting } from "./orders-view.js";
-import { log, logRefusal } from "./view-log.js";
+import { log, logDropped, logRefusal, logResult } from "./view-log.js";
 import { counted, reason } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
@@ -50,7 +51,8 @@ function toldOfAttempt() {
 /** @param {Broker} broker */
 async function attempt(broker) {
   const { sent, remaining } = await broker.transmit();
-  log(`${counted(sent, "order")} sent, ${remaining} still waiting.`);
+  const left = remaining === 0 ? "None is waiting." : `${counted(remaining, "order is", "orders are")} still waiting.`;
+  logResult(sent, `${counted(sent, "order")} sent. ${left}`, `No order was sent. ${left}`);
 }
 
 /** @param {Broker} broker */
@@ -64,22 +66,11 @@ function wireBook(broker) {
     });
   });
   onPress("attempt", "Try now", () => attempt(broker));
-  onPress("take", "Receive all", async () => log(`${counted(await book.takeReceipts(broker), "receipt")} received.`));
-  byId("failed").addEventListener("click", (event) => {
-    const button = /** @type {HTMLElement} */ (event.target).closest("button");
-    const row = button?.closest("tr");
-    const messageId = row?.dataset.message;
-    if (!button || !messageId) return;
-    void act(button.getAttribute("aria-label") ?? "", async () => {
-      if (button.dataset.action === "return") {
-        const moved = await broker.returnToSource({ messageId });
-        log(moved === 1 ? `${row?.dataset.what} is sent once more.` : `${row?.dataset.what} stays: its conversation is not there any more.`);
-      } else {
-        await broker.discardFailed({ messageId });
-        log(`${row?.dataset.what} was discarded.`);
-      }
-    });
+  onPress("take", "Receive all", async () => {
+    const count = await book.takeReceipts(broker);
+    logResult(count, `${counted(count, "receipt")} received.`, "There is no receipt to receive.");
   });
+  wireErrorQueue((what, action) => act(what, () => action(broker)), "waits to be sent again");
 }
 
 /** @param {Broker} broker */
@@ -98,7 +89,7 @@ function wireEvents(broker) {
     const error = /** @type {{ message?: string }} */ (detail.error);
     log(`An order was refused, and is in the error queue. ${error?.message}`, { kind: "note" });
   });
-  broker.addEventListener("message-dropped", ({ detail }) => log(detail.reason, { kind: "refused" }));
+  broker.addEventListener("message-dropped", logDropped);
   broker.addEventListener("close", ({ detail }) => {
     byId("panels").inert = true;
     setText(byId("state"), `The broker was closed (${detail.reason}). Reload the page to go on.`);

@@ -140,6 +140,12 @@ export async function failOnce(broker) {
   }
 }
 
+/** Rolls back until that has switched the queue off. @param {Broker} broker */
+export async function failUntilOff(broker) {
+  do await failOnce(broker);
+  while ((await broker.queues()).some(({ name, isReceiveEnabled }) => name === FRAGILE && isReceiveEnabled));
+}
+
 /** Receives and commits, which sets the counter back. @param {Broker} broker */
 export async function succeedOnce(broker) {
   return (await broker.receive(FRAGILE, { top: 1 })).length;

@@ -1,6 +1,6 @@
 // @ts-check
 // Reads what the tabs share and shows it. Whatever a message says is put in as text.
-import { byId, cell, el, fillTable, setText } from "./dom.js";
+import { byId, cell, el, fillLongTable, fillTable, READ_LIMIT, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
 import { CLOCK, DONE, FRAGILE, JOBS, LANES, nameOf } from "./tabs-jobs.js";
 import { clock, counted, remaining } from "./words.js";
@@ -10,7 +10,6 @@ import { clock, counted, remaining } from "./words.js";
 /** @typedef {import("./broker.js").FailedMessage} FailedMessage */
 /** @typedef {import("./broker.js").QueueInfo} QueueInfo */
 
-const ROWS = 100;
 const TICK = 500;
 const ROLLBACKS = 5;
 const TIMERS = "Timers";
@@ -21,9 +20,9 @@ async function read(broker) {
     broker.queues(),
     broker.groups().toArray(),
     broker.conversations().toArray(),
-    broker.select(JOBS, { limit: ROWS }).toArray(),
-    broker.select(DONE, { reverse: true, limit: ROWS }).toArray(),
-    broker.failed({ failedQueue: JOBS, limit: ROWS }).toArray(),
+    broker.select(JOBS, { limit: READ_LIMIT }).toArray(),
+    broker.select(DONE, { reverse: true, limit: READ_LIMIT }).toArray(),
+    broker.failed({ failedQueue: JOBS, limit: READ_LIMIT }).toArray(),
     broker.stats(),
   ]);
   const lanes = [...LANES, TIMERS].map((name) => {
@@ -43,9 +42,9 @@ async function read(broker) {
 /** @param {Found} found */
 function show({ queues, lanes, rows, done, failed, stats }) {
   fillTable("groups", lanes, { key: ({ name }) => name, create: createLane, update: updateLane });
-  fillTable("rows", rows, { key: (row) => String(row.queuingOrder), create: createRow, update: updateRow, rest: byId("rows-title") });
-  fillTable("done", done, { key: (row) => String(row.queuingOrder), create: createDone, update: () => {}, rest: byId("done-title") });
-  fillTable("failed", failed, { key: (row) => `${row.messageId} ${row.queuingOrder}`, create: createFailed, update: () => {}, rest: byId("failed-title") });
+  fillLongTable("rows", rows, { key: (row) => String(row.queuingOrder), create: createRow, update: updateRow, rest: byId("rows-title") });
+  fillLongTable("done", done, { key: (row) => String(row.queuingOrder), create: createDone, update: () => {}, rest: byId("done-title") });
+  fillLongTable("failed", failed, { key: (row) => `${row.messageId} ${row.queuingOrder}`, create: createFailed, update: () => {}, rest: byId("failed-title") });
   const forget = byId("forget");
   forget.hidden = done.length === 0 && document.activeElement !== forget;
   const jobs = queues.find(({ name }) => name === JOBS);
@@ -120,8 +119,7 @@ function createFailed(row) {
  */
 export function liveTabs(broker, failed) {
   let isBusy = false;
-  const view = keepLooking(broker, async () => {
-    const found = await read(broker);
+  const view = keepLooking(broker, () => read(broker), (found) => {
     isBusy = found.rows.length > 0 || found.lanes.some(({ heldBy, timer }) => heldBy !== null || timer !== null);
     show(found);
   }, failed);

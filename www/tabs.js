@@ -1,9 +1,10 @@
 // @ts-check
 // Opens the queues that the tabs share, and wires the controls.
 import { byId, setText } from "./dom.js";
+import { wireErrorQueue } from "./error-queue.js";
 import * as jobs from "./tabs-jobs.js";
 import { liveTabs } from "./tabs-view.js";
-import { log, logRefusal } from "./view-log.js";
+import { log, logRefusal, logResult } from "./view-log.js";
 import { counted, reason } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
@@ -91,7 +92,7 @@ function wireWork(broker, refresh) {
       isOn.checked = false;
       logRefusal("Work here", error);
     });
-    log(`This tab runs jobs, ${readers.value} at a time.`);
+    log(`This tab runs jobs, ${readers.value} at a time.${idleHint()}`);
   }
 
   // One change after the other, so that the last one wins.
@@ -119,33 +120,12 @@ function wireWork(broker, refresh) {
 }
 
 /** @param {Broker} broker */
-function wireFailed(broker) {
-  byId("failed").addEventListener("click", (event) => {
-    const button = /** @type {HTMLElement} */ (event.target).closest("button");
-    const row = button?.closest("tr");
-    const messageId = row?.dataset.message;
-    if (!button || !messageId) return;
-    void act(button.getAttribute("aria-label") ?? "", async () => {
-      if (button.dataset.action === "return") {
-        const moved = await broker.returnToSource({ messageId });
-        log(moved === 1 ? `${row?.dataset.what} went back to the front of its lane.` : `${row?.dataset.what} is not there any more.`);
-      } else {
-        await broker.discardFailed({ messageId });
-        log(`${row?.dataset.what} was discarded.`);
-      }
-    });
-  });
-}
-
-/** @param {Broker} broker */
 function wirePoison(broker) {
   onPress("fail-once", "Roll back once", () => jobs.failOnce(broker));
-  onPress("fail-five", "Roll back five times", async () => {
-    for (let n = 0; n < 5; n += 1) await jobs.failOnce(broker);
-  });
+  onPress("fail-until-off", "Roll back until off", () => jobs.failUntilOff(broker));
   onPress("succeed", "Receive and commit", async () => {
     const count = await jobs.succeedOnce(broker);
-    log(count === 0 ? `The queue ${jobs.FRAGILE} is empty. “Roll back once” adds a message.` : "Received and committed: the counter is back at 0.");
+    logResult(count, "Received and committed: the counter is back at 0.", `The queue ${jobs.FRAGILE} is empty. “Roll back once” adds a message.`);
   });
   onPress("fragile-on", "Switch the queue on", async () => {
     await broker.alterQueue(jobs.FRAGILE, { status: "on" });
@@ -173,11 +153,12 @@ async function start() {
     const broker = await jobs.openJobs();
     const view = liveTabs(broker, (error) => logRefusal("Reading the queues", error));
     wireJobs(broker);
-    wireWork(broker, view.refresh);
-    wireFailed(broker);
+    wireErrorQueue((what, action) => act(what, () => action(broker)), "went back to the front of its lane");
     wirePoison(broker);
     wirePage(broker);
     await view.showNow();
+    // Only now does the page know whether every tab is paused.
+    wireWork(broker, view.refresh);
     setText(byId("state"), "");
     const panels = byId("panels");
     panels.inert = false;

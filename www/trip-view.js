@@ -1,6 +1,6 @@
 // @ts-check
 // Shows the runs, and the suppliers' switches and ledger. What a visitor has typed is put in as text.
-import { byId, cell, el, fillTable, keyed, setText } from "./dom.js";
+import { byId, cell, el, fillTable, keyed, noteMore, setText } from "./dom.js";
 import { log } from "./view-log.js";
 import { counted, remaining, shortId } from "./words.js";
 
@@ -148,5 +148,5 @@ export function showRecords({ switches, ledger }) {
     create: createEntry,
     update() {},
   });
-  setText(byId("ledger-more"), ledger.length > ENTRIES ? `The newest ${ENTRIES} of ${ledger.length} entries.` : "");
+  noteMore("ledger", ledger.length > ENTRIES, ENTRIES, ledger.length);
 }

@@ -18,25 +18,14 @@ const TICK = 250;
 /** For whoever waits for the page: "done" once it can be used. */
 const outcome = document.documentElement.dataset;
 
-/** By the second click of a double click, another button may lie under the pointer. @param {MouseEvent} event */
-function ignoreSecondClick(event) {
-  if (event.detail < 2 || !(/** @type {Element} */ (event.target).closest("button"))) return;
-  event.preventDefault();
-  event.stopPropagation();
-}
-
 /** @param {Trips} trips */
 function wireBooking(trips) {
   const field = /** @type {HTMLInputElement} */ (byId("destination"));
   byId("trip-form").addEventListener("submit", async (event) => {
     event.preventDefault();
-    const destination = field.value.trim();
+    const destination = field.value;
     // At once, so that a second submit has nothing to book.
     field.value = "";
-    if (destination === "") {
-      field.reportValidity();
-      return;
-    }
     const id = crypto.randomUUID();
     try {
       await trips.start(id, { destination });
@@ -106,13 +95,18 @@ async function follow(broker, trips) {
   /** @type {import("./trip-view.js").Run[]} */
   let runs = [];
   let isClosed = false;
-  async function look() {
-    if (isClosed) return;
-    runs = await trips.list().toArray();
-    showRuns(runs);
-    showRecords(await readRecords());
-  }
-  const view = keepLooking(broker, look, (error) => logRefusal("Reading the trips", error));
+  const view = keepLooking(
+    broker,
+    async () => ({ found: await trips.list().toArray(), records: await readRecords() }),
+    ({ found, records }) => {
+      runs = found;
+      showRuns(runs);
+      showRecords(records);
+    },
+    (error) => {
+      if (!isClosed) logRefusal("Reading the trips", error);
+    },
+  );
   onRecordsChanged(view.refresh);
   const countdown = setInterval(() => {
     if (runs.some((run) => run.retryAt !== null)) showRuns(runs);
@@ -125,7 +119,6 @@ async function follow(broker, trips) {
 }
 
 try {
-  addEventListener("click", ignoreSecondClick, { capture: true });
   const broker = await openBroker(DATABASE);
   wirePage(broker);
   const trips = await openTrips(broker);

@@ -1,7 +1,6 @@
 // @ts-check
 // The open conversations of one side, with their state and what can be done about each.
-import { byId, el, keyed, setText } from "./dom.js";
-import { ORDER } from "./names.js";
+import { byId, el, fillTable, keyed, setText } from "./dom.js";
 import { timelineLink } from "./view-timeline.js";
 import { portions, shortId, stateName } from "./words.js";
 
@@ -12,20 +11,16 @@ import { portions, shortId, stateName } from "./words.js";
 /**
  * @param {string} id of the table
  * @param {readonly Endpoint[]} endpoints
- * @param {readonly Message[]} rows of the side's queue, newest first
+ * @param {readonly Message[]} orders in the side's queue, oldest first
  * @param {readonly Action[]} actions
  */
-export function showConversations(id, endpoints, rows, actions) {
-  const table = byId(id);
-  keyed(/** @type {HTMLElement} */ (table.querySelector("tbody")), endpoints, {
+export function showConversations(id, endpoints, orders, actions) {
+  fillTable(id, endpoints, {
     key: (endpoint) => endpoint.conversationHandle,
     create: (endpoint) => createRow(endpoint, actions),
-    update: (element, endpoint) => updateRow(element, endpoint, rows),
+    update: (element, endpoint) => updateRow(element, endpoint, orders),
     rest: byId(`${id}-title`),
   });
-  table.hidden = endpoints.length === 0;
-  const empty = /** @type {HTMLElement} */ (table.parentElement?.querySelector(".empty"));
-  empty.hidden = endpoints.length > 0;
 }
 
 /** @param {Endpoint} endpoint @param {readonly Action[]} actions */
@@ -40,13 +35,13 @@ function createRow(endpoint, actions) {
     el("td", { role: "cell", class: "c-do" }, ...buttons));
 }
 
-/** @param {HTMLElement} element @param {Endpoint} endpoint @param {readonly Message[]} rows */
-function updateRow(element, { conversationHandle, state, sendSequence, receiveSequence }, rows) {
+/** @param {HTMLElement} element @param {Endpoint} endpoint @param {readonly Message[]} orders */
+function updateRow(element, { conversationHandle, state, sendSequence, receiveSequence }, orders) {
   element.dataset.state = state;
   setText(element.querySelector(".c-state"), stateName(state));
   element.title = `Next to send: ${sendSequence}. Next to receive: ${receiveSequence}.`;
-  const orders = rows.filter((row) => row.conversationHandle === conversationHandle && row.messageTypeName === ORDER).map((row) => portions(row.body));
-  setText(element.querySelector(".c-orders"), orders.length > 0 ? orders.reverse().join(", ") : "none retained");
+  const own = orders.filter((row) => row.conversationHandle === conversationHandle).map((row) => portions(row.body));
+  setText(element.querySelector(".c-orders"), own.length > 0 ? own.join(", ") : "none retained");
 }
 
 /**

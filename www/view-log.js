@@ -1,13 +1,14 @@
 // @ts-check
 // What happened, newest first. Screen readers are told politely.
 import { isBrokerError } from "./broker.js";
-import { byId, el } from "./dom.js";
+import { byId, el, setText } from "./dom.js";
 import { clock, reason } from "./words.js";
 
 const KEPT = 100;
 /** Refusals that the pages invite the visitor to cause. They are not shown as errors. @type {Record<string, string>} */
 const EXPECTED = {
   InvalidState: "The conversation has ended.",
+  ConversationNotFound: "This side has already ended the conversation.",
   QueueDisabled: "The queue is off. Switch it on first.",
   QueueNotFound: "The queue has been dropped. Create it again first.",
 };
@@ -23,7 +24,21 @@ export function log(text, { kind = "done", steps = [] } = {}) {
   if (steps.length > 0) entry.append(el("ol", { class: "steps" }, ...steps.map((step) => el("li", {}, step))));
   list.prepend(entry);
   list.scrollTop = 0;
-  while (list.children.length > KEPT) list.lastElementChild?.remove();
+  if (list.children.length <= KEPT) return;
+  list.lastElementChild?.remove();
+  setText(byId("log-title"), `What happened (the last ${KEPT})`);
+}
+
+/** Logs what an action did, or notes that it found nothing to do. @param {number | boolean} found @param {string} done @param {string} nothing */
+export function logResult(found, done, nothing) {
+  if (found) log(done);
+  else log(nothing, { kind: "note" });
+}
+
+/** Listens to `message-dropped`. @param {{ detail: { cause: string, reason: string } }} event */
+export function logDropped({ detail }) {
+  const place = detail.cause === "corrupt" ? "error queue" : "archive";
+  log(`A message moved to the ${place} unhandled: ${detail.reason}.`, { kind: "note" });
 }
 
 /** @param {string} what was tried @param {unknown} error */

@@ -1,30 +1,39 @@
 // @ts-check
 // A queue's rows, or the archive's, as a table.
-import { byId, el, keyed, setText } from "./dom.js";
+import { byId, el, fillLongTable, setText } from "./dom.js";
 import { timelineLink } from "./view-timeline.js";
-import { clock, statusMeans, statusName, summary, typeName } from "./words.js";
+import { archivedStatus, clock, queuedStatus, summary, typeName } from "./words.js";
 
 /** @typedef {import("./broker.js").Message} Message */
 
+/** @param {string} id of the table @param {readonly Message[]} rows newest first */
+export function showQueueRows(id, rows) {
+  showRows(id, rows, { key: (row) => String(row.queuingOrder), time: (row) => row.messageEnqueueTime, words: queuedStatus, rest: byId(`${id}-title`) });
+}
+
+/** @param {readonly (Message & { archivedAt: Date })[]} rows newest first */
+export function showArchive(rows) {
+  // The Error that a side sent as it ended was never in its queue, so `queuingOrder` alone does not name a row.
+  const key = (/** @type {Message} */ row) => `${row.conversationHandle} ${row.queuingOrder} ${row.status} ${row.messageId}`;
+  showRows("archive-rows", rows, { key, time: (row) => row.archivedAt, words: archivedStatus, rest: byId("archive-title") });
+}
+
 /**
+ * @template {Message} R
  * @param {string} id of the table
- * @param {readonly Message[]} rows newest first
- * @param {{ key?: (row: any) => string, time?: (row: any) => Date, rest?: HTMLElement }} [how]
+ * @param {readonly R[]} rows
+ * @param {{ key: (row: R) => string, time: (row: R) => Date, words: typeof queuedStatus, rest: HTMLElement }} how
  */
-export function showRows(id, rows, { key = (row) => String(row.queuingOrder), time = (row) => row.messageEnqueueTime, rest } = {}) {
+function showRows(id, rows, { key, time, words, rest }) {
   const table = byId(id);
-  const body = /** @type {HTMLElement} */ (table.querySelector("tbody"));
   const first = !table.dataset.shown;
-  keyed(body, rows, {
+  fillLongTable(id, rows, {
     key,
     rest,
     create: (row) => createRow(row, time(row), !first),
-    update: updateRow,
+    update: (element, row) => updateRow(element, row, words(row.status)),
   });
   table.dataset.shown = "true";
-  table.hidden = rows.length === 0;
-  const empty = /** @type {HTMLElement} */ (table.parentElement?.querySelector(".empty"));
-  empty.hidden = rows.length > 0;
 }
 
 /** @param {Message} row @param {Date} time @param {boolean} fresh */
@@ -46,14 +55,14 @@ function createRow(row, time, fresh) {
     el("td", { role: "cell", class: "c-time" }, el("time", { datetime: time.toISOString() }, clock(time))));
 }
 
-/** The one thing about a row that changes is its status. @param {HTMLElement} element @param {Message} row */
-function updateRow(element, row) {
+/** The one thing about a row that changes is its status. @param {HTMLElement} element @param {Message} row @param {ReturnType<typeof queuedStatus>} words */
+function updateRow(element, row, { name, means }) {
   const status = String(row.status);
   if (element.dataset.status === status) return;
   const chip = /** @type {HTMLElement} */ (element.querySelector(".chip"));
   chip.dataset.status = status;
-  chip.title = statusMeans(row.status);
-  setText(chip, statusName(row.status));
+  chip.title = means;
+  setText(chip, name);
   if (element.dataset.status !== undefined) {
     element.classList.remove("fresh");
     void element.offsetWidth; // lets the highlight start again

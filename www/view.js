@@ -1,49 +1,47 @@
 // @ts-check
 // Reads everything that the page shows and shows it; again after each commit that any tab made.
-import { byId, hueOf, setText } from "./dom.js";
+import { byId, hueOf, READ_LIMIT, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
-import { COUNTER, KITCHEN } from "./names.js";
+import { COUNTER, KITCHEN, ORDER } from "./names.js";
 import { showChoices, showConversations } from "./view-conversations.js";
-import { showRows } from "./view-rows.js";
+import { showArchive, showQueueRows } from "./view-rows.js";
 import { counted } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
 /** @typedef {import("./broker.js").QueueInfo} QueueInfo */
 
-const ROWS = 200;
 const COUNTER_ACTIONS = [{ name: "end", label: "End" }, { name: "undo", label: "Undo", says: "Undo the orders and end" }];
 const KITCHEN_ACTIONS = [{ name: "ready", label: "Serve", says: "Serve: tell the counter that the dish is ready" }, { name: "end", label: "End" }, { name: "reject", label: "Reject", says: "Reject: end with an error" }];
 
 /** @param {Broker} broker */
 async function read(broker) {
-  const newest = { reverse: true, limit: ROWS };
-  const [queues, counterRows, kitchenRows, counterTalks, kitchenTalks, archived, waiting] = await Promise.all([
+  const newest = { reverse: true, limit: READ_LIMIT };
+  const [queues, counterRows, kitchenRows, counterOrders, kitchenOrders, counterTalks, kitchenTalks, archived, waiting] = await Promise.all([
     broker.queues(),
     broker.select(COUNTER.queue, newest).toArray(),
     broker.select(KITCHEN.queue, newest).toArray(),
+    // A conversation lists all its orders, also those that the table of its queue leaves out.
+    broker.select(COUNTER.queue, { messageType: ORDER }).toArray(),
+    broker.select(KITCHEN.queue, { messageType: ORDER }).toArray(),
     broker.conversations({ service: COUNTER.service }).toArray(),
     broker.conversations({ service: KITCHEN.service }).toArray(),
     broker.archive(newest).toArray(),
     broker.transmissionQueue().toArray(),
   ]);
   const latest = (/** @type {{ createdAt: Date }} */ a, /** @type {{ createdAt: Date }} */ b) => b.createdAt.getTime() - a.createdAt.getTime();
-  return { queues, counterRows, kitchenRows, counterTalks: counterTalks.sort(latest), kitchenTalks: kitchenTalks.sort(latest), archived, waiting };
+  return { queues, counterRows, kitchenRows, counterOrders, kitchenOrders, counterTalks: counterTalks.sort(latest), kitchenTalks: kitchenTalks.sort(latest), archived, waiting };
 }
 
 /** @param {Awaited<ReturnType<typeof read>>} found */
-function show({ queues, counterRows, kitchenRows, counterTalks, kitchenTalks, archived, waiting }) {
+function show({ queues, counterRows, kitchenRows, counterOrders, kitchenOrders, counterTalks, kitchenTalks, archived, waiting }) {
   // The oldest first, so that their colours are the same after a reload.
   for (const talk of [...counterTalks].reverse()) hueOf(talk.conversationId);
-  showRows("counter-rows", counterRows, { rest: byId("counter-rows-title") });
-  showRows("kitchen-rows", kitchenRows, { rest: byId("kitchen-rows-title") });
-  showConversations("counter-talks", counterTalks, counterRows, COUNTER_ACTIONS);
-  showConversations("kitchen-talks", kitchenTalks, kitchenRows, KITCHEN_ACTIONS);
+  showQueueRows("counter-rows", counterRows);
+  showQueueRows("kitchen-rows", kitchenRows);
+  showConversations("counter-talks", counterTalks, counterOrders, COUNTER_ACTIONS);
+  showConversations("kitchen-talks", kitchenTalks, kitchenOrders, KITCHEN_ACTIONS);
   showChoices(counterTalks);
-  showRows("archive-rows", archived, {
-    key: (row) => `${row.queue} ${row.conversationHandle} ${row.queuingOrder}`,
-    time: (row) => row.archivedAt,
-    rest: byId("archive-title"),
-  });
+  showArchive(archived);
   /** @type {HTMLButtonElement} */ (byId("purge")).hidden = archived.length === 0 && document.activeElement !== byId("purge");
   showQueue("counter", queues.find((queue) => queue.name === COUNTER.queue));
   showQueue("kitchen", queues.find((queue) => queue.name === KITCHEN.queue));
@@ -69,4 +67,4 @@ function showQueue(id, queue) {
  * @param {Broker} broker
  * @param {(error: unknown) => void} failed
  */
-export const liveView = (broker, failed) => keepLooking(broker, async () => show(await read(broker)), failed);
+export const liveView = (broker, failed) => keepLooking(broker, () => read(broker), show, failed);

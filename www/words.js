@@ -23,10 +23,16 @@ const STATE = {
   CD: "closed",
 };
 
-/** @param {number} status */
-export const statusName = (status) => STATUS[status] ?? String(status);
-/** @param {number} status */
-export const statusMeans = (status) => STATUS_MEANS[status] ?? "";
+/** A row's status in a queue. @param {number} status */
+export const queuedStatus = (status) => ({ name: STATUS[status] ?? String(status), means: STATUS_MEANS[status] ?? "" });
+
+/** A row's status in the archive, where nothing waits to be received. @param {number} status */
+export function archivedStatus(status) {
+  if (status === MessageStatus.RetainedSent) return { name: "sent", means: "Archived: this side sent it" };
+  if (status === MessageStatus.RetainedReceived) return { name: "received", means: "Archived: this side received it" };
+  return { name: "unread", means: "Archived: this side never received it" };
+}
+
 /** @param {string} state */
 export const stateName = (state) => STATE[state] ?? state;
 

@@ -271,6 +271,21 @@ onPage("what the other database does not take waits here, and what it does not g
   assert.deepEqual(await elsewhere(page), []);
 });
 
+onPage("a due message that the custom store has not taken says why it waits, also with the store off, and comes once the store is on", async (page) => {
+  const why = () => textOf(page, "#waiting .t-why");
+  await ownStore(page);
+  await press(page, "#store-switch");
+  await showsText(page, "#store-state", "fails");
+  await schedule(page, "held", IN_AN_HOUR, "conversation");
+  await press(page, ofMessage("held", "now"));
+  await until(page, isVisible, "#waiting .t-why:not(:empty)");
+  const whileFailing = await why();
+  await press(page, "#own-store");
+  await shows(async () => ["", whileFailing].includes(await why()), false, "another reason");
+  await press(page, "#own-store");
+  await showsNames(page, "arrived", ["held"]);
+});
+
 onPage("what can't be delivered is tried again, then it is in the error queue, and returns when there is room", async (page) => {
   await ownStore(page);
   await ownClock(page);

@@ -146,6 +146,24 @@ onPage("archive and end: this side's rows go, the other side's stay, the copy su
   await showsRows(page, "archive-rows", []);
 });
 
+onPage("the archive shows an unread message as such, and the Error that a side sent as it ended", async (page) => {
+  await order(page, "Coffee", 1);
+  await showsStates(page, "kitchen", ["CO", "CO"]);
+  await press(page, '#kitchen-talks [data-action="end"]');
+  await showsRows(page, "archive-rows", ["1 Order 0 1 × Coffee"]);
+  const chips = await page.$$eval('table .chip[data-status="1"]', (all) => all.map((chip) => chip.textContent));
+  assert.equal(new Set(chips).size, 2, "a message that waits in a queue reads differently");
+  const shown = await page.evaluate(async () => {
+    const [{ openShop }, { showArchive }, { MessageStatus, SystemMessage }] = await Promise.all(["shop", "view-rows", "broker"].map((name) => import(`./${name}.js`)));
+    const row = await (await openShop()).archive().first();
+    const error = { ...row, status: MessageStatus.RetainedSent, messageTypeName: SystemMessage.Error, body: { code: 7, description: "No." } };
+    showArchive([error, row]);
+    showArchive([error, row]);
+    return [...document.querySelectorAll("#archive-rows tbody tr")].map(({ dataset, cells }) => `${dataset.status} ${dataset.type} ${cells[4].textContent}`);
+  });
+  assert.deepEqual(shown, ["3 Error No. (error code 7)", "1 Order 1 × Coffee"]);
+});
+
 onPage("a conversation links to its timeline for as long as a queue or the archive has it", async (page) => {
   const links = () => page.$eval("main", (main) => [...main.querySelectorAll("table a")].map((link) => `${link.closest("table").id} ${link.pathname}${link.search}`));
   const id = await page.$eval("#counter-talks tbody tr", (row) => row.dataset.conversation);
@@ -172,9 +190,11 @@ onPage("an order in a conversation that the kitchen has ended is refused, and th
   await showsRows(page, "counter-rows", ["1 EndDialog 1 no body", ...FIRST_COUNTER]);
 });
 
-onPage("undo walks the kept rows newest first and ends with an error", async (page) => {
+onPage("undo walks the kept rows newest first, also after retention is switched off, and ends with an error", async (page) => {
   await order(page, "Apple tart", 4, { conversation: 0 });
   await showsRows(page, "counter-rows", ["3 Order 1 4 × Apple tart", ...FIRST_COUNTER]);
+  await press(page, "#counter-retention");
+  await logged(page, "CounterQueue keeps no further messages");
   await press(page, '#counter-talks [data-action="undo"]');
   await logged(page, "newest message first");
   assert.deepEqual(await page.$$eval("#log > li:first-child .steps li", (all) => all.map((step) => step.textContent)), [

@@ -172,7 +172,7 @@ onPage("the poison counter climbs over both tabs, switches the queue off, and on
   await shows(() => rollbacks(page), "0 of 5", "on again");
   await press(page, "#succeed");
   await logged(page, "Received and committed");
-  await press(page, "#fail-five");
+  await press(page, "#fail-until-off");
   await until(other, isVisible, "#fragile-off");
 });
 
@@ -202,7 +202,7 @@ onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async 
   await work(page, { readers: "3" });
   await until(page, () => document.querySelectorAll("#failed tbody tr").length === 1);
   await queued(page, 0);
-  await press(page, "#fail-five");
+  await press(page, "#fail-until-off");
   await until(page, isVisible, "#fragile-off");
   assert.deepEqual(await sticksOut(page), []);
   await page.evaluate(() => { document.activeElement.blur(); document.querySelector(".skip").focus(); });

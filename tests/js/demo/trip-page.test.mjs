@@ -107,17 +107,12 @@ onPage("a cancel waits for the request that is under way, and undoes it too", as
   await showsLedger(page, ["flight booked", "flight cancelled"]);
 });
 
-onPage("a blank destination books nothing, and a double click is one action", async (page) => {
+onPage("an abandoned trip stays where it is, and the others go on", async (page) => {
   await set(page, { pace: FAST, flight: "offline" });
-  await book(page, "   ");
   await book(page);
-  await fill(page, "Rome");
-  await page.click(BOOK, { count: 2 });
+  await book(page, "Rome");
   await showsRuns(page, ["running", "running"]);
-
-  // The other trip moves up under the pointer between the two clicks.
-  await page.$eval("#runs > li", (row) => row.addEventListener("click", () => Object.assign(row, { hidden: true })));
-  await page.click(button("abandon"), { count: 2 });
+  await press(page, button("abandon"));
   await showsRuns(page, ["abandoned", "running"]);
   await set(page, { flight: "works" });
   await showsRuns(page, ["abandoned", "done"]);
