@@ -21,7 +21,7 @@ export const LANES = ["Amber", "Birch", "Cedar"];
 /** @typedef {{ lane: string, number: number, isBad: boolean }} Job */
 
 /** Twice at once, twice more after three seconds, then the error queue. */
-const RECOVERABILITY = { immediateRetries: 1, delayedRetries: 1, timeIncrease: 3_000, finally: "error-queue" };
+const RECOVERABILITY = { immediateRetries: 1, delayedRetries: 1, timeIncrease: 3_000, finally: /** @type {const} */ ("error-queue") };
 
 export async function openJobs() {
   return openBroker(DATABASE, {
