@@ -57,7 +57,9 @@ function tell({ id, state, round, of, result }) {
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
   const button = form.querySelector("button");
-  button.disabled = true;
+  // `disabled` would drop the focus.
+  if (button.ariaDisabled === "true") return;
+  button.ariaDisabled = "true";
   try {
     const lines = LINES.map((line) => line.id).filter((id) => table.querySelector(`input[name="${id}"]`).checked);
     if (lines.length === 0) {
@@ -71,6 +73,6 @@ form.addEventListener("submit", async (event) => {
     status.textContent = `Stopped: ${error.message}`;
     throw error;
   } finally {
-    button.disabled = false;
+    button.ariaDisabled = "false";
   }
 });

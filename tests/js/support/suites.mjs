@@ -56,6 +56,7 @@ const IN_CHROMIUM_ALONE = [
   "bench-remote",
   "comparison",
   "damaged-sqlite",
+  "every-page",
   "fetch-sync",
   "live-list-requests",
   "lost-files",
@@ -238,6 +239,7 @@ const SLOW = [
   // The demo pages, of which `make demo` checks the first two, and other libraries.
   "accessibility",
   "comparison",
+  "every-page",
   "form-page",
   "later-page",
   "orders-page",
