@@ -256,7 +256,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
 
   /**
    * Service Broker's activation: readers start while there is work, up to `maxReaders`, each with messages of one group, or with `acrossKeys` of many, and a transaction of its own,
-   * which commits when `handler` has resolved. Several tabs that activate one queue share the work; each message is handled once. What a failure means
+   * which commits when `handler` has resolved. Several tabs that activate one queue share the work; only one attempt at a message commits. What a failure means
    * is `recoverability`. Errors, of `done`: QueueNotFound, Closed. A queue that is off, or whose `activation` is, is waited for.
    */
   activate<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
