@@ -22,6 +22,7 @@ if (db) {
   document.title = `${db} · ${document.title}`;
   const inspector = Object.assign(document.createElement("broker-inspector"), { db });
   inspector.setAttribute("conversation", query.get("conversation") ?? "");
+  inspector.toggleAttribute("history", true);
   find("main").append(inspector);
 } else {
   await showBrokers().catch((error) => { find("#state").textContent = error.message; });

@@ -14,10 +14,13 @@ const Base = (globalThis.HTMLElement ?? Object) as typeof HTMLElement;
  * The element `<broker-inspector>`. Give it a {@link BrokerInspector.broker | broker} or the name of a
  * {@link BrokerInspector.db | database}. It reads only while it is in a document, and displays errors instead of throwing them.
  * The attribute `conversation`, with a conversation's id or handle, opens its timeline.
+ *
+ * Each view keeps its search and filters while another is shown. The element leaves the page's address alone, unless it has the attribute `history`.
+ * Then it keeps its view and filters in the address's fragment, so that a reload, Back and links work. Use that only on a page that has no router.
  */
 export class BrokerInspector extends Base {
   /** The attributes that the element reacts to. */
-  static readonly observedAttributes = ["db", "readonly", "conversation"];
+  static readonly observedAttributes = ["db", "readonly", "conversation", "history"];
 
   readonly #root = this.attachShadow({ mode: "open" });
   #broker: Broker | undefined;
@@ -83,7 +86,7 @@ export class BrokerInspector extends Base {
   #update(): void {
     // Bundled into this file, but evaluated on first use: the libraries look at browser globals as they load.
     void import("./inspector/mount.js").then(({ mount }) => {
-      const settings = { isReadOnly: this.readOnly, conversation: this.getAttribute("conversation") };
+      const settings = { isReadOnly: this.readOnly, hasHistory: this.hasAttribute("history"), conversation: this.getAttribute("conversation") };
       if (this.isConnected) outsideAngular(() => mount(this.#root, this.#broker, this.db, settings));
     });
   }

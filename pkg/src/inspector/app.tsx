@@ -3,9 +3,10 @@ import type { ComponentChildren, FunctionComponent } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Broker } from "../index.js";
 import { Confirm, type Action } from "./confirm.js";
-import { InspectionContext, useRedraw, type Place } from "./context.js";
+import { InspectionContext, useRedraw, VIEW_NAMES, type Place } from "./context.js";
 import { number } from "./format.js";
 import { Monitor, type Snapshot } from "./monitor.js";
+import { Navigation } from "./navigation.js";
 import { sum } from "./peers.js";
 import { Archive } from "./views/archive.js";
 import { Conversations } from "./views/conversations.js";
@@ -23,8 +24,6 @@ import { Timeline } from "./views/timeline.js";
 import { Transmission } from "./views/transmission.js";
 
 const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Sagas, Queues, Messages, Pending, Outcomes, Conversations, Groups, Delayed, Transmission, Errors, Archive };
-const NAMES = Object.keys(VIEWS) as Place["view"][];
-const OVERVIEW: Place = { view: "Overview" };
 const CLOSED = {
   "closed": "The broker was closed.",
   "deleted": "The database was deleted.",
@@ -35,39 +34,48 @@ const CLOSED = {
 /** From the element's attributes. */
 export interface Settings {
   isReadOnly: boolean;
+  hasHistory: boolean;
   conversation: string | null;
 }
 
+const startOf = (conversation: string | null): Place => (conversation ? { view: "Conversations", timeline: { conversation } } : { view: "Overview" });
+
 /** `reopen` is offered once the broker has closed. */
-export function App({ broker, settings: { isReadOnly, conversation }, reopen }: { broker: Broker; settings: Settings; reopen?: ComponentChildren }) {
+export function App({ broker, settings: { isReadOnly, hasHistory, conversation }, reopen }: { broker: Broker; settings: Settings; reopen?: ComponentChildren }) {
   const redraw = useRedraw();
   const monitor = useMemo(() => new Monitor(broker, redraw), [broker]);
   useLayoutEffect(() => () => monitor.stop(), [monitor]);
-  /** The places that links have led through since a tab was chosen. */
-  const [trail, setTrail] = useState<Place[]>([]);
-  const place = trail.at(-1) ?? OVERVIEW;
-  const [visit, setVisit] = useState(0);
+  const navigation = useMemo(() => new Navigation(startOf(conversation), hasHistory, redraw), [hasHistory]);
+  useLayoutEffect(() => () => navigation.stop(), [navigation]);
+  const { place, previous, visit } = navigation;
   const [action, confirm] = useState<Action>();
   const [outcome, setOutcome] = useState("");
   const tabs = useRef<HTMLDivElement>(null);
   const hasSagas = place.view === "Sagas" || monitor.snapshot?.queues.some(({ isSaga }) => isSaga);
-  const names = NAMES.filter((view) => view !== "Sagas" || hasSagas);
+  const names = VIEW_NAMES.filter((view) => view !== "Sagas" || hasSagas);
 
+  // The first value is the start, which the page's address may have overruled.
+  const named = useRef(conversation);
   useLayoutEffect(() => {
-    if (!conversation) return;
-    setTrail([{ view: "Conversations", timeline: { conversation } }]);
-    setOutcome("");
-    setVisit((count) => count + 1);
+    if (conversation && conversation !== named.current) navigation.follow(startOf(conversation));
+    named.current = conversation;
   }, [conversation]);
 
-  useLayoutEffect(() => confirm(undefined), [isReadOnly]);
+  useLayoutEffect(() => confirm(undefined), [isReadOnly, visit]);
+  useLayoutEffect(() => setOutcome(""), [visit]);
 
-  function go(to: Place, before = trail) {
-    setTrail([...before, to]);
-    // A link within a view starts it afresh. Its own tab leaves it as it is.
-    if (Object.keys(to).length > 1) setVisit((count) => count + 1);
-    setOutcome("");
-    tabs.current?.querySelector<HTMLElement>(`#tab-${to.view}`)?.focus();
+  const focusTab = () => tabs.current?.querySelector<HTMLElement>(`#tab-${navigation.place.view}`)?.focus();
+  function open(view: Place["view"]) {
+    navigation.open(view);
+    focusTab();
+  }
+  function go(link: Place) {
+    navigation.follow(link);
+    focusTab();
+  }
+  function goBack() {
+    navigation.back();
+    focusTab();
   }
 
   function onKeyDown(event: KeyboardEvent) {
@@ -75,20 +83,20 @@ export function App({ broker, settings: { isReadOnly, conversation }, reopen }: 
     const target = { ArrowLeft: index - 1, ArrowRight: (index + 1) % names.length, Home: 0, End: -1 }[event.key];
     if (target === undefined || event.altKey || event.metaKey) return;
     event.preventDefault();
-    go({ view: names.at(target) ?? place.view }, []);
+    open(names.at(target) ?? place.view);
   }
 
   if (monitor.closed) return <p class="banner" role="alert">{CLOSED[monitor.closed]} {reopen}</p>;
   const { snapshot } = monitor;
   const View = VIEWS[place.view];
-  const previous = trail.at(-2) ?? { view: place.view };
-  const back = { view: previous.timeline || previous.run ? "Back" : previous.view, go: () => go(previous, trail.slice(0, -2)) };
+  const back = { view: previous.timeline || previous.run ? "Back" : previous.view, go: goBack };
+  const choose = navigation.choose.bind(navigation);
   return (
     <>
       <div ref={tabs} role="tablist" aria-label={`Views of the broker ${broker.name}`} onKeyDown={onKeyDown}>
         {names.map((view) => (
           <button id={`tab-${view}`} role="tab" aria-controls="view" aria-selected={view === place.view} tabIndex={view === place.view ? 0 : -1}
-            onClick={() => go({ view }, [])}>
+            onClick={() => open(view)}>
             {view}{snapshot && tabCount(view, snapshot)}
           </button>
         ))}
@@ -96,7 +104,7 @@ export function App({ broker, settings: { isReadOnly, conversation }, reopen }: 
       {monitor.error && <p class="banner" role="alert">{monitor.error}</p>}
       <div id="view" role="tabpanel" aria-labelledby={`tab-${place.view}`} tabIndex={place.view === "Overview" ? 0 : undefined}>
         {snapshot && (
-          <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, back, isReadOnly, say: setOutcome, confirm }}>
+          <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, choose, back, isReadOnly, say: setOutcome, confirm }}>
             {place.run ? <RunTimeline key={visit} {...place.run} /> : place.timeline ? <Timeline key={visit} subject={place.timeline} /> : <View key={visit} />}
           </InspectionContext.Provider>
         )}

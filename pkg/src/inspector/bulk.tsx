@@ -11,6 +11,8 @@ export interface Bulk<R> {
   isDestructive?: boolean;
   /** Whether the action can change this row. Default: any. */
   applies?(row: R): boolean;
+  /** Leaves out further rows, where that takes a read. */
+  narrow?<T extends R>(rows: T[]): Promise<T[]>;
   /** The rows come without bodies. Resolves with a sentence that says what happened. */
   run(rows: R[]): Promise<string>;
 }
@@ -29,16 +31,17 @@ export function BulkButton<R extends object>({ bulk, noun, scope, rows, isDisabl
   const [isCounting, setCounting] = useState(false);
   const shown = useMemo(() => new AbortController(), []);
   useLayoutEffect(() => () => shown.abort(), [shown]);
-  const { verb, consequence, isDestructive = false, applies, run } = bulk;
+  const { verb, consequence, isDestructive = false, applies, narrow, run } = bulk;
   const label = `${verb} ${scope}`;
 
   async function question(): Promise<Action | undefined> {
-    const targets: R[] = [];
+    const found: R[] = [];
     for await (const row of rows()) {
       if (shown.signal.aborted) return undefined;
-      if (applies?.(row) ?? true) targets.push({ ...row, body: undefined });
+      if (applies?.(row) ?? true) found.push({ ...row, body: undefined });
     }
-    if (targets.length === 0) return undefined;
+    const targets = (await narrow?.(found)) ?? found;
+    if (targets.length === 0 || shown.signal.aborted) return undefined;
     const text = `${verb} ${counted(targets.length, noun)}?`;
     return { label, question: text, consequence, isDestructive, run: () => run(targets) };
   }
@@ -67,8 +70,9 @@ export function BulkButton<R extends object>({ bulk, noun, scope, rows, isDisabl
   );
 }
 
-/** "2 messages", or "2 of 3 messages" and the reason for the rest. */
+/** "2 messages", or "2 of 3 messages" and the reason for the rest. The verb is a past participle. */
 export function outcomeOf(verb: string, done: number, wanted: number, whyNot: string): string {
+  if (done === 0) return `Nothing was ${verb.toLowerCase()}. ${whyNot}`;
   if (done >= wanted) return `${verb} ${counted(done, "message")}.`;
   return `${verb} ${number(done)} of ${counted(wanted, "message")}. ${whyNot}`;
 }

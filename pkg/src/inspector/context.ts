@@ -1,7 +1,7 @@
 // What every view is given.
 import { createContext } from "preact";
 import { useContext, useLayoutEffect, useReducer, useRef } from "preact/hooks";
-import type { Broker, PendingMessage } from "../index.js";
+import type { Broker } from "../index.js";
 import type { Action } from "./confirm.js";
 import type { Monitor, Snapshot } from "./monitor.js";
 
@@ -13,13 +13,14 @@ export interface RunName {
   id: string;
 }
 
-/** A view, and what it starts with. */
-export interface Place {
-  view: "Overview" | "Sagas" | "Queues" | "Messages" | "Pending" | "Outcomes" | "Conversations" | "Groups" | "Delayed" | "Transmission" | "Errors" | "Archive";
-  queue?: string;
-  exactKey?: string;
-  state?: PendingMessage["state"];
-  search?: string;
+export const VIEW_NAMES = ["Overview", "Sagas", "Queues", "Messages", "Pending", "Outcomes", "Conversations", "Groups", "Delayed", "Transmission", "Errors", "Archive"] as const;
+/** What a user can type or choose in a toolbar. */
+export const CHOICES = ["search", "queue", "exactKey", "state", "age", "grouping", "order"] as const;
+export type Choice = (typeof CHOICES)[number];
+
+/** A view, and what is chosen in it. */
+export interface Place extends Partial<Record<Choice, string>> {
+  view: (typeof VIEW_NAMES)[number];
   /** The `Source.key` of the row to select: in Pending and in a timeline, a message id. */
   selected?: string;
   /** Shown instead of the view's list. */
@@ -33,6 +34,7 @@ export interface Inspection extends Snapshot {
   monitor: Monitor;
   place: Place;
   go(place: Place): void;
+  choose(name: Choice, value: string): void;
   /** The place before a link was followed. */
   back: { view: string; go(): void };
   /** Nothing may be changed. */

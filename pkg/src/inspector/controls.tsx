@@ -1,9 +1,9 @@
 // Small parts that several views use.
 import type { ComponentChildren, VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import type { QueueInfo } from "../index.js";
 import type { Action } from "./confirm.js";
-import { useInspection, type Place } from "./context.js";
+import { useInspection, type Choice, type Place } from "./context.js";
 import { localTime } from "./format.js";
 
 export type Tone = "good" | "warn" | "bad" | "quiet";
@@ -30,40 +30,43 @@ export function RunLink({ saga, id }: { saga: string; id: string | null }) {
   return id === null ? null : <GoButton view="Sagas" run={{ saga, id }}>Show run</GoButton>;
 }
 
-interface SelectProps {
-  label: string;
-  value: string;
-  options: (readonly [value: string, text: string])[];
-  onChange(value: string): void;
-}
+type Option<V> = readonly [value: V, text: string];
 
-export function Select({ label, value, options, onChange }: SelectProps) {
-  return (
-    <select aria-label={label} value={value} onChange={(event) => onChange(event.currentTarget.value)}>
+/** A choice of the current place, and the control for it. A value that is no option, as an edited address may have, counts as `fallback`. */
+export function useSelect<V extends string>(name: Choice, label: string, options: readonly Option<V>[], fallback = options[0]?.[0] as V): [value: V, select: VNode] {
+  const { place, choose } = useInspection();
+  const value = options.find(([option]) => option === place[name])?.[0] ?? fallback;
+  return [value, (
+    <select key={name} aria-label={label} value={value} onChange={(event) => choose(name, event.currentTarget.value)}>
       {options.map(([option, text]) => <option key={option} value={option}>{text}</option>)}
     </select>
-  );
+  )];
 }
 
-export function KeyField({ label = "Exact key", value, onChange }: Pick<SelectProps, "value" | "onChange"> & { label?: string }): VNode {
-  return <input type="search" aria-label={label} placeholder={label} value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
+/** As `useSelect`, for a text. */
+export function useField(name: Choice, label: string, placeholder = label): [value: string, field: VNode] {
+  const { place, choose } = useInspection();
+  const value = place[name] ?? "";
+  return [value, <input key={name} type="search" aria-label={label} placeholder={placeholder} value={value} onInput={(event) => choose(name, event.currentTarget.value)} />];
 }
 
-/** The queue that a view shows, at first the fullest by `size`, and the control that chooses it. */
+export const named = (queues: QueueInfo[]): Option<string>[] => queues.map(({ name }) => [name, name]);
+
+/** The queue that a view shows, at first the fullest by `size`. */
 export function useQueueChoice(size: (queue: QueueInfo) => number): [queue: string, select: VNode] {
-  const { queues, place } = useInspection();
-  const [chosen, setQueue] = useState(() => {
-    const fullestFirst = queues.filter(({ name }) => name !== "error").sort((one, other) => size(other) - size(one));
-    return place.queue ?? fullestFirst[0]?.name;
-  });
+  const { queues, place, choose } = useInspection();
+  const [fullest] = useState(() => queues.filter(({ name }) => name !== "error").sort((one, other) => size(other) - size(one))[0]?.name);
+  // Another queue may be the fullest when the user comes back.
+  useLayoutEffect(() => {
+    if (!place.queue && fullest !== undefined) choose("queue", fullest);
+  }, []);
   // "error" is the one queue that can't be dropped.
-  const queue = queues.find(({ name }) => name === chosen)?.name ?? "error";
-  return [queue, <Select key="queue" label="Queue" value={queue} options={queues.map(({ name }) => [name, name])} onChange={setQueue} />];
+  return useSelect("queue", "Queue", named(queues), place.queue ? "error" : fullest ?? "error");
 }
 
-export function OrderSelect({ isReversed, onChange }: { isReversed: boolean; onChange(isReversed: boolean): void }) {
-  const options: SelectProps["options"] = [["oldest", "Oldest first"], ["newest", "Newest first"]];
-  return <Select label="Order" value={isReversed ? "newest" : "oldest"} options={options} onChange={(order) => onChange(order === "newest")} />;
+export function useOrder(initial: "oldest" | "newest" = "oldest"): [isReversed: boolean, select: VNode] {
+  const [order, select] = useSelect("order", "Order", [["oldest", "Oldest first"], ["newest", "Newest first"]], initial);
+  return [order === "newest", select];
 }
 
 /** A field of a confirmation dialog. Read it with {@link timeOf}. */

@@ -34,6 +34,9 @@ export const conversationsOf = (hook: InspectorHook, handles: string[]): Promise
 
 export const isOpen = (found: RawInspected | null | undefined): found is Conversation => Boolean(found?.sides.length);
 
+/** Whether this side has ended. */
+export const isOver = ({ state }: Side["endpoint"]): boolean => state === "DO" || state === "CD";
+
 /** The state of each group that has one, as text on one line. It tells a list's reader which order a saga is about. */
 export async function statePreviews(hook: InspectorHook, conversations: Conversation[]): Promise<Map<string, string>> {
   const sides = conversations.flatMap(({ isLane, sides }) => (isLane ? [] : sides));

@@ -29,6 +29,7 @@ export function Drops(): VNode | null {
           )}
         </p>
       ))}
+      <p class="note">These are only the latest drops that open tabs remember. Archive has the messages.</p>
     </section>
   );
 }

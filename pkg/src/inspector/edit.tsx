@@ -3,11 +3,14 @@ import type { VNode } from "preact";
 import { jsonProblem } from "../body/json.js";
 import { useInspection } from "./context.js";
 import { ActionButton } from "./controls.js";
+import { isSystemType } from "./format.js";
 
 interface EditProps {
   /** Where it has failed. */
   queue: string;
   messageId: string;
+  /** The body of a timer, an end or an Error can't be changed. */
+  messageTypeName: string;
   /** The row with its body. Undefined until that has been read. */
   whole: { body?: unknown } | undefined;
 }
@@ -29,9 +32,9 @@ function parsed(text: string): unknown {
   return body;
 }
 
-export function EditButton({ queue, messageId, whole }: EditProps): VNode | null {
+export function EditButton({ queue, messageId, messageTypeName, whole }: EditProps): VNode | null {
   const { broker, isReadOnly } = useInspection();
-  if (isReadOnly || whole?.body === undefined) return null;
+  if (isReadOnly || isSystemType(messageTypeName) || whole?.body === undefined) return null;
   const damage = jsonProblem(whole.body, "body", true);
   if (damage !== undefined)
     return <span class="note">{`Not editable as JSON: ${damage.path} ${damage.problem}.`}</span>;

@@ -4,14 +4,12 @@ import { useState } from "preact/hooks";
 import type { ConversationEndpoint, EndOptions } from "../index.js";
 import { useInspection } from "./context.js";
 import { ActionButton } from "./controls.js";
-import type { Conversation } from "./conversations.js";
+import { type Conversation, isOver } from "./conversations.js";
 import { clipped, counted, number, quoted } from "./format.js";
 
 export function EndButtons({ conversation }: { conversation: Conversation }): VNode {
   const { broker } = useInspection();
-  const open = conversation.sides
-    .map(({ endpoint }) => endpoint)
-    .filter(({ state }) => state !== "DO" && state !== "CD");
+  const open = conversation.sides.map(({ endpoint }) => endpoint).filter((endpoint) => !isOver(endpoint));
   async function end(handle: string, form: FormData): Promise<string> {
     const ref = handle as ConversationEndpoint["conversationHandle"];
     const { discarded, archived } = await broker.endConversation(ref, endOptions(form));
@@ -53,7 +51,8 @@ function EndFields(): VNode {
       )}
       {how === "error" && (
         <label>
-          Description <input name="description" required maxLength={3000} />
+          Description{" "}
+          <input name="description" required pattern=".*\S.*" title="Say what went wrong." maxLength={3000} />
         </label>
       )}
       <label class="check">

@@ -11,6 +11,9 @@ export interface Failure extends Omit<FailedMessage, "body"> {
 /** A message that could not be sent has failed at its sender, whose handle stands for the queue. */
 export const isOutgoing = ({ failedQueue, failedAt }: Failure): boolean => failedQueue === failedAt;
 
+/** Otherwise it is in an error queue. */
+export const isOnHold = ({ lastError }: Pick<Failure, "lastError">): boolean => lastError !== null;
+
 export interface FailureIndex {
   all: Failure[];
   /** By `failedAt`. */
@@ -52,7 +55,7 @@ export class Failures {
     const all: Failure[] = [];
     for await (const { body: _, ...row } of this.#broker.failed()) {
       // A message on hold is still in the queue where it failed.
-      this.#queues.add(row.lastError === null ? row.serviceName : row.failedQueue);
+      this.#queues.add(isOnHold(row) ? row.failedQueue : row.serviceName);
       all.push({ ...row, failedAt: null });
     }
     const byEndpoint = new Map<string, Failure[]>();

@@ -7,6 +7,7 @@ const SYSTEM_PREFIX = "http://schemas.microsoft.com/SQL/ServiceBroker/";
 export const number = (value: number): string => NUMBER.format(value);
 export const counted = (count: number, noun: string): string => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
 export const clipped = (text: string, length: number): string => (text.length > length ? `${text.slice(0, length)}…` : text);
+export const isSystemType = (name: string): boolean => name.startsWith(SYSTEM_PREFIX);
 export const typeName = (name: string): string => name.replace(SYSTEM_PREFIX, "");
 /** The end of an id tells conversations apart, and the start their two sides. */
 export const shortId = (id: string): string => `${id.slice(0, 2)}…${id.slice(-6)}`;

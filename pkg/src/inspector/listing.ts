@@ -66,7 +66,7 @@ export class Listing<R extends object> {
 
   constructor(source: Source<R>, search: string, notify: () => void) {
     this.#source = source;
-    this.#search = search.trim().toLowerCase();
+    this.#search = search.toLowerCase();
     this.#notify = notify;
   }
 

@@ -17,7 +17,14 @@ export function mount(root: ShadowRoot, broker: Broker | undefined, db: string |
     sheet.replaceSync(plotStyles + styles);
     root.adoptedStyleSheets = [sheet];
   }
-  render(<div class="frame" lang="en" dir="ltr"><Content broker={broker} db={db} settings={settings} /></div>, root);
+  render(<div class="frame" lang="en" dir="ltr" onClickCapture={ignoreRepeat}><Content broker={broker} db={db} settings={settings} /></div>, root);
+}
+
+/** The second click of a double click may land on what the first has put there: another row, or a button that confirms. */
+function ignoreRepeat(event: MouseEvent): void {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
 }
 
 export function unmount(root: ShadowRoot): void {

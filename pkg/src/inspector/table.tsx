@@ -4,6 +4,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { BrokerEvents } from "../index.js";
 import { BulkButton, type Bulk } from "./bulk.js";
 import { useFocusFallback, useInspection, useRedraw } from "./context.js";
+import { useField } from "./controls.js";
 import { Details } from "./details.js";
 import { DownloadButton, type About } from "./download.js";
 import { counted, number } from "./format.js";
@@ -47,7 +48,8 @@ interface TableProps<R> {
 
 export function Table<R extends object>({ noun, source, columns, empty, actions, bulk = [], onOpen, searched = BODIES, aside, about, rowHeight = ROW_HEIGHT, minWidth = 0, children }: TableProps<R>) {
   const { place } = useInspection();
-  const [search, setSearch] = useState(place.search ?? "");
+  const [typed, searchField] = useField("search", `Search ${noun}s`, "Search");
+  const search = typed.trim();
   const listing = useListing(source, search);
   const grid = useRef<HTMLDivElement>(null);
   const [selection, setSelection] = useState<{ listing: Listing<R>; entry: Entry<R> }>();
@@ -61,6 +63,9 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   async function* chosenRows() {
     for await (const row of listing.all()) if (!isChecked || checks.keys.has(source.key(row))) yield row;
   }
+  /** Whether the action can change none of the chosen rows. That is known only if they have all been read. */
+  const isIdle = ({ applies = () => true }: Bulk<R>) => (isChecked || listing.total === listing.entries.length)
+    && !listing.entries.some(({ key, row }) => (!isChecked || checks.keys.has(key)) && applies(row));
 
   // The row that a link leads to is selected once, when the list has read it.
   const toSelect = useRef(place.selected);
@@ -81,10 +86,10 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   return (
     <>
       <div ref={toolbar} class="toolbar">
-        <input type="search" aria-label={`Search ${noun}s`} placeholder="Search" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+        {searchField}
         {children}
         {bulk.map((each) => (
-          <BulkButton key={each.verb} bulk={each} noun={noun} scope={isChecked ? "selected" : "all"} rows={chosenRows} isDisabled={listing.total === 0} />
+          <BulkButton key={each.verb} bulk={each} noun={noun} scope={isChecked ? "selected" : "all"} rows={chosenRows} isDisabled={isIdle(each)} />
         ))}
         <DownloadButton noun={noun} which={isChecked ? "selected" : "listed"} rows={chosenRows} about={about} />
         <span class="checked" aria-live="polite">{isChecked && `${number(checks.keys.size)} selected`}</span>
@@ -122,11 +127,12 @@ function useChecks<R extends object>(listing: Listing<R>) {
 
 function totalText({ total, entries, error }: Pick<Listing<object>, "total" | "entries" | "error">, noun: string): string {
   if (error) return "";
+  if (total === undefined && entries.length === MAX_ROWS) return `Only the first ${counted(MAX_ROWS, noun)}`;
   if (total === undefined) return entries.length === 0 ? "Loading…" : `${number(entries.length)}+ ${noun}s`;
   return (total > MAX_ROWS ? `First ${number(MAX_ROWS)} of ` : "") + counted(total, noun);
 }
 
-function useListing<R extends object>(source: LiveSource<R>, search: string): Listing<R> {
+export function useListing<R extends object>(source: LiveSource<R>, search: string): Listing<R> {
   const { broker, readAt } = useInspection();
   const redraw = useRedraw();
   const listing = useMemo(() => new Listing(source, search, redraw), [source, search]);

@@ -1,5 +1,5 @@
 // What a conversation waits for: a word for the lists, and a sentence for the timeline.
-import type { Conversation, Side } from "./conversations.js";
+import { type Conversation, isOver, type Side } from "./conversations.js";
 import { type FailureIndex, isOutgoing } from "./failures.js";
 import { clockTime, counted, quoted, sentence, typeName } from "./format.js";
 import type { Monitor } from "./monitor.js";
@@ -120,7 +120,7 @@ function ofState({ endpoint, error, early, unsent }: Side, { isLane, isLocal, si
   const own = quoted(endpoint.service);
   const far = quoted(endpoint.farService);
   if (isLane) return ["Empty", "It has no unread message. Pending lists those that are delayed or have failed."];
-  if (endpoint.state === "CD" || endpoint.state === "DO") return ENDED;
+  if (isOver(endpoint)) return ENDED;
   if (endpoint.state === "ER") {
     const cause = error === null ? "an Error." : errorClause(...error);
     return ["Error", `It waits for ${own} to end its side, after ${cause}`];

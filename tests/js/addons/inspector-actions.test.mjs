@@ -267,3 +267,70 @@ onShop(
     assert.equal(await ui.text("dialog"), "");
   },
 );
+
+onShop(
+  "the messages of dialogs get only the actions that work on them",
+  async () => {
+    const { broker, shop } = globalThis;
+    const fail = (to) =>
+      broker.drain("kitchen", () => Promise.reject(new Error("No")), {
+        recoverability: { immediateRetries: 0, delayedRetries: 0, finally: to },
+      });
+    const stranded = await shop.order(broker, "stranded");
+    await fail("error-queue");
+    await stranded.end();
+    await broker.drain("kitchen", { Order() {} });
+    const dialog = await shop.order(broker, "read");
+    await broker.receive("kitchen");
+    await dialog.end({ error: { code: 1, description: "unhandled" } });
+    await shop.order(broker, "held");
+    await fail("hold");
+    await shop.order(broker, "unread");
+  },
+  async (ui, page) => {
+    await ui.view("Errors");
+    await ui.set("[type=search]", "stranded");
+    await ui.click("[aria-haspopup]", "Retry all");
+    await ui.says("[role=status]", /nothing to retry/);
+    await ui.view("Pending");
+    for (const [body, buttons] of [
+      ["stranded", /^$/],
+      ["unread", /^$/],
+      ["held", /^Retry now\|Edit and retry$/],
+      ["unhandled", /^Retry now\|Cancel message$/],
+    ]) {
+      await ui.select(body);
+      await ui.says(".body", new RegExp(body));
+      await ui.says(".details [aria-haspopup]", buttons);
+    }
+    await ui.says("[aria-disabled=true]", /^Cancel all$/);
+    await page.evaluate(() => globalThis.broker.enqueue("kitchen", "enqueued"));
+    await ui.says("[aria-disabled=true]", /^$/);
+    await ui.act("Cancel all", /^Nothing was cancelled/, async () => {
+      await ui.says("dialog h2", /^Cancel 1 /);
+      await page.evaluate(() => globalThis.broker.cancel("kitchen", {}));
+    });
+    await ui.act("Cancel message", /^Cancelled/);
+    assert.deepEqual(await bodies(page, "kitchen"), [{ dish: "stranded" }, { dish: "held" }, { dish: "unread" }]);
+  },
+);
+
+onShop(
+  "the second click of a double click does nothing, whatever it lands on",
+  () => globalThis.shop.fail(globalThis.broker, ["ada", "bob"]),
+  async (ui, page) => {
+    const clickAgain = (selector) =>
+      page.evaluate((selector) => {
+        const click = new MouseEvent("click", { detail: 2, bubbles: true, cancelable: true });
+        globalThis.root.querySelector(selector).dispatchEvent(click);
+      }, selector);
+    await ui.view("Errors");
+    await ui.ask("Discard all");
+    await clickAgain("dialog .primary");
+    assert.equal(await ui.text("dialog .primary"), "Discard all");
+    await ui.click("dialog button", "Back");
+    await clickAgain("[aria-label='Select row 1']");
+    assert.equal(await ui.text(".checked"), "");
+    assert.deepEqual(await bodies(page, "emails"), ["ada", "bob"]);
+  },
+);

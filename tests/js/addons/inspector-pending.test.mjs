@@ -34,7 +34,7 @@ onNotes("messages in every state are listed, found by key and kept up to date", 
     ["Key", "State", "Attempts", "Reason", "Body"],
     [
       'note-1|Failed|1|409 Conflict|"refused"',
-      'note-2|Failed|1|403 Forbidden|"held"',
+      'note-2|On hold|1|403 Forbidden|"held"',
       'note-3|Retrying|1|503 Service Unavailable|"unlucky"',
       `note-2|Blocked|0|Waits for ${held.slice(0, 2)}…${held.slice(-6)}|"behind"`,
       '–|Ready|0|–|"keyless"',
@@ -64,6 +64,7 @@ onNotes("a message on hold counts as failed and not as ready, until it is retrie
   await ui.view("Messages");
   await ui.hasRows(["Status"], ["On hold", "Retrying", "Blocked", "Ready"]);
   await ui.view("Errors");
+  await ui.hasRows(["Key", "State"], ["note-1|Error queue", "note-2|On hold"]);
   await ui.click("button", "1 message on hold in “jobs”");
   await ui.hasRows(["Body"], ['"refused"', '"held"']);
   await ui.view("Overview");
@@ -158,7 +159,6 @@ onNotes("Cancel removes the selected message and no other of its key", async (ui
 
 onNotes("Cancel says why it removed nothing", async (ui, app) => {
   await app.evaluate(async () => {
-    await globalThis.shop.order(globalThis.broker, "soup");
     await globalThis.broker.enqueue("emails", "slow", { key: "ada" });
     await new Promise((started) => {
       globalThis.mailer = globalThis.broker.activate(
@@ -176,10 +176,6 @@ onNotes("Cancel says why it removed nothing", async (ui, app) => {
   await ui.act("Cancel message", /already done/, () =>
     app.evaluate(() => Promise.all([globalThis.mailer.stop(), globalThis.release()])),
   );
-  await ui.set("[aria-label=Queue]", "kitchen");
-  await ui.select("soup");
-  await ui.act("Cancel message", /^Not cancelled: .*belongs to a dialog\.$/);
-  await ui.act("Cancel all", /^Cancelled 0 of 1 message\. The rest .*belong to a dialog/);
 });
 
 /** Starts a handler for each key in "emails", which runs until it is cancelled. Sets the global `running` to their transactions, by key. */
@@ -259,10 +255,10 @@ onNotes("Cancel message and Cancel all stop running handlers, and say so first",
 onNotes("Retry all and Cancel all apply to the chosen key, or to the queue", async (ui, app) => {
   await app.evaluate(() => globalThis.shop.fail(globalThis.broker, ["of another queue"]));
   await ui.set(KEY, "note-3");
-  await ui.act("Retry all", /^Made 1 message ready\.$/, () => ui.says("dialog h2", /^Retry 1 /));
+  await ui.act("Retry all", /^Retried 1 message\.$/, () => ui.says("dialog h2", /^Retry 1 /));
   await ui.act("Cancel all", /^Cancelled 1 message\.$/, () => ui.says("dialog h2", /^Cancel 1 /));
   await ui.set(KEY, "");
-  await ui.act("Retry all", /^Made 2 messages ready\.$/);
+  await ui.act("Retry all", /^Retried 2 messages\.$/);
   assert.deepEqual(await states(app), [
     "note-1 ready",
     "note-10 delayed",

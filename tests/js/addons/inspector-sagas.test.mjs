@@ -33,6 +33,7 @@ onPage("runs are listed by urgency, drawn, and repaired while another tab works 
   await ui.set("[aria-label=State]", "");
   await ui.set("[aria-label='Exact id']", "refund");
   await ui.hasRows(["Run"], ["refund"]);
+  await ui.set("[aria-label='Exact id']", "");
 
   await openRun(ui, "refund");
   const forward = ["Started", "flight: Done", "hotel: Done", "car: Done", "payment: Refused"];

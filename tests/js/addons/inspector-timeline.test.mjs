@@ -279,3 +279,54 @@ onTimeline(
     await ui.says(".total", /^10,003 events$/);
   },
 );
+
+onTimeline(
+  "a side that ends with an error keeps its archived messages and draws its Error once, until the archive is purged",
+  async () => {
+    const { broker, saga } = globalThis;
+    await broker.alterQueue("suppliers", { archive: true });
+    const [dialog] = await saga.book(broker, {}, ["Flights"]);
+    await broker.drain("suppliers", saga.suppliers);
+    await dialog.receive();
+    await dialog.end({ error: { code: 7, description: "No." }, archive: true });
+    return dialog.conversationId;
+  },
+  async (ui, app) => {
+    const isComplete = async (arrows) => {
+      await ui.says(".label b", arrows);
+      assert.equal(await ui.text(".subject .note"), "");
+    };
+    await isComplete(/^Book\|Booked\|Error\|Ended$/);
+    await app.evaluate(async () => {
+      const [error] = await globalThis.broker.receive("suppliers");
+      await globalThis.broker.endConversation(error);
+    });
+    await isComplete(/^Book\|Booked\|Error\|Ended\|Ended$/);
+    // For a moment there are rows but no services. An SVG error in the console would fail the test.
+    await app.evaluate(() => globalThis.broker.purgeArchive(Date.now() + 60_000));
+    await ui.says(".empty", /Nothing is stored/);
+  },
+);
+
+onTimeline(
+  "a message that is dropped at an end shows its cause on the timeline, in the overview and in the archive",
+  async () => {
+    const dialog = await globalThis.broker.beginDialog({ from: "Trips", to: "Bank" });
+    await dialog.send("DEFAULT", "pay");
+    await dialog.end({ error: { code: 7, description: "No." }, archive: true });
+    return dialog.handle;
+  },
+  async (ui, _, page) => {
+    await draws(page, [
+      "DEFAULT Trips → Bank: Dropped, archived",
+      "Error Trips → Bank: In transmission",
+      "Ended Trips: with Bank",
+    ]);
+    assert.equal(await ui.text(".subject .note"), "");
+    const cause = await ui.text(".cause");
+    await ui.view("Overview");
+    await ui.says(".dropped td", /^1$/);
+    await ui.click(".dropped button", cause);
+    await ui.hasRows(["Why it was dropped", "Body"], [`${cause}|"pay"`]);
+  },
+);

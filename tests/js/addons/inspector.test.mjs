@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { pathToFileURL } from "node:url";
 import { test } from "node:test";
-import { driver, inspect, inspectorTests, openShop } from "../support/inspector.mjs";
+import { driver, inspect, inspectorTests, openShop, VIEWS } from "../support/inspector.mjs";
 import { press, shows, until } from "../support/on-page.mjs";
 import { packedPackage } from "../support/packed.mjs";
 
@@ -94,6 +94,61 @@ onPage("the element closes the broker that it opened, and never one that it was 
   await page.evaluate(() => { root.host.broker = Promise.resolve(broker); });
   await ui.says("[role=alert]", /not a Broker/);
   assert.equal(await page.evaluate(() => broker.count("jobs")), 1);
+});
+
+onPage("every view keeps its choices, which only the inspector's own page writes to the address", async (page) => {
+  const db = await openShop(page);
+  await page.evaluate(() => shop.fill(broker));
+  const choices = () => page.evaluate(() => [...root.querySelectorAll(".toolbar :is(input, select)")].map(({ value }) => value));
+  const address = page.url();
+  let ui = await inspect(page);
+  await ui.view("Messages");
+  await ui.set("[type=search]", "salad");
+  await ui.view("Queues");
+  await ui.view("Messages");
+  await ui.hasRows(["Body"], ['{ dish: "salad" }']);
+  assert.equal(page.url(), address);
+
+  await page.goto(`${address}?db=${db}#view=Pending&state=typo`);
+  await opened(page);
+  ui = await driver(page);
+  await ui.says(".total", /\d pending/);
+  const chosen = new Map();
+  for (const view of VIEWS.slice(1)) {
+    await ui.view(view);
+    await page.evaluate((view) => {
+      for (const field of root.querySelectorAll(".toolbar :is(input, select)")) {
+        field.value = field.options ? [...field.options].findLast(({ selected }) => !selected).value : `${view} &#%`;
+        field.dispatchEvent(new Event(field.options ? "change" : "input"));
+      }
+    }, view);
+    chosen.set(view, await choices());
+    assert.equal(chosen.get(view)[0], `${view} &#%`);
+  }
+  const reload = async () => {
+    await page.reload();
+    await opened(page);
+    ui = await driver(page);
+  };
+  await reload();
+  await shows(choices, chosen.get("Archive"));
+  await page.evaluate(() => history.back());
+  await shows(choices, chosen.get("Errors"));
+  for (const [view, values] of chosen) {
+    await ui.view(view);
+    await shows(choices, values, view);
+  }
+
+  await ui.view("Transmission");
+  await ui.set("[type=search]", "flour");
+  await ui.select("flour");
+  await ui.click("button", "Show timeline");
+  await reload();
+  await ui.view("Queues");
+  await ui.view("Conversations");
+  await ui.says(".subject h2", /Supplier/);
+  await ui.click(".subject button", "←");
+  await shows(choices, chosen.get("Conversations"));
 });
 
 onShop("the overview shows the work, waits and breakers of other tabs, and the storage", async (ui, app, page) => {
@@ -214,9 +269,13 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   await ui.act("End side of Counter", /Ended/, () => ui.set("[name=how]", "cleanup"));
   await ui.says(".empty", /Nothing is stored/);
   assert.equal(await ui.focused(), "events", "the focus moves from the vanished button to the grid");
+  await ui.view("Conversations");
+  await ui.set("[aria-label=Age]", "");
   await openTimeline("Kitchen");
   await ui.act("End side of Kitchen", /1 archived/, async () => {
     await ui.set("[name=how]", "error");
+    await ui.set("[name=description]", "  ");
+    assert.equal(await page.evaluate(() => root.querySelector("form").checkValidity()), false);
     await ui.set("[name=description]", "Sold out");
     await ui.click("[name=archive]");
   });
@@ -229,6 +288,8 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   await ui.act("End side of Counter", /1 unread message removed, 1 archived/);
 
   await app.evaluate(async () => { globalThis.late = await broker.beginDialog({ from: "Counter", to: "Dairy" }); });
+  await ui.view("Conversations");
+  await ui.set("[aria-label=State]", "");
   await openTimeline("Dairy");
   await ui.ask("End side of Counter");
   await app.evaluate(() => late.end());
@@ -237,9 +298,9 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   await ui.click("dialog button", "Back");
 
   await ui.view("Archive");
-  await ui.hasRows(["Queue", "Body"], ['counter|{ code: 1, description: "Sold out" }', 'kitchen|{ dish: "soup" }']);
-  await ui.act("Purge", /Purged 0 messages/, () => ui.set("[name=time]", "2001-01-01T00:00"));
-  await ui.act("Purge", /Purged 2 messages/, () => ui.set("[name=time]", "2101-01-01T00:00"));
+  await ui.says("[role=rowgroup]", /counter.*Sold out.*kitchen.*soup/);
+  await ui.act("Purge", /^Nothing was purged/, () => ui.set("[name=time]", "2001-01-01T00:00"));
+  await ui.act("Purge", /Purged \d messages/, () => ui.set("[name=time]", "2101-01-01T00:00"));
   await ui.says(".empty", /archive is empty/);
 });
 

@@ -83,7 +83,11 @@ export async function driver(page) {
       return [...root.querySelectorAll("[role=rowgroup] > *")].map((row) => titles.map((title) => row.children[all.indexOf(title)]?.textContent).join("|"));
     }, titles), expected),
 
-    click: (selector, text) => press(page, selector, { text, within: "root", block: "nearest" }),
+    async click(selector, text) {
+      // Firefox counts two clicks as a double click unless the pointer has moved.
+      await page.mouse.move(0, 0);
+      await press(page, selector, { text, within: "root", block: "nearest" });
+    },
 
     view: (name) => ui.click(`#tab-${name}`),
     select: (text) => ui.click("[role=row][id]", text),

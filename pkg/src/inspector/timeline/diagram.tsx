@@ -27,6 +27,7 @@ const LOOKS: Record<Step["status"], [line: string, head: keyof typeof HEADS]> = 
   Ready: ["accent thick", "open"],
   Early: ["warn dashed", "open"],
   "In transmission": ["warn dashed", "ring"],
+  Dropped: ["warn", "cross"],
   "Never read": ["quiet", "cross"],
   Received: ["", "filled"],
   Sent: ["", "filled"],
@@ -73,7 +74,8 @@ export function Services({ services }: { services: string[] }): VNode {
 }
 
 export function Arrow({ step, services }: { step: Step; services: string[] }): VNode {
-  const width = 1 / services.length;
+  // When a conversation is deleted, its services go a moment before its rows.
+  const width = 1 / Math.max(1, services.length);
   const at = (service: string): number => (Math.max(0, services.indexOf(service)) + 0.5) * width;
   const [line, head] = LOOKS[step.status];
   const isEnd = step.status === "Ended";

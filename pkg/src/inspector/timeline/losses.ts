@@ -1,7 +1,7 @@
 // Tells whether a timeline lacks messages that were once sent, and why.
 import type { QueueInfo } from "../../index.js";
 import { quoted } from "../format.js";
-import type { Outline } from "./outline.js";
+import type { Archived, Outline } from "./outline.js";
 
 /** What one endpoint has kept. */
 interface Kept {
@@ -13,20 +13,31 @@ interface Kept {
 /** A sentence, or undefined if the timeline is complete. A message shows if its sender or its receiver has kept it. */
 export function lossesOf({ conversations, archived, failures }: Outline, queues: QueueInfo[]): string | undefined {
   const isOff = (name: string | null): boolean => !queues.find((queue) => queue.name === name)?.isRetentionEnabled;
-  const byConversation = new Map<string, Kept[]>();
-  const add = (id: string, record: Kept): void =>
-    void byConversation.set(id, [...(byConversation.get(id) ?? []), record]);
-  for (const { endpoint, queue, receivedAndGone, sentAndGone } of conversations.flatMap(({ sides }) => sides)) {
-    const failed = failures.byEndpoint.get(endpoint.conversationHandle)?.length ?? 0;
-    add(endpoint.conversationId, { queue, lacksReceived: receivedAndGone > failed, lacksSent: sentAndGone > 0 });
+  // By conversation and handle.
+  const byConversation = new Map<string, Map<string, Kept>>();
+  const set = (id: string, handle: string, kept: Kept): void =>
+    void byConversation.set(id, (byConversation.get(id) ?? new Map()).set(handle, kept));
+  for (const { row, hasReceived, hasSent } of archived) {
+    const { conversationId, conversationHandle, queue } = row;
+    const lacks = (has: boolean | undefined): boolean => (has === undefined ? isOff(queue) : !has);
+    set(conversationId, conversationHandle, { queue, lacksReceived: lacks(hasReceived), lacksSent: lacks(hasSent) });
   }
-  for (const { conversationId, queue } of archived.map(({ row }) => row))
-    add(conversationId, { queue, lacksReceived: isOff(queue), lacksSent: isOff(queue) });
+  const inArchive = new Map<string, Archived>(archived.map((each) => [each.row.conversationHandle, each]));
+  for (const { endpoint, queue, receivedAndGone, sentAndGone } of conversations.flatMap(({ sides }) => sides)) {
+    const { conversationId, conversationHandle: handle } = endpoint;
+    const failed = failures.byEndpoint.get(handle)?.length ?? 0;
+    const lacksReceived = receivedAndGone > failed && !inArchive.get(handle)?.hasReceived;
+    const lacksSent = sentAndGone > 0 && !inArchive.get(handle)?.hasSent;
+    set(conversationId, handle, { queue, lacksReceived, lacksSent });
+  }
 
   const isIncomplete = ([one, other]: Kept[]): boolean =>
     one !== undefined &&
     ((one.lacksSent && (other?.lacksReceived ?? true)) || (one.lacksReceived && (other?.lacksSent ?? true)));
-  const records = [...byConversation.values()].filter(isIncomplete).flat();
+  const records = [...byConversation.values()]
+    .map((sides) => [...sides.values()])
+    .filter(isIncomplete)
+    .flat();
   if (records.length === 0) return undefined;
   const names = [...new Set(records.map(({ queue }) => queue))].filter((queue) => queue !== null).filter(isOff);
   return names.length > 0

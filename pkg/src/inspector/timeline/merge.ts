@@ -11,15 +11,21 @@ interface Stream {
   isDone: boolean;
 }
 
+const rank = ({ status }: Step): number => STATUSES.indexOf(status);
+
+/** Of two copies of a message, the one that tells more. */
+function better(one: Step, other: Step): Step {
+  const [best, rest] = rank(other) < rank(one) ? [other, one] : [one, other];
+  return best.time === null ? { ...best, time: rest.time } : best;
+}
+
 async function fill(stream: Stream): Promise<void> {
   while (!stream.isDone && stream.ahead.size < LOOKAHEAD) {
     const next = await stream.steps.next();
     if (next.done) stream.isDone = true;
-    else stream.ahead.set(next.value.id, next.value);
+    else stream.ahead.set(next.value.id, better(stream.ahead.get(next.value.id) ?? next.value, next.value));
   }
 }
-
-const rank = ({ status }: Step): number => STATUSES.indexOf(status);
 
 /** Queuing orders are exact, but only within a queue. A step without a time has happened by `now`. */
 export function compare(one: Step, other: Step, now: number): number {
@@ -49,7 +55,7 @@ export async function* merged(
     const { id } = heads.reduce((best, step) => (goesBefore(step, best) ? step : best));
     used = streams.filter(({ ahead }) => ahead.has(id));
     const copies = used.flatMap(({ ahead }) => ahead.get(id) ?? []);
-    const step = copies.reduce((best, copy) => (rank(copy) < rank(best) ? copy : best));
+    const step = copies.reduce(better);
     for (const { ahead } of used) ahead.delete(id);
     // A message that was retried long after it was sent is out of reach of its copy, and must not be hidden by it.
     const earlier = shown.get(id);

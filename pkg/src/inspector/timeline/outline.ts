@@ -6,7 +6,7 @@ import type { RawInspected } from "../../wasm/raw.js";
 import type { Subject } from "../context.js";
 import { type Conversation, conversationsOf, isOpen, listConversations } from "../conversations.js";
 import type { FailureIndex } from "../failures.js";
-import { errorText } from "../format.js";
+import { errorText, isSystemType } from "../format.js";
 import type { Monitor } from "../monitor.js";
 
 export interface Group {
@@ -19,11 +19,14 @@ export interface Group {
 
 /** An archived endpoint. */
 export interface Archived {
-  /** Any of its rows. */
+  /** Its last row. */
   row: ArchiveRow;
   /** The initiator's and the target's. */
   handles: string[];
   isInitiator: boolean;
+  /** Whether the archive has what it received and what it sent, from the first message on. Undefined if its rows do not tell. */
+  hasReceived: boolean | undefined;
+  hasSent: boolean | undefined;
 }
 
 /** All that a timeline shows besides its messages. */
@@ -40,8 +43,8 @@ export interface Outline {
   failures: FailureIndex;
 }
 
-/** Only timers and retried messages can follow an Error. */
-const LAST_ROWS = 32;
+/** Rows that are read at each end of an archived endpoint. Only timers and retried messages can follow an Error. */
+const END_ROWS = 32;
 
 type Found = Omit<Outline, "failures">;
 
@@ -55,6 +58,16 @@ const onePer = <T>(items: T[], key: (item: T) => string): T[] => [
 const isError = (row: ArchiveRow): boolean => row.messageTypeName === SystemMessage.Error;
 export const hasState = ({ state, error }: Group): boolean => state !== undefined || error !== undefined;
 
+/** `first` are an endpoint's first rows, and `wantsSent` picks a direction. Messages are lost from the start, so the first one tells. */
+function hasStart(first: ArchiveRow[], wantsSent: boolean): boolean | undefined {
+  // The broker's own messages are in no sequence.
+  const numbered = first.filter((row) => isSent(row) || !isSystemType(row.messageTypeName));
+  const rows = numbered.filter((row) => isSent(row) === wantsSent);
+  if (rows.length > 0) return rows.some((row) => row.messageSequenceNumber === 0);
+  // Dropped messages and a sent Error are archived also by a queue that keeps nothing else.
+  return numbered.some((row) => row.cause === null && !isError(row)) || undefined;
+}
+
 /** Reads the outline of one subject, again after each change. */
 export class OutlineReader {
   readonly #broker: Broker;
@@ -63,7 +76,7 @@ export class OutlineReader {
   readonly #subject: Subject;
   /** A conversation is found by its handle at once, but by its id only with a scan. */
   #handle: string | undefined;
-  /** The archive has no index either, so what was found there is kept until it changes. */
+  /** What was found in the archive is kept until that changes. */
   readonly #archive = new Map<string, ArchiveRow[]>();
   #archiveChanges = 0;
 
@@ -88,8 +101,8 @@ export class OutlineReader {
   async #conversation(given: string): Promise<Found> {
     const found = await this.#find(given);
     const open = isOpen(found) ? found : undefined;
-    const hasEndedSide = open === undefined || (open.isLocal && !open.isLane && open.sides.length === 1);
-    const rows = hasEndedSide ? await this.#fromArchive(given, () => this.#archivedRows(found, given)) : [];
+    // An open side has archived rows too, if messages were dropped or its queue has `archive`.
+    const rows = await this.#fromArchive(given, () => this.#archivedRows(found, given));
     const { archived } = await this.#endpointsOf(rows);
     const owners = [
       ...(open?.sides ?? []).map(({ endpoint }) => ({ ...endpoint, id: endpoint.conversationGroupId })),
@@ -118,8 +131,7 @@ export class OutlineReader {
   }
 
   /**
-   * The last rows of each archived endpoint, which include any Error. A conversation has two endpoints at most, so its
-   * first and its last archived row name them.
+   * The first and the last rows of each archived endpoint, which include any Error.
    */
   async #archivedRows(found: RawInspected | null | undefined, given: string): Promise<ArchiveRow[]> {
     const first = (filter: Parameters<Broker["archive"]>[0]): Promise<ArchiveRow | undefined> =>
@@ -128,11 +140,14 @@ export class OutlineReader {
     for (const handle of isOpen(found) ? [] : (found?.handles ?? []))
       one ??= await first({ conversation: handle as Handle });
     if (one === undefined) return [];
-    const { conversationId } = one;
-    const ends = [await first({ conversationId }), await first({ conversationId, reverse: true })];
+    const [named] = await this.#hook.conversations([one.conversationHandle]);
     const rows: ArchiveRow[] = [];
-    for (const conversation of new Set(ends.flatMap((row) => row?.conversationHandle ?? [])))
-      rows.push(...(await this.#broker.archive({ conversation, reverse: true, limit: LAST_ROWS }).toArray()));
+    for (const conversation of (named?.handles ?? []) as Handle[]) {
+      const end = (reverse: boolean): Promise<ArchiveRow[]> =>
+        this.#broker.archive({ conversation, reverse, limit: END_ROWS }).toArray();
+      const head = await end(false);
+      rows.push(...head, ...(head.length < END_ROWS ? [] : (await end(true)).reverse()));
+    }
     return rows;
   }
 
@@ -143,9 +158,16 @@ export class OutlineReader {
       this.#hook,
       each.map((row) => row.conversationHandle),
     );
+    const firsts = new Map<string, ArchiveRow[]>();
+    for (const row of rows) {
+      const first = firsts.get(row.conversationHandle) ?? [];
+      if (first.length < END_ROWS) firsts.set(row.conversationHandle, [...first, row]);
+    }
     const archived = each.map((row, index): Archived => {
       const handles: string[] = found[index]?.handles ?? [row.conversationHandle];
-      return { row, handles, isInitiator: handles[0] === row.conversationHandle };
+      const first = firsts.get(row.conversationHandle) ?? [];
+      const isInitiator = handles[0] === row.conversationHandle;
+      return { row, handles, isInitiator, hasReceived: hasStart(first, false), hasSent: hasStart(first, true) };
     });
     return { archived, open: found.filter(isOpen) };
   }

@@ -1,6 +1,7 @@
 // Reads the steps of a timeline from the queues, the archive, the transmission queue, the error queue and the delayed store.
+import type { ArchiveRow } from "../../body/messages.js";
 import type { Broker, Handle } from "../../index.js";
-import { type Conversation, servicesOf } from "../conversations.js";
+import { type Conversation, isOver, servicesOf } from "../conversations.js";
 import { compare, merged } from "./merge.js";
 import { type Archived, farServiceOf, type Outline, serviceOf } from "./outline.js";
 import * as steps from "./steps.js";
@@ -13,22 +14,33 @@ function partiesOf(conversation: Conversation): [steps.Party, steps.Party] {
   const { handles, sides } = conversation;
   const { conversationId } = sides[0].endpoint;
   return [
-    { own: from, far: to, handle: handles[0], conversationId },
-    { own: to, far: from, handle: handles[1], conversationId },
+    { own: from, far: to, handle: handles[0], farHandle: handles[1], conversationId },
+    { own: to, far: from, handle: handles[1], farHandle: handles[0], conversationId },
   ];
 }
 
 /** The archived endpoint, and its peer. */
 function archivedParties({ row, handles }: Archived): [steps.Party, steps.Party] {
   const { conversationHandle: handle, conversationId } = row;
-  const own = { own: serviceOf(row), far: farServiceOf(row), handle, conversationId };
-  return [own, { ...own, own: own.far, far: own.own, handle: handles.find((each) => each !== handle) ?? "" }];
+  const farHandle = handles.find((each) => each !== handle) ?? "";
+  const [own, far] = [serviceOf(row), farServiceOf(row)];
+  return [
+    { own, far, handle, farHandle, conversationId },
+    { own: far, far: own, handle: farHandle, farHandle: handle, conversationId },
+  ];
+}
+
+/** The archived endpoints of conversations that have no side left. */
+function endedIn({ conversations, archived }: Outline): Archived[] {
+  const open = new Set<string>(conversations.flatMap(({ handles }) => handles));
+  return archived.filter(({ row }) => !open.has(row.conversationHandle));
 }
 
 /** The columns of the diagram. A group's own service comes first. */
-export function servicesIn({ conversations, archived, archivedRows, groups }: Outline): string[] {
+export function servicesIn(outline: Outline): string[] {
+  const { conversations, archivedRows, groups } = outline;
   const own = archivedRows === undefined ? [] : groups.map(({ service }) => service);
-  const ended = archived.flatMap(({ row, isInitiator }) =>
+  const ended = endedIn(outline).flatMap(({ row, isInitiator }) =>
     isInitiator ? [serviceOf(row), farServiceOf(row)] : [farServiceOf(row), serviceOf(row)],
   );
   return [...new Set([...own, ...conversations.flatMap(servicesOf), ...ended])];
@@ -52,13 +64,15 @@ async function* inOrder<R>(rows: AsyncIterable<R> | Iterable<R>, reverse: boolea
 export function stepsOf(broker: Broker, outline: Outline, reverse: boolean): AsyncIterable<steps.Step> {
   const { conversations, archived, archivedRows, groups, failures } = outline;
   const parties = new Map(archived.flatMap(archivedParties).map((party) => [party.handle, party]));
-  const isArchived = new Set<string>(archived.map(({ row }) => row.conversationHandle));
+  const archivedAt = new Map<string, Date>(archived.map(({ row }) => [row.conversationHandle, row.archivedAt]));
+  const ofArchive = (row: ArchiveRow): steps.Step =>
+    steps.ofArchive(row, parties.get(row.conversationHandle) as steps.Party);
   // The rows of the group's own queue are in an exact order, so they go first and decide where times are equal.
   const own: Source[] = archivedRows
-    ? [mapped(inOrder(archivedRows, reverse), steps.ofArchive)]
-    : archived.map(({ row }) => mapped(broker.archive({ conversation: row, reverse }), steps.ofArchive));
+    ? [mapped(inOrder(archivedRows, reverse), ofArchive)]
+    : archived.map(({ row }) => mapped(broker.archive({ conversation: row, reverse }), ofArchive));
   const others: Source[] = [];
-  const marks = archived.map((each) => steps.ofEnd(archivedParties(each)[0], each.row.archivedAt));
+  const marks = endedIn(outline).map((each) => steps.ofEnd(archivedParties(each)[0], each.row.archivedAt));
 
   for (const conversation of conversations) {
     const { sides, isLocal, isLane } = conversation;
@@ -67,7 +81,9 @@ export function stepsOf(broker: Broker, outline: Outline, reverse: boolean): Asy
     for (const party of both) {
       const handle = party.handle as Handle;
       const side = sides.find(({ endpoint }) => endpoint.conversationHandle === handle);
-      if (!isArchived.has(handle) && hasEnded(conversation, handle)) marks.push(steps.ofEnd(party, null));
+      const endedAt = archivedAt.get(handle) ?? null;
+      const hasLeft = isLocal && !isLane && side === undefined && endedAt !== null;
+      if (hasLeft || hasEnded(conversation, handle)) marks.push(steps.ofEnd(party, endedAt));
       if (side !== undefined || isLocal) parties.set(handle, party);
       if (side === undefined) continue;
       if (side.queue !== null) {
@@ -103,7 +119,7 @@ export function stepsOf(broker: Broker, outline: Outline, reverse: boolean): Asy
 
 function hasEnded({ sides, isLocal, isLane }: Conversation, handle: string): boolean {
   const side = sides.find(({ endpoint }) => endpoint.conversationHandle === handle);
-  if (side !== undefined) return side.endpoint.state === "DO" || side.endpoint.state === "CD";
+  if (side !== undefined) return isOver(side.endpoint);
   // A target that has refused the contract never had an endpoint, so after an Error only a reply proves an end.
   const { state, isInitiator, receiveSequence } = sides[0].endpoint;
   const wasThere = state === "CO" ? sides[0].unsent === 0 : !isInitiator || receiveSequence > 0;

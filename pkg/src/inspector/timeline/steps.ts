@@ -1,6 +1,7 @@
 // The rows of a timeline, made from the rows of the broker's views.
 import type { ArchiveRow } from "../../body/messages.js";
 import { type DelayedMessage, type Message, MessageStatus, SystemMessage, type TransmissionRow } from "../../index.js";
+import { type Dropped, whyDropped } from "../causes.js";
 import type { Side } from "../conversations.js";
 import { type Failure, isOutgoing } from "../failures.js";
 import { typeName } from "../format.js";
@@ -13,6 +14,7 @@ export const STATUSES = [
   "Ready",
   "Early",
   "In transmission",
+  "Dropped",
   "Never read",
   "Received",
   "Sent",
@@ -23,7 +25,7 @@ export const STATUSES = [
 ] as const;
 
 /** A message, a timer, the end of the lifetime, or the end of a side. */
-export interface Step {
+export interface Step extends Dropped {
   /** A message's id, or else a name that is unique in the timeline. */
   id: string;
   type: string;
@@ -51,6 +53,7 @@ export interface Party {
   own: string;
   far: string;
   handle: string;
+  farHandle: string;
   conversationId: string;
 }
 
@@ -60,18 +63,18 @@ const { NotYetComplete, Ready, RetainedReceived, RetainedSent } = MessageStatus;
 /** By `Message.status`. */
 const STORED = ["Received", "Ready", "Early", "Sent"] as const;
 
-/** An endpoint gets one Error, which the timeline may know from its row and from the endpoint. */
+/** An endpoint gets one Error, which the timeline may know from its row, from the endpoint, and from the sender's copy. */
 const errorId = (handle: string): string => `${handle}/error`;
 
-function stored(row: Message, from: string, queue: string): Step {
+function stored(row: Message, { own, far, handle, farHandle }: Party, queue: string): Step {
   const { messageId, messageTypeName, conversationId, queuingOrder, headers, body } = row;
-  const isError = messageTypeName === SystemMessage.Error && row.status !== RetainedSent;
+  const isSent = row.status === RetainedSent;
   return {
-    id: isError ? errorId(row.conversationHandle) : messageId,
+    id: messageTypeName === SystemMessage.Error ? errorId(isSent ? farHandle : handle) : messageId,
     type: typeName(messageTypeName),
     status: STORED[row.status],
-    from: messageTypeName === SystemMessage.DialogTimer ? row.serviceName : from,
-    to: row.serviceName,
+    from: isSent || messageTypeName === SystemMessage.DialogTimer ? own : far,
+    to: isSent ? far : own,
     time: row.messageEnqueueTime,
     conversationId,
     messageId,
@@ -82,8 +85,8 @@ function stored(row: Message, from: string, queue: string): Step {
   };
 }
 
-export function ofQueue(row: Message, { own, far }: Party, side: Side): Step {
-  const step = stored(row, row.status === RetainedSent ? own : far, side.queue ?? "");
+export function ofQueue(row: Message, party: Party, side: Side): Step {
+  const step = stored(row, party, side.queue ?? "");
   if (row.status === RetainedReceived || row.status === RetainedSent) return { ...step, storedAs: "retained" };
   const { attempts, retryAt, lastError } = row;
   if (lastError === null) return step;
@@ -91,18 +94,23 @@ export function ofQueue(row: Message, { own, far }: Party, side: Side): Step {
   return { ...step, status, attempts, retryAt, lastError };
 }
 
-export function ofArchive(row: ArchiveRow): Step {
-  const step = stored(row, row.fromService, row.queue);
+export function ofArchive(row: ArchiveRow, party: Party): Step {
+  const step: Step = { ...stored(row, party, row.queue), storedAs: "archived" };
+  if (row.status === Ready || row.status === NotYetComplete)
+    return { ...step, status: "Never read", ...whyDropped(row) };
+  // An unhandled Error gives its cause to the retained messages too, which were delivered.
+  if (row.cause === "unhandled-error" && row.messageTypeName !== SystemMessage.Error) return step;
   return {
     ...step,
-    storedAs: "archived",
-    ...((row.status === Ready || row.status === NotYetComplete) && { status: "Never read" }),
+    ...(row.cause !== null && row.status === RetainedSent && { status: "Dropped" }),
+    ...whyDropped(row),
   };
 }
 
-export function ofTransmission(row: TransmissionRow, { conversationId }: Party, from: string, side: Side): Step {
+export function ofTransmission(row: TransmissionRow, party: Party, from: string, side: Side): Step {
+  const { conversationId, farHandle } = party;
   return {
-    id: row.messageId,
+    id: row.messageType === SystemMessage.Error ? errorId(farHandle) : row.messageId,
     type: typeName(row.messageType),
     status: "In transmission",
     from,

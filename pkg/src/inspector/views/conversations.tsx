@@ -1,6 +1,6 @@
-import { useMemo, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import { useInspection } from "../context.js";
-import { Badge, GoButton, OrderSelect, Select } from "../controls.js";
+import { Badge, GoButton, useOrder, useSelect } from "../controls.js";
 import { listConversations, SEARCHED, servicesOf, statePreviews, type Conversation } from "../conversations.js";
 import { Drops } from "../drops.js";
 import { age, shortId } from "../format.js";
@@ -51,9 +51,9 @@ function rowOf(conversation: Conversation, [state, waitsFor]: Wait, previews: Ma
 
 export function Conversations() {
   const { broker, monitor, go } = useInspection();
-  const [state, setState] = useState("");
-  const [minimumAge, setMinimumAge] = useState("");
-  const [reverse, setReverse] = useState(false);
+  const [state, stateSelect] = useSelect("state", "State", STATES);
+  const [minimumAge, ageSelect] = useSelect("age", "Age", AGES);
+  const [reverse, orderSelect] = useOrder();
   const source = useMemo<LiveSource<Row>>(() => ({
     async *rows() {
       const all = await listConversations(broker, monitor.hook, minimumAge ? { createdBefore: Date.now() - Number(minimumAge) } : {});
@@ -77,9 +77,9 @@ export function Conversations() {
       <Table noun="conversation" source={source} columns={COLUMNS} actions={(row) => <GoButton view="Conversations" timeline={timelineOf(row)}>Show timeline</GoButton>}
         onOpen={(row) => go({ view: "Conversations", timeline: timelineOf(row) })} searched={SEARCHED}
         empty={`There are no ${state || minimumAge ? "such" : "open"} conversations. Archive has those that ended with archive: true.`}>
-        <Select label="State" value={state} options={[...STATES]} onChange={setState} />
-        <Select label="Age" value={minimumAge} options={[...AGES]} onChange={setMinimumAge} />
-        <OrderSelect isReversed={reverse} onChange={setReverse} />
+        {stateSelect}
+        {ageSelect}
+        {orderSelect}
       </Table>
     </>
   );

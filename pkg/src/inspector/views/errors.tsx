@@ -2,12 +2,13 @@ import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { FailedMessage } from "../../index.js";
 import { BulkButton, outcomeOf, type Bulk } from "../bulk.js";
 import { useInspection } from "../context.js";
-import { ActionButton, GoButton, RunLink, Select } from "../controls.js";
+import { ActionButton, Badge, GoButton, named, RunLink, useSelect } from "../controls.js";
 import { EditButton } from "../edit.js";
-import type { Failure } from "../failures.js";
+import { isOnHold, type Failure } from "../failures.js";
 import { age, counted, errorText, number, quoted } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
+import { returnable, useCanReturn } from "../returnable.js";
 import { isSaga } from "../runs.js";
 import { Table, type LiveSource } from "../table.js";
 
@@ -22,9 +23,12 @@ const SOURCE: Column<Cause> = { title: "Source", width: 110, kindWithRequests: "
 const ERROR: Column<Cause> = { title: "Error", width: 280, kind: "wide", cell: (row) => row.exceptionMessage };
 const KIND: Column<Cause> = { title: "Kind", width: 160, kind: "extra", cell: (row) => row.exceptionType };
 const FAILED: Column<Pick<Failure, "timeOfFailure">> = { title: "Failed", width: 110, kind: "number minor", cell: (row) => `${age(row.timeOfFailure)} ago` };
+const KEPT: Column<FailedMessage> = {
+  title: "State", width: 112, kind: "minor", cell: (row) => (isOnHold(row) ? <Badge tone="bad">On hold</Badge> : <Badge tone="quiet">Error queue</Badge>),
+};
 
 const COLUMNS: Column<FailedMessage>[] = [
-  SOURCE, { ...KEY, kind: "mono minor" }, ERROR, KIND, { ...BODY, kind: "wide mono minor" },
+  SOURCE, KEPT, { ...KEY, kind: "mono minor" }, ERROR, KIND, { ...BODY, kind: "wide mono minor" },
   { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts }, FAILED,
 ];
 const GROUP_COLUMNS: Column<ErrorGroup>[] = [
@@ -33,7 +37,7 @@ const GROUP_COLUMNS: Column<ErrorGroup>[] = [
 
 const causeOf = (row: Cause) => JSON.stringify([sourceOf(row), row.exceptionType, row.exceptionMessage]);
 
-type Target = Pick<Failure, "messageId" | "timeOfFailure" | "failedQueue">;
+type Target = Pick<Failure, "messageId" | "timeOfFailure" | "failedQueue" | "conversationHandle">;
 
 /** The time spares a message that was retried meanwhile and has failed again. */
 function change({ hook }: Monitor, rows: Target[], action: "retry" | "discard") {
@@ -44,22 +48,24 @@ function change({ hook }: Monitor, rows: Target[], action: "retry" | "discard") 
 function actionsOf(monitor: Monitor): [retry: Bulk<Target>, discard: Bulk<Target>] {
   return [{
     verb: "Retry", consequence: "A retried message returns to where it failed, ahead of the other messages there.",
+    narrow: (rows) => returnable(monitor.hook, rows),
     run: async (rows) => outcomeOf("Retried", await change(monitor, rows, "retry"), rows.length,
       "A message can’t return if its conversation or queue is gone, if it is unreadable, or if it has left the error queue."),
   }, {
     verb: "Discard", consequence: "A discarded message is deleted. Its sender is not told, so a conversation that needs a reply goes on waiting. This can’t be undone.", isDestructive: true,
     applies: (row) => !isSaga(monitor.snapshot?.queues ?? [], row.failedQueue),
-    run: async (rows) => outcomeOf("Discarded", await change(monitor, rows, "discard"), rows.length, "The rest had changed meanwhile."),
+    run: async (rows) => outcomeOf("Discarded", await change(monitor, rows, "discard"), rows.length, "A message that has changed meanwhile is left as it is."),
   }];
 }
 
-export function FailedButtons({ row, whole, canReturn = true }: { row: Omit<FailedMessage, "body">; whole: { body?: unknown } | undefined; canReturn?: boolean }) {
+export function FailedButtons({ row, whole }: { row: Omit<FailedMessage, "body">; whole: { body?: unknown } | undefined }) {
   const [retry, discard] = actionsOf(useInspection().monitor);
+  const canReturn = useCanReturn(row);
   return (
     <>
-      {canReturn && <ActionButton label="Retry" question="Retry this message?" consequence={retry.consequence} run={() => retry.run([row])} />}
-      {canReturn && <EditButton queue={row.failedQueue} messageId={row.messageId} whole={whole} />}
-      <ActionButton label="Discard" question="Discard this message?" consequence={discard.consequence} isDestructive run={() => discard.run([row])} />
+      {canReturn && <ActionButton key="retry" label="Retry" question="Retry this message?" consequence={retry.consequence} run={() => retry.run([row])} />}
+      {canReturn && <EditButton key="edit" queue={row.failedQueue} messageId={row.messageId} messageTypeName={row.messageTypeName} whole={whole} />}
+      <ActionButton key="discard" label="Discard" question="Discard this message?" consequence={discard.consequence} isDestructive run={() => discard.run([row])} />
     </>
   );
 }
@@ -77,9 +83,9 @@ function SourceLink({ row }: { row: FailedMessage }) {
 }
 
 export function Errors() {
-  const { broker, monitor, queues, place } = useInspection();
-  const [queue, setQueue] = useState(place.queue ?? "");
-  const [isGrouped, setGrouped] = useState(false);
+  const { broker, monitor, queues } = useInspection();
+  const [queue, queueSelect] = useSelect("queue", "Queue", [["", "All queues"], ...named(queues)]);
+  const [grouping, groupingSelect] = useSelect("grouping", "Grouping", [["", "Each message"], ["cause", "By queue and error"]]);
   // `delayedDelivery.errorQueue` can make any queue an error queue.
   const isAffected: LiveSource<unknown>["isAffected"] = (change) => change.queues.length > 0;
   const messages = useMemo<LiveSource<FailedMessage>>(() => ({
@@ -119,14 +125,14 @@ export function Errors() {
   const empty = queue === "" ? "No message has failed." : `No message of ${quoted(queue)} has failed.`;
   const filters = (
     <>
-      <Select label="Queue" value={queue} options={[["", "All queues"], ...queues.map(({ name }) => [name, name] as const)]} onChange={setQueue} />
-      <Select label="Grouping" value={isGrouped ? "cause" : ""} options={[["", "Each message"], ["cause", "By queue and error"]]} onChange={(value) => setGrouped(value !== "")} />
+      {queueSelect}
+      {groupingSelect}
       {queues.filter(({ onHold }) => onHold > 0).map(({ name, onHold }) => (
         <GoButton key={name} view="Pending" queue={name} state="failed">{`${counted(onHold, "message")} on hold in “${name}”`}</GoButton>
       ))}
     </>
   );
-  return isGrouped ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="queues and errors" empty={empty}>{filters}</Table> : (
+  return grouping === "cause" ? <Table noun="error group" source={groups} columns={GROUP_COLUMNS} actions={groupActions} searched="queues and errors" empty={empty}>{filters}</Table> : (
     <Table<FailedMessage> noun="failed message" source={messages} columns={COLUMNS} bulk={bulkFor(queue)} empty={empty}
       actions={(row, whole) => (isSaga(queues, row.failedQueue)
         ? <RunLink saga={row.failedQueue} id={row.key} />

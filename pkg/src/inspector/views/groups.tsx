@@ -1,7 +1,7 @@
-import { useMemo, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import type { ConversationGroup } from "../../index.js";
 import { useInspection } from "../context.js";
-import { Badge, GoButton, Select } from "../controls.js";
+import { Badge, GoButton, useSelect } from "../controls.js";
 import { listConversations, SEARCHED, statePreviews } from "../conversations.js";
 import { number, shortId } from "../format.js";
 import type { Column } from "../grid.js";
@@ -25,7 +25,7 @@ const COLUMNS: Column<Row>[] = [
 
 export function Groups() {
   const { broker, monitor, go } = useInspection();
-  const [shown, setShown] = useState("all");
+  const [shown, shownSelect] = useSelect("state", "Show", [["all", "All groups"], ["held", "Held groups"]]);
   // No `isAffected`: locks change hands without a commit.
   const source = useMemo<LiveSource<Row>>(() => ({
     async *rows() {
@@ -56,7 +56,7 @@ export function Groups() {
   return (
     <Table noun="group" source={source} columns={COLUMNS} actions={actions} searched={SEARCHED}
       onOpen={(row) => go({ view: "Groups", timeline: { group: row.conversationGroupId } })} empty={shown === "all" ? "There are no groups." : "No group is held."}>
-      <Select label="Show" value={shown} options={[["all", "All groups"], ["held", "Held groups"]]} onChange={setShown} />
+      {shownSelect}
     </Table>
   );
 }

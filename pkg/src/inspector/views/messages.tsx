@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { Broker, Message } from "../../index.js";
 import { useInspection } from "../context.js";
-import { Badge, GoButton, OrderSelect, Select, useQueueChoice } from "../controls.js";
+import { Badge, GoButton, useOrder, useQueueChoice, useSelect } from "../controls.js";
 import { age, countdown, shortId, typeName } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { FAILED_HEADER } from "../monitor.js";
@@ -61,8 +61,8 @@ function Status({ queue, row }: { queue: string; row: Message }): VNode {
 export function Messages() {
   const { broker } = useInspection();
   const [queue, queueSelect] = useQueueChoice(({ ready, retained }) => ready + retained);
-  const [wanted, setWanted] = useState("");
-  const [reverse, setReverse] = useState(false);
+  const [wanted, statusSelect] = useSelect("state", "Status", [["", "Any status"], ...STATUSES.map((name, index) => [String(index), name] as const)]);
+  const [reverse, orderSelect] = useOrder();
   const source = useMemo<LiveSource<Message>>(() => {
     const filter = wanted === "" ? {} : { status: Number(wanted) as Message["status"] };
     return {
@@ -80,9 +80,8 @@ export function Messages() {
         ? <GoButton view="Errors" search={row.messageId} selected={row.conversationHandle + row.messageId}>Show in Errors</GoButton>
         : <GoButton view="Conversations" timeline={{ conversation: row.conversationHandle }} selected={row.messageId}>Show timeline</GoButton>)}>
       {queueSelect}
-      <Select label="Status" value={wanted} onChange={setWanted}
-        options={[["", "Any status"], ...STATUSES.map((name, index) => [String(index), name] as const)]} />
-      <OrderSelect isReversed={reverse} onChange={setReverse} />
+      {statusSelect}
+      {orderSelect}
     </Table>
   );
 }

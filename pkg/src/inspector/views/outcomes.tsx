@@ -1,8 +1,8 @@
 import type { VNode } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import { isBrokerError, type Broker, type Outcome, type PendingFilter } from "../../index.js";
 import { useInspection } from "../context.js";
-import { Badge, KeyField, Select, type Tone } from "../controls.js";
+import { Badge, named, type Tone, useField, useSelect } from "../controls.js";
 import { localTime, shortId } from "../format.js";
 import { KEY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
@@ -55,10 +55,9 @@ async function* outcomesOf(
 }
 
 export function Outcomes(): VNode {
-  const { broker, queues, place } = useInspection();
-  const [chosen, setQueue] = useState(place.queue);
-  const [key, setKey] = useState("");
-  const queue = queues.find(({ name }) => name === chosen)?.name ?? "";
+  const { broker, queues } = useInspection();
+  const [queue, queueSelect] = useSelect("queue", "Queue", [["", "All queues"], ...named(queues)]);
+  const [key, keyField] = useField("exactKey", "Exact key");
   const source = useMemo<LiveSource<Row>>(
     () => ({
       rows: () => outcomesOf(broker, queue, key === "" ? {} : { key }),
@@ -76,13 +75,8 @@ export function Outcomes(): VNode {
       columns={COLUMNS}
       empty={`There are no outcomes${key === "" ? "" : " with this key"}. Only a queue with keepOutcomes stores them.`}
     >
-      <KeyField value={key} onChange={setKey} />
-      <Select
-        label="Queue"
-        value={queue}
-        options={[["", "All queues"], ...queues.map(({ name }) => [name, name] as const)]}
-        onChange={setQueue}
-      />
+      {keyField}
+      {queueSelect}
     </Table>
   );
 }

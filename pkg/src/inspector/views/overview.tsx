@@ -5,6 +5,7 @@ import { age, duration, number } from "../format.js";
 import { sum, type Totals } from "../peers.js";
 import { Plot } from "../plot.js";
 import { print } from "../print.js";
+import { DroppedCard } from "./dropped.js";
 import { Storage } from "./storage.js";
 
 const RATES: [keyof Totals, string][] = [["enqueued", "Enqueued"], ["received", "Received"], ["transmitted", "Transmitted"], ["rollbacks", "Rollbacks"]];
@@ -30,6 +31,7 @@ export function Overview() {
         ))}
       </dl>
       <Drops />
+      <DroppedCard />
       <Throughput />
       <Latency />
       <Breakers />

@@ -1,14 +1,15 @@
 import type { VNode } from "preact";
-import { useMemo, useState } from "preact/hooks";
-import type { Broker, PendingFilter, PendingMessage } from "../../index.js";
+import { useMemo } from "preact/hooks";
+import { type Broker, type PendingFilter, type PendingMessage, SystemMessage } from "../../index.js";
 import { BlockerButton } from "../blocker.js";
 import { type Bulk, outcomeOf } from "../bulk.js";
 import { useInspection } from "../context.js";
-import { ActionButton, Badge, KeyField, RunLink, Select, type Tone, useQueueChoice } from "../controls.js";
+import { ActionButton, Badge, GoButton, RunLink, type Tone, useField, useQueueChoice, useSelect } from "../controls.js";
 import { EditButton } from "../edit.js";
-import { countdown, counted, quoted, shortId } from "../format.js";
+import { countdown, isSystemType, quoted, shortId } from "../format.js";
 import { BODY, KEY, type Column } from "../grid.js";
 import { Running } from "../progress.js";
+import { returnable, useCanReturn } from "../returnable.js";
 import { isSaga } from "../runs.js";
 import { Table, type LiveSource } from "../table.js";
 
@@ -18,17 +19,19 @@ const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
   retrying: ["Retrying", "warn"],
   failed: ["Failed", "bad"],
 };
-const STATE_CHOICES: [PendingMessage["state"] | "", string][] = [
+const STATE_CHOICES = [
   ["", "Any state"],
   ["ready", "Ready or blocked"],
   ["delayed", "Delayed"],
   ["retrying", "Retrying"],
-  ["failed", "Failed"],
-];
+  ["failed", "Failed or on hold"],
+] as const;
 const GONE = "Nothing changed: the message is already done, or was cancelled or replaced.";
+const CHANGED = "A message that has changed meanwhile is left as it is.";
 const HOLDS_DEPENDENTS = "Dependent messages go on hold.";
 const STOPS_HANDLER =
   "A running handler is stopped: its signal aborts and its commit is refused. A server may still apply its request.";
+const CANCELS = `${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`;
 const ENDS_BACKOFF = "This also ends the queue’s back-off, and any pause that a server asked for.";
 
 const COLUMNS: Column<PendingMessage>[] = [
@@ -44,6 +47,7 @@ const COLUMNS: Column<PendingMessage>[] = [
 function badge(row: PendingMessage): VNode {
   const { key, messageId, state, running, blockedBy, lastError } = row;
   if (running) return <Running row={row} name={key === null ? shortId(messageId) : quoted(key)} />;
+  if (row.onHold) return <Badge tone="bad">On hold</Badge>;
   if (state === "ready" && blockedBy !== null) return <Badge tone="quiet">Blocked</Badge>;
   if (state === "ready" && lastError !== null) return <Badge tone="warn">Waiting</Badge>;
   return <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge>;
@@ -64,6 +68,16 @@ function reason(
 const only = ({ key, messageId }: PendingMessage): PendingFilter => ({ key, messageId });
 const idsOf = (rows: PendingMessage[]): string[] => rows.map((row) => row.messageId);
 const canRetry = ({ state }: PendingMessage): boolean => state === "retrying" || state === "failed";
+const isEnqueued = (row: PendingMessage): boolean => row.conversationHandle === null;
+
+/** Undefined if `cancel` would leave it. Of a dialog it takes only a timer, an end or an Error whose handler has failed. */
+function effectOfCancel(row: PendingMessage): string | undefined {
+  if (isEnqueued(row)) return `It is deleted. ${CANCELS}`;
+  if (!isSystemType(row.messageTypeName) || !(row.onHold || row.state === "retrying")) return undefined;
+  return row.messageTypeName === SystemMessage.DialogTimer
+    ? "The timer is deleted without being handled. This can’t be undone."
+    : "This side of the conversation ends, and no handler gets the message. This can’t be undone.";
+}
 
 function effectOfRetry(row: PendingMessage): string {
   if (row.state !== "failed") return "It becomes ready at once.";
@@ -75,8 +89,7 @@ function effectOfRetry(row: PendingMessage): string {
 async function cancel(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
   if ((await broker.cancel(queue, only(row), { running: true })) > 0) return "Cancelled the message.";
   if ((await broker.pending(queue, only(row)).first()) === undefined) return GONE;
-  // Only `enqueue` gives a message a key.
-  return row.key === null ? "Not cancelled: it belongs to a dialog." : "Not cancelled: the message is still pending.";
+  return "Not cancelled: the message has changed meanwhile, or a handler has it.";
 }
 
 async function retry(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
@@ -88,11 +101,58 @@ async function retry(broker: Broker, queue: string, row: PendingMessage): Promis
     : "The message was already ready.";
 }
 
+interface ButtonsProps {
+  queue: string;
+  row: PendingMessage;
+  whole: PendingMessage | undefined;
+}
+
+function PendingButtons({ queue, row, whole }: ButtonsProps): VNode {
+  const { broker } = useInspection();
+  const { messageId, messageTypeName, conversationHandle: conversation } = row;
+  const canReturn = useCanReturn(row);
+  const cancelling = effectOfCancel(row);
+  return (
+    <>
+      {canReturn && canRetry(row) && (
+        <ActionButton
+          key="retry"
+          label="Retry now"
+          question="Retry this message now?"
+          run={() => retry(broker, queue, row)}
+          consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`}
+        />
+      )}
+      {canReturn && row.state === "failed" && (
+        <EditButton key="edit" queue={queue} messageId={messageId} messageTypeName={messageTypeName} whole={whole} />
+      )}
+      {cancelling !== undefined && (
+        <ActionButton
+          key="cancel"
+          label="Cancel message"
+          question="Cancel this message?"
+          isDestructive
+          run={() => cancel(broker, queue, row)}
+          consequence={cancelling}
+        />
+      )}
+      {conversation !== null && (
+        <GoButton key="timeline" view="Conversations" timeline={{ conversation }} selected={messageId}>
+          Show timeline
+        </GoButton>
+      )}
+      {row.blockedBy !== null && (
+        <BlockerButton key={row.blockedBy} queue={queue} ownKey={row.key} blockedBy={row.blockedBy} />
+      )}
+    </>
+  );
+}
+
 export function Pending(): VNode {
-  const { broker, monitor, queues, place } = useInspection();
+  const { broker, monitor, queues } = useInspection();
   const [queue, queueSelect] = useQueueChoice(({ ready }) => ready);
-  const [key, setKey] = useState(place.exactKey ?? "");
-  const [state, setState] = useState<PendingMessage["state"] | "">(place.state ?? "");
+  const [key, keyField] = useField("exactKey", "Exact key");
+  const [state, stateSelect] = useSelect("state", "State", STATE_CHOICES);
   const filter: PendingFilter = { ...(key !== "" && { key }), ...(state !== "" && { state }) };
   const source = useMemo<LiveSource<PendingMessage>>(
     () => ({
@@ -106,51 +166,31 @@ export function Pending(): VNode {
     [queue, key, state],
   );
 
-  const actions = (row: PendingMessage, whole: PendingMessage | undefined): VNode => (
-    <>
-      {canRetry(row) && (
-        <ActionButton
-          key="retry"
-          label="Retry now"
-          question="Retry this message now?"
-          run={() => retry(broker, queue, row)}
-          consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`}
-        />
-      )}
-      {row.state === "failed" && <EditButton key="edit" queue={queue} messageId={row.messageId} whole={whole} />}
-      <ActionButton
-        key="cancel"
-        label="Cancel message"
-        question="Cancel this message?"
-        isDestructive
-        run={() => cancel(broker, queue, row)}
-        consequence={`It is deleted, unless it belongs to a dialog. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`}
-      />
-      {row.blockedBy !== null && (
-        <BlockerButton key={row.blockedBy} queue={queue} ownKey={row.key} blockedBy={row.blockedBy} />
-      )}
-    </>
-  );
-
   // `hook` leaves delayed messages. One that falls due meanwhile is in the queue, so that is changed last.
   async function cancelAll(rows: PendingMessage[]): Promise<string> {
     const delayed = rows.filter((row) => row.state === "delayed");
     const early = await Promise.all(delayed.map((row) => broker.delayed.cancel(row.messageId)));
     const count =
       early.filter(Boolean).length + (await monitor.hook.changePending(queue, filter, idsOf(rows), "cancel"));
-    return outcomeOf("Cancelled", count, rows.length, "The rest belong to a dialog, or had changed meanwhile.");
+    return outcomeOf("Cancelled", count, rows.length, CHANGED);
   }
   const bulkRetry: Bulk<PendingMessage> = {
     verb: "Retry",
     applies: (row) => canRetry(row) || row.reason?.kind === "paused" || row.reason?.kind === "outage",
     consequence: `Those are the ones that have failed or wait for a retry. They become ready. ${ENDS_BACKOFF}`,
-    run: async (rows) =>
-      `Made ${counted(await monitor.hook.changePending(queue, filter, idsOf(rows), "retry"), "message")} ready.`,
+    narrow: (rows) => returnable(monitor.hook, rows),
+    async run(rows): Promise<string> {
+      const count = await monitor.hook.changePending(queue, filter, idsOf(rows), "retry");
+      // One that only waits for its server is not counted, but its pause has ended.
+      const wanted = rows.filter(canRetry).length;
+      return wanted + count === 0 ? "Ended the queue’s pauses." : outcomeOf("Retried", count, wanted, CHANGED);
+    },
   };
   const bulkCancel: Bulk<PendingMessage> = {
     verb: "Cancel",
     isDestructive: true,
-    consequence: `They are deleted, except those of dialogs. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`,
+    applies: isEnqueued,
+    consequence: `They are deleted. Messages of dialogs are not among them. ${CANCELS}`,
     run: cancelAll,
   };
 
@@ -162,18 +202,15 @@ export function Pending(): VNode {
       noun="pending message"
       source={source}
       columns={COLUMNS}
-      actions={hasRuns ? (row) => <RunLink saga={queue} id={row.key} /> : actions}
+      actions={(row, whole) =>
+        hasRuns ? <RunLink saga={queue} id={row.key} /> : <PendingButtons queue={queue} row={row} whole={whole} />
+      }
       bulk={hasRuns ? [bulkRetry] : [bulkRetry, bulkCancel]}
       empty={`“${queue}” has no pending messages${chosen}.`}
     >
-      <KeyField value={key} onChange={setKey} />
+      {keyField}
       {queueSelect}
-      <Select
-        label="State"
-        value={state}
-        options={STATE_CHOICES}
-        onChange={(value) => setState(value as typeof state)}
-      />
+      {stateSelect}
     </Table>
   );
 }

@@ -7,7 +7,7 @@ import type { Column } from "../grid.js";
 import type { Queue as Figures } from "../monitor.js";
 import { Table, type LiveSource } from "../table.js";
 
-/** `failed` counts its messages that are in the error queue. */
+/** `failed` counts its messages that are on hold or in the error queue. */
 type Queue = Figures & { failed: number };
 
 /** Consecutive rollbacks that switch a queue off. */

@@ -1,8 +1,8 @@
 import type { VNode } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import { isBrokerError, type Run, type RunState } from "../../index.js";
 import { type Place, type RunName, useInspection } from "../context.js";
-import { Badge, GoButton, KeyField, Select } from "../controls.js";
+import { Badge, GoButton, named, useField, useSelect } from "../controls.js";
 import { age, clipped } from "../format.js";
 import type { Column } from "../grid.js";
 import type { Monitor } from "../monitor.js";
@@ -14,10 +14,7 @@ type Row = RunName &
   Pick<Run, "state" | "step" | "input" | "startedAt" | "retryAt" | "deadline" | "endedAt"> &
   ({ waitsFor: string } | { outcome: string });
 
-const STATE_CHOICES = [
-  ["", "Any state"] as const,
-  ...Object.entries(RUN_STATES).map(([state, [name]]) => [state, name] as const),
-];
+const STATE_CHOICES = Object.entries(RUN_STATES).map(([state, [name]]) => [state as RunState, name] as const);
 
 const placeOf = ({ saga, id }: RunName): Place => ({ view: "Sagas", run: { saga, id } });
 
@@ -64,13 +61,13 @@ async function* withId(monitor: Monitor, sagas: string[], id: string, state?: Ru
 }
 
 export function Sagas(): VNode {
-  const { monitor, queues, place, go } = useInspection();
-  const [chosen, setSaga] = useState(place.queue);
-  const [state, setState] = useState<RunState>();
-  const [id, setId] = useState("");
-  const all = queues.filter(({ isSaga }) => isSaga).map(({ name }) => name);
-  const saga = all.find((name) => name === chosen);
-  const sagas = saga === undefined ? all : [saga];
+  const { monitor, queues, go } = useInspection();
+  const all = queues.filter(({ isSaga }) => isSaga);
+  const [saga, sagaSelect] = useSelect("queue", "Saga", [["", "All sagas"], ...named(all)]);
+  const [chosen, stateSelect] = useSelect<RunState | "">("state", "State", [["", "Any state"], ...STATE_CHOICES]);
+  const [id, idField] = useField("exactKey", "Exact id");
+  const state = chosen === "" ? undefined : chosen;
+  const sagas = saga === "" ? all.map(({ name }) => name) : [saga];
   const source = useMemo<LiveSource<Row>>(() => {
     const live: LiveSource<Row> = {
       async *rows(): AsyncGenerator<Row> {
@@ -106,19 +103,9 @@ export function Sagas(): VNode {
       searched="ids, waits and the start of each input"
       empty={`There are no ${state !== undefined || id !== "" ? "such " : ""}runs.`}
     >
-      <KeyField label="Exact id" value={id} onChange={setId} />
-      <Select
-        label="Saga"
-        value={saga ?? ""}
-        options={[["", "All sagas"], ...all.map((name) => [name, name] as const)]}
-        onChange={setSaga}
-      />
-      <Select
-        label="State"
-        value={state ?? ""}
-        options={STATE_CHOICES}
-        onChange={(value) => setState(value === "" ? undefined : (value as RunState))}
-      />
+      {idField}
+      {sagaSelect}
+      {stateSelect}
     </Table>
   );
 }

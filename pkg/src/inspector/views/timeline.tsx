@@ -1,10 +1,9 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { type Subject, useInspection } from "../context.js";
-import { ActionButton, Badge, GoButton, OrderSelect } from "../controls.js";
+import { ActionButton, Badge, GoButton, useOrder } from "../controls.js";
 import { servicesOf } from "../conversations.js";
 import { CopyButton, Text } from "../details.js";
-import { EditButton } from "../edit.js";
 import { EndButtons } from "../end.js";
 import { clockTime, quoted, shortId } from "../format.js";
 import type { Column } from "../grid.js";
@@ -22,7 +21,14 @@ import { RunTimeline } from "./run.js";
 
 const STATE_LENGTH = 20_000;
 
-function summary({ lastError, retryAt }: Step, preview: string): VNode | string {
+function summary({ lastError, retryAt, whyDropped }: Step, preview: string): VNode | string {
+  if (whyDropped !== undefined)
+    return (
+      <>
+        {preview}
+        <div class="cause">{whyDropped}</div>
+      </>
+    );
   if (!lastError) return preview;
   return <span class="cause">{retryAt ? `Retry at ${clockTime(retryAt)}: ${lastError}` : lastError}</span>;
 }
@@ -91,7 +97,7 @@ function titleOf(subject: Subject, outline: Outline | undefined, services: strin
 
 export function Timeline({ subject }: { subject: Subject }): VNode {
   const { monitor, queues, back } = useInspection();
-  const [reverse, setReverse] = useState(false);
+  const [reverse, orderSelect] = useOrder();
   const [source, outline] = useTimeline(subject, reverse);
   const services = outline === undefined ? [] : servicesIn(outline);
   const groups = outline?.groups ?? [];
@@ -163,7 +169,7 @@ export function Timeline({ subject }: { subject: Subject }): VNode {
             : "No message is stored."
         }
       >
-        <OrderSelect isReversed={reverse} onChange={setReverse} />
+        {orderSelect}
         {!isGroup && outline?.conversations.map((open) => <EndButtons key={open.handles[0]} conversation={open} />)}
       </Table>
     </>
@@ -182,13 +188,11 @@ function StepButtons({ step, whole, isInGroup, outline }: StepProps): VNode {
   const { status, queue, messageId } = step;
   const isFailed = status === "Failed" || status === "On hold";
   const failure = outline?.failures.all.find((each) => isFailed && each.messageId === messageId);
-  const sides = outline?.conversations.flatMap(({ sides }) => sides) ?? [];
-  const canReturn = sides.some(({ endpoint }) => endpoint.conversationHandle === failure?.failedAt);
-  const waits = (status === "On hold" || status === "Retrying") && queue !== undefined && messageId !== undefined;
+  const waits = status === "Retrying" || (status === "On hold" && failure === undefined);
   return (
     <>
-      {failure && <FailedButtons row={failure} whole={whole} canReturn={canReturn} />}
-      {waits && (
+      {failure && <FailedButtons row={failure} whole={whole} />}
+      {waits && queue !== undefined && messageId !== undefined && (
         <ActionButton
           label="Retry now"
           question="Retry this message now?"
@@ -200,7 +204,6 @@ function StepButtons({ step, whole, isInGroup, outline }: StepProps): VNode {
           }
         />
       )}
-      {waits && status === "On hold" && <EditButton queue={queue} messageId={messageId} whole={whole} />}
       {failure && (
         <GoButton view="Errors" search={failure.messageId} selected={failure.conversationHandle + failure.messageId}>
           Show in Errors
