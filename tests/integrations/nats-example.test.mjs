@@ -11,6 +11,7 @@ import { permissions } from "../../examples/nats/server/permissions.js";
 import { WEBSOCKET_ERRORS } from "../js/support/nats.mjs";
 import { MARKUP, press, shows, showsMarkupAsText } from "../js/support/on-page.mjs";
 import { open } from "../packaging/support/browser.mjs";
+import { clickDuring, doubleClick } from "../packaging/support/user.mjs";
 import { project, run, start } from "./support/project.mjs";
 
 /** @import { TestContext } from "node:test" */
@@ -83,7 +84,7 @@ async function device(t, url, before) {
       page.waitForResponse((response) => response.url().includes("/api/credentials/") && response.ok(), LIMIT),
     markReady: () => press(page, "li button"),
     async order(dishes) {
-      await page.waitForSelector("form button:enabled");
+      await page.waitForSelector("form:has(input:read-write) button:enabled");
       await page.type("#dishes", `${dishes}\n`);
     },
   };
@@ -121,6 +122,36 @@ test("a basket goes from the device over the server to the kitchen, which answer
     await orders();
     page.check();
   }
+});
+
+test("a click counts while orders arrive, a double click acts once, and a blank order is refused", LIMIT, async (t) => {
+  const { url } = await startExample(t, { PORT: 0, DATA: await newData() });
+  const kitchen = await device(t, `${url}kitchen.html`);
+  const customer = await device(t, url);
+  await customer.order("soup");
+  await kitchen.orders("kitchen");
+  await clickDuring(kitchen.page, "li button", async () => {
+    await customer.order("tea");
+    await kitchen.orders("kitchen", "kitchen");
+  });
+  await kitchen.orders("ready", "kitchen");
+  await kitchen.page.keyboard.press("Tab");
+  await kitchen.page.keyboard.press("Enter");
+  await customer.orders("ready", "ready");
+
+  await doubleClick(customer.page, "section button", () => customer.orders("ready"));
+  await customer.page.type("#dishes", "cake");
+  await doubleClick(customer.page, "form button", () => customer.orders("kitchen", "ready"));
+  assert.ok(await customer.page.$("form button:focus"));
+  await clickDuring(customer.page, "section button", async () => {
+    await kitchen.markReady();
+    await customer.orders("ready", "ready");
+  });
+  await customer.orders("ready");
+
+  await customer.order(" , ");
+  assert.ok(await customer.page.$("#dishes:invalid"));
+  for (const { page } of [customer, kitchen]) page.check();
 });
 
 test("the pages replace their route after a closed connection, and a restart keeps the streams", LIMIT, async (t) => {

@@ -1,7 +1,18 @@
 import { openBroker, SystemMessage, type Transport, watch } from "pocket-broker";
 import { stayConnected } from "./connect";
 import { type Basket, basketsOf, contracts, messageTypes, type Order } from "./ordering";
-import { basketSection, button, find, label, orderItem, showConnection, showProblem, signIn } from "./page";
+import {
+  attempt,
+  basketSection,
+  button,
+  find,
+  label,
+  orderItem,
+  showBaskets,
+  showConnection,
+  showProblem,
+  signIn,
+} from "./page";
 
 const STATES = {
   device: "Only on this device",
@@ -71,13 +82,12 @@ async function main(): Promise<void> {
 
   function draw(): void {
     const { baskets = [], unacknowledged = new Set<string>() } = live.getSnapshot() ?? {};
-    const sections = baskets.map((basket) => {
+    showBaskets(baskets, (basket) => {
       const states = basket.orders.map((order) => stateOf(order, basket, unacknowledged));
       const items = basket.orders.map((order, index) => orderItem(order, states[index], label(STATES[states[index]])));
       const isOver = states.every((state) => state === "ready" || state === "failed");
-      return basketSection(basket, items, ...(isOver ? [button("Clear", () => clear(basket))] : []));
+      return basketSection(basket, items, isOver ? button("Clear", () => clear(basket)) : undefined);
     });
-    find("#baskets").replaceChildren(...sections);
   }
   live.subscribe(draw);
   // Another tab may be the one that transmits.
@@ -85,19 +95,19 @@ async function main(): Promise<void> {
 
   const form = find<HTMLFormElement>("form");
   const input = find<HTMLInputElement>("input");
-  const submit = find<HTMLButtonElement>("form button");
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
+    if (input.readOnly) return;
     const dishes = input.value
       .split(",")
       .map((dish) => dish.trim())
       .filter(Boolean);
-    if (dishes.length === 0) return;
-    submit.disabled = true;
-    await sendBasket(dishes).then(() => form.reset(), showProblem);
-    submit.disabled = false;
+    // Disabling the button would take its focus.
+    input.readOnly = true;
+    await attempt(() => sendBasket(dishes).then(() => form.reset()));
+    input.readOnly = false;
   });
-  submit.disabled = false;
+  find<HTMLButtonElement>("form button").disabled = false;
 
   await stayConnected(broker, {
     token: account,

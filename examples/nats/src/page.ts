@@ -1,4 +1,6 @@
 // The parts that both pages show.
+import { html, render, type TemplateResult } from "lit-html";
+import { repeat } from "lit-html/directives/repeat.js";
 import type { ConnectionState } from "./connect";
 import type { Basket, Order } from "./ordering";
 
@@ -10,13 +12,6 @@ const CONNECTION: Record<ConnectionState, string> = {
 };
 
 export const find = <T extends HTMLElement>(selector: string): T => document.querySelector(selector) as T;
-
-/** A string among the children becomes text, never markup. */
-function element(tag: string, ...children: (Node | string)[]): HTMLElement {
-  const made = document.createElement(tag);
-  made.append(...children);
-  return made;
-}
 
 /** The demo sign-in: the account that the address names, or else the page's first. */
 export function signIn(): string {
@@ -35,22 +30,36 @@ export function showConnection(state: ConnectionState, reason?: string): void {
   find("#connection").textContent = CONNECTION[state] + (reason ? ` (${reason})` : "");
 }
 
-export function button(text: string, action: () => Promise<unknown>): HTMLElement {
-  const made = element("button", text);
-  made.addEventListener("click", () => action().catch(showProblem));
-  return made;
+/** The second click of a double click would repeat the action, or hit what the first has moved under the pointer. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+addEventListener("click", ignoreSecondClick, { capture: true });
+
+/** Runs what the user asked for, and shows why if it fails. */
+export function attempt(action: () => Promise<unknown>): Promise<unknown> {
+  find("#problem").textContent = "";
+  return action().catch(showProblem);
 }
 
-export const label = (text: string): HTMLElement => Object.assign(element("span", text), { className: "state" });
+export const button = (text: string, action: () => Promise<unknown>): TemplateResult =>
+  html`<button @click=${() => attempt(action)}>${text}</button>`;
 
-export function orderItem({ body }: Order, state: string, detail: HTMLElement): HTMLElement {
-  const item = element("li", element("span", body.dish), detail);
-  item.dataset.state = state;
-  return item;
-}
+export const label = (text: string): TemplateResult => html`<span class="state">${text}</span>`;
 
-export function basketSection({ messages }: Basket, items: HTMLElement[], ...actions: HTMLElement[]): HTMLElement {
+export const orderItem = ({ body }: Order, state: string, detail: TemplateResult): TemplateResult =>
+  html`<li data-state=${state}><span>${body.dish}</span>${detail}</li>`;
+
+export function basketSection({ messages }: Basket, items: TemplateResult[], action?: TemplateResult): TemplateResult {
   // The first digits of an id are its time, so the last ones tell baskets apart.
-  const title = element("h3", `Basket ${messages[0].conversationId.slice(-4)}`);
-  return element("section", element("header", title, ...actions), element("ul", ...items));
+  const name = messages[0].conversationId.slice(-4);
+  return html`<section><header><h3>Basket ${name}</h3>${action}</header><ul>${items}</ul></section>`;
+}
+
+/** Each basket keeps its elements, so that a click or the focus on a button survives an update. */
+export function showBaskets(baskets: Basket[], sectionOf: (basket: Basket) => TemplateResult): void {
+  const sections = repeat(baskets, ({ handle }) => handle, sectionOf);
+  render(sections, find("#baskets"));
 }
