@@ -5,69 +5,31 @@ import { readFile, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
-import { proxyTo } from "../js/fixtures/tcp-proxy.mjs";
-import { openPage } from "../js/support/browsers.mjs";
 import { ROOT } from "../js/support/paths.mjs";
 import { STORES } from "../js/support/stores.mjs";
-import { open, openOn } from "../packaging/support/browser.mjs";
-import { newDatabase } from "./support/inspections-database.mjs";
+import { openOn } from "../packaging/support/browser.mjs";
+import { doubleClick } from "../packaging/support/user.mjs";
+import {
+  all,
+  begin,
+  folder,
+  IN_DOUBT,
+  OFFLINE,
+  SENT,
+  SIGNED_OUT,
+  scripts,
+  UNREACHABLE,
+  WRONG_FORMAT,
+} from "./support/inspections-app.mjs";
 import { add, addPhoto, click, holdAnswer, itemOf, shows, signIn } from "./support/inspections-page.mjs";
-import { project, run, start } from "./support/project.mjs";
+import { run } from "./support/project.mjs";
 
 /** @typedef {import("./support/inspections-page.mjs").Page} Page */
 
-const folder = await project("../../examples/inspections");
-const { scripts } = JSON.parse(await readFile(join(ROOT, "examples/inspections/package.json"), "utf8"));
 const AXE = await readFile(createRequire(join(ROOT, "tests/js/")).resolve("axe-core/axe.min.js"), "utf8");
 
-/** Requests fail on purpose. The app does not listen to `message-failed`, so a refusal is logged. */
-const allow = ["/api/", "/icon.svg", "/manifest.webmanifest", /UnrecoverableError: The server answered (400|404|415)/];
-
-const SENT = "Sent.";
-const OFFLINE = "Waiting. Will be sent when you are online.";
-const SIGNED_OUT = "Waiting. Will be sent when you sign in.";
-const UNREACHABLE = "Waiting. The last attempt did not get through. Will try again.";
-const IN_DOUBT = "Refused. An earlier attempt may have been saved. Discard does not delete it from the server.";
-const WRONG_FORMAT = "Refused. Only JPEG and PNG photos are accepted.";
-
-/** @type {(state: string, ...texts: string[]) => string[]} */
-const all = (state, ...texts) => texts.map((text) => `${text}: ${state}`);
 /** @type {(bytes: Buffer) => string} */
 const digest = (bytes) => createHash("sha256").update(bytes).digest("hex");
-
-/**
- * Starts the example with an empty database behind a network that can be cut, and signs in.
- * @param {import("node:test").TestContext} t
- * @param {typeof open} [opening]
- */
-async function begin(t, opening = open) {
-  const database = newDatabase(folder);
-  const server = await start(t, folder, `env PORT=0 PYTHON=python ${database.env} ${scripts.start}`);
-  const network = await proxyTo(server.url);
-  t.after(network.close);
-  const page = await opening(t, network.url, {
-    allow,
-    before: (loading) => loading.setViewport({ width: 390, height: 844 }),
-  });
-  page.on("dialog", (dialog) => dialog.accept());
-  // From here on the engine comes from the precache, so a cut cannot break its first load.
-  await page.waitForFunction(() => navigator.serviceWorker.controller, { polling: 20 });
-  await signIn(page, "inspector");
-  await page.waitForSelector("#work", { visible: true });
-  return {
-    ...database,
-    page,
-    network,
-    inspections: () =>
-      database.sql(
-        "select username, site from inspections_inspection i join auth_user u on u.id = user_id order by i.id",
-      ),
-    findings: () =>
-      database.sql(
-        "select site, text from inspections_finding f join inspections_inspection i on i.id = inspection_id order by f.id",
-      ),
-  };
-}
 
 /** @type {(page: Page) => Promise<void>} */
 async function assertAccessible(page) {
@@ -280,36 +242,23 @@ test("a session that stays expired for hours fails nothing, and sign-in ends the
   assert.deepEqual(await inspections(), [["inspector", "Depot"]]);
 });
 
-test("one user's records are never shown to or sent as another, whichever tab signs in", async (t) => {
-  const { page, inspections } = await begin(t);
-  // The cookie changes and the app is not told, as after a sign-in on another page of the site.
-  await page.evaluate(() =>
-    fetch("/api/session", {
-      method: "POST",
-      headers: { "X-CSRFToken": document.cookie.match(/csrftoken=(\w+)/)[1] },
-      body: new URLSearchParams({ username: "supervisor", password: "supervisor" }),
-    }),
-  );
+test("a double click retries one photo", async (t) => {
+  const { page } = await begin(t);
   await add(page, "Depot");
-  await shows(page, all(SIGNED_OUT, "Depot"));
-  assert.deepEqual(await inspections(), []);
-
-  const other = await openPage(page.browserContext(), page.url(), { allow });
-  await Promise.all([page.waitForNavigation(), other.waitForNavigation(), signIn(other, "supervisor")]);
-  await add(other, "Office");
-  await shows(other, all(SENT, "Office"));
-  await other.close();
-  await shows(page, all(SENT, "Office"));
-  assert.deepEqual(await inspections(), [["supervisor", "Office"]]);
-
-  await Promise.all([page.waitForNavigation(), click(page, "#sign-out")]);
-  await shows(page, []);
-  await signIn(page, "inspector");
-  await shows(page, all(SENT, "Depot"));
-  assert.deepEqual(await inspections(), [
-    ["supervisor", "Office"],
-    ["inspector", "Depot"],
-  ]);
+  await add(page, "Leak", "Depot");
+  await shows(page, all(SENT, "Depot", "Leak"));
+  await addPhoto(page, "Leak", { folder, name: "scan.webp" });
+  const refused = () => shows(page, [...all(SENT, "Depot", "Leak"), ...all(WRONG_FORMAT, "scan.webp")]);
+  await refused();
+  let attempts = 0;
+  page.on("request", (request) => {
+    if (request.url().includes("/photos")) attempts += 1;
+  });
+  const answered = page.waitForResponse((response) => response.status() === 415);
+  await doubleClick(page, "[data-state=Refused] .retry", () => answered.then(refused));
+  await add(page, "Crack", "Depot");
+  await shows(page, [...all(SENT, "Depot", "Leak"), ...all(WRONG_FORMAT, "scan.webp"), ...all(SENT, "Crack")]);
+  assert.equal(attempts, 1);
 });
 
 test("a refused finding holds up later ones, until a retry succeeds or it is discarded with its photos", async (t) => {

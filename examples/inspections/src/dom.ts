@@ -38,3 +38,10 @@ export function onSubmit(form: HTMLFormElement, action: () => Promise<void>): vo
     isBusy = false;
   });
 }
+
+/** The second click of a double click would repeat the action, or hit what the first has moved under the pointer. */
+export function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
+}

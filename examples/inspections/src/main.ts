@@ -1,5 +1,5 @@
 import { registerSW } from "virtual:pwa-register";
-import { attempt, find, onSubmit, setText } from "./dom";
+import { attempt, find, ignoreSecondClick, onSubmit, setText } from "./dom";
 import { currentSession, onSessionChange, signIn, signOut } from "./session";
 import { openWorkspace } from "./workspace";
 
@@ -11,6 +11,7 @@ function showSession(): void {
   const session = currentSession();
   // A reload leaves nothing of the previous user in the page.
   if (opened !== undefined && opened !== session?.user) {
+    document.body.hidden = true;
     location.reload();
     return;
   }
@@ -25,6 +26,7 @@ function showSession(): void {
   }
 }
 
+addEventListener("click", ignoreSecondClick, { capture: true });
 onSubmit(signInForm, () => signIn(new FormData(signInForm)));
 find("#sign-out").addEventListener("click", () => attempt(signOut));
 onSessionChange(showSession);

@@ -24,6 +24,10 @@ export function onSessionChange(listener: () => void): void {
   addEventListener("storage", ({ key }) => {
     if (key === KEY || key === null) listener();
   });
+  // A page in the back/forward cache misses `storage` events.
+  addEventListener("pageshow", ({ persisted }) => {
+    if (persisted) listener();
+  });
 }
 
 export function isSignedIn(user: string): boolean {
@@ -41,23 +45,26 @@ export function csrfToken(): string {
   return document.cookie.match(/(?:^|; )csrftoken=([^;]*)/)?.[1] ?? "";
 }
 
-async function call(method: string, body?: FormData): Promise<Response> {
+async function call(method: string, success: number, body?: FormData): Promise<Response> {
   const response = await fetch("/api/session", { method, body, headers: { "X-CSRFToken": csrfToken() } }).catch(() => {
     throw new Error("The server cannot be reached. Signing in and out needs a connection.");
   });
   if (response.status === 400) throw new Error((await response.json()).detail);
-  if (!response.ok) throw new Error(`The server answered ${response.status}. Try again.`);
+  // `response.ok` is not enough, because the login page of a Wi-Fi network answers 200 too.
+  if (response.status !== success) {
+    throw new Error(`Unexpected answer (${response.status}). Check your connection, and try again.`);
+  }
   return response;
 }
 
 export async function signIn(credentials: FormData): Promise<void> {
-  await call("GET"); // Sets the CSRF cookie.
-  const response = await call("POST", credentials);
+  await call("GET", 204); // Sets the CSRF cookie.
+  const response = await call("POST", 200, credentials);
   setSession(await response.json());
 }
 
 export async function signOut(): Promise<void> {
-  await call("GET");
-  await call("DELETE");
+  await call("GET", 204);
+  await call("DELETE", 204);
   setSession(null);
 }

@@ -8,6 +8,8 @@ ALLOWED_HOSTS = ["127.0.0.1", "localhost"]
 ROOT_URLCONF = "inspections.urls"
 INSTALLED_APPS = ["django.contrib.auth", "django.contrib.contenttypes", "django.contrib.sessions", "inspections"]
 MIDDLEWARE = [
+    # Sends `Cache-Control: no-store`. Otherwise Back shows one user's answers to the next.
+    "django.views.decorators.cache.never_cache",
     "django.middleware.security.SecurityMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
