@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { openPage } from "../js/support/browsers.mjs";
 import { open } from "./support/browser.mjs";
 import { project, run, start, VITE } from "./support/project.mjs";
+import { clickDuring, doubleClick, textAfterBack } from "./support/user.mjs";
 
 /** @typedef {Awaited<ReturnType<typeof open>>} Page */
 /** @typedef {import("node:test").TestContext} TestContext */
@@ -387,6 +388,29 @@ test("sign-out warns about unsent changes, which the next account neither sees n
   await signIn(page, "Home");
   await shows(page, "Synced: private!");
   assert.deepEqual([await texts("Home"), await texts("Work")], [["private!"], ["agenda"]]);
+});
+
+test("Back shows nothing of an account that has signed out meanwhile", async (t) => {
+  const { page } = await begin(t);
+  await addNote(page, "private");
+  await shows(page, "Synced: private");
+  const text = await textAfterBack(page, "/?later", () => page.evaluate('localStorage["notes account"] = "Work"'));
+  assert.doesNotMatch(text, /private/);
+  await page.waitForSelector("#account::-p-text(Work)");
+});
+
+test("a double click adds one note, and a click counts while the server's list changes", async (t) => {
+  const { page, texts } = await begin(t);
+  await doubleClick(page, "#new-note", () => page.waitForSelector("textarea:focus"));
+  await page.keyboard.type("a");
+  await shows(page, "Synced: a");
+  await page.waitForSelector("#server-notes .text::-p-text(a)");
+  await clickDuring(page, "#server-notes button", async () => {
+    await type(page, "b");
+    await page.waitForSelector("#server-notes .text::-p-text(ab)");
+  });
+  await page.waitForSelector("#server-notes ::-p-text(Added on another device)");
+  assert.deepEqual(await texts(), ["ab\nAdded on another device."]);
 });
 
 test("after crashes in the middle of saving and sending, the app and the server agree, and no edit is applied twice", async (t) => {

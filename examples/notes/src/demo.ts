@@ -1,11 +1,12 @@
 // Controls that a real app would not have: a simulated outage, and a view of the server.
 import type { ServerNote } from "./database";
-import { find, instantiate } from "./dom";
+import { find, instantiate, setText } from "./dom";
 import { fetchAs } from "./session";
 
 const offline = find<HTMLInputElement>("#offline");
 const list = find("#server-notes");
 const status = find("#server-status");
+const items = new Map<string, HTMLElement>();
 let latestLoad = 0;
 
 function showConnection(): void {
@@ -25,15 +26,14 @@ export function demoFetch(account: string): typeof fetch {
 }
 
 /** Lists an account's notes as the server has them. It stands for another device, so it ignores "Work offline". */
-export async function showServer(account: string, change?: ServerNote): Promise<void> {
+export async function showServer(account: string, changeId?: string): Promise<void> {
   const load = ++latestLoad;
   try {
-    if (change) await fetchAs(account, `/api/notes/${change.id}/change-elsewhere`, { method: "POST" });
+    if (changeId) await fetchAs(account, `/api/notes/${changeId}/change-elsewhere`, { method: "POST" });
     const notes: ServerNote[] = await (await fetchAs(account, "/api/notes")).json();
     if (load !== latestLoad) return;
-    list.replaceChildren(...notes.reverse().map((note) => itemOf(account, note)));
+    showNotes(account, notes);
     status.textContent = notes.length === 0 ? "The server has no notes for this account." : "";
-    if (change) list.querySelector<HTMLElement>(`[data-id="${CSS.escape(change.id)}"] button`)?.focus();
   } catch {
     if (load === latestLoad) status.textContent = "The server cannot be reached.";
   }
@@ -42,15 +42,29 @@ export async function showServer(account: string, change?: ServerNote): Promise<
 export function clearServer(): void {
   latestLoad += 1;
   list.replaceChildren();
+  items.clear();
   status.textContent = "";
 }
 
-function itemOf(account: string, note: ServerNote): HTMLElement {
+/** Updates the items in place, so that a click or the focus on a button survives. */
+function showNotes(account: string, notes: ServerNote[]): void {
+  for (const [id, item] of items) {
+    if (notes.some((note) => note.id === id)) continue;
+    item.remove();
+    items.delete(id);
+  }
+  for (const { id, version, text } of notes) {
+    const item = items.get(id) ?? addItem(account, id);
+    setText(find(".name", item), `Note ${id}, version ${version}`);
+    setText(find(".text", item), text);
+  }
+}
+
+function addItem(account: string, id: string): HTMLElement {
   const item = instantiate("#server-note");
-  item.dataset.id = note.id;
-  find(".name", item).textContent = `Note ${note.id}, version ${note.version}`;
-  find(".text", item).textContent = note.text;
-  find("button", item).ariaLabel = `Change on another device: note ${note.id}`;
-  find("button", item).addEventListener("click", () => showServer(account, note));
+  find("button", item).ariaLabel = `Change on another device: note ${id}`;
+  find("button", item).addEventListener("click", () => showServer(account, id));
+  list.prepend(item);
+  items.set(id, item);
   return item;
 }

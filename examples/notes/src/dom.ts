@@ -14,3 +14,10 @@ export function instantiate(selector: string): HTMLElement {
 export function setText(element: HTMLElement, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
+
+/** The second click of a double click would repeat the action, or hit what the first has moved under the pointer. */
+export function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
+}

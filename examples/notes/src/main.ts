@@ -2,7 +2,7 @@ import { liveQuery } from "dexie";
 import { Card } from "./card";
 import { type Note, NotesDatabase } from "./database";
 import { clearServer, demoFetch, showServer } from "./demo";
-import { find } from "./dom";
+import { find, ignoreSecondClick } from "./dom";
 import { currentAccount, setAccount } from "./session";
 import { type Sync, save, startSync } from "./sync";
 
@@ -127,8 +127,13 @@ for (const button of document.querySelectorAll<HTMLButtonElement>("#signed-out b
 }
 find("#stay").addEventListener("click", () => warning.close());
 find("#sign-out-anyway").addEventListener("click", () => switchTo(null));
-// Another tab has signed in or out.
-addEventListener("storage", () => {
-  if ((currentAccount() ?? "") !== find("#account").textContent) showCurrentAccount();
-});
+addEventListener("click", ignoreSecondClick, { capture: true });
+// The second press on New note would take the focus from the new note.
+find("#new-note").addEventListener("mousedown", ignoreSecondClick);
+// Another tab has signed in or out. A page in the back/forward cache misses `storage` events.
+for (const type of ["storage", "pageshow"]) {
+  addEventListener(type, () => {
+    if ((currentAccount() ?? "") !== find("#account").textContent) showCurrentAccount();
+  });
+}
 showCurrentAccount();
