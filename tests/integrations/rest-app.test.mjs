@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { press } from "../js/support/on-page.mjs";
+import { clickDuring, doubleClick, textAfterBack } from "../packaging/support/user.mjs";
 import { DOWN, LOSES_ANSWERS, scenario, UP } from "./support/rest-app.mjs";
 
 const WRITES_ONLY = ({ method }, forward) => method !== "GET" && forward();
@@ -249,6 +250,36 @@ scenario("the next user neither sees nor sends what the last one has left", asyn
   await tab.unsent();
   assert.deepEqual(await server.titles(), ["one", "two", "private"]);
   assert.deepEqual(await server.call("GET", "/tasks", undefined, { Authorization: "Bearer work" }), []);
+});
+
+scenario("Back shows nothing of a user who has signed out meanwhile", async (tab) => {
+  const text = await textAfterBack(tab.page, "/?later", () => tab.page.evaluate('localStorage.user = "work"'));
+  assert.doesNotMatch(text, /two/);
+  await tab.page.waitForSelector("header ::-p-text(Sign out work)");
+});
+
+scenario("a double click deletes one task", async (tab, server) => {
+  await doubleClick(tab.page, "li button:last-child", () => tab.lists("two"));
+  await tab.add("new");
+  await tab.reconnect();
+  assert.deepEqual(await server.titles(), ["two", "new"]);
+});
+
+scenario("a row keeps its place and the focus while it is saved and gets its id", async (tab, server) => {
+  await tab.add("new");
+  await clickDuring(tab.page, "li:nth-child(3) input", () => tab.reconnect());
+  await tab.page.waitForSelector("input:checked");
+  await tab.reconnect();
+  assert.deepEqual((await server.tasks())[2], { id: 3, title: "new", done: true });
+  assert.ok(await tab.page.$("input:focus"));
+});
+
+scenario("a blank title is refused, and an unchanged one is not queued", async (tab) => {
+  await tab.click("Edit");
+  await tab.submit("  ");
+  assert.ok(await tab.page.$("dialog input:invalid"));
+  await tab.save("one ");
+  await tab.unsent();
 });
 
 scenario("a record costs no more storage transactions in a backlog of 80 than in one of 8", async (tab, server, t) => {

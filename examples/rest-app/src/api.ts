@@ -13,7 +13,11 @@ panel.offline = rest.offline;
 panel.label = ({ body }) => decodeURIComponent(body.headers["local-label"] ?? "");
 document.body.prepend(panel); // or wherever your users will see it
 
-// A page belongs to one user, and another tab may sign in the next.
-addEventListener("storage", () => {
-  if (user() !== rest.owner) location.reload();
-});
+// A page belongs to one user. Another tab may sign in the next, and Back may restore the last one's page.
+for (const type of ["storage", "pageshow"]) {
+  addEventListener(type, () => {
+    if (user() === rest.owner) return;
+    document.body.style.display = "none";
+    location.reload();
+  });
+}

@@ -27,11 +27,19 @@ export function Editor({ change, current, onClose }: Props): ReactNode {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          mutate({ ...change, task, fields: { ...change.fields, title } });
+          if (!change.corrects && title.trim() === task?.title) onClose();
+          else mutate({ ...change, task, fields: { ...change.fields, title: title.trim() } });
         }}
       >
         <label>
-          Title <input required readOnly={isPending} value={title} onChange={({ target }) => setTitle(target.value)} />
+          Title{" "}
+          <input
+            required
+            pattern=".*\S.*"
+            readOnly={isPending}
+            value={title}
+            onChange={({ target }) => setTitle(target.value)}
+          />
         </label>
         {task && <p>This replaces “{task.title}”.</p>}
         {error && <p role="alert">{error.message}</p>}

@@ -2,7 +2,16 @@ import { useMutation } from "@tanstack/react-query";
 import { type ReactNode, useState, useSyncExternalStore } from "react";
 import { rest } from "./api";
 import { Editor } from "./editor";
+import type { Id } from "./rest";
 import { type Change, type Fields, findTask, isRefused, save, type Task, useTasks } from "./tasks";
+
+const temporaryIds = new Set<Id>();
+
+/** A task keeps its temporary id as its key. With a new key, React would replace the row and lose a click on it. */
+function keyOf({ id }: Task): Id {
+  if (String(id).startsWith("pending-")) temporaryIds.add(id);
+  return [...temporaryIds].find((temporary) => rest.serverId(temporary) === id) ?? id;
+}
 
 export function List(): ReactNode {
   const { tasks, isLoaded, error } = useTasks();
@@ -11,11 +20,13 @@ export function List(): ReactNode {
   const edited = change?.task ?? change?.corrects;
   return (
     <>
-      {error && <p role="status">The list could not be refreshed.</p>}
-      {!error && !isLoaded && <p role="status">The list has not loaded yet.</p>}
+      <p role="status">
+        {error && "The list could not be refreshed."}
+        {!error && !isLoaded && "The list has not loaded yet."}
+      </p>
       <ul>
         {tasks.map((task) => (
-          <Row key={task.id} task={task} onEdit={() => setChange({ task })} />
+          <Row key={keyOf(task)} task={task} onEdit={() => setChange({ task })} />
         ))}
       </ul>
       <button type="button" onClick={() => setChange({})}>
@@ -40,27 +51,29 @@ export function List(): ReactNode {
 
 function Row({ task, onEdit }: { task: Task; onEdit(): void }): ReactNode {
   const { mutate, error, isPending, reset } = useMutation({ mutationFn: save });
+  // `disabled` would take the focus from the control.
+  const unlessPending = (action: () => void) => (isPending ? () => {} : action);
   return (
     <li>
-      <fieldset disabled={isPending}>
+      <fieldset aria-disabled={isPending}>
         <label>
           <input
             type="checkbox"
             checked={task.done ?? false}
-            onChange={() => mutate({ task, fields: { done: !task.done } })}
+            onChange={unlessPending(() => mutate({ task, fields: { done: !task.done } }))}
           />
           {task.title}
         </label>
         <button
           type="button"
-          onClick={() => {
+          onClick={unlessPending(() => {
             reset();
             onEdit();
-          }}
+          })}
         >
           Edit
         </button>
-        <button type="button" onClick={() => mutate({ task })}>
+        <button type="button" onClick={unlessPending(() => mutate({ task }))}>
           Delete
         </button>
       </fieldset>

@@ -16,6 +16,14 @@ async function signOut(): Promise<void> {
   location.reload();
 }
 
+/** The second click of a double click would repeat the action, or hit what the first has moved under the pointer. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+addEventListener("click", ignoreSecondClick, { capture: true });
+
 createRoot(document.getElementsByTagName("main")[0]).render(
   <PersistQueryClientProvider client={client} persistOptions={persistOptions}>
     <header>
