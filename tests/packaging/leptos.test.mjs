@@ -9,6 +9,7 @@ import { openPage } from "../js/support/browsers.mjs";
 import { ROOT } from "../js/support/paths.mjs";
 import { host, open } from "./support/browser.mjs";
 import { packed, run, start } from "./support/project.mjs";
+import { doubleClick } from "./support/user.mjs";
 
 const APP = join(ROOT, "examples/leptos");
 const README = await readFile(join(APP, "README.md"), "utf8");
@@ -201,6 +202,21 @@ test("after a 422, an order waits for Retry or Discard, and the later ones of it
   await press(page, "Discard");
   await shows(page, {});
   assert.deepEqual(await cooked(), ["soup", "cake"]);
+});
+
+test("a double click discards one order", async (t) => {
+  const { page, link, cooked } = await openApp(t, FAILED_POSTS);
+  const refused = "Refused: The kitchen is closed.";
+  link.fault = answer(422, '{"error":"The kitchen is closed."}');
+  await order(page, "soup");
+  await page.select("select", "2");
+  await order(page, "cake");
+  await shows(page, { "Table 1: soup": refused, "Table 2: cake": refused });
+  await doubleClick(page, "button::-p-text(Discard)", () => shows(page, { "Table 2: cake": refused }));
+  link.fault = null;
+  await press(page, "Retry");
+  await shows(page, {});
+  assert.deepEqual(await cooked(), ["cake"]);
 });
 
 test("the form keeps an order that was not stored, and a double submit stores it once", async (t) => {

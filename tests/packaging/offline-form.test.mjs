@@ -8,6 +8,7 @@ import { proxyTo } from "../js/fixtures/tcp-proxy.mjs";
 import { host, open } from "./support/browser.mjs";
 import { shows, submitOffline } from "./support/offline-form.mjs";
 import { project, run, VITE } from "./support/project.mjs";
+import { doubleClick } from "./support/user.mjs";
 
 const folder = await project("../../examples/offline-form");
 const vite = `"${VITE[8]}"`;
@@ -75,4 +76,22 @@ test("a double click on a first visit at 400 kbit/s survives a dropped link and 
   await page.type("input", "spam\n");
   await alerted;
   assert.equal(await page.$eval("input", ({ value }) => value), "spam");
+});
+
+test("a blank message is refused, and a double click does not submit the form of the server's answer", async (t) => {
+  const received = [];
+  const filled = readFileSync(join(folder, "dist/index.html"), "utf8").replace("<input", '<input value="again"');
+  const handle = (request, response) => request.method === "POST" && new Response(request).text().then((body) => {
+    received.push(body);
+    response.writeHead(200, { "Content-Type": "text/html" }).end(filled.replace("<form", `<form data-count="${received.length}"`));
+  });
+  const page = await open(t, await host(t, join(folder, "dist"), { handle }));
+  await page.type("input", " ");
+  assert.ok(await page.$("input:invalid"));
+  await page.locator("input").fill("soup");
+  await doubleClick(page, "button", () => page.waitForSelector("[data-count='1']"));
+  await page.locator("form:not([inert]) input").fill("tea");
+  await page.keyboard.press("Enter");
+  await page.waitForSelector("[data-count='2']");
+  assert.deepEqual(received, ["message=soup", "message=tea"]);
 });

@@ -5,6 +5,9 @@ import "pocket-broker/unsent";
 const offline = createOfflineFetch("feedback", { match: "/api/feedback", ...forms() });
 document.querySelector("pocket-unsent")!.offline = offline;
 
+// The second click of a double click may come after the answer, and would submit the form of the server's page.
+addEventListener("click", (event) => { if (event.detail > 1) event.preventDefault(); });
+
 addEventListener("submit", async (event) => {
   const form = event.target as HTMLFormElement;
   if (form.id !== "feedback") return;
