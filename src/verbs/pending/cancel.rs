@@ -10,7 +10,7 @@ use crate::base::ids::text;
 use crate::model::delayed::run::Run;
 use crate::model::lane::ROLE;
 use crate::model::pending::delayed_lookups;
-use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, RunKey, ready_index};
+use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, RunKey, message, ready_index};
 use crate::rules::dedupe::holders;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
@@ -73,16 +73,32 @@ pub(crate) fn remove_key(work: &mut Work<'_>, scope: &Scope<'_>, key: &Rc<str>) 
     Ok(Removed { rows, delayed, left })
 }
 
-/// Removes one failing event, or one message unless it came by a dialog or the scope leaves it in flight.
-pub(super) fn row(work: &mut Work<'_>, scope: &Scope<'_>, (id, (class, number)): RowAddress) -> VerbResult<u64> {
-    if event::cancel(work, (id, (class, number)))? {
+/// Removes failing events, and messages unless they came by a dialog or the scope leaves them in flight.
+pub(super) fn rows(work: &mut Work<'_>, scope: &Scope<'_>, addresses: &[RowAddress]) -> VerbResult<u64> {
+    // A stretch of a lane costs as many requests as one row.
+    let is_next = |(id, (class, number)): &RowAddress, next: &RowAddress| {
+        *class == Class::Received && *next == (*id, (*class, number + 1))
+    };
+    let mut count = 0;
+    for_all(addresses.chunk_by(is_next), &mut |stretch| {
+        count += consecutive_rows(work, scope, stretch)?;
+        Ok(())
+    })?;
+    Ok(count)
+}
+
+fn consecutive_rows(work: &mut Work<'_>, scope: &Scope<'_>, stretch: &[RowAddress]) -> VerbResult<u64> {
+    let Some(&(id, (class, first))) = stretch.first() else { return Ok(0) };
+    let end = first + message::count(stretch.len());
+    // No message follows an EndDialog, so an event is alone in its stretch.
+    if event::cancel(work, (id, (class, first)))? {
         return Ok(1);
     }
     let lane = work.conversation(id.conversation)?.filter(|conversation| is_enqueued(conversation));
     let Some(lane) = lane else { return Ok(0) };
-    note_running(work, scope, &lane, class, number..number + 1)?;
-    let from = number.max(scope.first_removable(work, &lane, class)?);
-    remove_in_state(work, scope, &lane, class, from..number + 1)
+    note_running(work, scope, &lane, class, first..end)?;
+    let from = first.max(scope.first_removable(work, &lane, class)?);
+    remove_in_state(work, scope, &lane, class, from..end)
 }
 
 /// Cancels messages in a custom store that this database can't find by key: another one stored them, or format 1 did.

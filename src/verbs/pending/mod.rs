@@ -153,11 +153,11 @@ impl ChangePending {
             }
             Target::Key(key) if is_cancel => cancel::key(work, &scope, key)?,
             Target::Key(key) => retry::key(work, &scope, key)?,
+            Target::Rows(addresses) if is_cancel => cancel::rows(work, &scope, addresses)?,
             Target::Rows(addresses) => {
-                let change = if is_cancel { cancel::row } else { retry::row };
                 let mut count = 0;
                 for_all(addresses.iter(), &mut |address| {
-                    count += change(work, &scope, *address)?;
+                    count += retry::row(work, &scope, *address)?;
                     Ok(())
                 })?;
                 count
