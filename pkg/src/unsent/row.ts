@@ -44,7 +44,10 @@ export function drawRow(item: HTMLElement, entry: Entry, state: UnsentState | "s
     element.setAttribute("aria-label", `${text}: ${label}`);
     // `disabled` would drop the focus at each attempt.
     element.setAttribute("aria-disabled", String(row.running === true));
-    element.onclick = (): unknown => act().catch(() => notify(texts.error));
+    element.onclick = ({ detail }): void => {
+      // The second click of a double click may land on the row that has moved up.
+      if (detail < 2) act().catch(() => notify(texts.error));
+    };
   };
   if (receipt) {
     button("fix", texts.reopen, async () => openForm(offline, entry));

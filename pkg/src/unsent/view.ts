@@ -4,7 +4,7 @@ import { onNewElements } from "../forms/controls.js";
 import { type Field, fieldsOf } from "../forms/fields.js";
 import type { UnsentTexts } from "../types/unsent.js";
 import { ENGINE_ERROR, isLasting } from "../util/engine-problem.js";
-import { safely } from "../util/errors.js";
+import { type BrokerError, safely } from "../util/errors.js";
 import { FORMS } from "../util/forms-hook.js";
 import type { Entry, HookedFetch } from "../util/panel-hook.js";
 import { labelOf, withStoredReason } from "./describe.js";
@@ -39,6 +39,15 @@ export function viewIn(root: ShadowRoot): (properties: Properties) => void {
   };
 }
 
+/** Takes the place of a list that can't be read, because an empty panel would say that everything is sent. */
+function drawProblem(live: HTMLElement, error: unknown, text: string): void {
+  live.replaceChildren();
+  if (isLasting(error)) part(part(live, "section", "panel"), "p", "problem", problemOf(error, text));
+}
+
+const problemOf = ({ details, message }: BrokerError, text: string): string =>
+  `${text} ${details["advice"] ?? message}`;
+
 function follow(live: HTMLElement, offline: HookedFetch, properties: Properties, signal: AbortSignal): void {
   const texts = { ...TEXTS, ...properties.texts };
   const label = (entry: Entry): string => safely(() => properties.label?.(entry.row)) || labelOf(entry, texts.deletion);
@@ -58,7 +67,7 @@ function follow(live: HTMLElement, offline: HookedFetch, properties: Properties,
   async function redraw(): Promise<void> {
     const turn = ++latestTurn;
     const rows = offline.unsent.getSnapshot();
-    if (!rows) return live.replaceChildren();
+    if (!rows) return drawProblem(live, offline.unsent.error, texts.engine);
     const unsent = await Promise.all(rows.map(entryOf));
     if (turn !== latestTurn) return;
     knownFields = new Map(unsent.map(({ key, fields }) => [key, fields]));
@@ -74,7 +83,7 @@ function follow(live: HTMLElement, offline: HookedFetch, properties: Properties,
     const panel = part(live, "section", "panel");
     drawWarning(panel, stale, context);
     const error: unknown = Reflect.get(offline, ENGINE_ERROR);
-    part(panel, "p", "problem", isLasting(error) ? `${texts.engine} ${error.details["advice"] ?? error.message}` : "");
+    part(panel, "p", "problem", isLasting(error) ? problemOf(error, texts.engine) : "");
     drawList(panel, entries, context);
   }
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { form, layout } from "../fixtures/form-site.mjs";
 import { ELEMENT, panelSite, visible } from "../fixtures/unsent-panel.mjs";
+import { shows } from "../support/on-page.mjs";
 
 const pairs = (text) => `{ body: "${text}", headers: { "Content-Type": "application/x-www-form-urlencoded" } }`;
 
@@ -69,9 +70,23 @@ test("of 500 receipts and four requests, three rows show, with the failed one am
   assert.match(String(await site.texts("more")), /500/);
   await site.press("more");
   assert.equal((await site.texts("sent")).length, 496);
+  await site.page.evaluate(`for (const detail of [1, 2])
+    ${visible("dismiss")}[detail].dispatchEvent(new MouseEvent("click", { detail }))`);
+  await shows(async () => (await site.texts("sent")).length, 495);
   await site.press("dismiss-all");
   await site.shows("behind,behind,behind,refused");
   assert.ok(await site.page.evaluate(`${ELEMENT}.shadowRoot.activeElement === ${visible("list")}[0]`));
+});
+
+test("a list that can't be read shows the error, not an empty panel", async (t) => {
+  const site = await panelSite(t);
+  await site.queue();
+  await site.page.evaluate(async () => {
+    const { name, version } = (await indexedDB.databases()).find((database) => database.name.includes(":fetch:"));
+    indexedDB.open(name, version + 1);
+  });
+  await site.until(`${visible("problem")}[0]?.textContent.endsWith(offline.unsent.error?.message)`);
+  assert.deepEqual(await site.texts("row"), []);
 });
 
 test("an unsure row quotes the server, and opens its form", async (t) => {
