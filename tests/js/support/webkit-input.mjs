@@ -19,10 +19,13 @@ export function keyboard(perform) {
   };
 }
 
+/** The driver takes two quick clicks within 5 pixels for a double click, even in different windows. So clicks land left and right in turn. */
+let clicks = 0;
+
 export const mouse = (perform) => ({
   click: (x, y) => perform({
     type: "pointer",
     id: "mouse",
-    actions: [{ type: "pointerMove", x: Math.round(x), y: Math.round(y), duration: 0 }, { type: "pointerDown", button: 0 }, { type: "pointerUp", button: 0 }],
+    actions: [{ type: "pointerMove", x: Math.round(x) + (clicks++ % 2 ? 3 : -3), y: Math.round(y), duration: 0 }, { type: "pointerDown", button: 0 }, { type: "pointerUp", button: 0 }],
   }),
 });
