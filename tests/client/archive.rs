@@ -59,7 +59,8 @@ async fn a_failed_attempt_archives_nothing(shop: Shop) -> Result<()> {
         if message.attempts == 0 { Err("busy".into()) } else { Ok(()) }
     });
     ask(&shop, "soup").await?;
-    assert_eq!(texts(kitchen.archive().await?), ["soup", "attempt 1"]);
+    let error = r#"Error { code: 7, description: "no soup" }"#;
+    assert_eq!(texts(kitchen.archive().await?), ["soup", "attempt 1", error]);
     Ok(())
 }
 
