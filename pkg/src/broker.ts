@@ -323,7 +323,7 @@ export class PocketBroker extends Target implements Broker {
   get [FETCH](): FetchHook { return fetchHook(this.#core, this.#views); }
 
   /** For the inspector. */
-  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter); }
+  get [INSPECT](): InspectorHook { return inspectorHook(this.#core, this.#reporter, super.addEventListener.bind(this) as Broker["addEventListener"]); }
 
   /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
   #endWaits(failedIn: readonly string[]): Promise<void> {

@@ -1,6 +1,7 @@
 // What the inspector needs of a Broker beyond its public methods.
 import { type Core, openRaw, rethrowOf } from "../client/core.js";
 import { decodedState } from "../client/verbs.js";
+import type { Broker } from "../types/broker.js";
 import type { PendingFilter } from "../types/pending.js";
 import type { SagaRuns } from "../types/saga.js";
 import type { RawBroker, RawInspected, RawPendingFilter } from "../wasm/raw.js";
@@ -13,6 +14,8 @@ export const INSPECT = Symbol.for("pocket-broker.inspect");
 
 export interface InspectorHook {
   report(): Promise<Report>;
+  /** Its listeners do not count as the application's, so a failure that only they hear is still logged. */
+  addEventListener: Broker["addEventListener"];
   /** The conversation of each handle, without sides if it is gone. Null for a text that is no handle. */
   conversations(handles: string[]): Promise<(RawInspected | null)[]>;
   /** Takes no lock, so it neither waits for a handler nor holds one up. */
@@ -25,10 +28,15 @@ export interface InspectorHook {
   changeFailed(ids: string[], failedBefore: number, action: "discard" | "retry"): Promise<number>;
 }
 
-export function inspectorHook(core: Core, reporter: Reporter): InspectorHook {
+export function inspectorHook(
+  core: Core,
+  reporter: Reporter,
+  addEventListener: Broker["addEventListener"],
+): InspectorHook {
   const call = async <T>(task: (raw: RawBroker) => Promise<T>): Promise<T> =>
     task(openRaw(core)).catch(rethrowOf(core));
   return {
+    addEventListener,
     report: (): Promise<Report> => reporter.read(false),
     conversations: (handles): Promise<(RawInspected | null)[]> => call((raw) => raw.inspect(handles)),
     async groupStates(groups): Promise<PromiseSettledResult<unknown>[]> {

@@ -33,7 +33,7 @@ export class Holds {
     });
     // The monitor reads the list of queues too, and shows that error.
     this.#pacer = new Pacer(() => this.#update(notify).then(done, done), signal);
-    broker.addEventListener(
+    hook.addEventListener(
       "message-failed",
       ({ detail }) => {
         if (detail.next !== "hold") return;

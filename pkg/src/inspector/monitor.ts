@@ -86,7 +86,7 @@ export class Monitor {
       changedAt = performance.now();
       pacer.request();
     }, { signal });
-    broker.addEventListener("critical-error", ({ detail }) => { this.lastCritical = { ...detail, at: new Date() }; }, { signal });
+    this.hook.addEventListener("critical-error", ({ detail }) => { this.lastCritical = { ...detail, at: new Date() }; }, { signal });
     broker.addEventListener("close", ({ detail }) => {
       this.closed = detail.reason;
       this.stop();

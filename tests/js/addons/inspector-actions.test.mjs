@@ -334,3 +334,21 @@ onShop(
     assert.deepEqual(await bodies(page, "emails"), ["ada", "bob"]);
   },
 );
+
+onPage("a failure that only the inspector listens to is still logged", async (page) => {
+  await page.evaluate(async () => {
+    const { openBroker } = await import("/broker.js");
+    globalThis.broker = await openBroker(crypto.randomUUID(), { definitions: { queues: { jobs: {} } } });
+  });
+  const ui = await inspect(page);
+  await ui.view("Errors");
+  const logged = await page.evaluate(async () => {
+    const errors = [];
+    console.error = (_, error) => errors.push(error.message);
+    await globalThis.broker.enqueue("jobs", "soup");
+    const recoverability = { immediateRetries: 0, delayedRetries: 0 };
+    await globalThis.broker.drain("jobs", () => Promise.reject(new Error("No soup")), { recoverability });
+    return errors;
+  });
+  assert.deepEqual(logged, ["No soup"]);
+});
