@@ -72,7 +72,7 @@ function wireCounter(broker) {
     end: async (handle, id) => log(`The counter ended conversation ${id}${ended(await shop.end(broker, handle, { archive: archiveCopy() }))}.`),
     undo: async (handle, id) => {
       const { steps, ...result } = await shop.undoOrders(broker, handle, archiveCopy());
-      if (steps.length > 0) log(`The counter undid conversation ${id}, newest message first, and ended it with an error${ended(result)}.`, { steps });
+      if (steps.length > 0) log(`The counter undid the retained messages of conversation ${id}, newest first, and ended it with an error${ended(result)}.`, { steps });
       else log(`The counter had retained nothing to undo in conversation ${id}, and ended it with an error${ended(result)}.`, { kind: "note" });
     },
   });

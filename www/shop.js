@@ -11,7 +11,8 @@ import { undoing } from "./words.js";
 
 /** Opens the database and sees to it that queues, contract and services are there. */
 export async function openShop() {
-  const broker = await openBroker(DATABASE);
+  // The cook may keep a transaction open for any time, and End waits for it.
+  const broker = await openBroker(DATABASE, { lockTimeout: Infinity });
   const known = await broker.queues();
   await broker.define(definitions(!known.some((queue) => queue.name === KITCHEN.queue)));
   return broker;
