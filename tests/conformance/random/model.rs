@@ -107,7 +107,7 @@ pub(crate) struct World {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Removed {
     pub(crate) discarded: u64,
-    /// All of the side's rows, which the archive gets if it is asked for.
+    /// All of the side's rows and the Error that it sends, which the archive gets if it is asked for.
     pub(crate) rows: u64,
     /// Those that it gets in any case.
     pub(crate) dropped: u64,
@@ -240,9 +240,11 @@ impl World {
             return Err(ErrorCode::InvalidState);
         }
         let unread = [side.unread(), side.held.clone()].concat();
+        let has_peer = self.far.contains(&end.0) || self.sides.contains_key(&other(end));
+        let sends_error = ending == Ending::Error && side.state == "CO" && has_peer;
         let counts = Removed {
             discarded: (unread.len() + side.timers.len()) as u64,
-            rows: (side.rows.len() + side.held.len()) as u64,
+            rows: (side.rows.len() + side.held.len()) as u64 + u64::from(sends_error),
             dropped: if ending == Ending::Cleanup { 0 } else { Row::count_messages(&unread) },
         };
         if self.far.contains(&end.0) {
