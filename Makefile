@@ -211,7 +211,7 @@ test-integrations: build ## the tarball with real frameworks, plugins and server
 # Cargo would take the released tests for today's if they shared a folder. The example is too short a run to repay optimization.
 .PHONY: test-released
 test-released: build ## every release's saved databases, and the promised manual and examples, against today's package and crate
-	@.ci/tools npm-js npm-packaging npm-integrations python nats chromium wasm-target wasm-bindgen
+	@.ci/tools npm-js npm-packaging npm-integrations python nats chromium wasm-target wasm-pack wasm-bindgen chromium-driver
 	@$(VERSIONS)
 	CARGO_TARGET_DIR="$(abspath $(TARGET))/released-build" CARGO_PROFILE_OPTIMIZED_OPT_LEVEL=0 .ci/released $(NODE_TEST)
 
