@@ -196,7 +196,7 @@ onPage("undo walks the kept rows newest first, also after retention is switched 
   await press(page, "#counter-retention");
   await logged(page, "CounterQueue keeps no further messages");
   await press(page, '#counter-talks [data-action="undo"]');
-  await logged(page, "newest message first");
+  await until(page, isVisible, "#log > li:first-child .steps");
   assert.deepEqual(await page.$$eval("#log > li:first-child .steps li", (all) => all.map((step) => step.textContent)), [
     "Order #1: 4 × Apple tart off the bill",
     "Confirmation #0: 2 × Soup no longer expected",
@@ -306,7 +306,7 @@ onPage("320 pixels wide: nothing sticks out, and everything can be reached", asy
   await choose(page, "reject");
   await press(page, "#archive-copy");
   await press(page, '#counter-talks [data-action="undo"]');
-  await logged(page, "newest message first");
+  await until(page, isVisible, "#log > li:first-child .steps");
   await fits("with a list of steps in the log and rows in the archive");
 }, { skip: isWebKit && "its driver sizes windows, not viewports" });
 
