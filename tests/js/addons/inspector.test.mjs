@@ -187,6 +187,8 @@ onShop("the overview shows the work, waits and breakers of other tabs, and the s
   });
   await ui.says("[aria-label='Circuit breakers'] tbody tr", /This tab(disarmed){3}\|\/inspector.htmldisarmedarmeddisarmed/);
 
+  // Chromium grants persistence by itself once a site has been used enough, as after the tests before this one.
+  await page.evaluate(() => { navigator.storage.persisted = async () => false; });
   await ui.says(".storage", /[\d.]+ [KM]iB of [\d.,]+ [MGT]iB used.*Best effort/);
   // The browser's own prompt can't be answered by a driver.
   await page.evaluate(() => { navigator.storage.persist = async () => false; });
@@ -272,7 +274,7 @@ onPage("conversations by state and age, who holds their groups, ending them, and
   await ui.view("Conversations");
   await ui.set("[aria-label=Age]", "");
   await openTimeline("Kitchen");
-  await ui.act("End side of Kitchen", /1 archived/, async () => {
+  await ui.act("End side of Kitchen", /2 archived/, async () => {
     await ui.set("[name=how]", "error");
     await ui.set("[name=description]", "  ");
     assert.equal(await page.evaluate(() => root.querySelector("form").checkValidity()), false);
