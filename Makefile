@@ -43,7 +43,7 @@ WASM_PASSES := --flatten --rereloop -Oz -Oz --dealign --low-memory-unused --one-
 # Without these the engine is about 30 KiB larger after gzip. Small stack frames repeat their offsets, which compresses well, and the browser
 # shares and hoists expressions by itself. Strength reduction (LSR) and partial redundancy elimination (PRE) add locals and copies.
 # With a stack under 1 MiB, the address of a constant takes a byte less.
-LLVM_ARGS := -inline-max-stacksize=16 -disable-machine-cse -disable-machine-licm -disable-lsr -enable-pre=false -enable-load-pre=false
+LLVM_ARGS := -inline-max-stacksize=16 -disable-machine-cse -disable-machine-licm -disable-lsr -enable-scalar-pre=false -enable-load-pre=false
 CODEGEN := $(LLVM_ARGS:%=-C llvm-args=%) -C link-arg=-zstack-size=917504
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
@@ -108,10 +108,11 @@ $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.m
 	$(WASM_OPT) --optimize-level 2 --shrink-level 2 --reorder-functions-by-name --strip-debug $(BOUND) -o $@
 
 # Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
+# Without MAKEFLAGS, Cargo does not look for the jobserver of make, and uses all cores.
 .PHONY: compile-engine prepare-tools
 compile-engine:
 	@echo "Compiling the engine (1 to 3 minutes on two cores)"
-	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(CODEGEN)
+	MAKEFLAGS= RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(CODEGEN)
 
 # The crate is compiled and linked on one core, so these get another. A target that needs more tools adds them to TOOLS.
 prepare-tools:

@@ -5,7 +5,8 @@ import { relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const pkg = resolve(fileURLToPath(import.meta.url), "../../pkg");
-const ts = createRequire(`${pkg}/package.json`)("typescript");
+// The tests have TypeScript 6, the last one with this API.
+const ts = createRequire(`${pkg}/../tests/js/package.json`)("typescript");
 
 const entries = ["index", "fetch", "forms/forms", "http", "inspector", "nats", "outbox", "react", "service-worker", "site/site", "testing", "unsent/unsent"].map((name) => `${pkg}/dist/${name}.d.ts`);
 const program = ts.createProgram(entries, { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext, moduleResolution: ts.ModuleResolutionKind.Bundler });

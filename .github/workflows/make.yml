@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 90
     container:
       # The version is rust-version in Cargo.toml.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # An init process reaps the browsers that tests kill. Browsers need more than Docker's 64 MB of /dev/shm.
       options: --init --shm-size=2g
     defaults:
@@ -46,7 +46,7 @@ jobs:
 
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 26
 
       # .ci/tools takes MinIO, cargo-deny and osv-scanner from conda-forge.
       - uses: mamba-org/setup-micromamba@v3

@@ -55,7 +55,7 @@ jobs:
           name: tarball
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - name: Publish to npm, unless it has this version
         env:
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }}

@@ -45,8 +45,6 @@ test("Node.js: importing reads no browser global and adds none", async () => {
   assert.equal((await run(folder, `node import-all.js ${entries.join(" ")}`)).stdout, "[]\n");
 });
 
-test("Node.js: ./inline runs in memory, and before Node 20.16 the main entry's error points to it", async () => {
+test("Node.js: ./inline runs in memory", async () => {
   assert.equal((await run(folder, "node in-node.js")).stdout, "1\n");
-  // Node prints the line that threw before the message, and a minified line overflows the pipe. So the script throws its own error.
-  await assert.rejects(run(folder, `node -e 'delete process.getBuiltinModule; import("pocket-broker").then(({ init }) => init()).catch(({ message }) => { throw new Error(message); })'`), /from file:.*"pocket-broker\/inline"/);
 });

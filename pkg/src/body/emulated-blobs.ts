@@ -1,4 +1,4 @@
-// Blobs in unit tests. structuredClone drops the bytes of jsdom's and happy-dom's Blobs, and in Node 20 the name of a File.
+// Blobs in unit tests. structuredClone drops the bytes of jsdom's and happy-dom's Blobs.
 import { safely } from "../util/errors.js";
 import { snapshot } from "../util/snapshot.js";
 import { tagOf } from "../util/tag.js";

@@ -34,7 +34,7 @@ export const BODY: Column<unknown> = {
 export const KEY: Column<{ key: string | null }> = { title: "Key", width: 120, kind: "mono", kindWithRequests: "mono minor", cell: (row) => row.key ?? "–" };
 
 interface GridProps<R extends object> {
-  element: RefObject<HTMLDivElement>;
+  element: RefObject<HTMLDivElement | null>;
   label: string;
   columns: Column<R>[];
   listing: Listing<R>;
@@ -146,7 +146,7 @@ const rowId = (key: string) => `row-${key.replace(/[^a-z\d-]/gi, (character) => 
 const layout = <R,>({ kind, width }: Column<R>) => ({ class: kind, style: { width: `${width}px` } });
 
 /** The indexes of the rows to render, and the scroll position that keeps the same rows in sight if those above them have changed. */
-function useWindow<R extends object>(element: RefObject<HTMLDivElement>, listing: Listing<R>, count: number, rowHeight: number) {
+function useWindow<R extends object>(element: RefObject<HTMLDivElement | null>, listing: Listing<R>, count: number, rowHeight: number) {
   const redraw = useRedraw();
   const virtualizer = useMemo(() => new Virtualizer<HTMLDivElement, HTMLElement>({
     count: 0, overscan: 1, estimateSize: () => BLOCK * rowHeight, getScrollElement: () => element.current, onChange: () => redraw(),

@@ -22,7 +22,7 @@ interface PlotProps {
 
 export function Plot({ title, caption, times, series, format, minimumTop }: PlotProps) {
   const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot | undefined>(undefined);
   const [hovered, setHovered] = useState<number>();
   const latest = times.at(-1) ?? 0;
 

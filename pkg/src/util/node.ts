@@ -5,7 +5,7 @@ interface Modules {
   worker_threads: { MessageChannel: typeof MessageChannel };
 }
 
-/** undefined in a browser, and before Node 20.16. An import of `node:fs` would break bundlers. */
+/** undefined in a browser. An import of `node:fs` would break bundlers. */
 export function nodeModule<N extends keyof Modules>(name: N): Modules[N] | undefined {
   return (globalThis as { process?: { getBuiltinModule?(name: N): Modules[N] } }).process?.getBuiltinModule?.(name);
 }

@@ -115,13 +115,6 @@ const startWorker = async (h, _, { name }) => {
   return registration.active.scriptURL;
 };
 
-/** `Map.groupBy`, which Node.js 20 lacks. */
-function groupBy(list, field) {
-  const groups = new Map();
-  for (const each of list) groups.set(each[field], [...groups.get(each[field]) ?? [], each]);
-  return groups;
-}
-
 const skip = browserName === "webkit" && "its driver can only close tabs; the kill test crashes them there";
 
 test("with a page crashing every second, pages and a service worker lose nothing, do nothing twice, and keep the order (D21)", { timeout: 280_000, skip: onlyInTestAll || skip }, async () => {
@@ -167,8 +160,8 @@ test("with a page crashing every second, pages and a service worker lose nothing
   await home.step((h) => h.until(async () => (await h.state.broker.count("kitchen", { status: 1 })) === 0, "an empty queue", 200_000));
 
   const answers = await home.step(async (h) => (await h.state.broker.select("counter").toArray()).map(({ conversationHandle, messageSequenceNumber, body }) => ({ conversationHandle, messageSequenceNumber, ...body })));
-  const orders = groupBy(answers, "conversationHandle");
-  const readers = groupBy(answers, "by");
+  const orders = Map.groupBy(answers, ({ conversationHandle }) => conversationHandle);
+  const readers = Map.groupBy(answers, ({ by }) => by);
   const isWorker = (by) => by.startsWith("worker");
   console.log(`# ${crashes} crashes, ${left} messages left after the last; ${new URL(script).pathname} lived ${[...readers.keys()].filter(isWorker).length} times; ${[...readers].map(([by, own]) => `${isWorker(by) ? "worker" : by}: ${own.length}`).join(", ")}`);
   assert.equal(orders.size, CONVERSATIONS);

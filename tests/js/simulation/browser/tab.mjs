@@ -17,16 +17,6 @@ export const WASM = new WebAssembly.Module(readFileSync(join(PACKAGE, "wasm/pock
 // Each running call of an offline fetch listens to one signal of its page, and Node warns from the eleventh listener on.
 setMaxListeners(200);
 
-// Node 20 keeps a listener with the option `signal` in a global registry, and with it the memory of its whole run.
-const { addEventListener } = EventTarget.prototype;
-EventTarget.prototype.addEventListener = function (type, listener, options) {
-  if (!options?.signal) return addEventListener.call(this, type, listener, options);
-  const { signal, ...others } = options;
-  if (signal.aborted) return;
-  addEventListener.call(this, type, listener, others);
-  addEventListener.call(signal, "abort", () => this.removeEventListener(type, listener, others), { once: true });
-};
-
 /** The bundle as a function of its globals. Unlike a context for each tab, this is compiled and optimized once. */
 let evaluate;
 
