@@ -29,7 +29,7 @@ document.addEventListener("load", ({ target }) => target.contentWindow && watchE
 setInterval(post, PULSE, "alive");
 
 try {
-  for (let value; !reported; ) {
+  for (let value; !reported;) {
     const { name, argument } = await (await post("answer", value)).json();
     value = await (await import(module))[name](argument);
     // An unhandled rejection is announced in a later task.

@@ -46,7 +46,7 @@ async function handleLocked(table, rows, handler) {
 async function pass(table, handler) {
   const skipped = new Set();
   let busy;
-  for (let last = 0; ; ) {
+  for (let last = 0; ;) {
     const seen = await table.where("id").above(last).limit(CLAIM).toArray();
     if (seen.length === 0) return busy;
     last = seen.at(-1).id;

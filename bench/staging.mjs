@@ -28,7 +28,7 @@ export class Staging {
 
   /** Reads and deletes pages until the store is empty, each in one transaction. `use` is awaited after each page. Resolves with the number of records. */
   async takeAll(page, use) {
-    for (let taken = 0; ; ) {
+    for (let taken = 0; ;) {
       const store = this.#store();
       const [keys, values] = await Promise.all([
         promised(store.getAllKeys(null, page)),

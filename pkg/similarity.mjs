@@ -49,7 +49,7 @@ function order(functions, { window, lengthExponent }) {
     entry.weight = (entry.distinct + 1) ** -lengthExponent / Math.sqrt(possible);
   }
   const [left, placed] = [new Set(functions), []];
-  for (let oldest = 0, size = 0; left.size > 0; ) {
+  for (let oldest = 0, size = 0; left.size > 0;) {
     let best;
     for (const entry of left) if (best === undefined || entry.score > best.score) best = entry;
     left.delete(best);

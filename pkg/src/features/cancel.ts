@@ -87,7 +87,7 @@ async function dropStaged(
 /** A record with a placeholder is in its queue already. */
 async function dropsIn({ source, placeholders }: Commits, isMeant: (entry: Entry) => boolean): Promise<Task[]> {
   const drops: Task[] = [];
-  for (let position: Position | undefined; ; ) {
+  for (let position: Position | undefined; ;) {
     const page = await source.read(position, PAGE);
     if (page === undefined) throw OUTDATED;
     for (const { key, staged } of page.entries) {

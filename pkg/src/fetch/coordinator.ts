@@ -32,7 +32,7 @@ function awaitInterruption({ isTrusted, persisted }: PageTransitionEvent): void 
   if (!isTrusted || persisted || !navigator.userAgent.includes("Firefox/")) return;
   // Unlike the page's clocks, an event's time stamp is never replaced by a test's fake timers.
   const now = (): number => new Event("").timeStamp;
-  for (const end = now() + INTERRUPTION; now() < end; );
+  for (const end = now() + INTERRUPTION; now() < end;);
 }
 
 export class Coordinator implements Host {
@@ -139,7 +139,7 @@ export class Coordinator implements Host {
 
   async #untilIdle(signal: AbortSignal, keepsPauses?: boolean): Promise<void> {
     const { store, loader, early } = this;
-    for (let hasBegun = false; !signal.aborted && !this.closed.aborted; ) {
+    for (let hasBegun = false; !signal.aborted && !this.closed.aborted;) {
       const changed = store.cache.nextChange();
       const hadCalls = store.leases.own.size > 0 || early.isRunning;
       const records = await store.list();

@@ -35,7 +35,7 @@ export function liveValue<T>(closed: AbortSignal, onUse?: () => void): [Live<T>,
       subscribers.add(wake);
       closed.addEventListener("abort", wake);
       try {
-        for (let last: T | undefined; !closed.aborted; ) {
+        for (let last: T | undefined; !closed.aborted;) {
           if (failure !== undefined) throw failure;
           const isNew = current !== last;
           last = current;

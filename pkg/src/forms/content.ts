@@ -41,7 +41,7 @@ export async function readBytes(
   const deadline = performance.now() + timeout;
   const chunks: BlobPart[] = [];
   let end: Content["end"] = reader ? "tooLarge" : "whole";
-  for (let left = most; reader && left > 0; ) {
+  for (let left = most; reader && left > 0;) {
     const next = await within(Math.min(pause, deadline - performance.now()), reader.read()).catch(() => undefined);
     if (!next?.value) {
       end = next ? "whole" : "broken";

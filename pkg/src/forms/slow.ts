@@ -40,7 +40,7 @@ export async function awaitAnswer(
     // The form has probably arrived by now, so one lost probe does not count.
     while (hasLink) hasLink = (await probe(BETWEEN_PROBES, PROBE_TIMEOUT)) || (await probe(0, PROBE_TIMEOUT));
     // No repeat could arrive yet, and a server with one thread is silent while it works on the form.
-    for (let isBack = false; !isBack; ) isBack = await probe(FIRST_PROBE, BETWEEN_PROBES);
+    for (let isBack = false; !isBack;) isBack = await probe(FIRST_PROBE, BETWEEN_PROBES);
     await sleep(Math.max(BETWEEN_PROBES, began + TIMEOUT + upload - performance.now()), signal);
   };
 

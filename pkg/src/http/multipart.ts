@@ -46,7 +46,7 @@ export async function endsOf(boundary: string, body: Blob, signal?: AbortSignal)
   let offset = 0;
   // The first one has no line break before it.
   let matched = 2;
-  for (const reader = inOneBuffer(body.stream()).getReader(); ; ) {
+  for (const reader = inOneBuffer(body.stream()).getReader(); ;) {
     const { done, value: chunk } = await reader.read();
     if (done) return ends;
     signal?.throwIfAborted();

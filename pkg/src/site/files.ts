@@ -86,7 +86,7 @@ export async function copyFiles(urls: string[]): Promise<void> {
     if (!response || !/css|script/.test(type)) return;
     for (const other of importsIn(await response.text(), type, response.url || url)) found.add(other);
   };
-  for (let done = 0; done < Math.min(found.size, MOST_FILES) && !isSilent(); ) {
+  for (let done = 0; done < Math.min(found.size, MOST_FILES) && !isSilent();) {
     const next = [...found].slice(done, done + AT_ONCE);
     await Promise.all(next.map(copyOne));
     done += next.length;

@@ -76,7 +76,7 @@ export class BatchesWorld extends BaseWorld {
       await chance.pick(events)();
     }
     while (this.isBusy) await clock.sleep(1_000);
-    for (const end = clock.now + SETTLING; clock.now < end && (await this.#unexplained(user)); )
+    for (const end = clock.now + SETTLING; clock.now < end && (await this.#unexplained(user));)
       await clock.sleep(20_000);
     const problem = await this.#unexplained(user);
     if (problem) this.violate("soon", problem);

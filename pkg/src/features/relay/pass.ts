@@ -57,7 +57,7 @@ export class Passes {
   /** Relays up to the end of the store. `retriesBodies`: it also offers the bodies that the broker could not store before. An abort of `signal` lets the running batch finish. */
   async run(retriesBodies: boolean, signal?: AbortSignal): Promise<Passed> {
     try {
-      for (let mayRepeat = true; ; ) {
+      for (let mayRepeat = true; ;) {
         const passed = await this.#fromStart(retriesBodies, signal).catch(
           async (error: unknown): Promise<undefined> => {
             if (error === OUTDATED) return;

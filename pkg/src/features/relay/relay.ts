@@ -83,7 +83,7 @@ export class RunningRelay implements Relay {
   /** Stops once what is staged now has been relayed, however many attempts that takes. Never rejects. */
   async stopWhenIdle(): Promise<void> {
     this.done.catch((): void => {});
-    for (let isIdle = false; !isIdle && !this.#stopped.signal.aborted; ) {
+    for (let isIdle = false; !isIdle && !this.#stopped.signal.aborted;) {
       isIdle = await this.idle().then(
         () => true,
         () => sleep(POLL, this.#stopped.signal).then(() => false),

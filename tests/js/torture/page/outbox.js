@@ -30,7 +30,7 @@ globalThis.ApplicationDatabase = class {
           globalThis.PocketBroker.stage(outbox, "work", body, { key: "staged" }),
         ]);
       // Relays wait for this transaction, which gives kills a chance to fall between the commit of a batch and its delete.
-      for (const end = performance.now() + Math.random() * 100; performance.now() < end; )
+      for (const end = performance.now() + Math.random() * 100; performance.now() < end;)
         await resultOf(outbox.count());
       if (aborts) outbox.transaction.abort();
     });
