@@ -163,9 +163,9 @@ impl Columns {
         let packings = self.packings.items();
         let has_headers = !self.headers.is_null();
         let (headers, bodies) = (Rc::new(self.headers), Rc::new(self.bodies));
-        let row = |(index, id): (usize, &[u8])| Row {
+        let row = |(index, id): (usize, &[u8; 16])| Row {
             message_type: self.types.get(index).cloned().unwrap_or_else(|| "".into()),
-            id: Uuid::from_slice(id).unwrap_or_default(),
+            id: Uuid::from_bytes(*id),
             time,
             expires: NEVER,
             headers: has_headers.then(|| Part::item(&headers, index)),
@@ -175,7 +175,7 @@ impl Columns {
                 size: average,
             },
         };
-        let mut rows: Vec<Row> = ids.chunks_exact(16).enumerate().map(row).collect();
+        let mut rows: Vec<Row> = ids.as_chunks().0.iter().enumerate().map(row).collect();
         for (index, size) in self.large {
             if let Some(row) = rows.get_mut(index) {
                 row.body.size = size;

@@ -59,11 +59,12 @@ impl SourceRecord {
         let mut fields = Fields::open(record)?;
         let revision = fields.number()?;
         let bytes = fields.any().bytes().ok_or(Unreadable::Field("the receipts are missing"))?;
-        let receipt = |bytes: &[u8]| {
+        let receipt = |bytes: &[u8; 24]| {
             let (key, id) = bytes.split_first_chunk()?;
             Some(Receipt { key: f64::from_be_bytes(*key), id: Uuid::from_slice(id).ok()? })
         };
-        let checkpoint = RelayCheckpoint { revision, receipts: bytes.chunks_exact(24).filter_map(receipt).collect() };
+        let checkpoint =
+            RelayCheckpoint { revision, receipts: bytes.as_chunks().0.iter().filter_map(receipt).collect() };
         let message = |parts: &Value| MessageRef::read(&mut Fields::part(parts)?);
         Ok(Self { checkpoint, placeholders: fields.list()?.iter().map(message).collect::<Read<_>>()? })
     }

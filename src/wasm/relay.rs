@@ -69,7 +69,7 @@ impl RawBroker {
         headers: Option<Array>,
         heeds_cancels: bool,
     ) -> Promise {
-        let mut ids = ids.as_bytes().chunks_exact(36).map(|id| Uuid::try_parse_ascii(id).unwrap_or_default());
+        let mut ids = ids.as_bytes().as_chunks::<36>().0.iter().map(|id| Uuid::try_parse_ascii(id).unwrap_or_default());
         let columns = Columns { types: "DEFAULT".into(), bodies, packings, sizes, headers };
         checked(|| {
             let messages = columns.messages(&mut || ids.next().unwrap_or_default())?;

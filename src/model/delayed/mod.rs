@@ -148,7 +148,7 @@ impl Place {
 
     /// The place that an id encodes, if any.
     pub(crate) fn of(id: Uuid) -> Option<Self> {
-        let bits = Some(id.as_u128()).filter(|_| id.get_version_num() == 8)?;
+        let bits = (id.get_version_num() == 8).then_some(id.as_u128())?;
         let rest = ((bits >> 64 & 0xfff) << 62) | (bits & ((1 << 62) - 1));
         let stamp = u64::try_from(rest >> RANDOM_BITS).ok()?;
         Some(Self { at: (bits >> 80).to_f64()?, stamp })

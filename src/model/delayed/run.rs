@@ -257,5 +257,5 @@ impl Mark {
 /// Ids of 16 bytes each.
 pub(crate) fn read_ids(column: &Value) -> Vec<Uuid> {
     let bytes = column.bytes().unwrap_or_default();
-    bytes.chunks_exact(16).filter_map(|id| Uuid::from_slice(id).ok()).collect()
+    bytes.as_chunks().0.iter().copied().map(Uuid::from_bytes).collect()
 }

@@ -41,7 +41,7 @@ pub(crate) fn schedule(
         let place = Place { at, stamp };
         // The id can encode the place only outside a transaction, where the application does not have it yet.
         let may_choose = is_built_in && work.purpose == Purpose::Commit;
-        let chosen = Some(place).filter(|_| may_choose).and_then(|place| place.id(message.id));
+        let chosen = if may_choose { place.id(message.id) } else { None };
         let delayed = Delayed {
             place,
             to,

@@ -129,7 +129,7 @@ impl Call {
             34..=35 => Self::DropBin,
             36..=38 => {
                 let service = (chance.below(4), chance.pick(&[0, 1, 2, BIN])?);
-                Self::Define(Some(service).filter(|_| chance.one_in(2)))
+                Self::Define(chance.one_in(2).then_some(service))
             }
             _ => return None,
         })

@@ -70,7 +70,7 @@ pub(crate) fn seen(endpoints: &[Endpoint], messages: &[Message]) -> Vec<SeenLane
             (&endpoint.service, endpoint.key.as_deref(), endpoint.priority),
             endpoint.receive_sequence,
             endpoint.dialog_timer,
-            Some(&**group).filter(|_| !is_own),
+            (!is_own).then_some(&**group),
             rows.iter().find_map(|row| row.failed_queue.as_deref()),
         );
         let mut rows: Vec<String> = rows.iter().map(|row| show_row(row)).collect();

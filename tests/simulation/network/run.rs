@@ -344,11 +344,11 @@ impl Run {
     fn calm_down(&mut self) -> Result<(), Violation> {
         self.world.tell(|| "── calm".into());
         self.world.is_calm.set(true);
-        for place in 0..self.world.places.len() {
-            self.world.places[place].tabs.borrow().iter().for_each(|tab| {
+        for place in &self.world.places {
+            for tab in place.tabs.borrow().iter() {
                 tab.faults.clear();
                 tab.faults.release();
-            });
+            }
         }
         self.replace_doomed();
         self.world.check()
