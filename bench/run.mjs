@@ -120,5 +120,6 @@ if (settings.serve) {
   if (settings.json) await writeFile(settings.json, `${JSON.stringify({ quick: settings.quick, against: settings.against, browsers: all }, null, 2)}\n`);
   const below = all.flatMap(({ browser, results }) => results.filter((result) => !result.reached).map((result) => `${browser}: ${result.title}, against ${result.against}: ${number(result.ratio, 2)}x, floor ${result.floor}x`));
   console.log(below.length === 0 ? "\nno line is below its floor" : `\nbelow the floor:\n${below.join("\n")}`);
-  if (below.length > 0) process.exitCode = 1;
+  // Node can spin for ever while it frees its handles. An explicit exit skips that.
+  process.stdout.write("", () => process.exit(below.length === 0 ? 0 : 1));
 }

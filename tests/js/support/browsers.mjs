@@ -5,6 +5,9 @@ import { requireProgram } from "./programs.mjs";
 import { flagOf, store as storeOfRun } from "./stores.mjs";
 import { launchWebKit } from "./webkit.mjs";
 
+// Node can spin for ever while it frees its handles after the last test. An explicit exit, after all other listeners, skips that.
+process.once("beforeExit", () => process.once("exit", () => process.exit()));
+
 const STARTS = 3;
 const START_LIMIT = 60_000;
 export const PROTOCOL_TIMEOUT = 300_000;
