@@ -1,5 +1,6 @@
 // Asking the browser to keep the database, and noticing that it did not.
 import { safely } from "./errors.js";
+import { withStorage } from "./local-storage.js";
 
 /**
  * Asks the browser not to evict this origin's data, and resolves with whether the data is now exempt. It never rejects: where the browser cannot
@@ -23,13 +24,7 @@ export function persistSilently(): void {
 /** Notes a database's instance id in localStorage, or removes the note, and returns the previous id. */
 export function swapInstanceId(name: string, instanceId?: string): string | null {
   const key = `pocket-broker:${name}`;
-  let previous = null;
-  try {
-    previous = localStorage.getItem(key);
-    if (instanceId === undefined) localStorage.removeItem(key);
-    else localStorage.setItem(key, instanceId);
-  } catch {
-    // Workers have no localStorage, and a page's may be blocked or full. `lastInstanceId` works without it.
-  }
+  const previous = withStorage((storage) => storage.getItem(key)) ?? null;
+  withStorage((storage) => (instanceId === undefined ? storage.removeItem(key) : storage.setItem(key, instanceId)));
   return previous;
 }
