@@ -150,7 +150,7 @@ test("SvelteKit without options: a form whose action fails or redirects stays in
   await client.until((rows) => rows.filter(({ state }) => state === "failed").length === 2);
   const [redirected, refused] = await client.rows();
   assert.match(redirected.lastError, /"\/login".+may or may not have been applied/);
-  assert.match(refused.lastError, /"status":422.+has failed/);
+  assert.match(refused.lastError, /answered 422.+looks like spam/);
   assert.deepEqual(await server.saved(), [["ann", "stay", ""]]);
 });
 

@@ -56,6 +56,7 @@ export async function decideForm(reply: Reply, context: Context): Promise<Decisi
   // No later attempt would have a better token.
   const isLast = before?.isGone || (sent.wasForbidden && !isRepeatable);
   if (isForbidden(status) ? isLast : reply.html && [400, 422].includes(status)) return refused(reply.said);
+  if ([400, 422].includes(status)) return afterFailure(Object(reply.json), context);
   if (!ok || (reply.html && isPageForApi(reply.html, sent.request))) return undefined;
   // SvelteKit shows the form after a success too, and gives a refusal its status.
   if (status !== 200 || headers.has("x-sveltekit-page")) return SENT;
@@ -114,16 +115,18 @@ async function afterRedirect({ response, html, end, errors }: Reply, context: Co
   return newMessages(errors, again).length > 0 || echoesIn(again, sent) < echoes ? back : SENT;
 }
 
-/** In the JSON of a SvelteKit action, `data` is a JSON array of all the values that the action has returned. */
-async function afterJson(
-  { type, status, location, data }: Record<string, unknown>,
-  context: Context,
-): Promise<Decision> {
-  const { request, fields, page } = context.sent;
+async function afterJson(json: Record<string, unknown>, context: Context): Promise<Decision> {
+  const { type, location } = json;
+  const { request, page } = context.sent;
   const place = type === "redirect" && safely(() => new URL(location as string, request.url).href);
   if (place && isSignIn(context.site, place, page)) return (await afterSignIn(place, undefined, context)) ?? SENT;
-  if (type !== "failure" || typeof status !== "number") return SENT;
-  const typed = new Set(fields.map(([, value]) => value));
+  return afterFailure(json, context) ?? SENT;
+}
+
+/** A SvelteKit action's failure, which version 2 answers with 200. `data` is a JSON array of all that the action has returned. */
+function afterFailure({ type, status, data }: Record<string, unknown>, { sent }: Context): Decision | undefined {
+  if (type !== "failure" || typeof status !== "number") return undefined;
+  const typed = new Set(sent.fields.map(([, value]) => value));
   const values = [safely(() => JSON.parse(data as string))].flat();
   return refused(quote(values.filter((value) => typeof value === "string" && !typed.has(value))));
 }

@@ -74,8 +74,8 @@ export type { FormHandling, FormsOptions } from "../types/forms.js";
  * open. If the cause is not the connection, the console and `<pocket-unsent>` name it. A form that an engine had taken earlier then becomes unsure, so that
  * later forms are sent. Its user can open it with Fix, but Retry and Discard need the engine.
  *
- * **Tested servers.** Django 5.2, Flask-WTF 1.3, Rails 6.1, Laravel 8, SvelteKit 2 and Express 5. Without `Accept: text/html`, SvelteKit answers an online
- * submission with 200 and JSON such as `{"type":"failure"}`, so read its `type`.
+ * **Tested servers.** Django 5.2, Flask-WTF 1.3, Rails 6.1, Laravel 8, SvelteKit 3 and Express 5. Without `Accept: text/html`, SvelteKit answers an online
+ * submission with JSON such as `{"type":"redirect"}`, so read its `type`.
  */
 export function forms(options?: FormsOptions): FormHandling {
   const site = readSite(options);

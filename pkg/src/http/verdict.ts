@@ -33,7 +33,7 @@ export const PATIENCE = 3_600_000;
 const KEY_IN_USE = /idempoten|request.{0,20}in.progress|in.progress request/i;
 /** How the Idempotency-Key draft says so. It is applied to a `Link` header without its URLs. */
 const DESCRIBED_BY = /;\s*rel\s*=\s*("([^"]* )?describedby[ "]|describedby\s*([;,]|$))/i;
-/** How SvelteKit's JSON for a form action begins if the action has failed or redirected. Its status is 200 even then. */
+/** How SvelteKit's JSON for a form action begins if the action has failed or redirected. A redirect has the status 200, and in version 2 so has a failure. */
 const ACTION_RESULT = /^\{"type":"(failure|redirect)"(\}|,"(status":\d|data":"|location":"))/;
 const ACTION_RESULT_BYTES = 32;
 /** The server is busy, or a proxy can't reach it. 511 is a captive portal's status, and those from 520 on are Cloudflare's. */

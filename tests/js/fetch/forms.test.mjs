@@ -9,6 +9,7 @@ const REASON = "Title: No <b> or café.";
 const BADGE = '<span class="badge text-bg-danger">Urgent</span>';
 const SIGN_IN = layout("<form method=post><input name=p type=password></form>");
 const json = (value) => ({ body: JSON.stringify(value), headers: { "Content-Type": "application/json" } });
+const failure = json({ type: "failure", status: 400, data: '[{},"Milk","Taken"]' });
 
 function resultOf([row]) {
   if (!row) return "done";
@@ -69,7 +70,8 @@ test("the answer to a queued form", async (t) => {
     ["a sign-in form", SIGN_IN, "in doubt", { "GET /new": SIGN_IN }],
     ["a page that breaks off", { isCut: true }, "in doubt"],
     ["JSON", json({ id: 5 }), "done"],
-    ["SvelteKit's failure", json({ type: "failure", status: 400, data: '[{},"Milk","Taken"]' }), "refused: Taken"],
+    ["SvelteKit 2's failure", failure, "refused: Taken"],
+    ["SvelteKit 3's failure", { ...failure, status: 400 }, "refused: Taken"],
     ["500", { status: 500 }, "in doubt"],
     ["a firewall's challenge", { status: 202, headers: { "x-amzn-waf-action": "challenge" } }, "retried"],
     ["a 301 to a GET that answers 204", redirect("/v2", 301), "in doubt", { "GET /v2": { status: 204 } }],
