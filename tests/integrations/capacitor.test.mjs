@@ -1,4 +1,5 @@
 // `replay` and `httpTransport` in a page whose `fetch` and XMLHttpRequest CapacitorHttp has replaced.
+// @capacitor/android stays at 9.1, whose `fetch` damages binary bodies. That of 9.2.1 does not.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { buffer } from "node:stream/consumers";

@@ -37,7 +37,7 @@ async function assertDelivered(site, page, expected) {
 
 for (const [client, messageOf] of [
   ["axios", (error) => error.response.data.message],
-  ["ky", async (error) => (await error.response.json()).message],
+  ["ky", (error) => error.data.message],
   ["supabase-js", (error) => error.message],
 ]) {
   test(

@@ -7,10 +7,11 @@ import { ENTRIES, LIMIT, listen, openClient } from "./support/backends.mjs";
 function commands() {
   const resources = [];
   return {
-    fetch: ({ clientConfig }) => resources.push(clientConfig) - 1,
+    fetch: (data, { headers }) =>
+      resources.push({ ...JSON.parse(decodeURIComponent(headers["client-config"])), data }) - 1,
     async fetch_send({ rid }) {
       const { method, url, headers, data } = resources[rid];
-      const response = await fetch(url, { method, headers, body: data && Uint8Array.from(data) });
+      const response = await fetch(url, { method, headers, body: data.length > 0 ? Uint8Array.from(data) : undefined });
       // The last byte of a chunk says whether the body has ended.
       const chunks = [[...new Uint8Array(await response.arrayBuffer()), 0], [1]];
       return {
@@ -43,10 +44,13 @@ for (const entry of ENTRIES) {
       });
       const client = await openClient(t, await listen(t, () => ({ status: 404 })), entry, "tauri", url);
       const native = commands();
-      await client.page.exposeFunction("native", async (command, given) => native[command.split("|")[1]](given));
+      await client.page.exposeFunction("native", async (command, ...given) => native[command.split("|")[1]](...given));
       await client.page.evaluate(() => {
         globalThis.__TAURI_INTERNALS__ = {
-          invoke: (...call) => globalThis.native(...call).catch(({ message }) => Promise.reject(message)),
+          invoke: (command, given, options) =>
+            globalThis
+              .native(command, given instanceof Uint8Array ? [...given] : given, options)
+              .catch(({ message }) => Promise.reject(message)),
         };
       });
       const write = (body) => [`${url}notes`, { method: "POST", body }];

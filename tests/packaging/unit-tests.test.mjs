@@ -6,6 +6,9 @@ import { test } from "node:test";
 import { plan, read, statedOutput } from "../js/support/code-blocks.mjs";
 import { project, run } from "./support/project.mjs";
 
+/** What happy-dom prints when Vitest closes its window after each file. */
+const CLOSING = "Scripts may close only the windows that were opened by them.\n";
+
 const folder = await project("fixtures/unit");
 const [{ code }] = plan(read("docs/testing.md")).programs;
 await writeFile(join(folder, "example.js"), code);
@@ -35,8 +38,9 @@ for (const environment of ["node", "jsdom", "happy-dom"]) {
         folder,
         `NO_COLOR=1 ENTRY=${entry} vitest run --environment ${environment} ${files}`,
       );
-      assert.match(stdout, new RegExp(`Test Files +${files.split(" ").length} passed`));
-      assert.equal(stderr, "");
+      const count = files.split(" ").length;
+      assert.match(stdout, new RegExp(`Test Files +${count} passed`));
+      assert.equal(stderr, environment === "happy-dom" ? CLOSING.repeat(count) : "");
     });
   }
 }
