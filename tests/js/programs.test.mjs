@@ -70,7 +70,12 @@ test("if the user has another version of wasm-bindgen, ours is installed into a 
 test("Cargo's error about a tool's lock file is shown only if the install fails without it too", (t) => {
   const install = (secondStatus) => {
     const home = folderWith(t, {
-      "bin/cargo": `case "$*" in *--locked) echo LOCK-ERROR >&2; exit 101 ;; esac; exit ${secondStatus}`,
+      // The last argument is a version, whose source Cargo unpacks, or the path of a crate.
+      "bin/cargo": `for last; do :; done
+        if [ -f "$last/Cargo.toml" ] && [ ! -f "$last/Cargo.lock" ]; then exit ${secondStatus}; fi
+        crate=$CARGO_HOME/registry/src/index/wasm-bindgen-cli-$last
+        mkdir -p "$crate" && touch "$crate/Cargo.toml" "$crate/Cargo.lock"
+        echo LOCK-ERROR >&2; exit 101`,
       "bin/wasm-bindgen": "echo wasm-bindgen 0.2.1",
     });
     const { status, stderr } = spawnSync(join(ROOT, ".ci/tools"), ["wasm-bindgen"], {
