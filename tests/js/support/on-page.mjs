@@ -96,13 +96,13 @@ export async function until(page, holds, ...given) {
 }
 
 /** Waits until what is read is what is expected. */
-export async function shows(read, expected, what) {
+export async function shows(read, expected, ...what) {
   const wanted = JSON.stringify(expected);
   const end = Date.now() + WAIT;
   for (;; await pause(PAUSE)) {
     const found = await read();
     if (JSON.stringify(found) === wanted) return;
-    if (Date.now() > end) assert.deepEqual(found, expected, what);
+    if (Date.now() > end) assert.deepEqual(found, expected, ...what);
   }
 }
 
