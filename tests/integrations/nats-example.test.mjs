@@ -114,6 +114,7 @@ test("a basket goes from the device over the server to the kitchen, which answer
   for (const { page } of [customer, kitchen]) await showsMarkupAsText(page, "#baskets");
   await kitchen.markReady();
   await customer.orders("ready", "kitchen");
+  await kitchen.orders("ready", "kitchen");
   await kitchen.markReady();
   await customer.orders("ready", "ready");
 
