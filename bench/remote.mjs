@@ -32,7 +32,7 @@ export function handleRemote(request, response) {
 async function start(browser, module) {
   const path = `/bench-remote/${randomUUID()}`;
   const query = new URLSearchParams([...module.searchParams, ["path", path], ["module", module.pathname]]);
-  const running = startUndriven(browser, new URL(`/bench/remote.html?${query}`, module).href);
+  const running = await startUndriven(browser, new URL(`/bench/remote.html?${query}`, module).href);
   /** @type {(reason: string) => void} */
   let fail;
   /** @type {(value: unknown) => void} */

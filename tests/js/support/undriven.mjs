@@ -48,7 +48,7 @@ const FIREFOX_PREFS = {
 /** Chromium refuses to start as root with its sandbox. */
 let hasSandbox = process.getuid?.() !== 0;
 
-/** Each prepares the profile and gives the arguments. @type {Record<string, (profile: string, url: string) => string[]>} */
+/** Each prepares the profile and gives the arguments. @type {Record<string, (profile: string, url: string) => string[] | Promise<string[]>>} */
 const PREPARE = {
   chromium: (profile, url) =>
     puppeteer.defaultArgs({
@@ -75,12 +75,12 @@ const PREPARE = {
  * The browser gets a new profile. Both are removed by `close`, or when this process exits.
  * @param {"chromium" | "firefox"} name
  * @param {string} url
- * @returns {Undriven}
+ * @returns {Promise<Undriven>}
  */
-export function startUndriven(name, url) {
+export async function startUndriven(name, url) {
   const program = requireProgram(name);
   const profile = mkdtempSync(join(tmpdir(), "pocket-broker-bench-"));
-  const child = spawn(program, PREPARE[name](profile, url), {
+  const child = spawn(program, await PREPARE[name](profile, url), {
     // In a process group of its own, it can be ended with all its children.
     detached: true,
     stdio: ["ignore", "ignore", "pipe"],
