@@ -51,7 +51,7 @@ inFreshPage("a truncated file, another module and a page labelled as wasm are ea
   h.match(await failure(bytes.slice(0, 8)), /another version/);
   // Another build differs in the hashes in the names of its exports.
   const other = new Uint8Array(bytes.slice(0));
-  other[new TextDecoder("latin1").decode(bytes).indexOf("invoke__h") + "invoke__h".length] = "x".charCodeAt(0);
+  other[new TextDecoder("latin1").decode(bytes).indexOf("___convert__closures") - 1] = "x".charCodeAt(0);
   h.match(await failure(other), /lacks the package's exports.*another version/);
   h.match(await failure("<!doctype html>"), /got an HTML page/);
   await pb.init(bytes);
