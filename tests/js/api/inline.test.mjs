@@ -49,7 +49,7 @@ inFreshPage("a truncated file, another module and a page labelled as wasm are ea
   h.match(await failure(bytes.slice(0, 1_000)), /damaged/);
   // The header by itself is a valid, empty module.
   h.match(await failure(bytes.slice(0, 8)), /another version/);
-  // Another build differs in the hashes in the names of its exports.
+  // Another build differs in the hashes in the names of its exports, such as wasm_bindgen_HASH___convert__closures.
   const other = new Uint8Array(bytes.slice(0));
   other[new TextDecoder("latin1").decode(bytes).indexOf("___convert__closures") - 1] = "x".charCodeAt(0);
   h.match(await failure(other), /lacks the package's exports.*another version/);
