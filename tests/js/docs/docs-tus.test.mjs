@@ -264,7 +264,9 @@ withApp(
     await until(tab.page, (id) => globalThis.app.broker.cancel("uploads", { messageId: id }), messageId);
     await server.holds(0);
     server.faults = { DELETE: 503 };
-    await Promise.all([tab.page.waitForResponse((response) => response.request().method() === "DELETE"), tab.reload()]);
+    await tab.reload();
+    await until(tab.page, () => performance.getEntriesByType("resource").some(({ name }) => name.includes("/files/")));
+    assert.equal(server.requests.at(-1), "DELETE");
     assert.equal(await tab.storedUrls(), 1);
     server.faults = {};
     await Promise.all([tab.reload(), once(server.tus, EVENTS.POST_TERMINATE)]);

@@ -307,7 +307,9 @@ check("a page that was frozen during deleteBroker does not create the database a
   await pb.deleteBroker(name);
   document.dispatchEvent(new Event("resume"));
   h.equal([(await direct("a", 503)).status, await offline.flush()], [503, 0]);
-  h.equal(await h.until(async () => !(await indexedDB.databases()).some((each) => each.name.includes(name))), true);
+  // WebKit lists a database whose creation was aborted, with the version 0.
+  const isCreated = (each) => each.name.includes(name) && each.version > 0;
+  h.equal(await h.until(async () => !(await indexedDB.databases()).some(isCreated)), true);
 });
 
 withPages(
