@@ -35,6 +35,8 @@ struct Outbox {
     channel: Option<BroadcastChannel>,
     to_js: fn(&Notification) -> JsValue,
     waiting: RefCell<Notification>,
+    /// When the first of the waiting notifications came.
+    waiting_since: Cell<Option<Instant>>,
     /// The timer that started at the last post, and its length in milliseconds.
     pause: RefCell<Option<(Timeout, u32)>>,
     /// The due time in the last post.
@@ -58,8 +60,8 @@ impl Wake {
         if let Some(channel) = &channel {
             channel.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
         }
-        let (waiting, pause, due) = Default::default();
-        Self { outbox: Rc::new(Outbox { channel, to_js, waiting, pause, due }), _on_message: on_message }
+        let (waiting, waiting_since, pause, due) = Default::default();
+        Self { outbox: Rc::new(Outbox { channel, to_js, waiting, waiting_since, pause, due }), _on_message: on_message }
     }
 
     pub(crate) fn notify(&self, notification: &Notification, now: Instant) {
@@ -69,8 +71,11 @@ impl Wake {
             return;
         }
         self.outbox.waiting.borrow_mut().merge(notification);
-        let may_wait =
-            self.outbox.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= merge_delay(notification));
+        let since = self.outbox.waiting_since.get().unwrap_or(now);
+        self.outbox.waiting_since.set(Some(since));
+        // A hidden page's timer fires a second late, so the clock ends the pause too.
+        let is_short = |length| length <= merge_delay(notification) && now - since < f64::from(length);
+        let may_wait = self.outbox.pause.borrow().as_ref().is_some_and(|(_, length)| is_short(*length));
         // This context may close at any moment, so the others must learn of scheduled work at once.
         // If they still wait for an earlier time, their poll at that time finds the work.
         let is_covered = |at| self.outbox.due.get().is_some_and(|posted| now < posted && posted <= at);
@@ -97,6 +102,7 @@ impl Wake {
 impl Outbox {
     fn post(self: &Rc<Self>) {
         let notification = self.waiting.take();
+        self.waiting_since.set(None);
         self.due.set(notification.due);
         let pause = if notification.is_empty() {
             None

@@ -17,3 +17,20 @@ inPage("a due time is broadcast at once, unless the other tabs still wait for an
   await broker.enqueue("jobs", "the others may have polled", { delay: 400 });
   h.equal(posted, [500, 400, 800]);
 });
+
+inPage("a busy tab goes on broadcasting its commits while its timers are throttled", async (h) => {
+  let now = Date.now();
+  const clock = { now: () => now, sleep: () => new Promise(() => {}) };
+  h.stopTimers();
+  const broker = await h.open({ definitions: { queues: { jobs: {} } }, clock });
+  await broker.enqueue("jobs", "begins a pause");
+  let posts = 0;
+  h.patch(BroadcastChannel.prototype, "postMessage", () => () => {
+    posts += 1;
+  });
+  for (let index = 0; index < 20; index += 1) {
+    now += 10;
+    await broker.enqueue("jobs", index);
+  }
+  h.equal(posts, 5, "four commits share a post");
+});
