@@ -21,8 +21,8 @@ const PLAIN = 5;
 const STAGING = 4;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
-/** A thread ends after so many seeds, because the heap keeps some of each run. */
-const PER_THREAD = 200;
+/** A thread ends after so many seeds, because the heap keeps some of each run, which slows the later ones. */
+const PER_THREAD = 25;
 
 /** @type {(name: string, fallback: number) => number} */
 const setting = (name, fallback) => {
