@@ -24,6 +24,8 @@ use crate::verbs::{ReceiveOptions, Verb};
 const SAMPLE: u32 = 8;
 /// They are if their readers wait this many times as long for the storage.
 const QUICK: f64 = 4.0;
+/// The same for keeping the right of way. It is lower, because that wait is several times shorter once the others yield.
+const STILL_QUICK: f64 = 1.0;
 /// Milliseconds between the receives of a reader that yields, in case the other context hangs.
 const PAUSE: f64 = 2_000.0;
 /// The milliseconds without a commit after which either side takes the backlog to be over.
@@ -86,11 +88,13 @@ impl Core {
         if has_next && count < SAMPLE {
             return way.sample.set((count, handled, stored));
         }
-        let is_quick = has_next && handled * QUICK < stored;
         let mut task = way.task.borrow_mut();
+        let is_contending = task.as_ref().is_some_and(|running| !running.is_canceled());
+        let factor = if is_contending { STILL_QUICK } else { QUICK };
+        let is_quick = has_next && handled * factor < stored;
         if !is_quick && !way.is_yielding.get() {
             *task = None;
-        } else if task.as_ref().is_none_or(oneshot::Sender::is_canceled) && way.is_shared.take() {
+        } else if !is_contending && way.is_shared.take() {
             let (running, stopped) = oneshot::channel();
             *task = Some(running);
             let (locks, timer) = (Rc::clone(locks), Rc::clone(&self.host.pulse.timer));
