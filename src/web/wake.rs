@@ -73,9 +73,10 @@ impl Wake {
         self.outbox.waiting.borrow_mut().merge(notification);
         let since = self.outbox.waiting_since.get().unwrap_or(now);
         self.outbox.waiting_since.set(Some(since));
+        let pause = self.outbox.pause.borrow().as_ref().map(|(_, length)| *length);
         // A hidden page's timer fires a second late, so the clock ends the pause too.
-        let is_short = |length| length <= merge_delay(notification) && now - since < f64::from(length);
-        let may_wait = self.outbox.pause.borrow().as_ref().is_some_and(|(_, length)| is_short(*length));
+        let is_paused = |length: &u32| now - since < f64::from(*length);
+        let may_wait = pause.filter(is_paused).is_some_and(|length| length <= merge_delay(notification));
         // This context may close at any moment, so the others must learn of scheduled work at once.
         // If they still wait for an earlier time, their poll at that time finds the work.
         let is_covered = |at| self.outbox.due.get().is_some_and(|posted| now < posted && posted <= at);
