@@ -240,7 +240,8 @@ impl World {
             return Err(ErrorCode::InvalidState);
         }
         let unread = [side.unread(), side.held.clone()].concat();
-        let has_peer = self.far.contains(&end.0) || self.sides.contains_key(&other(end));
+        // A peer in state DO has ended, although its EndDialog is still held.
+        let has_peer = self.far.contains(&end.0) || self.sides.get(&other(end)).is_some_and(|peer| peer.state != "DO");
         let sends_error = ending == Ending::Error && side.state == "CO" && has_peer;
         let counts = Removed {
             discarded: (unread.len() + side.timers.len()) as u64,
