@@ -80,7 +80,8 @@ pub(crate) fn collect(
     want(work, ranges);
     let mut runs = Vec::new();
     for range in ranges {
-        let stored = read_or_quarantine(work, conversation, range.clone())?;
+        let mut stored = read_or_quarantine(work, conversation, range.clone())?;
+        stored.retain(|run| !work.changes.deletes_system_row(run));
         runs.extend(stored.into_iter().map(|run| Stretch::whole((run, Vec::new()), Status::Ready)));
     }
     crate::base::sort::by_key(&mut runs, |whole| whole.run.first_order);

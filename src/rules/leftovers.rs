@@ -50,11 +50,10 @@ impl Leftovers<'_> {
             for row in &mut shown.system {
                 row.held = false;
             }
-            // A system row that this commit has consumed is still stored, and would pass for a retained one.
-            let has_record = self.keeps_record() && (retains || side.kept + side.copies > 0);
+            let is_wanted = |status| if is_unread(status) { !self.keeps_unread() } else { self.keeps_record() };
             let pick = |run: &Run| {
                 let mut found = segments(&shown, run);
-                found.retain(|(.., status)| if is_unread(*status) { !self.keeps_unread() } else { has_record });
+                found.retain(|(.., status)| is_wanted(*status));
                 found
             };
             stretches = archive::collect(work, conversation, role, &self.ranges(id, side), &pick)?;
@@ -133,7 +132,9 @@ impl Leftovers<'_> {
         let record = side.kept + side.copies + if retains { taken.rows } else { 0 };
         let unread = match self.unread {
             Unread::Kept => 0,
-            _ if self.is_asked => (side.unread + side.held_count() + side.parked).saturating_sub(taken.rows),
+            _ if self.is_asked => {
+                (side.unread + side.held_count() + side.parked).saturating_sub(work.changes.count_taken(id, side))
+            }
             Unread::Deleted => 0,
             Unread::Dropped(_) => {
                 let end = side.messages_end();

@@ -283,6 +283,7 @@ pub(crate) fn forget_message(work: &mut Work<'_>, id: EndpointId, message: Uuid,
     if side.kept > side.kept_intervals.iter().map(|kept| kept.to.saturating_sub(kept.from)).sum() {
         let redriven = message::keys_between(id, Class::System, 0, side.next_system);
         runs = work.read_range(StoreName::Messages, redriven, None, Run::read)?;
+        runs.retain(|run| !work.changes.deletes_system_row(run));
     }
     let original = message::keys_between(id, Class::Received, sequence, sequence + count(RUN_ROWS));
     runs.extend(work.read_range(StoreName::Messages, original, Some(1), Run::read)?);

@@ -256,7 +256,7 @@ fn discard_pending(
     side: &EndpointRecord,
 ) -> VerbResult<u64> {
     let id = conversation.id_of(role);
-    let received = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
+    let taken = work.changes.count_taken(id, side);
     for timer in &side.timers {
         work.drop_timer(&Due::timer(id, timer), side.has_bodies);
     }
@@ -265,7 +265,7 @@ fn discard_pending(
         recoverability::forget(work, id, side);
     }
     let timers = message::count(side.timers.len());
-    Ok((side.unread + side.parked + side.held_count() + timers + side.delayed).saturating_sub(received))
+    Ok((side.unread + side.parked + side.held_count() + timers + side.delayed).saturating_sub(taken))
 }
 
 /// Removes the endpoint's unread and retained rows from its queue. Rows that await transmission stay.

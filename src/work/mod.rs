@@ -20,6 +20,7 @@ mod pipeline;
 pub(crate) mod read_set;
 pub(crate) mod sequences;
 mod timers;
+mod unread;
 mod walk;
 
 pub(crate) use change_set::{Cached, ChangeSet};

@@ -125,6 +125,11 @@ impl Random {
         let open = &self.open[number];
         let side = open.view.sides.get(&end).cloned();
         let taken = open.taken.get(&end).cloned().unwrap_or_default();
+        let cancelled = side.as_ref().map_or(0, |side| {
+            let unread = [side.unread(), side.held.clone()].concat();
+            let fired = side.fired.iter().filter(|(name, _)| open.has_cancelled(&end, name));
+            fired.filter(|(_, row)| unread.contains(row) && !taken.contains(row)).count() as u64
+        });
         let group = side.as_ref().map(|_| self.group_in(&open.view, &end));
         let expected = match &group {
             Some(group) if self.is_locked(open.tab, group, Some(number)) => Err(ErrorCode::GroupLocked),
@@ -136,8 +141,8 @@ impl Random {
             taken.len() as u64
         };
         let expected = expected.map(|mut removed| {
-            removed.discarded = removed.discarded.saturating_sub(taken.len() as u64);
-            removed.rows = removed.rows.saturating_sub(gone);
+            removed.discarded = removed.discarded.saturating_sub(taken.len() as u64 + cancelled);
+            removed.rows = removed.rows.saturating_sub(gone + cancelled);
             removed.dropped = removed.dropped.saturating_sub(super::model::Row::count_messages(&taken));
             removed.result(archive)
         });

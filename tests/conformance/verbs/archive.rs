@@ -7,7 +7,9 @@ use pocket_broker::engine::definitions::QueueOptions;
 use pocket_broker::engine::error::ErrorCode;
 use pocket_broker::engine::{EndOptions, EndResult, Extent, Message, ReceiveOptions, RowFilter, Rows};
 
-use super::super::support::shop::{Dialog, Shop, archived, cleanup, dialog_of, refused, show_message, with_error};
+use super::super::support::shop::{
+    Dialog, Shop, archived, cleanup, dialog_of, named, refused, show_message, top_of, with_error,
+};
 
 async fn archive(shop: &Shop, filter: RowFilter) -> Vec<Message> {
     let page = shop.broker.archive(&filter, None, Extent::All).await.expect("the archive can be looked at");
@@ -203,6 +205,32 @@ async fn an_end_in_a_transaction_archives_its_uncommitted_retained_rows_too(shop
         );
         shop.clean_up(&dialog.initiator).await;
     }
+}
+
+#[apply(mount)]
+async fn a_fired_timer_that_the_transaction_has_cancelled_is_not_archived(shop: &Shop) {
+    let dialog = a_history(shop).await;
+    shop.broker.begin_conversation_timer(&dialog.target, Some(0.0), named("t", None)).await.expect("it can be set");
+    assert_eq!(shop.pass(1.0).await, 1);
+    let transaction = shop.broker.begin().expect("the broker is open");
+    transaction.begin_conversation_timer(&dialog.target, None, named("t", None)).await.expect("it can be cancelled");
+    let ended = transaction.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
+    transaction.commit().await.expect("nothing has interfered");
+    assert_eq!(shown(shop).await, HISTORY);
+    assert_eq!(ended, EndResult { discarded: 1, archived: 3 });
+}
+
+#[apply(mount)]
+async fn a_timer_that_was_received_without_retention_is_not_archived_with_older_rows(shop: &Shop) {
+    let dialog = a_history(shop).await;
+    shop.retain("kitchen", false).await;
+    shop.broker.begin_conversation_timer(&dialog.target, Some(0.0), named("t", None)).await.expect("it can be set");
+    assert_eq!(shop.pass(1.0).await, 1);
+    let transaction = shop.broker.begin().expect("the broker is open");
+    transaction.receive("kitchen", top_of(1)).await.expect("it has the timer");
+    transaction.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
+    transaction.commit().await.expect("nothing has interfered");
+    assert_eq!(shown(shop).await, HISTORY);
 }
 
 #[apply(mount)]
