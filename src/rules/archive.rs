@@ -231,12 +231,22 @@ pub(crate) fn received(work: &mut Work<'_>, consume: &Consume) -> VerbResult<()>
 
 /// Deletes the rows whose [limited term](Term::Limited) ends with this due row.
 pub(crate) fn expire(work: &mut Work<'_>, due: &Due) -> VerbResult<()> {
-    let [prefix, next] = [due.stamp, due.stamp + 1].map(|stamp| vec![Key::Number(due.at - KEPT), float(stamp).into()]);
+    let [prefix, next] = [due.stamp, due.stamp + 1].map(|stamp| prefix_of(due.at, stamp));
     delete_lookups(work, lists(&prefix, &next))?;
-    work.write(Change::DeleteRange(StoreName::Bodies, body_keys(&Key::List(prefix.clone()))));
+    work.write(Change::DeleteRange(StoreName::Bodies, expiring_bodies(due)));
     work.write(Change::DeleteRange(StoreName::Archive, Range::prefix(prefix)));
     work.changes.notification.archive = true;
     Ok(())
+}
+
+/// The large bodies that [`expire`] deletes for this due row.
+pub(crate) fn expiring_bodies(due: &Due) -> Range {
+    body_keys(&Key::List(prefix_of(due.at, due.stamp)))
+}
+
+/// How the keys of the rows begin that were archived with this stamp, until `end`.
+fn prefix_of(end: Instant, stamp: u64) -> Vec<Key> {
+    vec![Key::Number(end - KEPT), float(stamp).into()]
 }
 
 fn delete_lookups(work: &mut Work<'_>, lists: Range) -> VerbResult<()> {

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::{Audit, keys, records};
 use crate::base::Result;
 use crate::model::archive::{Archived, body_key};
-use crate::model::due::{Due, timer_body};
+use crate::model::due::{Due, DueKind, timer_body};
+use crate::rules::archive::expiring_bodies;
 use crate::store::{StoreName, Tx};
 use crate::work::bodies::Reference;
 
@@ -41,9 +42,13 @@ impl Audit {
             let bodies = run.large_between(0, run.count).map(|index| body_key(&key, index));
             rows.extend(bodies.filter(|row| !self.lost_bodies.contains(row)));
         }
+        let mut expiring = Vec::new();
         for (key, record) in records(tx, StoreName::Due).await? {
-            if timer_body(&record).is_ok_and(|body| body.is_absent()) {
-                rows.extend(Due::read(&key.to_value()).map(|due| due.body_key()));
+            let Some(due) = Due::read(&key.to_value()) else { continue };
+            if due.kind == DueKind::Archive {
+                expiring.push(expiring_bodies(&due));
+            } else if timer_body(&record).is_ok_and(|body| body.is_absent()) {
+                rows.push(due.body_key());
             }
         }
         for row in rows {
@@ -51,6 +56,8 @@ impl Audit {
                 self.find("body", &row, "it is missing");
             }
         }
+        // On a full disk, dropped rows are archived after their bodies. If the tab dies in between, the due row deletes those.
+        self.bodies.retain(|body| !expiring.iter().any(|range| range.contains(body)));
         Ok(())
     }
 }
