@@ -154,7 +154,12 @@ impl Model {
         }
         retry.held_since = (next == Next::Delayed && wait.is_none()).then_some(now);
         retry.until = wait.map(|wait| now + wait);
-        let told = (retry.attempts, next, retry.until);
+        let mut told = (retry.attempts, next, retry.until);
+        let is_due = answer.is_some_and(|answer| answer.retry_at == Some(now));
+        if self.resumed.remove(&row.body) && retry.postponed > 0 && is_due {
+            retry.until = None;
+            told.2 = Some(now);
+        }
         let place = if next == Next::ErrorQueue {
             end
         } else if may_step_aside {
@@ -266,6 +271,7 @@ impl Model {
     pub(crate) fn resume(&mut self) {
         let retries = self.world.sides.values_mut().flat_map(|side| side.retries_mut());
         retries.filter(|retry| retry.postponed > 0).for_each(|retry| retry.until = None);
+        self.resumed = self.world.sides.values().flat_map(|side| side.unread()).map(|row| row.body).collect();
     }
 
     // ── out of the error queue ──

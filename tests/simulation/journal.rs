@@ -128,6 +128,7 @@ impl Store for JournalStore {
                 wrote: Cell::new(false),
                 fires: Cell::new(false),
                 shortens: Cell::new(false),
+                polls: Cell::new(false),
                 delayed: RefCell::default(),
                 gone: RefCell::default(),
                 reader: (mode == Mode::Relaxed).then(|| self.tasks.current()),
@@ -168,6 +169,8 @@ struct JournalSession {
     wrote: Cell<bool>,
     fires: Cell<bool>,
     shortens: Cell<bool>,
+    /// It has looked for the delayed messages that are due.
+    polls: Cell<bool>,
     /// What becomes of delayed messages.
     delayed: RefCell<Vec<Change>>,
     /// What becomes of messages that a store of the application's own has: 0 for one that was dispatched, 1 for one that is not to be.
@@ -220,6 +223,10 @@ impl Session for JournalSession {
         if matches!(source, Source::Store(StoreName::Due)) && range.lower == from_now {
             self.shortens.set(true);
         }
+        let up_to_now = Bound::Excluding(Key::list([self.live.0.clock.now().into(), Key::List(Vec::new())]));
+        if matches!(source, Source::Store(StoreName::Delayed)) && range.upper == up_to_now {
+            self.polls.set(true);
+        }
         self.inner.get_keys(source, range, limit)
     }
 
@@ -247,13 +254,16 @@ impl Session for JournalSession {
     }
 
     fn commit(self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {
-        let Self { inner, live, tab, is_event, wrote, fires, shortens, delayed, gone, reader, expired, .. } = *self;
+        let Self { inner, live, tab, is_event, wrote, fires, shortens, polls, delayed, gone, reader, expired, .. } =
+            *self;
         let number = live.0.len();
         let committed = inner.commit();
         if is_event {
             // It has happened now, whether or not anybody lives to hear of it.
             let now = live.0.clock.now();
-            let delivers = live.0.waiting.change(delayed.take());
+            // A large cancel deletes ranges too.
+            let in_ranges = live.0.waiting.change(delayed.take());
+            let delivers = if polls.get() { in_ranges } else { 0 };
             let of_fate = |wanted| {
                 gone.borrow()
                     .iter()

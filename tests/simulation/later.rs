@@ -15,7 +15,7 @@ use crate::model::{Model, Names};
 use crate::origin::Kind;
 use crate::pending::{Which, ready_at};
 
-/// The first wait of a message whose sender's queue is off, and the longest.
+/// The first wait of a message whose queue is missing or whose sender's queue is off, and the longest.
 const WAIT: f64 = 1_000.0;
 const LONGEST: f64 = 60_000.0;
 
@@ -275,22 +275,30 @@ impl Model {
                     self.world.arrive(&end, vec![Row::new(delayed.kind, number, &delayed.body)]);
                 }
             }
-            To::Lane(..) => run.iter().for_each(|delayed| self.refuse(delayed)),
+            To::Lane(..) => {
+                for delayed in run {
+                    let is_retried = !delayed.is_elsewhere && u64::from(delayed.waits) < self.dispatch_retries;
+                    if is_retried { self.postpone(delayed, now) } else { self.refuse(delayed) }
+                }
+            }
             To::End(end) => {
                 let mut world = self.world.clone();
                 match send_run(&mut world, end, run) {
                     Ok(()) => self.world = world,
                     // The copies that the queue retains could not be kept.
-                    Err(ErrorCode::QueueDisabled) => run.iter().for_each(|delayed| {
-                        let wait = (WAIT * f64::from(1_u32 << delayed.waits.min(6))).min(LONGEST);
-                        let (at, stamp) = ((now + wait).ceil(), self.world.stamp());
-                        let waits = delayed.waits + 1;
-                        self.keep(Delayed { at, stamp, waits, is_elsewhere: false, ..delayed.clone() });
-                    }),
+                    Err(ErrorCode::QueueDisabled) => run.iter().for_each(|delayed| self.postpone(delayed, now)),
                     Err(_) => run.iter().for_each(|delayed| self.refuse(delayed)),
                 }
             }
         }
+    }
+
+    fn postpone(&mut self, delayed: &Delayed, now: f64) {
+        let wait = (WAIT * f64::from(1_u32 << delayed.waits.min(6))).min(LONGEST);
+        let (at, stamp) = ((now + wait).ceil(), self.world.stamp());
+        // Its delay is over, so nothing of it starts again if the clock is set back.
+        let relative = delayed.relative.map(|_| Relative::new(at, at));
+        self.keep(Delayed { at, stamp, relative, waits: delayed.waits + 1, is_elsewhere: false, ..delayed.clone() });
     }
 
     /// It can't go where it was to go.
@@ -299,7 +307,9 @@ impl Model {
             To::End(end) => (0, Some(end.clone()), None),
             To::Lane(queue, key, priority) => (*queue, None, Some((key.clone(), *priority))),
         };
-        let failed = FailedAt { queue, end, lane, number: 0, was_delayed: true, attempts: 1, error: None };
+        // Only a missing queue postpones an enqueued message, so its waits are its failures.
+        let attempts = 1 + if lane.is_some() { u64::from(delayed.waits) } else { 0 };
+        let failed = FailedAt { queue, end, lane, number: 0, was_delayed: true, attempts, error: None };
         self.put_failed(failed, delayed.kind, &delayed.body);
     }
 

@@ -118,7 +118,7 @@ fn check(seed: u64, is_told: bool) {
 /// Add each seed that fails. Their rare cases: a live list over a MOVE, an END beside a verdict or on a full disk, and expired tombstones.
 #[test]
 fn pinned_seeds_agree_with_the_model() {
-    for seed in [176, 622, 721, 877, 1406, 23486, 26686, 30782] {
+    for seed in [176, 412, 604, 622, 721, 877, 1036, 1151, 1406, 1696, 1816, 23486, 26686, 30782] {
         check(seed, false);
     }
 }

@@ -85,6 +85,8 @@ pub(crate) struct Model {
     pub(crate) removed: BTreeMap<End, Bodies>,
     /// Messages that were replaced or cancelled while they ran. Only their own commit may receive them.
     pub(crate) replaced: Bodies,
+    /// Messages that may have been running during a `resume`, which also ends the wait that their attempt begins.
+    pub(crate) resumed: Bodies,
     pub(crate) has_bin: bool,
     /// What is delayed, in the order in which it will go.
     pub(crate) delayed: Vec<Delayed>,
@@ -94,6 +96,8 @@ pub(crate) struct Model {
     pub(crate) dropped_elsewhere: BTreeSet<String>,
     /// Delayed messages are for a store of the application's own.
     pub(crate) is_elsewhere: bool,
+    /// How often a delayed message is tried again while its queue is missing.
+    pub(crate) dispatch_retries: u64,
     pub(crate) limits: [Limits; PLACES.len()],
     /// When enqueued messages expire, by their bodies.
     pub(crate) expiries: BTreeMap<String, Expiry>,
@@ -102,8 +106,8 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    pub(crate) fn of(world: World, has_bin: bool, is_elsewhere: bool) -> Self {
-        Self { world, has_bin, is_elsewhere, ..Self::default() }
+    pub(crate) fn of(world: World, has_bin: bool, is_elsewhere: bool, dispatch_retries: u64) -> Self {
+        Self { world, has_bin, is_elsewhere, dispatch_retries, ..Self::default() }
     }
 
     fn is_open(&self, id: &Rc<str>) -> bool {
@@ -294,10 +298,14 @@ pub(crate) fn may_give(side: &Side) -> bool {
     !side.waits()
 }
 
+/// A timer or an Error. For a handler, it passes a message that waits or is on hold.
+pub(crate) fn is_event(row: &Row) -> bool {
+    row.is_system() && row.returned.is_none()
+}
+
 /// What a handler gets from a side, in its order.
 pub(crate) fn for_handler(side: &Side) -> Vec<Row> {
     let retry_of = |row: &Row| side.retries().find(|retry| retry.row == *row);
-    let is_event = |row: &Row| row.is_system() && row.returned.is_none();
     let is_failing = side.waits() || side.retries().any(|retry| retry.attempts.max(retry.postponed) >= 3);
     let mut rows = side.unread();
     if side.waits() {

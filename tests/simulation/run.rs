@@ -111,20 +111,22 @@ pub(crate) fn run(seed: u64, sabotage: Option<Sabotage>, is_told: bool) -> Resul
         broker.close().await;
     });
     let world = World { queues: vec![NEW; PLACES.len()], ..World::default() };
+    let sharing = match origin.below(8) {
+        _ if sabotage == Some(Sabotage::Fence) => Shared::Nothing,
+        0 => Shared::Nothing,
+        1 | 2 => Shared::Leases,
+        _ => Shared::Locks,
+    };
+    let retries = if has_faults { u64::from(u32::MAX) } else { origin.below(2) as u64 };
     let mut run = Run {
         store,
         tabs: Vec::new(),
         lives: 0,
-        sharing: match origin.below(8) {
-            _ if sabotage == Some(Sabotage::Fence) => Shared::Nothing,
-            0 => Shared::Nothing,
-            1 | 2 => Shared::Leases,
-            _ => Shared::Locks,
-        },
+        sharing,
         has_faults,
         is_at_rest: false,
-        retries: if has_faults { u64::from(u32::MAX) } else { origin.below(2) as u64 },
-        models: vec![Model::of(world, has_bin, origin.shelf.is_some())],
+        retries,
+        models: vec![Model::of(world, has_bin, origin.shelf.is_some(), retries)],
         seen: 0,
         accounts: Accounts::default(),
         ledger: Ledger::new(origin.has_jumps, origin.has_pending),

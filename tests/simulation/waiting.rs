@@ -40,7 +40,7 @@ pub(crate) struct Stored {
 pub(crate) struct Waiting(RefCell<BTreeMap<Key, Stored>>);
 
 impl Waiting {
-    /// A commit has changed this. Gives how many messages have gone: whoever cancels names a run, a dispatch a range.
+    /// A commit has changed this. Gives how many messages have gone in ranges, as a dispatch deletes them.
     pub(crate) fn change(&self, changes: Vec<Change>) -> usize {
         let mut waiting = self.0.borrow_mut();
         let mut gone = 0;

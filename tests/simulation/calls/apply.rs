@@ -6,7 +6,7 @@ use super::{Answer, Call, Later, Wanted};
 use pocket_broker::engine::Message;
 
 use crate::conformance::random::model::{End, Row, Side};
-use crate::model::{Model, Names, for_handler, may_give};
+use crate::model::{Model, Names, for_handler, is_event, may_give};
 use crate::verdicts::commit_all;
 
 /// The model does not come to what the call answered.
@@ -140,10 +140,12 @@ impl Call {
                 model.forget_empty_groups(names);
                 ended
             }
-            (Self::Receive(..), Answer::Received(messages)) => match messages.first() {
+            (Self::Receive(_, wanted, ..), Answer::Received(messages)) => match messages.first() {
                 Some(first) => {
                     let taken = model.rows_of(names, messages);
-                    let is_withheld = is_withheld(model, &taken, times.0, times.0);
+                    let passes = |rows: &[Row]| matches!(wanted, Wanted::AsHandler) && rows.iter().all(is_event);
+                    let others = Vec::from_iter(taken.iter().filter(|(_, rows)| !passes(rows)).cloned());
+                    let is_withheld = is_withheld(model, &others, times.0, times.0);
                     model.take(names, &first.conversation_group_id, &taken)?;
                     if is_withheld { Err(ErrorCode::Terminated) } else { Ok(()) }
                 }
