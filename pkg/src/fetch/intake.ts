@@ -300,7 +300,8 @@ export class Intake {
 
     await this.#storing.get(key);
     await store.added;
-    const records = await listInTime(store);
+    // If this page freezes during the read, another tab may send the later calls first.
+    const records = [...store.cache.lastSeen, ...(await listInTime(store))];
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
 
     if (!store.database.isDeleted)
