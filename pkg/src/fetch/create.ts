@@ -110,8 +110,8 @@ async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Pr
     if (!loader.engine && (await matching(isRelayed)).length === 0) return removed;
     return removed + (await (await loader.load()).cancel(filter, removed > 0));
   } catch (error) {
-    // A rejection would say that nothing was removed. The others stay in `unsent`, with the reason.
-    if (removed === 0) throw error;
+    // A rejection would say that nothing was cancelled. The others stay in `unsent`, with the reason.
+    if (removed === 0 && !noted) throw error;
     return removed;
   }
 }
