@@ -13,7 +13,8 @@ export async function reconcile(store: RequestStore, records: Listed[], pending:
     const row = rows.get(record.id);
     if (row === undefined) finished.push(record);
     else if (row.state !== "failed" && isFailed(record)) changed.set(record.id, retried(record));
-    else if (row.state === "failed" && !isFailed(record)) changed.set(record.id, failed(row));
+    // A record with an `answer` has failed in an early attempt, and there may have been no room to store that.
+    else if (row.state === "failed" && (!isFailed(record) || record.answer)) changed.set(record.id, failed(row));
   }
   // The deletes commit apart, because they need no room. The next read repeats what fails.
   await Promise.allSettled([remove(store, finished), change(store, changed)]);
