@@ -96,6 +96,7 @@ export class App {
     if (settings.readsParents) await readParents(this.#world, changeAt(url), tx);
     if (this.tab.isClosed || !isTokenMissing) return;
     log(`${this.tab.name} has no token for ${changeAt(url).name}`);
+    changeAt(url).hasLackedToken = true;
     throw new this.tab.api.RetryLater(1_000, "There is no token yet.");
   };
 

@@ -47,6 +47,8 @@ export class Change {
   outcome;
   /** A `cancel` of this message alone has counted it. */
   isCancelled = false;
+  /** A handler has run for it, and has ended before `fetch`. */
+  hasLackedToken = false;
   /** How often the server has applied it. */
   applied = 0;
   /** The last `loaded` that a handler has reported. */

@@ -26,10 +26,13 @@ export const checkCancels = (world) => {
   // A tab that closes takes the count of its call with it.
   const isExact = cancels.every(({ count }) => count !== undefined);
   // One that was running is cancelled when its attempt has failed, and no call counts it.
-  const mayBeUncounted = ({ outcome, isCancelled, attempts, cancels: own }) =>
+  const mayBeUncounted = ({ outcome, isCancelled, attempts, hasLackedToken, cancels: own }) =>
     outcome?.state === "cancelled" &&
     !isCancelled &&
-    own.some(({ running, count }) => !running && (count === 0 || attempts.length > 0 || outcome.mayBeApplied));
+    own.some(
+      ({ running, count }) =>
+        !running && (count === 0 || attempts.length > 0 || hasLackedToken || outcome.mayBeApplied),
+    );
   if (counted > cancelled || (isExact && counted + changes.filter(mayBeUncounted).length < cancelled))
     violate("cancel: wrong count", `the calls count ${counted}, and the outcomes ${cancelled}`);
 };

@@ -54,7 +54,7 @@ export const saveOffline = async (world) => {
 /** @type {(world: FetchWorld, app: App, verb: "retry" | "cancel", filter: {messageId?: string, key?: string}) => Promise<void>} */
 export const press = async (world, app, verb, filter) => {
   const { clock, changes, cancels, openCalls } = world;
-  const call = { beganAt: clock.now, endedAt: Infinity };
+  const call = { beganAt: clock.now, endedAt: Infinity, rows: app.rows };
   const note = (write) => {
     const isMatch = filter.messageId
       ? write.messageId === filter.messageId

@@ -45,7 +45,17 @@ export const checkEnd = (world, flushed) => {
         ({ beganAt, endedAt = Infinity }) => beganAt <= call.endedAt + BRIEFLY && call.beganAt <= endedAt + BRIEFLY,
       ),
     );
-  const dropped = changes.filter((write) => write.result === "queued" && write.applied === 0 && !wasRunning(write));
+  // Without Web Locks, an attempt runs until its lease ends, also if its tab has died before `fetch`.
+  const seemedRunning = ({ url, cancels: own }) =>
+    !world.settings.hasLocks &&
+    own.some(
+      ({ rows, endedAt }) =>
+        world.apps.some(({ tab }) => tab.closedAt <= endedAt) &&
+        rows?.some(({ body, running }) => running && body.url === url),
+    );
+  const dropped = changes.filter(
+    (write) => write.result === "queued" && write.applied === 0 && !wasRunning(write) && !seemedRunning(write),
+  );
   const counted = cancels.reduce((sum, { count = Infinity }) => sum + count, 0);
   if (dropped.length > counted)
     violate("once: lost", `${dropped.map(describe)} never arrived, but cancel counted ${counted}`);

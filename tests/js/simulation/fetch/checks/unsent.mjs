@@ -22,6 +22,10 @@ const hasMissed = (world, tab, { madeAt }) =>
   world.clock.now < madeAt + world.settings.wait + BRIEFLY &&
   (tab.openedAt > madeAt || was(world, "frozen", madeAt, tab));
 
+/** @type {(world: FetchWorld, write: Write) => boolean} Without Web Locks, no tab can tell that its caller has died. */
+const seemsToWait = ({ settings, clock }, { tab, result, madeAt }) =>
+  !settings.hasLocks && tab.isClosed && result === undefined && clock.now < madeAt + settings.wait + BRIEFLY;
+
 /** @type {(world: FetchWorld, app: App) => void} */
 export const checkList = (world, { tab, rows }) => {
   if (rows === undefined) {
@@ -44,7 +48,9 @@ export const checkList = (world, { tab, rows }) => {
     if (second !== undefined) violate("unsent: listed twice");
     if (row.messageId !== write.messageId || row.key !== write.options.key || row.body.headers.authorization)
       violate("unsent: wrong row");
-    const mayLackBody = write.bytes >= LONG_TEXT && world.apps.some(({ hasEngine }) => hasEngine);
+    const mayLackBody =
+      write.bytes >= LONG_TEXT &&
+      (world.apps.some(({ hasEngine }) => hasEngine) || !wasFree(world, tab, since - REREAD));
     if (row.body.body === undefined ? !mayLackBody : row.body.body !== write.body) violate("unsent: wrong body");
     if (row.state === "failed" && !mayHaveFailed(world, write)) violate("soon: failed without cause");
   }
@@ -76,7 +82,9 @@ export const watchUnsent = (world, app) => {
       world.apps.every((other) => wasFree(world, other.tab, clock.now - STANDSTILL));
     // No row shows a direct attempt whose caller waits, or a second attempt of a request that has failed meanwhile.
     const isKeyBusy = ({ key }) =>
-      world.changes.some(({ options, attempts }) => options.key === key && attempts.some(({ end }) => !end));
+      world.changes.some(
+        (write) => write.options.key === key && (write.attempts.some(({ end }) => !end) || seemsToWait(world, write)),
+      );
     const isSilent = (row) =>
       !saysWhy(app, row) || (hasFreeReader && !isKeyBusy(row) && /waits for a tab/.test(row.lastError));
     const silent = app.rows?.filter(isSilent).map(({ body }) => changeAt(body.url)) ?? [];
