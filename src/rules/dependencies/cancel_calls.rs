@@ -45,6 +45,19 @@ impl Calls {
         self.0.iter().map(|(call, _)| *call).find(|(hash, at)| own.contains(hash) && is_later(work, *at, staged_at))
     }
 
+    /// Forgets the calls from before the clock was set back. Once it had passed them again, they would cancel a message
+    /// that was staged since and still waits, as for a full queue.
+    pub(crate) fn forget_future(&self, work: &mut Work<'_>, queue: &str, staged_at: Instant) -> VerbResult<()> {
+        let is_future =
+            |((_, at), _): &(Call, u64), work: &Work<'_>| *at > staged_at && !is_later(work, *at, staged_at);
+        if self.0.iter().any(|call| is_future(call, work)) {
+            let mut calls = Self::since(work, queue, f64::NEG_INFINITY)?;
+            calls.0.retain(|call| !is_future(call, work));
+            calls.write(work, queue);
+        }
+        Ok(())
+    }
+
     fn write(&self, work: &mut Work<'_>, queue: &str) {
         let mut bytes = Vec::new();
         for ((hash, at), count) in self.0.iter().skip(self.0.len().saturating_sub(LENGTH)) {
