@@ -15,7 +15,8 @@ const PER_SEED = 500;
 const MOST_FINDINGS = 60;
 
 // A hostile store may fail before `openBroker` resolves, when nothing can listen yet. A hostile wait, callback or result is a mistake that has no event.
-const UNHEARD = /A critical error \(\w+\) occurred in the broker "fuzz-[\w-]+-other"|RetryLater uses its default wait|A callback of replay (threw|has not ended)|was stored as undefined/;
+// So is dropping the queue of a saga that is running.
+const UNHEARD = /A critical error \(\w+\) occurred in the broker "fuzz-[\w-]+-other"|RetryLater uses its default wait|A callback of replay (threw|has not ended)|was stored as undefined|The saga .* has stopped.*\n.*There is no queue/;
 allowErrors(UNHEARD);
 
 async function bundleLibraries() {
