@@ -6,6 +6,7 @@ import {
   describe,
   isAmbiguous,
   mayAwait,
+  mayBeCancelled,
   mayBeDown,
   mayBeGone,
   mayHaveFailedWith,
@@ -74,7 +75,12 @@ export class Observer {
     for (const { change, messageId } of this.rows)
       Object.assign(change, { messageId, storedAt: Math.min(change.storedAt, clock.now) });
     const unstaged = changes.filter((change) => change.storedAt < began && !this.staged.includes(change));
-    for (const change of [...this.rows.map((row) => row.change), ...unstaged]) noteEntry(this.#world, change);
+    for (const { change } of this.rows) noteEntry(this.#world, change);
+    for (const change of unstaged) {
+      // `cancel` takes a record from behind those that wait for a full queue.
+      if (mayBeCancelled(change)) change.enteredAt = Math.min(change.enteredAt, clock.now);
+      else noteEntry(this.#world, change);
+    }
     outcomes.noteAll(ended);
 
     const shown = [
