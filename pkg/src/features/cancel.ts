@@ -3,6 +3,7 @@
 import { type Core, openRaw, rethrowOf } from "../client/core.js";
 import { deleteStagedBodies } from "../client/placeholders.js";
 import type { RelaySource } from "../types/outbox.js";
+import { fromRaw } from "../util/errors.js";
 import { cancelTime } from "../util/staged.js";
 import { within } from "../util/waiting.js";
 import type { RawBroker, RawPendingFilter } from "../wasm/raw.js";
@@ -44,8 +45,13 @@ export async function cancel(
     if (state !== undefined) return inQueue();
     // An id is noted only if its message is not in the queue.
     if (messageId !== undefined && (await inQueue()) > 0) return 1;
+    // The first look may have made a running message's attempt its last, and a rejection would say that nothing has changed.
+    const unlessRepeated = (error: unknown): number => {
+      if (messageId !== undefined && fromRaw(error).code === "QuotaExceeded") return 0;
+      throw error;
+    };
     // These two share a commit, so no relay comes between them.
-    let [, count] = await Promise.all([note(), inQueue()]);
+    let [, count] = await Promise.all([note(), inQueue().catch(unlessRepeated)]);
     let mayBeRelayed = false;
     for (const source of sources) {
       // What can't be dropped now is dropped by its relay.
