@@ -5,7 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::{Body, Decoded, Error, ErrorCode, Result};
+use crate::base::{Body, Decoded, Error, ErrorCode, Instant, Result};
 use crate::context::locks::Sharing;
 use crate::features::custom_store::pending::list_pending;
 use crate::features::custom_store::views::list_for;
@@ -108,8 +108,23 @@ impl Broker {
         state: Option<PendingState>,
         running: bool,
     ) -> Result<u64> {
+        self.cancel_as_of(queue, (filter, state), running, None).await
+    }
+
+    /// [`cancel_pending`](Self::cancel_pending). Relays then drop the matching messages that were staged before `at`, a time
+    /// of the staging clock. Those have no state yet, and are not counted.
+    pub(crate) async fn cancel_as_of(
+        &self,
+        queue: &str,
+        (filter, state): (&PendingFilter, Option<PendingState>),
+        running: bool,
+        at: Option<Instant>,
+    ) -> Result<u64> {
         let action = if running { Action::CancelRunning } else { Action::Cancel };
-        let count = self.change_pending(queue, filter, state, action).await?;
+        let count = match at.filter(|_| state.is_none()) {
+            Some(at) => self.cancel_with_staged(queue, filter, action, at).await?,
+            None => self.change_pending(queue, filter, state, action).await?,
+        };
         if self.core.host.delayed_store.is_none()
             || !PendingState::Delayed.matches(state)
             || (filter.message_id.is_some() && count > 0)
@@ -125,6 +140,26 @@ impl Broker {
             }
             listed => Ok(count + listed?),
         }
+    }
+
+    async fn cancel_with_staged(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        action: Action,
+        at: Instant,
+    ) -> Result<u64> {
+        filter.check()?;
+        // An id is looked for after its note, because a relay may bring the message until then.
+        let is_by_id = filter.message_id.is_some();
+        let target = if is_by_id { Target::Staged } else { Target::WithStaged };
+        match self.commit_change(queue, None, action, target(filter.clone(), at)).await {
+            // `cancel` must work when the storage has no room for the note.
+            Err(error) if error.code() == ErrorCode::QuotaExceeded => {}
+            Ok(_) if is_by_id => {}
+            result => return result,
+        }
+        self.change_pending(queue, filter, None, action).await
     }
 
     /// Cancels the matching messages that the custom store lists.
@@ -220,9 +255,7 @@ impl Broker {
     ) -> Result<u64> {
         filter.check()?;
         let Some(id) = &filter.message_id else {
-            return self
-                .commit_change(queue, state, action, filter.key.clone().map_or(Target::All(0, None), Target::Key))
-                .await;
+            return self.commit_change(queue, state, action, Target::of(filter)).await;
         };
         // The message may move between the view and the commit. Look again until it stays where it was.
         let mut tried = None;

@@ -29,9 +29,8 @@ pub(super) async fn cancel(broker: &Broker, queue: &str, filter: &Filter) -> Res
     if is_error_queue(broker, queue) {
         return in_error_queue(broker, queue, filter).await;
     }
-    #[cfg(target_arch = "wasm32")]
-    super::outbox::cancel_staged(broker, queue, filter).await;
-    let count = broker.cancel_pending(queue, &filter.messages, filter.state, false).await?;
+    let at = broker.core.staging_clock.get().map(|now| now());
+    let count = broker.cancel_as_of(queue, (&filter.messages, filter.state), false, at).await?;
     let PendingFilter { key, message_id } = filter.messages.clone();
     if key.is_some() || !PendingState::Failed.matches(filter.state) || (message_id.is_some() && count > 0) {
         return Ok(count);

@@ -213,7 +213,7 @@ pub(crate) async fn cancel(
     let mut preview = transaction.preview().await?;
     let core = &transaction.core;
     let size_limit = Default::default();
-    let target = filter.key.clone().map_or(Target::All(0, None), Target::Key);
+    let target = Target::of(filter);
     let change = ChangePending { queue: queue.into(), state, action, target, size_limit, count: 0 };
     let listed = if PendingState::Delayed.matches(state) { list_for(core, queue).await? } else { Vec::new() };
     // Relays drop what was staged before this call. A staged message has no state yet, and is not counted.

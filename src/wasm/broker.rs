@@ -197,13 +197,14 @@ impl RawBroker {
         self.member.core.catalog().keeps_outcomes(queue)
     }
 
-    /// Cancels pending messages, with `running` also those that a handler has. Resolves to how many.
+    /// Cancels pending messages, with `running` also those that a handler has. Resolves to how many. With `at`, it also
+    /// does what `cancelStaged` does.
     #[wasm_bindgen(js_name = cancelPending)]
-    pub fn cancel_pending(&self, queue: String, filter: JsValue, running: bool) -> Promise {
+    pub fn cancel_pending(&self, queue: String, filter: JsValue, running: bool, at: Option<f64>) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
             let (filter, state) = input::pending_filter(&filter)?;
-            write(&member.cancel_pending(&queue, &filter, state, running).await?)
+            write(&member.cancel_as_of(&queue, (&filter, state), running, at).await?)
         })
     }
 

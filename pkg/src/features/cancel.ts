@@ -33,10 +33,8 @@ export async function cancel(
     (messageId === undefined || staged.messageId === messageId);
 
   const everywhere = async (raw: RawBroker): Promise<number> => {
-    // `cancel` must work when the storage has no room for the note.
-    const note = (): Promise<number> => raw.cancelStaged(queue, key, messageId, at).catch(() => 0);
-    const inQueue = async (): Promise<number> => {
-      const count = await raw.cancelPending(queue, filter, running);
+    const inQueue = async (notedAt?: number): Promise<number> => {
+      const count = await raw.cancelPending(queue, filter, running, notedAt);
       if (running && count > 0) core.hints.cancelled();
       if (count > 0) await deleteStagedBodies(core, queue);
       return count;
@@ -50,8 +48,7 @@ export async function cancel(
       if (messageId !== undefined && fromRaw(error).code === "QuotaExceeded") return 0;
       throw error;
     };
-    // These two share a commit, so no relay comes between them.
-    let [, count] = await Promise.all([note(), inQueue().catch(unlessRepeated)]);
+    let count = await inQueue(at).catch(unlessRepeated);
     let mayBeRelayed = false;
     for (const source of sources) {
       // What can't be dropped now is dropped by its relay.
@@ -60,7 +57,7 @@ export async function cancel(
       count += dropped ?? 0;
     }
     // A relay may have been first.
-    return mayBeRelayed ? count + (await note()) : count;
+    return mayBeRelayed ? count + (await raw.cancelStaged(queue, key, messageId, at).catch(() => 0)) : count;
   };
   return core.line.run(openRaw(core), everywhere).catch(rethrowOf(core));
 }

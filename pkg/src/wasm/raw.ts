@@ -255,7 +255,8 @@ export interface RawBroker extends RawVerbs, RawSagas {
   /** An enqueued message has no type. */
   findFailed(queue: string, filter: RawPendingFilter): Promise<[key: string | null, messageType: string | null] | null>;
   retryWith(queue: string, filter: RawPendingFilter, body: unknown, packing: number, size: number): Promise<boolean>;
-  cancelPending(queue: string, filter: RawPendingFilter, running: boolean): Promise<number>;
+  /** With `at`, it also does what `cancelStaged` does. */
+  cancelPending(queue: string, filter: RawPendingFilter, running: boolean, at?: number): Promise<number>;
   /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */
   relay(
     source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | RawFailedTarget | undefined)[],

@@ -17,15 +17,9 @@ use super::enqueue::Enqueue;
 use super::error::{ClientError, Result};
 use super::handle::Client;
 use super::id::MessageId;
-use super::pending::Filter;
 use super::platform;
 use super::queue::Queue;
 use crate::base::{ErrorCode, Value};
-use crate::broker::Broker;
-use crate::runtime::call::Call;
-use crate::verbs::Verb;
-use crate::verbs::pending::{Action, ChangePending, Target};
-use crate::verbs::redrive::SizeLimit;
 
 impl Client {
     /// The outbox in the object store `store` of your own database. This starts its relay, which first moves what
@@ -162,21 +156,6 @@ impl Drop for FinishOnDrop {
     fn drop(&mut self) {
         self.0.finish();
     }
-}
-
-/// Makes all relays drop what was staged before a `cancel` and matches it. A staged message has no state yet.
-pub(super) async fn cancel_staged(broker: &Broker, queue: &str, filter: &Filter) {
-    let (Some(now), None) = (broker.core.staging_clock.get(), filter.state) else { return };
-    let change = ChangePending {
-        queue: queue.into(),
-        state: None,
-        action: Action::Cancel,
-        target: Target::Staged(filter.messages.clone(), now()),
-        size_limit: SizeLimit::default(),
-        count: 0,
-    };
-    // `cancel` must work when the storage has no room for this note, and meets any other error itself.
-    let _ = broker.call(Call::Verb(Verb::Pending(change)), None).await;
 }
 
 fn staging_store(transaction: &idb::Transaction, name: &str) -> Result<idb::ObjectStore> {

@@ -50,6 +50,15 @@ pub(crate) enum Target {
     Listed(Vec<Uuid>),
     /// Those that were staged before this time of the staging clock. A relay drops them, and only a repeat of the verb counts those.
     Staged(PendingFilter, Instant),
+    /// `Staged` together with `Key` or `All`, so that no relay comes between them, and neither commits alone.
+    WithStaged(PendingFilter, Instant),
+}
+
+impl Target {
+    /// For a filter without an id.
+    pub(crate) fn of(filter: &PendingFilter) -> Self {
+        filter.key.clone().map_or(Self::All(0, None), Self::Key)
+    }
 }
 
 /// Cancels or retries pending messages, and answers with their number.
@@ -164,6 +173,11 @@ impl ChangePending {
             }
             Target::Listed(ids) => cancel::listed(work, ids)?,
             Target::Staged(filter, at) => cancel_calls::note(work, &self.queue, filter, *at)?,
+            Target::WithStaged(filter, at) => {
+                cancel_calls::prefetch(work, &self.queue);
+                let answer = Self { target: Target::of(filter), ..self.clone() }.run(work)?;
+                return cancel_calls::note(work, &self.queue, filter, *at).map(|_| answer);
+            }
         };
         if !is_cancel {
             retry::end_pauses(work, &scope)?;
