@@ -17,6 +17,9 @@ const LENGTH: usize = 1_024;
 /// For so many milliseconds, a call may still ask for its count. After that, the next one with its filter replaces it.
 const COUNTING: f64 = 60_000.0;
 
+/// This bit of a count says that its call cancels no more messages. The call stays, because it may still ask for its count.
+const ENDED: u64 = 1 << 63;
+
 /// The hash of a filter, and the time of its call by the staging clock.
 pub(crate) type Call = (u64, Instant);
 
@@ -42,20 +45,25 @@ impl Calls {
         let id = text(id);
         let filters = [(None, None), (key, None), (None, Some(&*id)), (key, Some(&*id))];
         let own = filters.map(|(key, id)| filter_hash(key, id));
-        self.0.iter().map(|(call, _)| *call).find(|(hash, at)| own.contains(hash) && is_later(work, *at, staged_at))
+        self.in_force().find(|(hash, at)| own.contains(hash) && is_later(work, *at, staged_at))
     }
 
-    /// Forgets the calls from before the clock was set back. Once it had passed them again, they would cancel a message
+    /// Ends the calls from before the clock was set back. Once it had passed them again, they would cancel a message
     /// that was staged since and still waits, as for a full queue.
-    pub(crate) fn forget_future(&self, work: &mut Work<'_>, queue: &str, staged_at: Instant) -> VerbResult<()> {
-        let is_future =
-            |((_, at), _): &(Call, u64), work: &Work<'_>| *at > staged_at && !is_later(work, *at, staged_at);
-        if self.0.iter().any(|call| is_future(call, work)) {
+    pub(crate) fn end_future(&self, work: &mut Work<'_>, queue: &str, staged_at: Instant) -> VerbResult<()> {
+        let is_future = |work: &Work<'_>, at: Instant| at > staged_at && !is_later(work, at, staged_at);
+        if self.in_force().any(|(_, at)| is_future(work, at)) {
             let mut calls = Self::since(work, queue, f64::NEG_INFINITY)?;
-            calls.0.retain(|call| !is_future(call, work));
+            for (_, count) in calls.0.iter_mut().filter(|((_, at), _)| is_future(work, *at)) {
+                *count |= ENDED;
+            }
             calls.write(work, queue);
         }
         Ok(())
+    }
+
+    fn in_force(&self) -> impl Iterator<Item = Call> {
+        self.0.iter().filter(|(_, count)| count & ENDED == 0).map(|(call, _)| *call)
     }
 
     fn write(&self, work: &mut Work<'_>, queue: &str) {
@@ -73,7 +81,7 @@ pub(crate) fn note(work: &mut Work<'_>, queue: &str, filter: &PendingFilter, at:
     let call = (filter_hash(filter.key.as_deref(), filter.message_id.as_deref()), at);
     let mut calls = Calls::since(work, queue, f64::NEG_INFINITY)?;
     if let Some((_, count)) = calls.0.iter().find(|(known, _)| *known == call) {
-        return Ok(*count);
+        return Ok(count & !ENDED);
     }
     calls.0.retain(|((hash, then), _)| *hash != call.0 || *then > at - COUNTING);
     calls.0.push((call, 0));

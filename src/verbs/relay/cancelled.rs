@@ -34,7 +34,7 @@ impl<'a> Cancelled<'a> {
                 let (key, id) = (staged.record.options.key.as_deref(), staged.record.message.id);
                 found.extend(calls.find(work, key, id, staged.at).map(|call| (staged, call)));
             }
-            calls.forget_future(work, queue, since)?;
+            calls.end_future(work, queue, since)?;
         }
         Ok(Self(found))
     }
