@@ -2,7 +2,7 @@
 import { Tab } from "../browser/tab.mjs";
 import { quirkyOptions } from "../quirks.mjs";
 import { watchUnsent } from "./checks/unsent.mjs";
-import { hadBadStorage, was } from "./ledger.mjs";
+import { hadBadStorage, hasJumped, was } from "./ledger.mjs";
 
 /** @import { FetchWorld } from "./world.mjs" */
 
@@ -74,6 +74,7 @@ export class App {
             const hasCause =
               error.name === "AbortError" ||
               (error.code === "LoadFailed" && !this.hasEngine) ||
+              (error.code === "StorageLost" && hasJumped(world, began)) ||
               hadBadStorage(world, began) ||
               was(world, "frozen", began, tab);
             if (!hasCause) world.violate("error: rejected", `${what}: ${error}`);

@@ -39,7 +39,7 @@ export const save = async (world, app, signal) => {
     write.messageId = value.headers.get("pocket-broker-queued");
     noteStored(world, write);
   }
-  checkResult(world, app, write, value);
+  checkResult(world, app, write, value, error);
 };
 
 /** @type {(world: FetchWorld) => Promise<void>} The link dies, the user saves a backlog, and the link returns. */

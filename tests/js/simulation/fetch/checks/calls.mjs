@@ -1,6 +1,6 @@
 // What must hold when `fetch` or `flush` settles.
 import { resultOf } from "../../browser/storage.mjs";
-import { describe } from "../../ledger.mjs";
+import { describe, mayBeCancelled } from "../../ledger.mjs";
 import { DATABASES } from "../app.mjs";
 import { BRIEFLY, hasJumped, isDirect, isFinal, isOwed, wasFree } from "../ledger.mjs";
 import { checkList } from "./unsent.mjs";
@@ -11,14 +11,15 @@ import { checkList } from "./unsent.mjs";
 
 const FLUSH_TIMEOUT = 10_000;
 
-/** @type {(world: FetchWorld, app: App, write: Write, response?: Response) => void} */
-export const checkResult = (world, app, write, response) => {
+/** @type {(world: FetchWorld, app: App, write: Write, response?: Response, error?: Error) => void} */
+export const checkResult = (world, app, write, response, error) => {
   const { result, attempts, madeAt, settledAt, isUnstored } = write;
   const violate = (rule) =>
     world.violate(rule, `${describe(write)} is ${result} after ${Math.round(settledAt - madeAt)} ms`);
   if (isUnstored) return void (result === "queued" && violate("call: queued but not stored"));
-  // If the clock jumps ahead and back, a request that another tab has finished looks deleted within its lease. The caller then gets any answer.
-  const seemsDeleted = hasJumped(world, madeAt) && attempts.length > 1;
+  // If the clock jumps ahead and back, a request that was finished or cancelled meanwhile looks deleted within its lease.
+  // The caller then waits for its attempt, and gets any answer or StorageLost.
+  const seemsDeleted = hasJumped(world, madeAt) && (attempts.length > 1 || mayBeCancelled(write));
   const isForCaller = (attempt) =>
     isFinal(attempt) || (seemsDeleted && isDirect(attempt) && attempt.answer !== undefined);
   if (
@@ -26,7 +27,9 @@ export const checkResult = (world, app, write, response) => {
     (response.bodyUsed || !attempts.some((one) => isForCaller(one) && one.answer.status === response.status))
   )
     violate("call: wrong answer");
-  if (settledAt > madeAt + world.settings.wait + BRIEFLY && wasFree(world, app.tab, madeAt))
+  if (error?.code === "StorageLost" && !seemsDeleted) violate("call: lost");
+  const waitsForAttempt = seemsDeleted && result !== "queued";
+  if (settledAt > madeAt + world.settings.wait + BRIEFLY && wasFree(world, app.tab, madeAt) && !waitsForAttempt)
     violate("call: longer than wait");
   checkList(world, app);
 };
