@@ -190,7 +190,8 @@ export class StoredCall {
     const { record } = this.#added;
     if (record.lease === undefined || (await store.update(record, changes))) return "kept";
     // After the end of the lease, a missing request has been sent by another tab.
-    return this.#holdsLease() || store.database.isDeleted ? "lost" : "kept";
+    // If the clock has jumped ahead and back, only `tries` shows that end.
+    return (this.#holdsLease() && !store.cache.get(record.id)?.tries) || store.database.isDeleted ? "lost" : "kept";
   }
 
   /** Returns whether it has removed the request. */
