@@ -317,6 +317,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * counted: its attempt may commit, but there is no other. The call never waits for a handler. Resolves with the number removed.
    * By `messageId`, it also removes a timer whose handler has failed, and for such an EndDialog or Error it ends this side of the conversation.
    * Without `state`, it also cancels messages that are staged. Those count if their store is that of `openOutbox` or was given to this broker's `relay`.
+   * If the storage is full, a staged message may be left out of the count.
    * Errors: as `pending`; InvalidArgument for a field without a value.
    */
   cancel(queue: NamesOf<D>["queue"], filter: PendingFilter, options?: {

@@ -33,6 +33,14 @@ export const checkCancels = (world) => {
       ({ running, count }) =>
         !running && (count === 0 || attempts.length > 0 || hasLackedToken || outcome.mayBeApplied),
     );
-  if (counted > cancelled || (isExact && counted + changes.filter(mayBeUncounted).length < cancelled))
+  // A full disk leaves a staged one to its relay, which drops it after the call.
+  const mayBeLeft = ({ outcome, isCancelled, isStaged, attempts, cancels: own }) =>
+    outcome?.state === "cancelled" &&
+    !isCancelled &&
+    isStaged &&
+    attempts.length === 0 &&
+    own.some(({ hasResolved, beganAt }) => hasResolved && beganAt <= world.fullUntil);
+  const uncounted = changes.filter((change) => mayBeUncounted(change) || mayBeLeft(change));
+  if (counted > cancelled || (isExact && counted + uncounted.length < cancelled))
     violate("cancel: wrong count", `the calls count ${counted}, and the outcomes ${cancelled}`);
 };
