@@ -26,6 +26,8 @@ type Notification = [
 ];
 
 export class RecordCache {
+  /** Whether the last read has found a `Done`. */
+  hasDone = false;
   readonly #name: string;
   readonly #database: Database;
   readonly #leases: Leases;
@@ -33,7 +35,6 @@ export class RecordCache {
   /** By id and oldest first: the records as they are stored, and with their phases at the last read. */
   readonly #entries = new Map<string, Entry>();
   #listed = new Map<string, Listed>();
-  #hasDone = false;
   /** The highest `order` that was read. */
   #last = 0;
   /** The ids of records that have changed since they were read. */
@@ -65,11 +66,6 @@ export class RecordCache {
   /** The same, and those that this page has added since. */
   get lastSeen(): RequestRecord[] {
     return [...this.records, ...this.#unlisted.values()];
-  }
-
-  /** Whether the last read has found a `Done`. */
-  get hasDone(): boolean {
-    return this.#hasDone;
   }
 
   get(id: string): Listed | undefined {
@@ -139,7 +135,7 @@ export class RecordCache {
     for (const [index, id] of ids.entries()) if (!changed[index]) entries.delete(id);
     for (const entry of found) entries.set(entry.record.id, entry);
     this.#last = added.at(-1)?.order ?? this.#last;
-    this.#hasDone = firstDone !== undefined;
+    this.hasDone = firstDone !== undefined;
     if (count === false || count === entries.size) return;
     this.#source = undefined;
     return this.#readChanges(stores);

@@ -101,9 +101,9 @@ async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Pr
   const hasState = (record: Listed): boolean =>
     filter.state === undefined || filter.state === (isFailed(record) ? "failed" : "ready");
   const meant = await matching(hasState);
-  const running = meant.filter(isLeased);
-  // It fails on a full disk, which must not keep the others from being removed.
-  const noted = running.length > 0 && store.cancelRunning(running).catch(() => {});
+  const running = meant.filter(isLeased).map(({ id }) => id);
+  // This makes their present attempt their last. It fails on a full disk, which must not keep the others from being removed.
+  const noted = store.amend("strict", running, () => ({ isCancelled: true })).catch(() => {});
   const removed = await store.cancel(meant.filter(awaitsEngine));
   await noted;
   try {
@@ -111,7 +111,7 @@ async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Pr
     return removed + (await (await loader.load()).cancel(filter, removed > 0));
   } catch (error) {
     // A rejection would say that nothing was cancelled. The others stay in `unsent`, with the reason.
-    if (removed === 0 && !noted) throw error;
+    if (removed + running.length === 0) throw error;
     return removed;
   }
 }

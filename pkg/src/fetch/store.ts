@@ -203,12 +203,6 @@ export class RequestStore {
     return removed.length;
   }
 
-  /** Makes the present attempt of these requests their last, whichever tab has it. */
-  async cancelRunning(records: RequestRecord[]): Promise<void> {
-    const ids = records.map(({ id }) => id);
-    await this.amend("strict", ids, () => ({ isCancelled: true }));
-  }
-
   /** Changes the records that still exist, whichever lease they have. */
   async amend(
     durability: IDBTransactionDurability,

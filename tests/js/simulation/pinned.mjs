@@ -10,7 +10,7 @@ export const PINNED = {
   // a cancel on a full disk: by id of a running message, and by key with staged ones,
   // a clock that is set back during a cancel, staged messages that a cancel has no room to drop.
   broker: [
-    37, 83, 94, 97, 110, 118, 131, 133, 172, 179, 1007, 1324, 2194, 2418, 2430, 2675, 2733, 3451, 3670, 3632, 4362,
+    37, 83, 94, 97, 110, 118, 131, 133, 172, 179, 1007, 1324, 2194, 2418, 2430, 2675, 2733, 3451, 3632, 3670, 4362,
     4740, 5324, 7382, 7943, 8671, 9652, 9850, 10727, 12995, 14501, 16028, 18822, 19285,
   ],
   // Rare cases: a tab that hangs before its mark, a clock that is set back during a lease, a cancel during a hand-over,
