@@ -121,9 +121,9 @@ impl Broker {
         at: Option<Instant>,
     ) -> Result<u64> {
         let action = if running { Action::CancelRunning } else { Action::Cancel };
-        let count = match at.filter(|_| state.is_none()) {
-            Some(at) => self.cancel_with_staged(queue, filter, action, at).await?,
-            None => self.change_pending(queue, filter, state, action).await?,
+        let count = match (at, state) {
+            (Some(at), None) => self.cancel_with_staged(queue, filter, action, at).await?,
+            _ => self.change_pending(queue, filter, state, action).await?,
         };
         if self.core.host.delayed_store.is_none()
             || !PendingState::Delayed.matches(state)

@@ -49,9 +49,9 @@ impl Calls {
     }
 
     /// Ends the calls from before the clock was set back. Once it had passed them again, they would cancel a message
-    /// that was staged since and still waits, as for a full queue.
-    pub(crate) fn end_future(&self, work: &mut Work<'_>, queue: &str, staged_at: Instant) -> VerbResult<()> {
-        let is_future = |work: &Work<'_>, at: Instant| at > staged_at && !is_later(work, at, staged_at);
+    /// that was staged since and still waits, as for a full queue. `earliest` is the first staging time of the batch.
+    pub(crate) fn end_future(&self, work: &mut Work<'_>, queue: &str, earliest: Instant) -> VerbResult<()> {
+        let is_future = |work: &Work<'_>, at: Instant| at > earliest && !is_later(work, at, earliest);
         if self.in_force().any(|(_, at)| is_future(work, at)) {
             let mut calls = Self::since(work, queue, f64::NEG_INFINITY)?;
             for (_, count) in calls.0.iter_mut().filter(|((_, at), _)| is_future(work, *at)) {
