@@ -101,17 +101,16 @@ async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Pr
   const hasState = (record: Listed): boolean =>
     filter.state === undefined || filter.state === (isFailed(record) ? "failed" : "ready");
   const meant = await matching(hasState);
-  const running = meant.filter(isLeased).map(({ id }) => id);
-  // This makes their present attempt their last. It fails on a full disk, which must not keep the others from being removed.
-  const noted = store.amend("strict", running, () => ({ isCancelled: true })).catch(() => {});
   const removed = await store.cancel(meant.filter(awaitsEngine));
-  await noted;
+  const ids = meant.filter((record) => !isRelayed(record)).map(({ id }) => id);
+  // Those that are left have an attempt, which may have begun since the read. This makes it their last, unless the disk is full.
+  await store.amend("strict", ids, () => ({ isCancelled: true })).catch(() => {});
   try {
     if (!loader.engine && (await matching(isRelayed)).length === 0) return removed;
     return removed + (await (await loader.load()).cancel(filter, removed > 0));
   } catch (error) {
     // A rejection would say that nothing was cancelled. The others stay in `unsent`, with the reason.
-    if (removed + running.length === 0) throw error;
+    if (!removed && !meant.some(isLeased)) throw error;
     return removed;
   }
 }

@@ -115,6 +115,29 @@ check("another page gets the outcomes of late and early attempts, and repeats no
   h.equal([row.headers.HttpBody, row.mayBeApplied, requests], ["422 to c", false, []]);
 });
 
+check("a cancel that loses its race with the start of an attempt makes that attempt the last", async (h, f) => {
+  f.stopTime();
+  const { offline, direct, next, shows } = f.open(f.NO_ENGINE);
+  await direct("a", 503);
+  await shows((rows) => rows.length === 1 && !rows[0].running);
+  let cancelled;
+  // The first write after `online` takes the lease. The cancel still reads the record as it was.
+  h.patch(
+    IDBDatabase.prototype,
+    "transaction",
+    (original) =>
+      function (...call) {
+        if (call[1] === "readwrite") cancelled ??= Promise.resolve({}).then(offline.cancel);
+        return original.apply(this, call);
+      },
+  );
+  dispatchEvent(new Event("online"));
+  const attempt = await next();
+  h.equal(await cancelled, 0);
+  attempt.answer(503);
+  await shows((rows) => rows.length === 0);
+});
+
 check("a request that is cancelled without the engine has that outcome", async (h, f) => {
   const { offline, direct, post } = f.open();
   await direct("a", 503, { "Retry-After": "9" });
