@@ -51,6 +51,8 @@ pub(crate) struct Context {
     pub(crate) stamp_ages: StampAges,
     /// The clock that dates staged records, if that is not the host's. It dates cancels too.
     pub(crate) staging_clock: OnceCell<Box<dyn Fn() -> Instant>>,
+    /// The calls of `cancel` that a relay has found in the future, each with the staging clock when it last did.
+    pub(crate) future_cancels: RefCell<Vec<((u64, Instant), Instant)>>,
     pub(crate) transmission: Transmission,
     pub(crate) warnings: Warnings,
     /// An unreadable record that a verb skipped. The runtime repairs it after the call.
@@ -83,6 +85,7 @@ impl Context {
             dead: DeadEntries::default(),
             stamp_ages: StampAges::default(),
             staging_clock: OnceCell::new(),
+            future_cancels: RefCell::default(),
             transmission: Transmission::default(),
             warnings: Warnings::default(),
             passed_over: RefCell::default(),

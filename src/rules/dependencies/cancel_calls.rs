@@ -5,7 +5,7 @@
 
 use uuid::Uuid;
 
-use super::cancellations::{current, hash, is_later};
+use super::cancellations::{current, hash, is_later, now};
 use crate::base::ids::text;
 use crate::base::{Instant, Value};
 use crate::model::{Fields, PendingFilter};
@@ -45,7 +45,9 @@ impl Calls {
         let id = text(id);
         let filters = [(None, None), (key, None), (None, Some(&*id)), (key, Some(&*id))];
         let own = filters.map(|(key, id)| filter_hash(key, id));
-        self.in_force().find(|(hash, at)| own.contains(hash) && is_later(work, *at, staged_at))
+        let future = work.context.future_cancels.borrow();
+        let was_future = |call: &Call| future.iter().any(|(known, seen_at)| known == call && staged_at <= *seen_at);
+        self.in_force().find(|call| own.contains(&call.0) && is_later(work, call.1, staged_at) && !was_future(call))
     }
 
     /// Ends the calls from before the clock was set back. Once it had passed them again, they would cancel a message
@@ -54,9 +56,14 @@ impl Calls {
         let is_future = |work: &Work<'_>, at: Instant| at > earliest && !is_later(work, at, earliest);
         if self.in_force().any(|(_, at)| is_future(work, at)) {
             let mut calls = Self::since(work, queue, f64::NEG_INFINITY)?;
-            for (_, count) in calls.0.iter_mut().filter(|((_, at), _)| is_future(work, *at)) {
+            let mut future = work.context.future_cancels.borrow_mut();
+            for (call, count) in calls.0.iter_mut().filter(|((_, at), _)| is_future(work, *at)) {
                 *count |= ENDED;
+                // On a full disk, this commit fails.
+                future.retain(|(known, _)| known != call);
+                future.push((*call, now(work)));
             }
+            drop(future);
             calls.write(work, queue);
         }
         Ok(())

@@ -76,7 +76,7 @@ pub(super) fn hash(key: &str) -> u64 {
     key.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-fn now(work: &Work<'_>) -> Instant {
+pub(super) fn now(work: &Work<'_>) -> Instant {
     work.context.staging_clock.get().map_or(work.now, |clock| clock())
 }
 

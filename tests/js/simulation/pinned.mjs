@@ -8,10 +8,11 @@ export const PINNED = {
   // an upload that was received on a full disk and gets its turn later, a cancel while a handler waits for a token,
   // a message that is staged for a full queue after a cancel and a clock that is set back, a cancel of a record behind staged ones,
   // a cancel on a full disk: by id of a running message, and by key with staged ones,
-  // a clock that is set back during a cancel, staged messages that a cancel has no room to drop.
+  // a clock that is set back during a cancel, staged messages that a cancel has no room to drop,
+  // a message that is staged on a full disk after a cancel and a clock that is set back.
   broker: [
     37, 83, 94, 97, 110, 118, 131, 133, 172, 179, 1007, 1324, 2194, 2418, 2430, 2675, 2733, 3451, 3632, 3670, 4362,
-    4740, 5324, 7382, 7943, 8671, 9652, 9850, 10727, 12995, 14501, 16028, 18822, 19285,
+    4740, 5324, 7382, 7943, 8671, 9652, 9850, 10727, 11185, 12995, 14501, 16028, 18822, 19285,
   ],
   // Rare cases: a tab that hangs before its mark, a clock that is set back during a lease, a cancel during a hand-over,
   // a "queued" that can't be stored, two senders without a lock, a call that can't read the store, a late 409 with `Retry-After`,
