@@ -104,7 +104,7 @@ export class PocketBroker extends Target implements Broker {
         cancelled: () => queueMicrotask(() => { if (core.closed === undefined) raw.checkReceived(); }),
         staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
       }),
-      unstored: new Map(), asking: new Set(), contracts: new OwnContracts(),
+      unstored: new Map(), asking: new Set(), relays: new Set(), contracts: new OwnContracts(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;

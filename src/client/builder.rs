@@ -109,8 +109,10 @@ impl ClientBuilder {
             platform::spawn(async move { on_error(error) }.boxed_local());
         }));
         let test_clock = clock.clone();
-        let open =
-            async move { Ok(Connection { broker: platform::open(settings, &signals).await?, signals, test_clock }) };
+        let open = async move {
+            let broker = platform::open(settings, &signals).await?;
+            Ok(Connection { broker, signals, test_clock, caught_up: Default::default() })
+        };
         let client = Client { connection: Rc::new(in_task(open).await?) };
         if has_dispatch_time {
             client.connection.core.poller.has_dispatch_time.set(true);

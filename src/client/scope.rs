@@ -23,16 +23,19 @@ impl Scope {
     }
 
     pub(super) async fn call(&self, call: Call) -> Result<Answer> {
-        match self.transaction.clone() {
-            None => self.connection.run(async |broker| broker.call(call, None).await).await,
-            Some(transaction) if transaction.core.instance_id == self.connection.core.instance_id => {
-                self.connection.run(async move |_| transaction.call(call, None).await).await
-            }
-            Some(_) => Err(ClientError::new(
+        let transaction = self.transaction.clone();
+        if transaction.as_ref().is_some_and(|other| other.core.instance_id != self.connection.core.instance_id) {
+            return Err(ClientError::new(
                 ErrorCode::InvalidArgument,
                 "The queue or service belongs to another broker than the transaction. Get both from one `Client`.",
-            )),
+            ));
         }
+        let is_enqueue = matches!(call, Call::Verb(Verb::Enqueue(_)));
+        let run = async move |broker: &Broker| match transaction {
+            Some(transaction) => transaction.call(call, None).await,
+            None => broker.call(call, None).await,
+        };
+        if is_enqueue { self.connection.run_after_staged(run).await } else { self.connection.run(run).await }
     }
 
     /// [`Self::call`], which also runs `committed` after the commit, even if this future is dropped.

@@ -84,6 +84,22 @@ async fn a_message_commits_with_the_apps_write_and_reaches_its_queue_by_itself(_
 }
 
 #[apply(mount)]
+async fn a_call_does_not_overtake_what_the_outbox_has_staged_or_found(shop: Shop) -> Result {
+    let database = database(&random_name()).await?;
+    add(&database, [staged(1, "")]).await?;
+    let outbox = shop.client.outbox(&database, "outbox")?;
+    shop.orders.enqueue(&2).await?;
+    write(&database, |transaction| Ok(outbox.stage_cancel(transaction, &shop.orders, "a")?)).await?;
+    shop.orders.enqueue(&3).key("a").await?;
+    let reminder = shop.orders.enqueue(&4).delay(std::time::Duration::from_secs(60));
+    let id = write(&database, |transaction| Ok(outbox.stage(transaction, reminder)?)).await?;
+    assert!(shop.client.cancel_delayed(id).await?);
+    outbox.idle().await?;
+    assert_eq!(bodies(&shop.orders).await?, [1, 2, 3]);
+    Ok(())
+}
+
+#[apply(mount)]
 async fn an_abort_takes_the_message_along_and_a_failed_stage_the_write(shop: Shop) -> Result {
     let (database, outbox) = open(&shop).await?;
     let transaction = database.transaction(&["outbox"], TransactionMode::ReadWrite)?;

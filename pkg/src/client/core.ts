@@ -36,6 +36,8 @@ export interface Core {
   activations: number;
   /** Calls of `request` that have not begun to wait for their answer yet. */
   readonly asking: Set<object>;
+  /** Its running relays. */
+  readonly relays: Set<{ caughtUp(): Promise<void> | undefined }>;
   /** Why it is closed; undefined while it is open. */
   closed: CloseReason | undefined;
   /** How many readers of a queue its activations run now. */

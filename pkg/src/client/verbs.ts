@@ -149,7 +149,7 @@ export class VerbCalls implements Verbs {
       return raw.enqueue(queue, ...columnsOf(bodies), headers, { ...options, hasOwnValidation }, signal);
     };
     const { enqueuer } = this.#route;
-    const ready = together([late?.ready, ...bodies.map(({ ready }) => ready)]);
+    const ready = together([late?.ready, this.#staged(), ...bodies.map(({ ready }) => ready)]);
     // Only the engine can tell whether a queue that is unknown here exists.
     const issued = enqueuer === undefined || late !== undefined || target instanceof Promise ? this.#route.line().run(target, task, ready)
       : enqueuer.enqueue({ queue, bodies, options: { ...options, headers }, signal, ready, issue: () => task(target) });
@@ -217,7 +217,7 @@ export class VerbCalls implements Verbs {
 
   /** Of a delayed message; gives whether it waited. `read` reads the arguments, and gives the call. */
   change(read: () => (raw: RawVerbs) => Promise<boolean>): Promise<boolean> {
-    return this.#call(() => this.#issue(read()).then((was) => was, rethrowOf(this.#route.core)));
+    return this.#call(() => this.#issue(read(), this.#staged()).then((was) => was, rethrowOf(this.#route.core)));
   }
 
   /** In a transaction only. `afterCommit` takes what `broker.cancel` does after its own commit. */
@@ -272,8 +272,14 @@ export class VerbCalls implements Verbs {
     return line.run(target, (raw) => receiveIn(codec, raw, queue, receiving));
   }
 
-  #issue<T>(task: (raw: RawVerbs) => Promise<T>): Promise<T> {
-    return this.#route.line().run(this.#route.target(), task);
+  #issue<T>(task: (raw: RawVerbs) => Promise<T>, ready?: Promise<unknown>): Promise<T> {
+    return this.#route.line().run(this.#route.target(), task, ready);
+  }
+
+  /** What a call waits for, so that it does not overtake or miss a message that was staged before it. */
+  #staged(): Promise<unknown> | undefined {
+    const { relays } = this.#route.core;
+    return relays.size === 0 ? undefined : together([...relays].map((relay) => relay.caughtUp()));
   }
 
   /** What is wrong at the call itself rejects as well. */

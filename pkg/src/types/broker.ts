@@ -297,7 +297,10 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   /**
    * Moves the records that `stage` has committed into their queues, now and as they come: each exactly once and in staging order, however many tabs and
    * workers relay. A record that can't be enqueued goes to the error queue. Those of a full queue stay staged until it has room. If the database does not
-   * exist, the relay waits for it. Failures, such as a database without that store, are retried, and reported by `critical-error`. Errors: InvalidArgument; of `done`: Closed.
+   * exist, the relay waits for it. Failures, such as a database without that store, are retried, and reported by `critical-error`.
+   *
+   * While it runs, this broker's `enqueue`, `delayed.cancel` and `delayed.reschedule` wait up to 2 seconds for the records that it found at its start
+   * or that this page or worker has staged since. They do not wait for room in a full queue. Errors: InvalidArgument; of `done`: Closed.
    * @param source Default: the store of `openOutbox(broker.name)`.
    */
   relay(source?: RelaySource): Relay;

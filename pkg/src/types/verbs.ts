@@ -192,7 +192,7 @@ export interface EnqueueOptions extends SendOptions {
    * it goes on hold with a `lastError` that begins with "DependencyCancelled".
    */
   after?: Dependency | readonly Dependency[];
-  /** Needs `key`. In the same commit, first removes what `cancel(queue, { key })` would. A running message gets no further attempt. With `delay` this is a debounce. Default false. */
+  /** Needs `key`. In the same commit, first removes the key's pending messages, in any state. A running message gets no further attempt. With `delay` this is a debounce. Default false. */
   replace?: boolean;
   /**
    * Milliseconds from the commit, or from the end of the delay and of the wait for `after`. After that the message reaches no handler, and moves to the error queue with

@@ -52,6 +52,12 @@ function stagingTime(step = 0): number {
   return shared[name];
 }
 
+/** Changes when this context stages a record. NaN while a record of the same millisecond may still follow. */
+export function stagingMark(): number {
+  const last = (globalThis as Record<symbol, number>)[Symbol.for(CHANNEL)] ?? 0;
+  return Math.floor(last) === Date.now() ? Number.NaN : last;
+}
+
 /** The time of a cancel: later than that of every record so far, and not later than that of the next. */
 export const cancelTime = (): number => stagingTime(1 / 2_048);
 

@@ -36,6 +36,7 @@ impl Client {
         staging_store(&transaction, &store)?;
         self.connection.core.staging_clock.get_or_init(|| Box::new(record::cancel_time));
         let relay = Rc::new(Relay::new(Rc::clone(&self.connection), database.name(), store));
+        relay.catch_up();
         platform::spawn(Rc::clone(&relay).run().boxed_local());
         Ok(Outbox(Rc::new(FinishOnDrop(relay))))
     }
@@ -58,7 +59,8 @@ impl Client {
 /// A message whose file the browser has lost can't be read, so it stays until a JavaScript relay runs or you delete it.
 ///
 /// The relay tries again every 5 seconds. It skips values that are no staged messages, and reports that once.
-/// [`Queue::cancel`] also stops staged messages, but does not count them.
+/// [`Queue::cancel`] also stops staged messages, but does not count them. [`Queue::enqueue`], [`Client::cancel_delayed`] and
+/// [`Client::reschedule`] wait up to 2 seconds for the relay, so they come after what this outbox has staged or found at its start.
 #[derive(Clone)]
 #[must_use = "dropping an outbox stops its relay"]
 pub struct Outbox(Rc<FinishOnDrop>);
@@ -128,7 +130,7 @@ impl Outbox {
         });
         if added.is_ok() {
             // IndexedDB makes the relay's read wait for this transaction.
-            relay.wake();
+            relay.catch_up();
         } else {
             abort(transaction);
         }

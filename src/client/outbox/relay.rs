@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_channel::oneshot;
-use futures_util::future::select_all;
+use futures_util::future::{OptionFuture, select_all};
 use web_sys::BroadcastChannel;
 
 use super::pass::{Left, Pass, Progress, Stop};
@@ -12,12 +12,14 @@ use super::record::CHANNEL;
 use super::source::Source;
 use crate::base::browser::{Listener, close};
 use crate::base::{Error, ErrorCode, Notifier};
-use crate::client::connection::Connection;
+use crate::client::connection::{Connection, shared_task};
 use crate::client::error::{ClientError, Result};
 use crate::client::signals::unless;
 
 /// Milliseconds between passes. They find the records of a tab that has died, and retry after a failure.
 const POLL: f64 = 5_000.0;
+/// Milliseconds for which a call waits for a pass. The application's transaction or upgrade may be waiting for that very call.
+const CATCH_UP: f64 = 2_000.0;
 
 pub(super) struct Relay {
     pub(super) connection: Rc<Connection>,
@@ -27,28 +29,41 @@ pub(super) struct Relay {
     is_finishing: Cell<bool>,
     /// The calls of `idle` since the last pass began.
     waiters: RefCell<Vec<oneshot::Sender<Result<()>>>>,
+    /// Dropped at the end of the next pass, if calls wait for that.
+    next_pass: RefCell<Option<oneshot::Sender<()>>>,
 }
 
 impl Relay {
     pub(super) fn new(connection: Rc<Connection>, database: String, store: String) -> Self {
-        let (wake, is_finishing, waiters) = Default::default();
-        Self { connection, database, store, wake, is_finishing, waiters }
+        let (wake, is_finishing, waiters, next_pass) = Default::default();
+        Self { connection, database, store, wake, is_finishing, waiters, next_pass }
     }
 
-    pub(super) fn wake(&self) {
+    /// Asks for a pass, which [`Connection::run_after_staged`] waits for.
+    pub(super) fn catch_up(&self) {
+        self.next_pass.borrow_mut().get_or_insert_with(|| {
+            let (end, ended) = oneshot::channel();
+            let earlier = OptionFuture::from(self.connection.caught_up.take());
+            let limit = self.connection.sleep(CATCH_UP);
+            self.connection.caught_up.replace(Some(shared_task(async {
+                unless(limit, ended).await;
+                earlier.await;
+            })));
+            end
+        });
         self.wake.notify();
     }
 
     /// Makes the next pass the last.
     pub(super) fn finish(&self) {
         self.is_finishing.set(true);
-        self.wake();
+        self.wake.notify();
     }
 
     pub(super) async fn idle(&self) -> Result<()> {
         let (waiter, result) = oneshot::channel();
         self.waiters.borrow_mut().push(waiter);
-        self.wake();
+        self.wake.notify();
         let result = unless(self.connection.signals.closed.wait(), result).await;
         result.and_then(Result::ok).unwrap_or_else(|| Err(Error::closed().into()))
     }
@@ -61,13 +76,14 @@ impl Relay {
         let mut reported = None;
         while !signals.closed.is_set() {
             let is_last = self.is_finishing.get();
-            let waiters = self.waiters.take();
+            let (waiters, end) = (self.waiters.take(), self.next_pass.take());
             let changes = blocked.iter().map(|queue| signals.changes.listen(queue, None, None));
             let woken = select_all(changes.chain([self.wake.listen()]));
             let (queues, error) = match self.pass(&mut progress).await {
                 Ok(Left { queues, error, .. }) => (queues, error),
                 Err(error) => (Vec::new(), Some(error)),
             };
+            drop(end);
             if let Some(error) = &error
                 && reported.as_ref() != Some(error)
             {

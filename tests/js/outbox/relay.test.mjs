@@ -27,6 +27,33 @@ inStagingPage(
   },
 );
 
+inStagingPage(
+  "while a relay runs, a call of its broker does not overtake what the page has staged",
+  async (h, _, t) => {
+    const [broker, app] = [await t.openWith(), new t.App()];
+    await app.stage([1]);
+    const relay = broker.relay(app.source);
+    await broker.enqueue("mail", 2);
+    await app.stage(["old"], "mail", { key: "a", replace: true });
+    await broker.enqueue("mail", 3, { key: "a", replace: true });
+    await app.cancel("b");
+    await broker.transaction((tx) => tx.enqueue("mail", 4, { key: "b" }));
+    const [id] = await app.stage(["reminder"], "mail", { delay: 60_000 });
+    h.equal(await broker.delayed.cancel(id), true);
+    await relay.idle();
+    h.equal(h.bodies(await broker.pending("mail").toArray()), [1, 2, 3, 4]);
+  },
+);
+
+inStagingPage("a call does not wait for staged messages that a full queue keeps back", async (h, _, t) => {
+  const [broker, app] = [await t.openWith({ mail: { maxLength: 1 }, other: {} }), new t.App()];
+  await app.stage([1, 2]);
+  h.stopTimers();
+  broker.relay(app.source);
+  await broker.enqueue("other", 3);
+  h.equal([await t.bodiesIn(broker), await app.keys()], [[1], [2]]);
+});
+
 withPages("two tabs stage and relay at once", 2, async (pages) => {
   const names = await pages[0].step(
     withStaging(async (_h, _pb, t) => [(await t.openWith()).name, new t.App().source.database]),

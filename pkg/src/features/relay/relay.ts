@@ -6,14 +6,17 @@ import { bindMembers } from "../../util/bind.js";
 import { options, text } from "../../util/check.js";
 import { asyncDispose } from "../../util/dispose.js";
 import { BrokerError, invalid, isBrokerError, safely } from "../../util/errors.js";
-import { CHANNEL, OUTBOX_STORE, outboxDatabase } from "../../util/staged.js";
+import { CHANNEL, OUTBOX_STORE, outboxDatabase, stagingMark } from "../../util/staged.js";
 import { doneOf } from "../../util/unheard.js";
-import { sleep } from "../../util/waiting.js";
+import { sleep, within } from "../../util/waiting.js";
+import { outsideAngular } from "../../util/zones.js";
 import { thrown } from "../handlers.js";
 import { type Passed, Passes } from "./pass.js";
 
 /** Milliseconds between passes without a notification. It finds records whose tab died before it could send one, and retries after a failure. */
 const POLL = 5_000;
+/** Milliseconds for which a call waits for a pass. The application's transaction or upgrade may be waiting for that very call. */
+const CATCH_UP = 2_000;
 
 /** A call of `idle`. `last` is the highest key that it waits for, known after the first pass that began after the call. */
 interface Waiter {
@@ -56,11 +59,15 @@ export class RunningRelay implements Relay {
   #endSleep: (() => void) | undefined;
   /** The text of the failure that was reported last, so that one cause is reported once. */
   #reported: string | undefined;
+  /** The `stagingMark` when `caughtUp` last asked for a pass, and the wait for that pass. */
+  #mark = Number.NaN;
+  #catchingUp: Promise<void> | undefined;
 
   constructor(core: Core, events: EventTarget, source: RelaySource) {
     this.#core = core;
     this.#passes = new Passes(core, source);
     this.#listen(events);
+    core.relays.add(this);
     this.#finished = this.#run();
     this.done = doneOf(this.#finished, `The relay from the database "${source.database}"`);
     bindMembers(this);
@@ -72,6 +79,22 @@ export class RunningRelay implements Relay {
       this.#waiters.add({ resolve, reject });
       this.#wake();
     });
+  }
+
+  /** Resolves after a pass over what this context has staged so far, whatever that leaves staged. undefined: there is nothing to wait for. */
+  caughtUp(): Promise<void> | undefined {
+    const mark = stagingMark();
+    if (mark !== this.#mark) {
+      this.#mark = mark;
+      const passed = new Promise<void>((resolve, reject) => this.#waiters.add({ resolve, reject, last: -Infinity }));
+      const end = (): void => {
+        if (this.#catchingUp === wait) this.#catchingUp = undefined;
+      };
+      const wait = outsideAngular(() => within(CATCH_UP, passed)).then(end, end);
+      this.#catchingUp = wait;
+      this.#wake();
+    }
+    return this.#catchingUp;
   }
 
   async stop(): Promise<void> {
@@ -146,6 +169,7 @@ export class RunningRelay implements Relay {
       throw error;
     } finally {
       this.#stopped.abort();
+      this.#core.relays.delete(this);
       for (const { reject } of this.#waiters) reject(ended);
     }
   }
