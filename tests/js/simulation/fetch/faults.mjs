@@ -14,12 +14,13 @@ const freeze = async (world, app) => {
   const { tab } = app;
   const isAnnounced = chance.odds(0.6);
   log(`${tab.name} ${isAnnounced ? "freezes" : "hangs"}`);
+  const beganAt = clock.now;
   tab.freeze(isAnnounced);
   await during(world, "frozen", tab, clock.sleep(chance.pick([500, 7_000, 7_000, 40_000, 70_000])));
   const open = [...storage.blockers.keys()].filter((transaction) => storage.blockers.get(transaction) === tab);
   if (isAnnounced && open.some(({ db }) => db.name === DATABASES.entry))
     world.violate("soon: a frozen tab blocks", `${tab.name} has kept a transaction open`);
-  if (open.length > 0) spans.push({ kind: "blocking", tab, endedAt: clock.now });
+  if (open.length > 0) spans.push({ kind: "blocking", tab, beganAt, endedAt: clock.now });
   if (chance.odds(0.2)) return app.reload(100);
   log(`${tab.name} wakes`);
   tab.thaw();

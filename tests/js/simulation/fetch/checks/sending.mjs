@@ -61,12 +61,20 @@ const isKnown = (world, attempt, sender) => {
   return (sender === tab || isStored) && !mayBeTakenOver(world, attempt) && wasFree(world, tab, endedAt);
 };
 
+/** @type {(world: FetchWorld, since: number) => boolean} A `flush` that times out behind a tab that hangs commits when its own tab is free again. */
+const wasHurried = (world, since) => {
+  const isBlockedAt = (at) =>
+    world.spans.some(({ kind, beganAt, endedAt }) => kind === "blocking" && beganAt <= at && at < endedAt);
+  const isLate = ({ kind, tab, endedAt }) => kind === "hurrying" && isBlockedAt(endedAt) && !wasFree(world, tab, since);
+  return was(world, "hurrying", since) || world.spans.some(isLate);
+};
+
 /** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether its `Retry-After` binds the sender now. */
 const isPausing = (world, attempt, sender) => {
   const { answer, endedAt } = attempt;
   if (![429, 503].includes(answer?.status) || !(world.clock.now < endedAt + 1_000 * answer.retryAfter - 1))
     return false;
-  return isKnown(world, attempt, sender) && !was(world, "hurrying", endedAt) && !hasJumped(world, endedAt);
+  return isKnown(world, attempt, sender) && !wasHurried(world, endedAt) && !hasJumped(world, endedAt);
 };
 
 /** @type {(world: FetchWorld, attempt: Attempt) => void} */
