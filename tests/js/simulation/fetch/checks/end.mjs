@@ -38,11 +38,16 @@ export const checkEnd = (world, flushed) => {
   const { changes, cancels, activeApps, violate } = world;
   if (flushed !== 0 || activeApps().some(({ rows }) => rows?.length !== 0))
     violate("soon: not empty", `the last flush gives ${flushed}`);
+  // A tab that is frozen as its attempt ends learns of that when it wakes.
+  const heardAt = (tab, at) =>
+    world.spans.find((span) => span.kind === "frozen" && span.tab === tab && span.beganAt <= at && at <= span.endedAt)
+      ?.endedAt ?? at;
   // `cancel` does not count a request that is being sent, or whose caller still waits.
   const wasRunning = ({ attempts, cancels: own, madeAt, settledAt }) =>
     own.some((call) =>
       [{ beganAt: madeAt, endedAt: settledAt }, ...attempts].some(
-        ({ beganAt, endedAt = Infinity }) => beganAt <= call.endedAt + BRIEFLY && call.beganAt <= endedAt + BRIEFLY,
+        ({ tab, beganAt, endedAt = Infinity }) =>
+          beganAt <= call.endedAt + BRIEFLY && call.beganAt <= heardAt(tab, endedAt) + BRIEFLY,
       ),
     );
   // Without Web Locks, an attempt runs until its lease ends, also if its tab has died before `fetch`.
