@@ -96,17 +96,17 @@ function apiOf(
 }
 
 async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Promise<number> {
-  const matching = async (isInPhase: (record: Listed) => boolean): Promise<Listed[]> =>
-    (await store.list()).filter((record) => isSelected(record, filter) && isInPhase(record));
-  const hasState = (record: Listed): boolean =>
-    filter.state === undefined || filter.state === (isFailed(record) ? "failed" : "ready");
-  const meant = await matching(hasState);
+  const matching = async (): Promise<Listed[]> => (await store.list()).filter((record) => isSelected(record, filter));
+  // The engine cancels those that it has.
+  const meant = (await matching()).filter(
+    (record) => !isRelayed(record) && (!filter.state || filter.state === (isFailed(record) ? "failed" : "ready")),
+  );
   const removed = await store.cancel(meant.filter(awaitsEngine));
-  const ids = meant.filter((record) => !isRelayed(record)).map(({ id }) => id);
+  const ids = meant.map(({ id }) => id);
   // Those that are left have an attempt, which may have begun since the read. This makes it their last, unless the disk is full.
   await store.amend("strict", ids, () => ({ isCancelled: true })).catch(() => {});
   try {
-    if (!loader.engine && (await matching(isRelayed)).length === 0) return removed;
+    if (!loader.engine && !(await matching()).some(isRelayed)) return removed;
     return removed + (await (await loader.load()).cancel(filter, removed > 0));
   } catch (error) {
     // A rejection would say that nothing was cancelled. The others stay in `unsent`, with the reason.

@@ -60,8 +60,12 @@ export class Unsent {
         const { id } = record;
         // A request whose body is unreadable, or only in the engine, is listed without it.
         const request = this.#requests.get(id) ?? (await this.#store.requestOf(record).catch(() => record.request));
-        // It may have been sent or cancelled since the read.
-        if (!request && !isRelayed(record) && !(await this.#store.list()).some((each) => each.id === id)) continue;
+        if (!request && !isRelayed(record)) {
+          // It may have been sent or cancelled since the read, by a tab whose notification is still under way.
+          this.#store.cache.verify();
+          await this.#store.list();
+          if (!this.#store.cache.get(id)) continue;
+        }
         // A read that has failed is repeated.
         if (request !== record.request) requests.set(id, request ?? record.request);
         others.push({ ...record, request: request ?? record.request });

@@ -22,10 +22,10 @@ export const PINNED = {
   // a cancel of running requests while the engine can't load, an early failure that can't be stored, an unstored request in a tab
   // that freezes, a dead tab's attempt or call without Web Locks, a large body that can't be read behind a tab that hangs,
   // a cancel or a takeover of a direct attempt while the clock jumps ahead and back, a `flush` that commits a minute after its `timeout`,
-  // a cancel of a request whose tab hangs at its answer.
+  // a cancel of a request whose tab hangs at its answer, a large body that another tab cancels while it is being listed.
   fetch: [
     114, 163, 417, 431, 442, 455, 489, 497, 612, 785, 926, 959, 960, 1163, 1361, 1368, 1408, 1472, 1534, 1564, 1575,
     1587, 1630, 2021, 2089, 2127, 2348, 2355, 2453, 3061, 3586, 4213, 5892, 6537, 6950, 8460, 11153, 12510, 12559,
-    16012,
+    16012, 18859,
   ],
 };
