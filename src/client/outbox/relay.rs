@@ -76,7 +76,8 @@ impl Relay {
         let mut reported = None;
         while !signals.closed.is_set() {
             let is_last = self.is_finishing.get();
-            let (waiters, end) = (self.waiters.take(), self.next_pass.take());
+            let waiters = self.waiters.take();
+            let end = self.next_pass.take();
             let changes = blocked.iter().map(|queue| signals.changes.listen(queue, None, None));
             let woken = select_all(changes.chain([self.wake.listen()]));
             let (queues, error) = match self.pass(&mut progress).await {
