@@ -2,8 +2,8 @@
 //!
 //! The handler of a saga calls the function that the [`Task`] names, and gives what a step returns to
 //! [`Transaction::set_result`](crate::runtime::transaction::Transaction::set_result). With a failure, it reports
-//! `applied: Some(0)` if it has not called the function, and `Some(1)` if the step has succeeded with a result that
-//! can't be stored.
+//! `applied: Some(0)` if it has not called the function, and `Some(1)` if a step before the last has succeeded with a
+//! result that can't be stored.
 
 use std::rc::Rc;
 
@@ -30,6 +30,8 @@ pub(crate) struct Task<'a> {
     pub(crate) run: &'a SagaRun,
     pub(crate) step: &'a Rc<str>,
     pub(crate) is_undo: bool,
+    /// No step follows that could need its result.
+    pub(crate) is_last: bool,
     pub(crate) key: Rc<str>,
     /// The idempotency key of the step's `run`.
     pub(crate) run_key: Rc<str>,
@@ -69,7 +71,9 @@ impl Activation {
             && next == history.next(&[])
         {
             let is_undo = next != Next::Run(index);
-            let task = Task { run, step, is_undo, key: history.key(next), run_key: history.key(Next::Run(index)) };
+            let is_last = index + 1 == history.plan.steps.len();
+            let task =
+                Task { run, step, is_undo, is_last, key: history.key(next), run_key: history.key(Next::Run(index)) };
             if let Some(deadline) = deadline {
                 self.abort_after_grace(&call.tx, deadline - self.now());
             }

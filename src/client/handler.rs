@@ -93,8 +93,8 @@ impl HandlerError {
     }
 
     /// A saga's step has succeeded, but its result can't be serialized.
-    pub(super) fn unstorable(error: ClientError) -> Self {
-        Self { applied: Some(1), ..Self::give_up(format_args!("The step's result can't be stored. {error}")) }
+    pub(super) fn unstorable(reason: &str) -> Self {
+        Self { applied: Some(1), ..Self::give_up(reason) }
     }
 
     /// Too many attempts have ended with their tab. Unlike `give_up`, this leaves `RetryForever` in force.

@@ -95,12 +95,14 @@ pub(super) struct RawTask<'a> {
     run: RawRun<'a>,
     step: &'a str,
     is_undo: bool,
+    is_last: bool,
     key: &'a str,
     run_key: &'a str,
 }
 
 impl<'a> From<&'a Task<'a>> for RawTask<'a> {
     fn from(task: &'a Task<'a>) -> Self {
-        Self { run: task.run.into(), step: task.step, is_undo: task.is_undo, key: &task.key, run_key: &task.run_key }
+        let Task { run, step, is_undo, is_last, key, run_key } = task;
+        Self { run: (*run).into(), step, is_undo: *is_undo, is_last: *is_last, key, run_key }
     }
 }

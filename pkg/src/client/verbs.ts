@@ -8,6 +8,7 @@ import { invalid, isOwn, refuse } from "../util/errors.js";
 import { cancelFilter, retainedFilter } from "./filters.js";
 import { deleteStagedBodies } from "./placeholders.js";
 import { together, type Line } from "./line.js";
+import { guarded } from "./message-array.js";
 import { expand, idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
 import type { Plan } from "../wasm/generated.js";
@@ -260,7 +261,8 @@ export class VerbCalls implements Verbs {
   #receive(queue: string, receiving: Receiving): Promise<Message[]> {
     const { signal } = receiving;
     if (signal?.aborted) return Promise.reject(signal.reason);
-    return this.#batches(queue, receiving).then(expand, (error) => { throw reasonOf(this.#route.core, error, signal); });
+    return this.#batches(queue, receiving).then(expand, (error) => { throw reasonOf(this.#route.core, error, signal); })
+      .then((messages) => guarded(messages, "`receive` gives an array: write `const [message] = await …`."));
   }
 
   #batches(queue: string, receiving: Receiving): Promise<Batch[]> {

@@ -7,6 +7,7 @@ import { describe, items } from "../util/check.js";
 import { isCodecError, type Codec } from "../body/codec.js";
 import type { Core } from "../client/core.js";
 import { shown } from "../util/errors.js";
+import { resultOf, throwIfFailed } from "../util/failed-response.js";
 import { errorKind } from "../util/retry-later.js";
 import { delayedMessage } from "../body/messages.js";
 import type { RawBroker, RawDelayed, RawDelayedStore, RawFetched, RawGivenDelayed } from "../wasm/raw.js";
@@ -83,7 +84,7 @@ function functionsOf(store: DelayedMessageStore, broker: Broker, opening: Openin
       }
     }),
     // Whether it is there is asked at the call: a store that has none is not waited for.
-    release: (message, signal) => asked(signal, async () => { if (typeof store.release === "function") await store.release(await toStore(message), signal); }),
+    release: (message, signal) => asked(signal, async () => { if (typeof store.release === "function") throwIfFailed(await store.release(await toStore(message), signal)); }),
   };
   const { setupInfrastructure, select, count } = store;
   if (typeof setupInfrastructure === "function") {
@@ -132,14 +133,14 @@ async function unlessGivenUp({ signal }: Opening, own: AbortSignal, call: (eithe
   own.addEventListener("abort", abort);
   signal?.addEventListener("abort", abort);
   try {
-    await unlessAborted(call(either.signal), either.signal);
+    throwIfFailed(await unlessAborted(call(either.signal), either.signal));
   } finally {
     unlisten(signal, abort);
   }
 }
 
 function yesOrNo(answer: unknown, orNothing = false): boolean {
-  if (answer === undefined && orNothing) return true;
+  if (resultOf(answer) === undefined && orNothing) return true;
   if (typeof answer !== "boolean") throw new TypeError(`it must resolve with true or false${orNothing ? ", or nothing" : ""}, not ${describe(answer)}`);
   return answer;
 }

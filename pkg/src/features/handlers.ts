@@ -2,8 +2,10 @@
 import { SENDER, senderOf, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
 import { AUTOMATIC_END } from "../util/automatic-end.js";
 import type { Attempt } from "../client/attempt.js";
+import { guarded } from "../client/message-array.js";
 import type { Verdicts } from "../client/verdicts.js";
 import { describe, isPlain } from "../util/check.js";
+import { resultOf } from "../util/failed-response.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { PlannedStep, RawTask } from "../wasm/generated.js";
 import type { RawFailure } from "../wasm/raw.js";
@@ -96,7 +98,7 @@ export function workOf(handler: unknown): Work {
 
 /** Calls a function of the application's, and gives `keep` what it resolves with. */
 async function call<M>(handle: (given: M, tx: Transaction) => unknown, given: M, tx: Transaction, keep: ((value: unknown) => void) | undefined): Promise<void> {
-  const value = await handle(given, tx);
+  const value = resultOf(await handle(given, tx));
   refuseUncalled(value);
   if (!tx.signal.aborted) keep?.(value);
 }
@@ -110,9 +112,18 @@ function refuseUncalled(result: unknown): void {
 
 type Handle = (messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts) => Promise<void>;
 
+const TAKES_ARRAY = "A handler that is one function gets an array: write `([message]) => …`.";
+
+/** Fails if the function has taken the array for a message, even if it has caught the error. */
+async function callWithArray(handle: (messages: Message[], tx: Transaction) => unknown, messages: Message[], tx: Transaction, results: Results | undefined): Promise<void> {
+  let mistake: Error | undefined;
+  await call(handle, guarded(messages, TAKES_ARRAY, (error) => { mistake = error; }), tx, results?.expect(messages));
+  if (mistake !== undefined) throw mistake;
+}
+
 /** One function, whatever the application gave. */
 function functionOf(handler: unknown): Handle {
-  if (typeof handler === "function") return (messages, tx, results) => call(handler as () => unknown, messages, tx, results?.expect(messages));
+  if (typeof handler === "function") return (messages, tx, results) => callWithArray(handler as () => unknown, messages, tx, results);
   if (typeof handler !== "object" || handler === null || !isPlain(handler)) {
     throw invalid("handler", `must be a function, or an object with one for each message type, not ${describe(handler)}`);
   }

@@ -12,6 +12,7 @@ import { encodeBody } from "../body/encode.js";
 import { invalid, reading, safely, shown } from "../util/errors.js";
 import type { RawBackoffs } from "../wasm/raw-activation.js";
 import type { RawEnvelope, RawReply, RawSendResult, RawTransport } from "../wasm/raw.js";
+import { throwIfFailed } from "../util/failed-response.js";
 import { isOffline } from "../util/retry-later.js";
 import { RESUME, TAKES_EARLY } from "../util/transport-hooks.js";
 import type {} from "../types/disposable.js";
@@ -232,6 +233,7 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
     }
   }
   const results = envelopes.length === 0 ? [] : await transport.send(envelopes, { signal, ...{ [ATTEMPT]: attempt } });
+  throwIfFailed(results);
   if (!Array.isArray(results)) throw new TypeError(`The transport must resolve with an array of results, not ${describe(results)}`);
   const read: RawSendResult[] = [];
   for (const [index, result] of items(results, "results").slice(0, envelopes.length).entries()) {

@@ -8,7 +8,7 @@ import type { Inferred, Received, SystemMessages } from "./receiving.js";
 /**
  * Handles messages within a transaction, which commits when it has resolved. One function for everything, or one for each message type: then EndDialog
  * and Error without one are answered with END, an Error also with a warning, and other types without one fail at once. With `keepOutcomes`, what a
- * function resolves with is the `result` of each message that it was called with.
+ * function resolves with is the `result` of each message that it was called with. If that is a `Response` that is not ok, or an array with one, the attempt has failed.
  *
  * Timers and Errors come in the order in which they happened among the conversation's messages. But the Error of a lifetime comes first, and neither
  * waits for a message that is on hold, waits for a retry or has failed three times.

@@ -35,12 +35,14 @@ export interface UndoContext<Result = unknown, Results = Record<string, Untyped>
 
 /**
  * One step of a saga. If one of its functions throws `UnrecoverableError`, that is a refusal: throw it only if the call has had no effect.
- * After any other error it is called again without limit. The wait is up to a second at first, and doubles up to a minute, unless a `RetryLater` names one.
+ * After any other error, or a `Response` that is not ok, it is called again without limit.
+ * The wait is up to a second at first, and doubles up to a minute, unless a `RetryLater` names one.
  */
 export interface SagaStep<Input = unknown, Result = unknown, Context = StepContext, Undo = UndoContext<Result>> {
   /**
    * Does the work. A refusal makes the run undo the earlier steps, and this one too if an earlier attempt had no answer. What it resolves with
-   * is stored, as by `structuredClone`. If that is impossible, as for a `Response`, the run undoes this step and the earlier ones.
+   * is stored, as by `structuredClone`, and a `Response` as undefined. Any other result that can't be stored is logged. After the last step the run is
+   * done without it. After an earlier one the run undoes this step too, because the later steps may need the result.
    */
   run: (input: Input, step: Context) => Result | PromiseLike<Result>;
   /** Takes the work back. A refusal makes the run "stuck". Default: there is nothing to take back. */
@@ -49,8 +51,15 @@ export interface SagaStep<Input = unknown, Result = unknown, Context = StepConte
   timeout?: number | undefined;
 }
 
+/** What is stored of a step's result. */
+type Stored<Result> = Result extends Response ? undefined : Result;
+
 /** The result of the step `Name`, if TypeScript has inferred it. */
-type ResultIn<Known, Name> = Name extends keyof Known ? (unknown extends Known[Name] ? Untyped : Known[Name]) : Untyped;
+type ResultIn<Known, Name> = Name extends keyof Known
+  ? unknown extends Known[Name]
+    ? Untyped
+    : Stored<Known[Name]>
+  : Untyped;
 
 /**
  * The results as the steps see them. TypeScript fixes a type parameter as soon as a function's parameter needs it, which is before it has read

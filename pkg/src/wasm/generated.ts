@@ -147,7 +147,7 @@ export type RawStats = Counts & { openConversations: unknown; transmissionQueued
   failed: number; breakers: [string, string, string]; oldestReady: number | null; oldestTransmission: number | null };
 export type RawTarget = { queue: string; step?: Step | undefined; problem?: Problem | undefined;
   reason?: Reason | undefined };
-export type RawTask = { run: RawRun; step: string; isUndo: boolean; key: string; runKey: string };
+export type RawTask = { run: RawRun; step: string; isUndo: boolean; isLast: boolean; key: string; runKey: string };
 export type RawTransmissionRow = { id: Opaque; headers: Opaque; conversationHandle: string; toService: string;
   toBroker: string | null; fromService: string; contract: string; enqueueTime: number; messageSequenceNumber: number;
   messageType: string; isConversationError: boolean; isEndOfDialog: boolean; priority: number; attempts: number;

@@ -72,7 +72,8 @@ awaitable!(SagaBuilder<I, Last> => Saga<I>);
 
 impl<I, Last> SagaBuilder<I, Last> {
     /// Adds a step, which runs after those before it. `name` is a text of 1 to 128 characters, or a [`StepName`] by which
-    /// later steps read the result. If the result can't be serialized, the run undoes this step and the earlier ones.
+    /// later steps read the result. A result that can't be serialized is a critical error. After the last step the run is
+    /// done without it. After an earlier one the run undoes this step too, because the later steps may need the result.
     pub fn step<R: Serialize + DeserializeOwned + 'static>(
         self,
         name: impl Into<StepName<R>>,
@@ -85,7 +86,7 @@ impl<I, Last> SagaBuilder<I, Last> {
         let run: Function = Box::new(move |task, context| {
             let run = Rc::clone(&run);
             let input = read_input(task.run)?;
-            Ok(async move { encode(&run(input, &context).await?).map_err(HandlerError::unstorable) }.boxed_local())
+            Ok(async move { Ok(encode(&run(input, &context).await?)) }.boxed_local())
         });
         let check_result = |results: &Results, name: &str| results.get::<R>(name).map(drop);
         let Self { connection, name: saga, mut steps, keep, max_readers, .. } = self;
@@ -128,14 +129,17 @@ impl<I, Last> SagaBuilder<I, Last> {
 
 impl<I: DeserializeOwned + 'static, R: DeserializeOwned + 'static> SagaBuilder<I, StepName<R>> {
     /// Takes back the step that was added last. It is also called if that step got no answer, and so may have taken effect.
-    /// What it returns in `Ok` is ignored.
-    pub fn undo<T>(mut self, undo: impl AsyncFn(I, &UndoContext<R>) -> Result<T, HandlerError> + 'static) -> Self {
+    /// What it returns in `Ok` is ignored. That must be data, so that an HTTP response can't pass for a success unread.
+    pub fn undo<T: Serialize>(
+        mut self,
+        undo: impl AsyncFn(I, &UndoContext<R>) -> Result<T, HandlerError> + 'static,
+    ) -> Self {
         let undo = Rc::new(undo);
         let undo: Function = Box::new(move |task, context| {
             let undo = Rc::clone(&undo);
             let input = read_input(task.run)?;
             let context = UndoContext::new(task, context)?;
-            Ok(async move { undo(input, &context).await.map(|_| Body::none()) }.boxed_local())
+            Ok(async move { undo(input, &context).await.map(|_| Ok(Body::none())) }.boxed_local())
         });
         if let Some(last) = self.steps.last_mut() {
             last.undo = Some(undo);

@@ -92,7 +92,7 @@ pub struct UndoContext<R> {
 
 impl<R: DeserializeOwned> UndoContext<R> {
     pub(super) fn new(task: &Task<'_>, step: StepContext) -> Result<Self> {
-        Ok(Self { result: step.results.get(task.step)?, run_key: task.run_key.to_string(), step })
+        Ok(Self { result: step.results.get_if_stored(task.step)?, run_key: task.run_key.to_string(), step })
     }
 }
 

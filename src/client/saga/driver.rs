@@ -9,14 +9,14 @@ use super::run::Results;
 use crate::activation::Task;
 use crate::base::{Body, Error};
 use crate::client::connection::Connection;
-use crate::client::error::Result;
+use crate::client::error::{ClientError, Result};
 use crate::client::handler::HandlerError;
 use crate::client::signals::unless;
 use crate::client::transaction::Transaction;
 use crate::client::worker::RowHandler;
 
-/// A call that has its arguments, and has not begun.
-type Attempt = LocalBoxFuture<'static, Result<Body, HandlerError>>;
+/// A call that has its arguments, and has not begun. `Ok` holds its result, or why that can't be serialized.
+type Attempt = LocalBoxFuture<'static, Result<Result<Body>, HandlerError>>;
 /// A step or an undo without its types. It fails if the arguments can't be deserialized.
 pub(super) type Function = Box<dyn Fn(&Task<'_>, StepContext) -> Result<Attempt>>;
 
@@ -50,7 +50,16 @@ impl Driver {
     async fn call(&self, task: &Task<'_>, tx: &Transaction) -> Result<Body, HandlerError> {
         let (attempt, timeout) = self.prepare(task, tx).map_err(HandlerError::uncalled)?;
         let answer = unless(self.connection.timeout(timeout), attempt).await;
-        answer.unwrap_or_else(|| Err(format!("The step has had no answer within {timeout} ms.").into()))
+        let result =
+            answer.unwrap_or_else(|| Err(format!("The step has had no answer within {timeout} ms.").into()))?;
+        result.or_else(|error| self.without_result(task, error))
+    }
+
+    /// The step has succeeded, but its result can't be stored.
+    fn without_result(&self, task: &Task<'_>, error: ClientError) -> Result<Body, HandlerError> {
+        let text = format!("The result of the step \"{}\" can't be stored. {error}", task.step);
+        self.connection.signals.report(error.reworded(&text));
+        if task.is_last { Ok(Body::none()) } else { Err(HandlerError::unstorable(&text)) }
     }
 
     /// The attempt, and its timeout.

@@ -158,6 +158,12 @@ impl Results {
         decode_named(&format!("result of the step \"{step}\""), &body.value.value(), body.packing).map(Some)
     }
 
+    /// [`get`](Self::get), but `None` if the step is done without a result.
+    pub(super) fn get_if_stored<R: DeserializeOwned>(&self, name: &str) -> Result<Option<R>> {
+        let is_missing = self.0.iter().any(|(step, body)| **step == *name && body.value.value().is_undefined());
+        self.get(name).or_else(|error| if is_missing { Ok(None) } else { Err(error) })
+    }
+
     pub(super) fn require<R: DeserializeOwned>(&self, step: StepName<R>) -> Result<R> {
         let name = step.as_str();
         self.get(name)?.ok_or_else(|| {

@@ -27,14 +27,15 @@ async fn a_step_and_a_run_have_the_input_and_the_results(world: &World) -> Resul
     Ok(())
 }
 
+#[derive(Serialize, Deserialize)]
+enum Receipt {
+    Stored,
+    #[serde(skip_serializing)]
+    Unstorable,
+}
+
 #[apply(scenario)]
 async fn an_undo_has_its_steps_key_and_its_result_unless_that_could_not_be_stored(world: &World) -> Result<()> {
-    #[derive(Serialize, Deserialize)]
-    enum Receipt {
-        Stored,
-        #[serde(skip_serializing)]
-        Unstorable,
-    }
     let calls = Log::default();
     let [on_step, on_undo] = [calls.writer(), calls.writer()];
     let saga = world.tab().await?.saga::<bool>("trip");
@@ -54,7 +55,19 @@ async fn an_undo_has_its_steps_key_and_its_result_unless_that_could_not_be_store
         assert_eq!(saga.result(is_storable).await?.state, RunState::Undone);
         let [step, undo] = calls.take().try_into().unwrap();
         assert_eq!(undo, (step.0, Some(is_storable)));
+        assert_eq!(world.errors.take().len(), usize::from(!is_storable));
     }
+    Ok(())
+}
+
+#[apply(scenario)]
+async fn a_last_step_whose_result_cannot_be_stored_is_reported_and_done(world: &World) -> Result<()> {
+    let saga = world.steps(&world.tab().await?, &["a"]).step("ship", async |(), _| Ok(Receipt::Unstorable)).await?;
+    saga.start(1, &()).await?;
+    assert_eq!(story(&saga.result(1).await?), "Done: a Done, ship Done");
+    let [error] = world.errors.take().try_into().unwrap();
+    assert_eq!(error.code(), ErrorCode::NotCloneable);
+    assert_has(error, "\"ship\"");
     Ok(())
 }
 

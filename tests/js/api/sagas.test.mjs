@@ -74,17 +74,41 @@ test("an undo gets its step's result and key, and a refused step's transaction i
   h.equal(h.bodies(await broker.select("notes").toArray()), ["reserved"]);
 });
 
-test("a result that can't be stored undoes its step, which is not repeated", async (h, pb, t) => {
-  const broker = await t.open({ maxMessageBytes: 1000 });
-  for (const [name, result] of Object.entries({ response: new Response(), large: "x".repeat(2000) })) {
-    const calls = [];
-    const run = () => calls.push("run") && result;
-    const saga = await pb.saga(broker, name, { steps: { charge: { run, undo: () => calls.push("undo") } } });
-    await saga.start(1, null);
-    const { state, lastError } = await saga.result(1);
-    h.equal([state, calls], ["undone", ["run", "undo"]]);
-    h.match(lastError, /"charge".*`result`/);
+test("a step or an undo that resolves with a Response is repeated until that is ok", async (h, pb, t) => {
+  const clock = t.newClock();
+  const statuses = [500, 200, 200, 200, 503, 200];
+  const post = () => new Response(null, { status: statuses.shift() });
+  const steps = { charge: { run: post, undo: post }, ship: { run: (isRefused) => (isRefused ? t.refuse() : post()) } };
+  const saga = await pb.saga(await t.open({ clock }), "closing", { steps });
+  for (const [isRefused, status, state] of [
+    [false, /500/, "done"],
+    [true, /503/, "undone"],
+  ]) {
+    await saga.start(state, isRefused);
+    await clock.advance(0);
+    h.match((await saga.get(state)).lastError, status);
+    await clock.advance(1000);
+    h.equal((await saga.get(state)).state, state);
   }
+  h.equal([statuses, (await saga.get("done")).results], [[], { charge: undefined, ship: undefined }]);
+});
+
+test("a result that can't be stored is logged, and undoes its step unless that is the last", async (h, pb, t) => {
+  const { unheard } = await import("/fixtures/console.mjs");
+  const { broker, logged } = await unheard(h, pb, {}, { maxMessageBytes: 1000 });
+  const charge = (result) => ({ run: () => result, undo() {} });
+  const last = await pb.saga(broker, "last", { steps: { charge: charge({ json() {} }) } });
+  const first = await pb.saga(broker, "first", { steps: { charge: charge("x".repeat(2000)), ship: { run() {} } } });
+  await last.start(1, null);
+  h.equal(t.story(await last.result(1)), ["charge done"]);
+  await first.start(1, null);
+  const run = await first.result(1);
+  h.equal(t.story(run), ["charge unanswered", "charge refused", "charge undone"]);
+  h.match(run.lastError, /"charge".*`result`/);
+  h.equal(
+    logged.map(({ error }) => error.code),
+    ["NotCloneable", "MessageTooLarge"],
+  );
 });
 
 test("a test clock goes on to a step's timeout, which aborts its signal, and to the deadline", async (h, pb, t) => {

@@ -65,7 +65,7 @@ export async function saga(broker: Broker, name: string, given: unknown): Promis
   const work: Work = {
     isReplay: false,
     steps: plan.steps,
-    run: (_messages, tx, _attempt, _results, task) => takeStep(core, steps, task as RawTask, tx),
+    run: (_messages, tx, _attempt, _results, task) => takeStep(core, name, steps, task as RawTask, tx),
   };
   return new RunningSaga(core, broker, name, plan, startPool(owner, name, work, { maxReaders }, false));
 }

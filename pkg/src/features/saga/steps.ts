@@ -5,6 +5,8 @@ import type { Run } from "../../types/saga.js";
 import type { HandlerResult } from "../../util/attempts.js";
 import { describe, member, options, plain, text } from "../../util/check.js";
 import { BrokerError, invalid } from "../../util/errors.js";
+import { resultOf, throwIfFailed } from "../../util/failed-response.js";
+import { report } from "../../util/unheard.js";
 import type { RawTask } from "../../wasm/generated.js";
 import { timeLimit } from "../activation-settings.js";
 import { resultOfThrown, thrown, UnrecoverableError } from "../handlers.js";
@@ -38,7 +40,13 @@ export function readSteps(value: unknown, argument: string): Steps {
   return steps;
 }
 
-export async function takeStep(core: Core, steps: Steps, task: RawTask, tx: Transaction): Promise<HandlerResult> {
+export async function takeStep(
+  core: Core,
+  saga: string,
+  steps: Steps,
+  task: RawTask,
+  tx: Transaction,
+): Promise<HandlerResult> {
   let run: Run;
   try {
     run = await runOf(core, task.run);
@@ -47,19 +55,23 @@ export async function takeStep(core: Core, steps: Steps, task: RawTask, tx: Tran
     return { ...resultOfThrown(error), applied: 0 };
   }
   const { id, input, results } = run;
-  const { step: name, isUndo, key, runKey } = task;
+  const { step: name, isUndo, isLast, key, runKey } = task;
   // The engine names only functions that this release has.
   const step = steps.get(name) as Required<Step>;
   const context = { id, results, idempotencyKey: key, signal: tx.signal, tx };
   if (isUndo) {
     const result = Object.hasOwn(results, name) ? results[name] : undefined;
-    await within(core, step.timeout, () => step.undo(input, { ...context, result, runKey }));
+    throwIfFailed(await within(core, step.timeout, () => step.undo(input, { ...context, result, runKey })));
     return { kind: "done" };
   }
-  const result = await takeResult(core, await within(core, step.timeout, () => step.run(input, context)));
+  const result = await takeResult(core, resultOf(await within(core, step.timeout, () => step.run(input, context))));
   if (!("error" in result)) return { kind: "done", result };
-  const error = new UnrecoverableError(`The result of the step "${name}" can't be stored. ${thrown(result.error)[1]}`);
-  return { kind: "unrecoverable", error, applied: 1 };
+  const problem = `The result of the step "${name}" can't be stored`;
+  const consequence = isLast ? "The step counts as done" : "A later step may need it, so the run is undone";
+  const advice = `${consequence}. Return a value that can be cloned.`;
+  report(`${problem} in the saga "${saga}"`, result.error, advice);
+  if (isLast) return { kind: "done" };
+  return { kind: "unrecoverable", error: new UnrecoverableError(`${problem}. ${thrown(result.error)[1]}`), applied: 1 };
 }
 
 /** Rejects if `call` has not settled in time, by the broker's clock. */

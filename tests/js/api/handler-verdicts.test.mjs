@@ -1,0 +1,64 @@
+/** What the broker makes of the ways in which a function of the application's ends. */
+import { inPage } from "../fixtures/harness.mjs";
+
+const test = (title, body) => inPage(title, `async (h, pb) => (${body})(h, pb, await import("/fixtures/notes.mjs"))`);
+
+test("a handler that resolves with a Response has failed unless it is ok", async (h, _, t) => {
+  const refused = () => new Response(null, { status: 500 });
+  const handlers = [refused, { DEFAULT: async () => refused() }, () => Promise.all([new Response(), refused()])];
+  for (const handler of handlers) {
+    const broker = await t.open();
+    await broker.enqueue("notes", "note");
+    await broker.drain("notes", handler, t.RETRY);
+    const { state, attempts, lastError } = await broker.pending("notes").first();
+    h.equal([state, attempts], ["retrying", 1]);
+    h.match(lastError, /500/);
+  }
+});
+
+test("a Response that is ok finishes its message, and is no result to complain about", async (h, pb) => {
+  const { unheard } = await import("/fixtures/console.mjs");
+  const { broker, logged } = await unheard(h, pb, { queues: { jobs: { keepOutcomes: 60_000 } } });
+  const id = await broker.enqueue("jobs");
+  await broker.drain("jobs", () => new Response("thanks"));
+  const { state, result } = await broker.outcome("jobs", id);
+  h.equal([state, result, logged], ["done", undefined, []]);
+});
+
+test("a delayed store that resolves with a refusal has not stored the message", async (h, _, t) => {
+  const nothing = () => null;
+  const store = { initialize() {}, remove: nothing, incrementFailureCount: nothing, next: nothing };
+  const tried = Promise.withResolvers();
+  store.fetchNextDueTimeout = nothing;
+  store.store = () => {
+    tried.resolve();
+    return new Response(null, { status: 503 });
+  };
+  const refusing = { ...store, initialize: () => new Response(null, { status: 401 }) };
+  await h.rejects(t.open({ delayedDelivery: { store: refusing } }), { message: /401/ });
+
+  const broker = await t.open({ delayedDelivery: { store } });
+  await broker.enqueue("notes", "note", { delay: t.HOUR });
+  await tried.promise;
+  h.equal(await t.states(broker), ["note delayed"]);
+});
+
+test("taking the array for a message is an error, even if it is caught, and the message stays", async (h, _, t) => {
+  const sent = [];
+  const send = (message) => sent.push(message.body);
+  const catching = async (message) => (async () => send(message))().catch(() => {});
+  for (const handler of [send, ({ messageId }) => sent.push(messageId), catching]) {
+    const broker = await t.open();
+    await broker.enqueue("notes", "note");
+    await broker.drain("notes", handler, t.RETRY);
+    h.match((await broker.pending("notes").first()).lastError, /array of messages.*\(\[message\]\)/);
+  }
+  const broker = await t.open();
+  await broker.enqueue("notes", "note");
+  await h.rejects(
+    broker.transaction(async (tx) => send(await tx.receive("notes"))),
+    { message: /array of messages/ },
+  );
+  await broker.drain("notes", (messages, tx) => tx.enqueue("other", messages));
+  h.equal([sent, h.bodies((await broker.pending("other").first()).body)], [[], ["note"]]);
+});
