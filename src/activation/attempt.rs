@@ -172,6 +172,7 @@ impl Conclusion<'_> {
         let policy = &activation.settings.policy;
         for failed in &mut *failures {
             failed.report.jitter = activation.jitter;
+            self.postpone_if_offline(failed);
             failed.add_to(&call.tx, policy)?;
         }
         // If no message is done, the first failure counts for the back-off, as a thrown one does.
@@ -181,6 +182,14 @@ impl Conclusion<'_> {
             activation.note_failure(call, &self.evidence, first.clone()).add_to(&call.tx, policy)?;
         }
         Ok(())
+    }
+
+    /// Without a network, any error may be that of a request. So only a refusal counts: the application's or the broker's.
+    fn postpone_if_offline(&self, Failed { failure, .. }: &mut Failed) {
+        let is_refusal = self.refusal.is_some() || failure.is_lasting_refusal(false);
+        if self.evidence.is_offline && failure.kind == FailureKind::Ordinary && !is_refusal {
+            failure.kind = FailureKind::Later(None);
+        }
     }
 
     fn note_commit(&mut self, has_failures: bool, retries: &mut Retries) {
@@ -211,7 +220,7 @@ impl Conclusion<'_> {
     }
 
     /// Counts a failure of the first message, postpones a batch across keys, or splits a batch.
-    async fn fail(&mut self, failed: Failed, retries: &mut Retries) -> Ending {
+    async fn fail(&mut self, mut failed: Failed, retries: &mut Retries) -> Ending {
         let Self { activation, call, .. } = *self;
         let Evidence { has_results, has_progressed, needs_smaller_batch, .. } = self.evidence;
         let is_later = matches!(failed.failure.kind, FailureKind::Later(_));
@@ -228,6 +237,8 @@ impl Conclusion<'_> {
             self.withdraw().await;
             return Ending::Continued;
         }
+        self.postpone_if_offline(&mut failed);
+        let is_postponed = matches!(failed.failure.kind, FailureKind::Later(_));
         let failed = activation.note_failure(call, &self.evidence, failed);
         call.tx.assess(failed.assessment.clone());
         let Ok(Some(recovered)) = self.store(Some(&failed)).await else { return Ending::Deferred };
@@ -237,7 +248,7 @@ impl Conclusion<'_> {
             retries.again(&recovered.handle);
             return Ending::Continued;
         }
-        if !is_later {
+        if !is_postponed {
             return Ending::Failed;
         }
         let mut handles = vec![recovered.handle];

@@ -143,6 +143,7 @@ pub(crate) struct Evidence {
     pub(crate) needs_smaller_batch: bool,
     /// [`Handler::destinations`] now answers differently.
     pub(crate) has_new_destinations: bool,
+    /// The browser was offline when the call began or ended.
     pub(crate) is_offline: bool,
 }
 

@@ -26,8 +26,8 @@ const LONGEST_TEXT: usize = 16_384;
 ///
 /// | The handler returns | The message |
 /// |---|---|
-/// | Any error that implements `Display`, as with `?` | Is retried by the [worker's policy](super::WorkerBuilder), by default for a minute, and then fails |
-/// | [`retry_later`](Self::retry_later) or [`retry_after`](Self::retry_after) | Waits and is retried, without limit. Use these for network errors |
+/// | Any error that implements `Display`, as with `?` | Is retried by the [worker's policy](super::WorkerBuilder), by default for a minute, and then fails. While the browser is offline, it waits as after `retry_later` |
+/// | [`retry_later`](Self::retry_later) or [`retry_after`](Self::retry_after) | Waits and is retried, without limit, as for a server that is down |
 /// | [`pause_queue`](Self::pause_queue) | Waits, and so do all others of its queue |
 /// | [`give_up`](Self::give_up) | Fails at once |
 /// | A [`ClientError`] that no retry can mend, such as `ValidationFailed`, also inside an error that displays it | Skips its remaining attempts |

@@ -168,3 +168,16 @@ async fn a_unit_variant_is_an_empty_message_type_for_javascript(_: Shop) -> Resu
     assert_eq!(["Cook", "Stop"].map(|name| raw.validation_of(name).unwrap().letter()), ["N", "E"]);
     Client::delete(name).await
 }
+
+#[apply(mount)]
+async fn no_error_counts_while_the_browser_is_offline(shop: Shop) -> Result<()> {
+    shop.orders.enqueue(&1).await?;
+    js("Object.defineProperty(navigator, 'onLine', { value: false, configurable: true })", &JsValue::NULL);
+    let _worker = shop.orders.activate(shop.handler(|_| Err::<(), _>("Failed to fetch")));
+    shop.clock.advance(secs(600)).await;
+    js("delete navigator.onLine", &JsValue::NULL);
+    assert_eq!(shop.states().await, [(1, PendingState::Retrying)]);
+    shop.clock.advance(secs(600)).await;
+    assert_eq!(shop.states().await, [(1, PendingState::Failed)]);
+    Ok(())
+}

@@ -29,7 +29,7 @@ export class UnrecoverableError extends Error {
 }
 
 /**
- * Thrown by a handler: not now (offline, signed out, asked to come back later). Rolls back; the conversation waits and others go on; it is not
+ * Thrown by a handler: not now (the server is down, signed out, asked to come back later). Rolls back; the conversation waits and others go on; it is not
  * counted as a failure. It is tried at once when any page of the origin gets `online` or becomes visible. Recognised by its name or that of a base class.
  * After five different messages in a row without `after`, the whole backlog waits, and one message at a time probes.
  */

@@ -27,6 +27,7 @@ const MOST_UNSTORED = 1_000;
 interface Call extends RawHandled {
   readonly unit: UnitOfWork;
   rows: Message[];
+  readonly beganOffline: boolean;
 }
 
 export class Handling implements RawHandler<RawTransaction, Batch, Call> {
@@ -61,7 +62,7 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
   ): Promise<Call> {
     const { core, queue } = this;
     const unit = new UnitOfWork(core, tx);
-    const call: Call = { kind: "unseen", unit, rows: [] };
+    const call: Call = { kind: "unseen", unit, rows: [], beganOffline: isOffline() };
     this.#open.add(unit);
     if (earlier === undefined) core.activations += 1;
     try {
@@ -178,7 +179,7 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
     attempt?.end();
     if (attempt !== undefined && (attempt.hasRequests || failures.length > 0)) {
       const hasNewDestinations = this.#destinations.note(attempt, call.rows[0] as Message);
-      call.evidence = { ...attempt.evidence(), hasNewDestinations, isOffline: isOffline() };
+      call.evidence = { ...attempt.evidence(), hasNewDestinations, isOffline: call.beganOffline || isOffline() };
     }
     return Object.assign(call, { kind, failures });
   }

@@ -57,6 +57,7 @@ export interface ActivationOptions {
 /**
  * What a failing handler means. Attempts in all: (immediateRetries + 1) × (delayedRetries + 1).
  * If it fails with a BrokerError that no retry can mend, such as ValidationFailed or QueueNotFound, that attempt is the last.
+ * While the browser is offline, an ordinary error uses up no attempt: the message waits, as after `RetryLater`.
  */
 export interface Recoverability {
   /** Attempts more at once, in each round. Default 5. */

@@ -53,11 +53,12 @@ impl Handler for Caller {
             let on_lost = Rc::clone(&lost);
             call.tx.on_lost(move |_| on_lost.set());
             let interrupted = unless(self.control.aborted.wait(), lost.wait());
-            let mut evidence = Evidence::default();
+            let mut evidence = Evidence { is_offline: platform::is_offline(), ..Evidence::default() };
             let output = match poison {
                 Some(text) => Some(Err(HandlerError::poison(text))),
                 None => unless(interrupted, self.call(&messages, task, &tx, call.is_announced)).await,
             };
+            evidence.is_offline |= platform::is_offline();
             let result = match output {
                 None => Verdict::Interrupted(None),
                 Some(Ok(result)) => {
@@ -68,7 +69,6 @@ impl Handler for Caller {
                     let first = messages.first().map(|row| Rc::clone(&row.stored.message_id)).unwrap_or_default();
                     let failed = self.policy.failed(first, &error);
                     evidence.assessment = failed.assessment.clone();
-                    evidence.is_offline = platform::is_offline();
                     Verdict::Failed(Box::new(failed))
                 }
             };

@@ -62,3 +62,26 @@ test("taking the array for a message is an error, even if it is caught, and the 
   await broker.drain("notes", (messages, tx) => tx.enqueue("other", messages));
   h.equal([sent, h.bodies((await broker.pending("other").first()).body)], [[], ["note"]]);
 });
+
+test("no failure counts while the browser is offline, except a refusal", async (h, _, t) => {
+  for (const options of [{}, { acrossKeys: true }, { recoverability: { finally: "rollback" } }]) {
+    const clock = t.newClock();
+    const broker = await t.open({ clock });
+    const goOnline = h.patch(navigator, "onLine", () => false);
+    const sent = [];
+    const send = ({ body }) => (navigator.onLine || body === "local" ? sent.push(body) : t.fail());
+    for (const body of ["remote", "local"]) await broker.enqueue("notes", body, { key: body });
+    await broker.enqueue("other", "refused");
+    const handler = (messages) => messages.toSorted((one, other) => other.body.localeCompare(one.body)).map(send);
+    const activation = broker.activate("notes", handler, options);
+    await broker.drain("other", t.refuse);
+    await clock.advance(600_000);
+    const { state, attempts } = await broker.pending("notes").first();
+    h.equal([state, attempts, sent], ["retrying", 0, ["local"]]);
+    h.equal((await broker.pending("other").first()).state, "failed");
+    goOnline();
+    dispatchEvent(new Event("online"));
+    await h.until(() => sent.includes("remote"));
+    await activation.stop();
+  }
+});
