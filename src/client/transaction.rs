@@ -114,6 +114,8 @@ impl Transaction {
 
     /// In a long handler: reports how far it has come, in any unit. A message fails after twenty attempts in a row that
     /// were cut off, as by a reload. An attempt that comes further than all before it resets that count.
+    ///
+    /// In a saga's step, each call also starts the step's [`timeout`](super::SagaBuilder::timeout) again.
     pub fn progress(&self, amount: u64) {
         self.engine.progress(float(amount));
     }

@@ -1,10 +1,13 @@
 //! Sagas at the boundary. `changeRun` is in `verbs`, and the activation passes a [`RawTask`] to its handler.
 
+use std::rc::Rc;
+
 use js_sys::Promise;
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
-use super::error::checked;
+use super::error::{checked, promise};
+use super::transaction::RawTransaction;
 use super::{RawBroker, input};
 use crate::activation::Task;
 use crate::base::{Result, Value};
@@ -25,6 +28,16 @@ impl RawBroker {
     /// A page of a saga's runs.
     pub fn runs(&self, saga: &str, filter: JsValue, token: JsValue) -> Promise {
         checked(|| Ok(self.see(View::Runs(saga.into(), read_or_default(&filter, "filter")?), token, false)))
+    }
+}
+
+#[wasm_bindgen]
+impl RawTransaction {
+    /// Rejects when its step has run out of time, and resolves when it has ended before that.
+    #[wasm_bindgen(js_name = limitStep)]
+    pub fn limit_step(&self, timeout: Option<f64>) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move { transaction.limit_step(timeout).await.map(|()| JsValue::UNDEFINED) })
     }
 }
 

@@ -75,6 +75,8 @@ export interface Work {
   readonly isReplay: boolean;
   /** Those of a saga, whose `run` gets a `task`. */
   readonly steps?: PlannedStep[];
+  /** The `timeout` that a saga's step was given. */
+  readonly timeoutOf?: (step: string) => number | undefined;
   run(messages: Message[], tx: Transaction, context: Attempt, results: Results | undefined, task: RawTask | null): Promise<HandlerResult>;
 }
 

@@ -10,7 +10,7 @@ import { UnitOfWork } from "../client/transaction.js";
 import { TurnWait } from "../client/turn.js";
 import type { Message } from "../types/messages.js";
 import type { HandlerFailure, HandlerResult } from "../util/attempts.js";
-import { BrokerError } from "../util/errors.js";
+import { BrokerError, rethrow } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
 import type { RawTask } from "../wasm/generated.js";
 import type { RawBackoffs, RawHandled, RawHandler } from "../wasm/raw-activation.js";
@@ -142,6 +142,10 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
     const timeout = this.#timeout;
     const timers = isAnnounced ? [] : [setTimeout(() => this.core.hints.running(this.queue, rows), NOTICEABLE)];
     const contenders = [unit.stopped, this.#work.run([...rows], unit.facade, attempt, results, task)];
+    if (task) {
+      const limit = unit.raw.limitStep(this.#work.timeoutOf?.(task.step));
+      contenders.push(limit.then(() => unit.stopped, rethrow));
+    }
     if (timeout !== undefined) {
       const text = `The handler took longer than \`handlerTimeout\`, ${timeout} ms.`;
       const late = (): BrokerError => new BrokerError("Timeout", text, { retryable: true });

@@ -11,10 +11,10 @@ export interface Waiter {
   wake?: (value?: unknown) => void;
 }
 
-/** By the broker's clock, as the timeout of `receive`. `isLimit`: it limits an attempt that a test clock would otherwise wait for. */
-export function sleepOn(core: Core, ms: number, signal: AbortSignal, isLimit = false): Promise<void> {
+/** By the broker's clock, as the timeout of `receive`. */
+function sleepOn(core: Core, ms: number, signal: AbortSignal): Promise<void> {
   const inRealTime = (): Promise<void> => sleep(ms, signal);
-  return core.sleep?.(ms, signal, isLimit).catch(inRealTime) ?? inRealTime();
+  return core.sleep?.(ms, signal).catch(inRealTime) ?? inRealTime();
 }
 
 /** Resolves with the first value of `read` that is not undefined, or with undefined after `timeout`. */

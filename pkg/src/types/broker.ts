@@ -190,6 +190,7 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
   /**
    * Tells every tab how far this attempt at its messages is, through the event "progress" and `pending`. It may be called at any rate.
    * A `loaded` above that of all earlier attempts resets the count of attempts that were cut off, so reloads never fail a job that advances.
+   * In a saga's step, each call starts the step's `timeout` again.
    * Errors: throws InvalidArgument.
    */
   progress(progress: Progress): void;

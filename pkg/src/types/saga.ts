@@ -47,7 +47,10 @@ export interface SagaStep<Input = unknown, Result = unknown, Context = StepConte
   run: (input: Input, step: Context) => Result | PromiseLike<Result>;
   /** Takes the work back. A refusal makes the run "stuck". Default: there is nothing to take back. */
   undo?: ((input: Input, step: Undo) => unknown) | undefined;
-  /** Milliseconds after which `step.signal` aborts, and a call of `run` or `undo` counts as one without an answer. Default: none. */
+  /**
+   * Milliseconds after which `step.signal` aborts, and a call of `run` or `undo` counts as one without an answer. Each call of `step.tx.progress`
+   * starts them again. Default: five minutes. Infinity is no limit.
+   */
   timeout?: number | undefined;
 }
 

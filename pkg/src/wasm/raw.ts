@@ -203,6 +203,8 @@ export interface RawTransaction extends RawVerbs {
   hold(group: string): Promise<void>;
   /** Reports how far the work on its messages has come. */
   progress(amount: number): void;
+  /** Rejects when its step has run out of time, and resolves when it has ended before that. */
+  limitStep(timeout: number | undefined): Promise<void>;
   readonly isOpen: boolean;
   readonly isMarked: boolean;
   /** Identifies it in the rows of `pending`. */

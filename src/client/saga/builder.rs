@@ -90,7 +90,7 @@ impl<I, Last> SagaBuilder<I, Last> {
         });
         let check_result = |results: &Results, name: &str| results.get::<R>(name).map(drop);
         let Self { connection, name: saga, mut steps, keep, max_readers, .. } = self;
-        steps.push(Step { name: name.into().as_str(), run, undo: None, timeout: f64::INFINITY, check_result });
+        steps.push(Step { name: name.into().as_str(), run, undo: None, timeout: None, check_result });
         SagaBuilder { connection, name: saga, steps, keep, max_readers, types: PhantomData }
     }
 
@@ -108,7 +108,7 @@ impl<I, Last> SagaBuilder<I, Last> {
 
     async fn run(self) -> Result<Saga<I>> {
         let Self { connection, name, steps, keep, max_readers, .. } = self;
-        if let Some(step) = steps.iter().find(|step| step.timeout <= 0.0) {
+        if let Some(step) = steps.iter().find(|step| step.timeout == Some(0.0)) {
             return Err(Error::invalid_argument("timeout", &format!("of the step \"{}\" is zero", step.name)).into());
         }
         let planned = steps.iter().map(|step| PlannedStep { name: step.name.into(), has_undo: step.undo.is_some() });
@@ -148,10 +148,11 @@ impl<I: DeserializeOwned + 'static, R: DeserializeOwned + 'static> SagaBuilder<I
     }
 
     /// Limits each attempt at the step that was added last, and at its undo. After this time its future is dropped, and
-    /// the attempt counts as one without an answer. By default there is no limit.
+    /// the attempt counts as one without an answer. Each call of [`progress`](crate::client::Transaction::progress) on
+    /// `step.tx` starts the time again. The default is five minutes, and `Duration::MAX` is no limit.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         if let Some(last) = self.steps.last_mut() {
-            last.timeout = millis(timeout);
+            last.timeout = Some(millis(timeout));
         }
         self
     }

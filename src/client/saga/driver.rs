@@ -1,8 +1,9 @@
 //! Calls the function that the engine names.
 
+use std::pin::pin;
 use std::rc::Rc;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{Either, LocalBoxFuture, select};
 
 use super::context::StepContext;
 use super::run::Results;
@@ -11,7 +12,6 @@ use crate::base::{Body, Error};
 use crate::client::connection::Connection;
 use crate::client::error::{ClientError, Result};
 use crate::client::handler::HandlerError;
-use crate::client::signals::unless;
 use crate::client::transaction::Transaction;
 use crate::client::worker::RowHandler;
 
@@ -25,7 +25,7 @@ pub(super) struct Step {
     pub(super) run: Function,
     pub(super) undo: Option<Function>,
     /// In milliseconds.
-    pub(super) timeout: f64,
+    pub(super) timeout: Option<f64>,
     /// Fails if the result with this name does not have the step's type.
     pub(super) check_result: fn(&Results, &str) -> Result<()>,
 }
@@ -49,10 +49,10 @@ pub(super) fn handler(connection: &Rc<Connection>, steps: Vec<Step>) -> RowHandl
 impl Driver {
     async fn call(&self, task: &Task<'_>, tx: &Transaction) -> Result<Body, HandlerError> {
         let (attempt, timeout) = self.prepare(task, tx).map_err(HandlerError::uncalled)?;
-        let answer = unless(self.connection.timeout(timeout), attempt).await;
-        let result =
-            answer.unwrap_or_else(|| Err(format!("The step has had no answer within {timeout} ms.").into()))?;
-        result.or_else(|error| self.without_result(task, error))
+        match select(attempt, pin!(tx.engine.limit_step(timeout))).await {
+            Either::Left((result, _)) => result?.or_else(|error| self.without_result(task, error)),
+            Either::Right((limit, _)) => Err(ClientError::from(limit.err().unwrap_or_else(Error::closed)).into()),
+        }
     }
 
     /// The step has succeeded, but its result can't be stored.
@@ -63,7 +63,7 @@ impl Driver {
     }
 
     /// The attempt, and its timeout.
-    fn prepare(&self, task: &Task<'_>, tx: &Transaction) -> Result<(Attempt, f64)> {
+    fn prepare(&self, task: &Task<'_>, tx: &Transaction) -> Result<(Attempt, Option<f64>)> {
         let context = StepContext::new(task, tx);
         for earlier in task.run.history.plan.steps.iter().take_while(|planned| planned.name != *task.step) {
             if let Some(step) = self.step(&earlier.name) {

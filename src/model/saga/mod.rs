@@ -20,6 +20,8 @@ use crate::model::time_units::{check_duration, check_instant};
 pub(crate) const KEEP: f64 = 2_592_000_000.0;
 /// How many steps a context takes at once by default.
 pub(crate) const READERS: u32 = 16;
+/// How long an attempt may go without an answer or a report of progress by default, in milliseconds: five minutes.
+pub(crate) const TIMEOUT: f64 = 300_000.0;
 /// How long an attempt may go on after a cancel or the deadline, in milliseconds. Then it counts as one without an answer.
 pub(crate) const GRACE: f64 = 30_000.0;
 /// Why nothing follows from a history that has a gap.

@@ -20,6 +20,7 @@ impl Transaction {
     /// the attempts that never ended no longer count toward the limit for poison messages.
     pub fn progress(&self, amount: f64) {
         self.attempts.progress(&self.core, amount);
+        self.step.progressed.notify();
     }
 
     /// `verb` has received messages.

@@ -3,11 +3,12 @@
 use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 
-use futures_util::future::{LocalBoxFuture, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 
 use super::Transaction;
-use crate::base::Body;
+use crate::base::{Body, Error, ErrorCode, Notifier, Result};
 use crate::model::Loss;
+use crate::model::saga::TIMEOUT;
 use crate::rules::turn::SetWaiting;
 use crate::store::Mode;
 use crate::verbs::Verb;
@@ -15,6 +16,8 @@ use crate::verbs::Verb;
 /// How an activation has changed a commit.
 #[derive(Default)]
 pub(super) struct Step {
+    /// Starts the step's timeout again.
+    pub(super) progressed: Notifier,
     drops_calls: Cell<bool>,
     first: OnceCell<Rc<Verb>>,
     last: OnceCell<Rc<Verb>>,
@@ -59,6 +62,24 @@ impl Transaction {
             select(self.ended.listen(), wait).await;
             self.lose(Loss::Cancelled);
         }
+    }
+
+    /// Resolves when the transaction has ended.
+    ///
+    /// # Errors
+    /// `Timeout` if its step first goes `timeout` milliseconds without reporting [progress](Self::progress).
+    pub(crate) async fn limit_step(&self, timeout: Option<f64>) -> Result<()> {
+        let timeout = timeout.unwrap_or(TIMEOUT);
+        while self.is_open() {
+            let news = select(self.ended.listen(), self.step.progressed.listen());
+            if let Either::Right(_) = select(news, self.core.host.timer.limit(timeout)).await {
+                let text = format!(
+                    "The step has had no answer within {timeout} ms. If it needs longer, raise its `timeout`, or call `tx.progress` while it works."
+                );
+                return Err(Error::new(ErrorCode::Timeout, text));
+            }
+        }
+        Ok(())
     }
 
     /// Makes the commit end with a verb that needs no dry run.

@@ -72,6 +72,23 @@ async fn a_timeout_ends_an_attempt_as_one_without_an_answer(world: &World) -> Re
 }
 
 #[apply(scenario)]
+async fn a_step_times_out_five_minutes_after_its_last_progress(world: &World) -> Result<()> {
+    let clock = world.clock.clone();
+    let step = async move |(), step: &StepContext| {
+        clock.sleep(secs(200)).await;
+        step.tx.progress(1);
+        std::future::pending::<Result<(), HandlerError>>().await
+    };
+    let saga = world.tab().await?.saga("trip").step("a", step).await?;
+    saga.start(1, &()).await?;
+    world.clock.advance(secs(499)).await;
+    assert_eq!(run(&saga).await.last_error, None);
+    world.clock.advance(secs(1)).await;
+    assert_has(run(&saga).await.last_error.unwrap(), "no answer within 300000 ms");
+    Ok(())
+}
+
+#[apply(scenario)]
 async fn a_step_is_repeated_however_often_its_tab_closes_and_is_then_undone_too(world: &World) -> Result<()> {
     world.server.answer_after("b", HOUR, Answer::Accept);
     for _ in 0..25 {

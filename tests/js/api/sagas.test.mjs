@@ -129,11 +129,27 @@ test("a test clock goes on to a step's timeout, which aborts its signal, and to 
   h.equal([signals.length, undone], [1, [undefined]]);
 });
 
+test("a step without a timeout has five minutes from its last progress", async (h, pb, t) => {
+  const clock = t.newClock();
+  const run = async (_, { tx }) => {
+    await clock.sleep(200_000);
+    tx.progress({ loaded: 1 });
+    await new Promise(() => {});
+  };
+  const saga = await pb.saga(await t.open({ clock }), "closing", { steps: { a: { run } } });
+  await saga.start(1, null);
+  await clock.advance(499_000);
+  h.equal((await saga.get(1)).lastError, null);
+  await clock.advance(1000);
+  h.match((await saga.get(1)).lastError, /300000 ms/);
+});
+
 test("a test clock goes on to abort a step 30 s after its deadline or a cancel", async (h, pb, t) => {
   const clock = t.newClock();
   const signals = [];
   const run = (_, { signal }) => new Promise(() => signals.push(signal));
-  const saga = await pb.saga(await t.open({ clock }), "closing", { steps: { a: { run, undo() {} } } });
+  const steps = { a: { run, undo() {}, timeout: Infinity } };
+  const saga = await pb.saga(await t.open({ clock }), "closing", { steps });
   await saga.start(1, null, { deadline: t.START + t.HOUR });
   await saga.start(2, null);
   await h.until(() => signals.length === 2);

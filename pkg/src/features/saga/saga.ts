@@ -65,6 +65,7 @@ export async function saga(broker: Broker, name: string, given: unknown): Promis
   const work: Work = {
     isReplay: false,
     steps: plan.steps,
+    timeoutOf: (step) => steps.get(step)?.timeout,
     run: (_messages, tx, _attempt, _results, task) => takeStep(core, name, steps, task as RawTask, tx),
   };
   return new RunningSaga(core, broker, name, plan, startPool(owner, name, work, { maxReaders }, false));

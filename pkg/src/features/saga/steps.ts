@@ -4,14 +4,13 @@ import type { Transaction } from "../../types/broker.js";
 import type { Run } from "../../types/saga.js";
 import type { HandlerResult } from "../../util/attempts.js";
 import { describe, member, options, plain, text } from "../../util/check.js";
-import { BrokerError, invalid } from "../../util/errors.js";
+import { invalid } from "../../util/errors.js";
 import { resultOf, throwIfFailed } from "../../util/failed-response.js";
 import { report } from "../../util/unheard.js";
 import type { RawTask } from "../../wasm/generated.js";
 import { timeLimit } from "../activation-settings.js";
 import { resultOfThrown, thrown, UnrecoverableError } from "../handlers.js";
 import { takeResult } from "../results.js";
-import { sleepOn } from "../wait-for.js";
 import { runOf } from "./runs.js";
 
 type StepFunction = (input: unknown, step: object) => unknown;
@@ -27,6 +26,8 @@ function stepFunction(value: unknown, argument: string): StepFunction {
   return value as StepFunction;
 }
 
+const stepTimeout = (value: unknown, argument: string): number => timeLimit(value, argument) ?? Infinity;
+
 export function readSteps(value: unknown, argument: string): Steps {
   const steps = new Map<string, Step>();
   for (const [name, given] of Object.entries(plain(value, argument))) {
@@ -34,7 +35,7 @@ export function readSteps(value: unknown, argument: string): Steps {
     if (/^(0|[1-9]\d*)$/.test(text(name, path))) {
       throw invalid(path, "is named by a number, which JavaScript sorts before other keys. Name it by a word");
     }
-    const step = options(given, path, { run: stepFunction, undo: stepFunction, timeout: timeLimit });
+    const step = options(given, path, { run: stepFunction, undo: stepFunction, timeout: stepTimeout });
     steps.set(name, { ...step, run: stepFunction(step.run, `${path}.run`) });
   }
   return steps;
@@ -61,10 +62,10 @@ export async function takeStep(
   const context = { id, results, idempotencyKey: key, signal: tx.signal, tx };
   if (isUndo) {
     const result = Object.hasOwn(results, name) ? results[name] : undefined;
-    throwIfFailed(await within(core, step.timeout, () => step.undo(input, { ...context, result, runKey })));
+    throwIfFailed(await step.undo(input, { ...context, result, runKey }));
     return { kind: "done" };
   }
-  const result = await takeResult(core, resultOf(await within(core, step.timeout, () => step.run(input, context))));
+  const result = await takeResult(core, resultOf(await step.run(input, context)));
   if (!("error" in result)) return { kind: "done", result };
   const problem = `The result of the step "${name}" can't be stored`;
   const consequence = isLast ? "The step counts as done" : "A later step may need it, so the run is undone";
@@ -72,18 +73,4 @@ export async function takeStep(
   report(`${problem} in the saga "${saga}"`, result.error, advice);
   if (isLast) return { kind: "done" };
   return { kind: "unrecoverable", error: new UnrecoverableError(`${problem}. ${thrown(result.error)[1]}`), applied: 1 };
-}
-
-/** Rejects if `call` has not settled in time, by the broker's clock. */
-async function within(core: Core, timeout: number | undefined, call: () => unknown): Promise<unknown> {
-  if (timeout === undefined) return call();
-  const ended = new AbortController();
-  try {
-    const late = sleepOn(core, timeout, ended.signal, true).then((): never => {
-      throw new BrokerError("Timeout", `The step has had no answer within ${timeout} ms.`, { retryable: true });
-    });
-    return await Promise.race([late, (async () => call())()]);
-  } finally {
-    ended.abort();
-  }
 }
