@@ -165,7 +165,7 @@ impl TestSaga {
             Some(tx) => tx.call(call, None).await?,
             None => self.activation.broker.call(call, None).await?,
         };
-        if let Answer::Was(has_changed) = answer { Ok(has_changed) } else { Err(unexpected()) }
+        Ok(matches!(answer, Answer::Was(true)))
     }
 }
 

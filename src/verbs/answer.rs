@@ -23,6 +23,8 @@ pub(crate) enum Answer {
     Delayed(Vec<Uuid>),
     /// Whether the delayed or failed message was found.
     Was(bool),
+    /// The input of the run that has the id of a start. Nothing has changed.
+    RunExists(Body),
     Conversation(ConversationInfo),
     /// An open dialog that `reuse` found. Nothing has changed.
     Reused(ConversationInfo),

@@ -266,7 +266,7 @@ impl Verb {
             Self::SetGroupState(group, state) => GroupState(group).set(work, state).map(|()| Answer::Done),
             Self::Define(definitions) => define::define(work, definitions).map(|()| Answer::Done),
             Self::DefineSaga(name, _) => define::define_saga(work, name).map(|()| Answer::Done),
-            Self::ChangeRun(change) => change.run(work).map(Answer::Was),
+            Self::ChangeRun(change) => change.run(work),
             Self::RecordStep(record) => record.run(work).map(|()| Answer::Done),
             Self::AlterQueue(name, options) => alter::alter_queue(work, name, options).map(|()| Answer::Done),
             Self::AlterService(name, change) => alter::alter_service(work, name, change).map(|()| Answer::Done),

@@ -10,6 +10,7 @@ use crate::model::saga::{Event, EventKind, Plan, RunState, cancel_subject};
 use crate::model::{Conversation, Lane};
 use crate::rules::{lane, resume, saga};
 use crate::store::StoreName;
+use crate::verbs::Answer;
 use crate::verbs::enqueue::check_key;
 use crate::work::{Purpose, ReadSet, VerbResult, Work};
 
@@ -23,7 +24,7 @@ pub(crate) enum RunAction {
     Abandon,
 }
 
-/// Answers whether it has changed anything.
+/// Answers whether it has changed anything. A start under a used id answers with that run's input, for the caller to compare.
 #[derive(Debug)]
 pub(crate) struct ChangeRun {
     pub(crate) saga: Rc<str>,
@@ -36,34 +37,40 @@ impl ChangeRun {
         if self.id.is_empty() { Err(Error::invalid_argument("id", "is empty")) } else { check_key("id", &self.id) }
     }
 
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
         let name = Lane::of_run(saga::service_of(work, &self.saga)?, &self.id);
         let found = lane::find(&name, work)?;
         if let RunAction::Start(plan, input) = &self.action {
-            return if found.is_some() { self.refuse_start(work) } else { self.start(work, &name, plan, input) };
+            return match found {
+                Some(lane) => self.refuse_start(work, &lane),
+                None => self.start(work, &name, plan, input),
+            };
         }
-        let Some(lane) = found.filter(|lane| lane.closes.is_none()) else { return Ok(false) };
+        let Some(lane) = found.filter(|lane| lane.closes.is_none()) else { return Ok(Answer::Was(false)) };
         // The history is read from the store.
         work.after_others()?;
-        match self.action {
+        let has_changed = match self.action {
             RunAction::Cancel => cancel(work, lane, &self.id),
             RunAction::Abandon => abandon(work, lane),
             _ => end_wait(work, &lane),
-        }
+        };
+        has_changed.map(Answer::Was)
     }
 
-    fn start(&self, work: &mut Work<'_>, name: &Lane, plan: &Plan, input: &Body) -> VerbResult<bool> {
+    fn start(&self, work: &mut Work<'_>, name: &Lane, plan: &Plan, input: &Body) -> VerbResult<Answer> {
         if work.is_dry_run() {
             // Of two transactions that start the same run, the second waits for the first, and then finds the run.
             let claim = format!("run:{}:{}", name.service, self.id).into();
             work.lock(&claim)?;
-            let is_first = !work.changes.started.contains(&claim);
-            work.changes.started.push(claim);
-            return Ok(is_first);
+            if let Some((_, first)) = work.changes.started.iter().find(|(other, _)| *other == claim) {
+                return Ok(Answer::RunExists(first.clone()));
+            }
+            work.changes.started.push((claim, input.clone()));
+            return Ok(Answer::Was(true));
         }
         let lane = lane::open(name, work, &self.saga)?;
         let started = Event { body: input.clone(), ..Event::new(EventKind::Started, None, None) };
-        saga::append(work, lane, &[started], Some(plan)).map(|()| true)
+        saga::append(work, lane, &[started], Some(plan)).map(|()| Answer::Was(true))
     }
 
     pub(super) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
@@ -73,13 +80,15 @@ impl ChangeRun {
         reads.want(StoreName::Members, Lane::of_run(service.number, &self.id).name());
     }
 
-    /// A transaction has been told that the id is free, and its other changes may rest on that.
-    fn refuse_start(&self, work: &Work<'_>) -> VerbResult<bool> {
-        if !matches!(work.purpose, Purpose::CommitOf(_)) {
-            return Ok(false);
+    fn refuse_start(&self, work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Answer> {
+        // A transaction has been told that the id is free, and its other changes may rest on that.
+        if matches!(work.purpose, Purpose::CommitOf(_)) {
+            let text = format!("The run \"{}\" was started elsewhere meanwhile. Run the transaction again.", self.id);
+            return work.reject(Error::new(ErrorCode::Conflict, text));
         }
-        let text = format!("The run \"{}\" was started elsewhere meanwhile. Run the transaction again.", self.id);
-        work.reject(Error::new(ErrorCode::Conflict, text))
+        work.after_others()?;
+        let start = saga::read(work, lane)?.and_then(|run| run.history.events.into_iter().next());
+        Ok(start.map_or(Answer::Was(false), |start| Answer::RunExists(start.body)))
     }
 }
 

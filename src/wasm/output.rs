@@ -27,6 +27,7 @@ pub(super) fn answer(answer: Answer, done: JsValue) -> Result<JsValue> {
         Answer::Received(batches, _) => write(&batches.iter().map(Batch::from).collect::<Vec<_>>()),
         Answer::Ended(result) => write(&result),
         Answer::GroupState(state, _) => write(&group_state(state)),
+        Answer::RunExists(input) => write(&group_state(Some(input))),
         Answer::Group(text) | Answer::Text(text) => write(&text),
         Answer::Count(count) => write(&count),
         Answer::Polled(polled) => write(&polled.moved),

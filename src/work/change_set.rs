@@ -84,8 +84,8 @@ pub(crate) struct ChangeSet {
     pub(crate) group_states: Map<Rc<str>, Option<Body>>,
     /// The conversation numbers of new lanes, by [`Lane::name`].
     pub(crate) lanes: Map<Key, u64>,
-    /// The runs of sagas that a transaction has started, by the names of their locks.
-    pub(crate) started: Vec<Rc<str>>,
+    /// The runs of sagas that a transaction has started, by the names of their locks, and their inputs.
+    pub(crate) started: Vec<(Rc<str>, Body)>,
     /// Lanes that a flush keeps even if they are empty, because more verbs of the same transaction follow it.
     pub(crate) spared_lanes: Vec<u64>,
     /// Changed dedupe keys, by their keys in the store `seen`.

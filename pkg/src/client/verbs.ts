@@ -9,6 +9,7 @@ import { cancelFilter, retainedFilter } from "./filters.js";
 import { deleteStagedBodies } from "./placeholders.js";
 import { together, type Line } from "./line.js";
 import { guarded } from "./message-array.js";
+import { checkSameInput, type StoredInput } from "./run-input.js";
 import { expand, idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
 import type { Plan } from "../wasm/generated.js";
@@ -253,8 +254,10 @@ export class VerbCalls implements Verbs {
     return this.#call(() => {
       const target = this.#route.target();
       const taken: Body = takeBody(this.#route.core, input, "input");
-      const task = (raw: RawVerbs): Promise<boolean> => raw.changeRun(saga, id, { ...plan, body: taken.value, packing: taken.packing, size: taken.size });
-      return this.#route.line().run(target, task, taken.ready).catch((error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "input"));
+      const task = (raw: RawVerbs): Promise<boolean | StoredInput> => raw.changeRun(saga, id, { ...plan, body: taken.value, packing: taken.packing, size: taken.size });
+      return this.#route.line().run(target, task, taken.ready).then(
+        (answer) => (typeof answer === "boolean" ? answer : checkSameInput(this.#route.core, id, taken, answer).then(() => false)),
+        (error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "input"));
     });
   }
 

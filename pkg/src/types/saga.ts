@@ -194,9 +194,9 @@ export interface Saga<Input = unknown, Results = Record<string, unknown>>
   extends SagaRuns<Input, Results>,
     AsyncDisposable {
   /**
-   * Stores a run. Resolves with false, and changes nothing, if the id has one.
+   * Stores a run. Resolves with false, and changes nothing, if the id has one with the same input.
    *
-   * Errors: InvalidArgument, NotCloneable, MessageTooLarge; storage errors. If another tab starts the id without a transaction before `tx`
+   * Errors: InvalidArgument, also if the id has a run with other input; NotCloneable, MessageTooLarge; storage errors. If another tab starts the id without a transaction before `tx`
    * commits, that commit fails with Conflict.
    */
   start(

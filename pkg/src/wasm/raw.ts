@@ -185,7 +185,9 @@ export interface RawVerbs {
   endConversation(handle: string, options: Rust.EndOptions): Promise<Rust.EndResult>;
   getGroupState(group: string): Promise<Rust.RawGroupState>;
   setGroupState(group: string, value: unknown, packing: number, size: number): Promise<void>;
-  changeRun(saga: string, id: string, action: RawRunAction): Promise<boolean>;
+  changeRun(saga: string, id: string, action: Extract<RawRunAction, string>): Promise<boolean>;
+  /** A start under a used id resolves with the input of that run. */
+  changeRun(saga: string, id: string, action: RawRunAction): Promise<boolean | Rust.RawGroupState>;
   /** Delayed messages; they give whether it waited. */
   cancel(id: string): Promise<boolean>;
   reschedule(id: string, to: number): Promise<boolean>;

@@ -3,6 +3,7 @@
 mod builder;
 mod context;
 mod driver;
+mod input;
 mod run;
 mod views;
 
@@ -12,6 +13,7 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 pub use self::builder::SagaBuilder;
 pub use self::context::{StepContext, StepName, UndoContext};
@@ -24,7 +26,7 @@ use super::scope::Scope;
 use super::time::instant;
 use super::transaction::Transaction;
 use super::worker::Worker;
-use crate::base::Body;
+use crate::base::{Body, Error};
 use crate::model::saga::Plan;
 use crate::runtime::call::Call;
 use crate::verbs::saga::{ChangeRun, RunAction};
@@ -71,10 +73,10 @@ impl<I> Saga<I> {
         &self.name
     }
 
-    /// Stores a run. Awaiting this gives false, and changes nothing, if the id has one.
+    /// Stores a run. Awaiting this gives false, and changes nothing, if the id has one with the same input.
     pub fn start(&self, id: impl Display, input: &I) -> StartRun
     where
-        I: Serialize,
+        I: Serialize + DeserializeOwned,
     {
         StartRun::new(Scope::new(&self.connection, None), self, id, input)
     }
@@ -104,18 +106,18 @@ impl<I> Saga<I> {
 
     async fn change(&self, id: impl Display, action: RunAction) -> Result<bool> {
         let change = ChangeRun { saga: Rc::clone(&self.name), id: id.to_string().into(), action };
-        change_run(&Scope::new(&self.connection, None), change).await
+        Ok(matches!(change_run(&Scope::new(&self.connection, None), change).await?, Answer::Was(true)))
     }
 }
 
-async fn change_run(scope: &Scope, change: ChangeRun) -> Result<bool> {
-    Ok(matches!(scope.call(Call::Verb(Verb::ChangeRun(change))).await?, Answer::Was(true)))
+async fn change_run(scope: &Scope, change: ChangeRun) -> Result<Answer> {
+    scope.call(Call::Verb(Verb::ChangeRun(change))).await
 }
 
-/// A new run of a [`Saga`]. Awaiting it stores the run, and gives false if its id has one already.
+/// A new run of a [`Saga`]. Awaiting it stores the run, and gives false if its id has one with the same input.
 ///
 /// # Errors
-/// `InvalidArgument`, `QuotaExceeded`; `NotCloneable` if the input can't be serialized.
+/// `InvalidArgument`, also if the id has a run with other input; `QuotaExceeded`; `NotCloneable` if the input can't be serialized.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
 pub struct StartRun {
@@ -124,14 +126,22 @@ pub struct StartRun {
     id: Rc<str>,
     plan: Plan,
     input: Result<Body>,
+    is_same: fn(&Body, &Body) -> bool,
 }
 
 awaitable!(StartRun => bool);
 
 impl StartRun {
-    fn new<I: Serialize>(scope: Scope, saga: &Saga<I>, id: impl Display, input: &I) -> Self {
+    fn new<I: Serialize + DeserializeOwned>(scope: Scope, saga: &Saga<I>, id: impl Display, input: &I) -> Self {
         let id = id.to_string().into();
-        Self { scope, saga: Rc::clone(&saga.name), id, plan: Plan::clone(&saga.plan), input: encode(input) }
+        Self {
+            scope,
+            saga: Rc::clone(&saga.name),
+            id,
+            plan: Plan::clone(&saga.plan),
+            input: encode(input),
+            is_same: input::is_same::<I>,
+        }
     }
 
     /// If the run is not done by then, it compensates, as after [`Saga::cancel`]. Undos have no deadline.
@@ -142,15 +152,23 @@ impl StartRun {
     }
 
     async fn run(self) -> Result<bool> {
-        let Self { scope, saga, id, plan, input } = self;
-        change_run(&scope, ChangeRun { saga, id, action: RunAction::Start(plan, input?) }).await
+        let Self { scope, saga, id, plan, input, is_same } = self;
+        let input = input?;
+        let action = RunAction::Start(plan, input.clone());
+        match change_run(&scope, ChangeRun { saga, id: Rc::clone(&id), action }).await? {
+            Answer::RunExists(stored) if !is_same(&input, &stored) => {
+                let problem = format!("differs from that of the existing run \"{id}\". Use a new id for other input");
+                Err(Error::invalid_argument("input", &problem).into())
+            }
+            answer => Ok(matches!(answer, Answer::Was(true))),
+        }
     }
 }
 
 impl Transaction {
     /// [`Saga::start`] in this transaction. If the id is started outside a transaction before the commit, that fails with
     /// `Conflict`.
-    pub fn start<I: Serialize>(&self, saga: &Saga<I>, id: impl Display, input: &I) -> StartRun {
+    pub fn start<I: Serialize + DeserializeOwned>(&self, saga: &Saga<I>, id: impl Display, input: &I) -> StartRun {
         StartRun::new(Scope::new(&saga.connection, Some(&self.engine)), saga, id, input)
     }
 }

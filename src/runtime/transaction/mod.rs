@@ -295,7 +295,7 @@ impl Transaction {
             }
             Ok(Answer::Moved(understood)) => state.done.push(Rc::new(Verb::Move(understood.clone()))),
             Ok(Answer::GroupState(_, read)) => state.states_read.extend(read.clone()),
-            Ok(Answer::Group(_) | Answer::Reused(_) | Answer::Was(false)) | Err(_) => {}
+            Ok(Answer::Group(_) | Answer::Reused(_) | Answer::RunExists(_) | Answer::Was(false)) | Err(_) => {}
             Ok(Answer::Custom(StepResult::Was(false) | StepResult::Withdrawn(Withdrawn::No))) => {}
             Ok(_) => state.done.push(verb),
         }

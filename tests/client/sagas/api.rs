@@ -115,6 +115,25 @@ async fn a_start_is_part_of_its_transaction(world: &World) -> Result<()> {
 }
 
 #[apply(scenario)]
+async fn other_input_under_a_used_id_is_refused(world: &World) -> Result<()> {
+    type Cart = std::collections::HashMap<String, u32>;
+    let cart = |cents| (0..20).map(|item| (format!("item {item}"), cents)).collect::<Cart>();
+    let tab = world.tab().await?;
+    let saga = tab.saga::<Cart>("cart").step("charge", async |_, _| Ok(())).await?;
+    let tx = tab.begin()?;
+    assert_eq!([tx.start(&saga, 1, &cart(100)).await?, tx.start(&saga, 1, &cart(100)).await?], [true, false]);
+    assert_eq!(tx.start(&saga, 1, &cart(4_900)).await.unwrap_err().argument(), Some("input"));
+    tx.commit().await?;
+    assert!(!saga.start(1, &cart(100)).await?);
+    assert_eq!(saga.start(1, &cart(4_900)).await.unwrap_err().argument(), Some("input"));
+
+    // The second start of one storage transaction sees the first.
+    let starts = [100, 4_900].map(|cents| saga.start(2, &cart(cents)).into_future());
+    assert!(matches!(futures_util::future::join_all(starts).await[..], [Ok(true), Err(_)]));
+    Ok(())
+}
+
+#[apply(scenario)]
 async fn a_run_goes_on_after_all_handles_are_dropped(world: &World) -> Result<()> {
     world.server.answer_after("a", secs(1), Answer::Accept);
     world.saga().await?.start(1, &()).await?;

@@ -19,7 +19,7 @@ test("a step gets the input, the earlier results and a key, and a run has them a
   const closing = await pb.saga(broker, "closing", { steps });
   const input = { parts: ["valve"] };
   const deadline = new Date(t.START + t.HOUR);
-  h.equal(await Promise.all([closing.start(7, input, { deadline }), closing.start("7", "again")]), [true, false]);
+  h.equal(await Promise.all([closing.start(7, input, { deadline }), closing.start("7", input)]), [true, false]);
   const { conversationHandle, ...run } = await closing.result(7);
   const at = new Date(t.START);
   h.equal(run, {
@@ -232,6 +232,35 @@ test("a start is part of its transaction, and of two at once only one starts the
   await Promise.all([order("twice"), order("twice"), order("lost").catch(() => {})]);
   h.equal(h.bodies(await broker.select("notes").toArray()), ["twice"]);
   h.equal([(await saga.result("twice")).state, await saga.get("lost")], ["done", undefined]);
+});
+
+test("other input under a used id is refused, however it is stored", async (h, pb, t) => {
+  let salt = 0;
+  const codec = {
+    id: "salted",
+    encode: (body) => new TextEncoder().encode(JSON.stringify([salt++, body])),
+    decode: (bytes) => JSON.parse(new TextDecoder().decode(bytes))[1],
+  };
+  const cases = [
+    [{ codec }, (cents) => ({ cents })],
+    [{}, (cents) => ({ cents, note: "x".repeat(100_000) })],
+    [{}, (cents) => ({ cents: Uint16Array.of(cents).buffer })],
+    [{}, (cents) => ({ cents: new Blob([String(cents)]) })],
+  ];
+  const refusal = { code: "InvalidArgument", message: /`input.cents`.*"cart"/ };
+  for (const [options, input] of cases) {
+    const broker = await t.open(options);
+    const saga = await pb.saga(broker, "closing", { steps: { a: { run() {} } } });
+    const check = async (options) => {
+      h.equal(await saga.start("cart", input(100), options), false);
+      await h.rejects(saga.start("cart", input(4900), options), refusal);
+    };
+    await broker.transaction(async (tx) => {
+      await saga.start("cart", input(100), { tx });
+      await check({ tx });
+    });
+    await check();
+  }
 });
 
 test("a codec encodes the input and the results, and a step waits uncalled while it is locked", async (h, pb, t) => {
