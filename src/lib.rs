@@ -124,7 +124,7 @@ pub mod engine {
         model::delayed::settings::DelayedSettings,
         model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode},
         model::dependency::Dependency,
-        model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown},
+        model::failure::{FailedCall, Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown},
         model::history::{Assessment, History, Outage, Pause, Precedents, Report},
         model::message::OutgoingMessage,
         model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Subjects},

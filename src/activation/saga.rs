@@ -14,7 +14,7 @@ use crate::model::saga::{
     DAMAGED, Event, EventKind, GRACE, Next, PlannedStep, READERS, RunHistory, RunState, SagaRun, cancel_subject,
     result_subject,
 };
-use crate::model::{FailureKind, Finally, Recoverability, Thrown};
+use crate::model::{FailedCall, FailureKind, Finally, Recoverability, Thrown};
 use crate::runtime::transaction::Transaction;
 use crate::verbs::Verb;
 use crate::verbs::saga::RecordStep;
@@ -82,10 +82,14 @@ impl Activation {
             self.record(call, run, Vec::new());
             uncalled(Verdict::Done(Vec::new()))
         };
-        handled.evidence.assessment.retry_by = deadline;
+        let is_undo = matches!(next, Next::Undo(_));
+        let due = history.step(next).map(|step| FailedCall { run: Rc::clone(&run.id), step: Rc::clone(step), is_undo });
         if let Verdict::Failed(failed) = &mut handled.result {
             failed.assessment.retry_by = deadline;
+            failed.assessment.call.clone_from(&due);
         }
+        handled.evidence.assessment.retry_by = deadline;
+        handled.evidence.assessment.call = due;
         handled
     }
 

@@ -66,6 +66,7 @@ impl FailedAt {
             handle: Rc::clone(&handle),
             error: self.error.clone(),
             recovered: Recovered { attempts: self.attempts, next: Next::ErrorQueue, retry_at: None, handle },
+            call: None,
         }
     }
 
@@ -174,6 +175,18 @@ pub struct Failure {
     pub stack: Rc<str>,
     /// The name of the broker that processed the message.
     pub endpoint: Rc<str>,
+}
+
+/// The call of a saga that has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedCall {
+    /// The run's id.
+    pub run: Rc<str>,
+    /// The step's name.
+    pub step: Rc<str>,
+    /// It is the step's undo.
+    pub is_undo: bool,
 }
 
 /// What was thrown.

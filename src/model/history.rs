@@ -8,6 +8,7 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 
 use crate::base::{BLUR, Instant, Part, Value};
+use crate::model::failure::FailedCall;
 use crate::model::reason::Reason;
 use crate::model::record::{Fields, Read};
 
@@ -70,6 +71,9 @@ pub struct Assessment {
     /// A wait for a retry ends at this time at the latest.
     #[serde(skip)]
     pub retry_by: Option<Instant>,
+    /// Of a saga's run: what was due.
+    #[serde(skip)]
+    pub call: Option<FailedCall>,
 }
 
 /// What earlier attempts and their [`Assessment`]s mean for the messages of a receive.

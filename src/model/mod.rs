@@ -68,7 +68,9 @@ pub(crate) use delayed::{CLAIM, Delay, Delayed, Handoff, Shift, To};
 pub(crate) use dependency::{Dependency, MessageRef};
 pub(crate) use due::{Due, DueKind};
 pub(crate) use expiry::{Expiry, NEVER};
-pub(crate) use failure::{FailedAt, Failure, FailureKind, Finally, Loss, Next, Recoverability, Recovered, Thrown};
+pub(crate) use failure::{
+    FailedAt, FailedCall, Failure, FailureKind, Finally, Loss, Next, Recoverability, Recovered, Thrown,
+};
 pub(crate) use history::{Assessment, History, Outage, Pause, Precedents, RETRY_KEY, Report, was_attempted};
 pub(crate) use lane::{Lane, LaneKey};
 pub(crate) use message::{Class, OutgoingMessage, RUN_ROWS, Row, Run, Status};

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::{Instant, Map, Value};
 use crate::model::archive::DropCause;
-use crate::model::failure::{Recovered, Thrown};
+use crate::model::failure::{FailedCall, Recovered, Thrown};
 
 /// The most states that are published in one task. Each becomes an event, and `cancel` may end thousands of lanes.
 pub(crate) const STATES: usize = 1_024;
@@ -277,6 +277,8 @@ pub struct Failed {
     pub error: Thrown,
     /// What happens to the message next.
     pub recovered: Recovered,
+    /// If the message is an event of a saga's run.
+    pub call: Option<FailedCall>,
 }
 
 /// A failure that no message caused.

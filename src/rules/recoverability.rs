@@ -291,6 +291,7 @@ impl Recover {
                 handle,
                 error: self.failure.error.clone(),
                 recovered: recovered.clone(),
+                call: self.assessment.call.clone(),
             });
         }
         work.changes.notification.touch(&self.failure.queue);

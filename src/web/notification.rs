@@ -12,7 +12,7 @@ use crate::base::Value;
 use crate::model::archive::DropCause;
 use crate::model::notification::Subjects;
 use crate::model::record::float;
-use crate::model::{Critical, Dropped, ElectionMessage, Failed, Notification, Resumed, RoleKind, Thrown};
+use crate::model::{Critical, Dropped, ElectionMessage, Failed, FailedCall, Notification, Resumed, RoleKind, Thrown};
 
 /// The fields of a received notification that the Rust side acts on.
 #[derive(Default, Deserialize)]
@@ -135,11 +135,13 @@ struct RawFailed<'a> {
     attempts: f64,
     next: &'static str,
     retry_at: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    call: Option<&'a FailedCall>,
 }
 
 impl<'a> From<&'a Failed> for RawFailed<'a> {
-    fn from(Failed { message_id, queue, handle, error, recovered }: &'a Failed) -> Self {
+    fn from(Failed { message_id, queue, handle, error, recovered, call }: &'a Failed) -> Self {
         let (attempts, next, retry_at) = (float(recovered.attempts), recovered.next_name(), recovered.retry_at);
-        Self { message_id, queue, conversation_handle: handle, error, attempts, next, retry_at }
+        Self { message_id, queue, conversation_handle: handle, error, attempts, next, retry_at, call: call.as_ref() }
     }
 }

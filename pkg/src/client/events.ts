@@ -1,6 +1,6 @@
 import { errorKind } from "../util/retry-later.js";
 import type { Core } from "./core.js";
-import { counting, countingSteps, reportUnlessHeard, type Source } from "./failure-events.js";
+import { counting, reportUnlessHeard, type Source } from "./failure-events.js";
 import type { Particulars, WatchHook } from "../util/watch-hook.js";
 import type { Notice, RawThrown } from "../wasm/raw.js";
 import type { BrokerEvents } from "../types/events.js";
@@ -23,7 +23,6 @@ export function watchHook(core: Core): WatchHook {
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */
 export function announce(target: Source, notice: Notice): void {
   const originals = notice.failed.length > 0 ? new Map(counting) : counting;
-  const steps = notice.failed.map(({ messageId }) => countingSteps.get(messageId));
   queueMicrotask(() => {
     const { queues, conversations, delayed, transmission, archive } = notice;
     if (queues.length > 0 || conversations || delayed || transmission || archive) {
@@ -36,8 +35,8 @@ export function announce(target: Source, notice: Notice): void {
     for (const { cause, reason, message, envelope } of notice.dropped) {
       fire(target, "message-dropped", envelope === undefined ? { cause, reason, message: partialMessage(message) } : { cause, reason, envelope, message: partialMessage(message) });
     }
-    for (const [index, { error, retryAt, ...rest }] of notice.failed.entries()) {
-      const event = fire(target, "message-failed", { ...rest, error: thrown(error), retryAt: retryAt === null ? null : new Date(retryAt) });
+    for (const { error, retryAt, call, ...rest } of notice.failed) {
+      const event = fire(target, "message-failed", { ...rest, ...call, error: thrown(error), retryAt: retryAt === null ? null : new Date(retryAt) });
       const isOwn = originals.has(rest.messageId);
       const original = originals.get(rest.messageId) ?? line(error);
       // A message that never arrived has no handle, or has it for a queue, where each would count as another cause.
@@ -46,8 +45,9 @@ export function announce(target: Source, notice: Notice): void {
       // A handler's failure is reported only where it ran. The others belong to no context, and are reported in each.
       if (isOwn ? errorKind(original) === "later" : !isHandlerless) continue;
       const isHeld = rest.next === "hold";
-      if (steps[index] !== undefined) {
-        reportUnlessHeard(target, event, `A step of the saga "${rest.queue}" failed`, original, rest.messageId, `${steps[index]} ${isHeld ? STUCK : "is tried again"}. `);
+      if (call !== undefined) {
+        const what = `The ${call.isUndo ? "undo of the " : ""}step "${call.step}" in the run "${call.run}"`;
+        reportUnlessHeard(target, event, `A step of the saga "${rest.queue}" failed`, original, rest.messageId, `${what} ${isHeld ? STUCK : "is tried again"}. `);
         continue;
       }
       const subject = hasNoQueue ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;

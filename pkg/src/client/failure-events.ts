@@ -7,9 +7,6 @@ export type Source = EventTarget & { readonly name: string };
 /** What handlers of this context have thrown, by message id, while the failure is being counted. The event has only a copy, without the stack. */
 export const counting: Map<string, unknown> = new Map();
 
-/** The same for the steps of sagas: which call of which run it is. */
-export const countingSteps: Map<string, string> = new Map();
-
 /** The events that a listener has been called for. */
 const heard = new WeakSet<Event>();
 /** Failures whose events are being fired, by subject and message, in order. Each has one event from every broker of its database in this context. */

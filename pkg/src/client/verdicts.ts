@@ -1,7 +1,7 @@
 // The messages that a handler has given to `tx.fail` in one attempt. The engine decides what that means for the others.
 import type { Message } from "../types/messages.js";
-import { describe, isPlain } from "../util/check.js";
-import { fromRaw, invalid, reading, safely } from "../util/errors.js";
+import { describe } from "../util/check.js";
+import { fromRaw, invalid, reading } from "../util/errors.js";
 import type { RawTransaction } from "../wasm/raw.js";
 
 export class Verdicts {
@@ -21,18 +21,10 @@ export class Verdicts {
     const id = typeof message === "string" ? message : reading(() => (message as Partial<Message> | null)?.messageId);
     if (typeof id !== "string") throw invalid("message", `must be a message or its id, not ${describe(message)}`);
     const [index, heldUp] = [this.#ids.indexOf(id), heldUpBy(raw, id)];
-    this.errors.set(id, safely(() => withText(error)) ?? error);
+    this.errors.set(id, error ?? new Error("The handler called `tx.fail` without an error."));
     if (this.unfinished.has(id)) return;
     for (const other of this.#ids.slice(index, index + 1 + heldUp)) this.unfinished.add(other);
   }
-}
-
-/** A server's result for one item would otherwise show as "[object Object]". */
-function withText(error: unknown): unknown {
-  if (error === undefined || error === null) return new Error("The handler called `tx.fail` without an error.");
-  return typeof error === "object" && isPlain(error) && !("message" in error)
-    ? { ...error, message: JSON.stringify(error) }
-    : error;
 }
 
 function heldUpBy(raw: RawTransaction, messageId: string): number {

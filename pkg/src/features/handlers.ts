@@ -4,6 +4,7 @@ import { AUTOMATIC_END } from "../util/automatic-end.js";
 import type { Attempt } from "../client/attempt.js";
 import { guarded } from "../client/message-array.js";
 import type { Verdicts } from "../client/verdicts.js";
+import { causesOf, textOfValue } from "../util/causes.js";
 import { describe, isPlain } from "../util/check.js";
 import { resultOf } from "../util/failed-response.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
@@ -190,7 +191,8 @@ function parts(reason: unknown): { name: string; message: string; stack: string;
   try {
     if (typeof reason !== "object" || reason === null) return { name: typeof reason, message: cut(String(reason)), stack: "", after: undefined };
     const { name, message, stack, after } = reason as { name?: unknown; message?: unknown; stack?: unknown; after?: unknown };
-    return { name: typeof name === "string" ? name : "Error", message: cut(typeof message === "string" ? message : String(reason)), stack: typeof stack === "string" ? cut(stack) : "", after };
+    const text = typeof message === "string" ? message : textOfValue(reason);
+    return { name: typeof name === "string" ? name : "Error", message: cut(text + causesOf(reason, text)), stack: typeof stack === "string" ? cut(stack) : "", after };
   } catch {
     return { name: "Error", message: "The handler threw something that can't be read.", stack: "", after: undefined };
   }

@@ -2,7 +2,7 @@
 import { expand } from "../body/messages.js";
 import { Attempt } from "../client/attempt.js";
 import { type Core, reasonOf } from "../client/core.js";
-import { counting, countingSteps } from "../client/failure-events.js";
+import { counting } from "../client/failure-events.js";
 import { fallbackMarks } from "../client/fallback-marks.js";
 import { NOTICEABLE } from "../client/hints.js";
 import { retryWith } from "../client/retry-with.js";
@@ -75,11 +75,6 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
       // The handler starts in this same microtask, so none starts after `stop`.
       if (this.isStopping || unit.isLost) return call;
       call.rows = rows;
-      if (task)
-        countingSteps.set(
-          rows[0]?.messageId ?? "",
-          `The ${task.isUndo ? "undo of the " : ""}step "${task.step}" in the run "${task.run.id}"`,
-        );
       unit.received.push({ queue, rows: [...rows] });
       const attempt = this.#begin(call, batches, number, earlier);
       const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
@@ -193,10 +188,7 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
     const { core, queue } = this;
     const { unit, rows } = call;
     const ids = rows.map(({ messageId }) => messageId);
-    for (const id of ids) {
-      counting.delete(id);
-      countingSteps.delete(id);
-    }
+    for (const id of ids) counting.delete(id);
     for (const id of isStored ? (unit.attempt?.results.keys() ?? []) : []) {
       core.unstored.delete(id);
       fallbackMarks.delete(id);

@@ -84,7 +84,13 @@ export interface BrokerEvents {
     queue: string;
     /** Its endpoint; "" of a delayed message of `enqueue`, which has none yet. */
     conversationHandle: Handle;
-    /** What was thrown: { name, message, code }. */
+    /** If `queue` is a saga: the id of the run. */
+    run?: string;
+    /** With `run`: the name of the step. */
+    step?: string;
+    /** With `run`: whether it is the step's `undo` that has failed. */
+    isUndo?: boolean;
+    /** What was thrown: { name, message, code }. `message` also quotes the error's `cause`. */
     error: unknown;
     /** Attempts that have failed so far. */
     attempts: number;

@@ -1,4 +1,5 @@
 // Failures that the application has not subscribed to go to the console, once per cause.
+import { causesOf } from "./causes.js";
 import { isBrokerError, safely } from "./errors.js";
 
 /** How many different texts are shown for one subject and one place in the code. Ids without a digit look like different causes. */
@@ -23,13 +24,11 @@ export function report(subject: string, error: unknown, advice: string): void {
   const here = reported.filter(([known]) => known === place);
   if (reported.length >= IN_ALL || here.length >= PER_PLACE || here.some(([, known]) => known === text)) return;
   reported.push([place, text]);
+  // Not every console prints an error's causes.
+  const causes = safely(() => causesOf(error, String(message))) ?? "";
+  const line = `pocket-broker: ${subject}${causes}. ${advice} Similar failures are not logged.\n`;
   // A "%" in a name would be read as a format. A console that throws must not stop the broker.
-  safely(() =>
-    console.error(
-      `pocket-broker: ${subject.replaceAll("%", "%%")}. ${advice.replaceAll("%", "%%")} Similar failures are not logged.\n`,
-      error,
-    ),
-  );
+  safely(() => console.error(line.replaceAll("%", "%%"), error));
 }
 
 /** A promise that notices its handlers. A subclass, because `await` does not call the `then` of a plain one. */

@@ -44,6 +44,7 @@ export type EndpointFilter = { service?: string | undefined; state?: string | un
   conversationId?: string | undefined; createdBefore?: number | undefined };
 export type EventKind = "started" | "done" | "refused" | "unanswered" | "cancelled" | "expired" | "undoadded" |
   "undone" | "abandoned" | "ended";
+export type FailedCall = { run: string; step: string; isUndo: boolean };
 export type FailedFilter = { messageId?: string | undefined; failedQueue?: string | undefined;
   failedBefore?: number | undefined; limit?: number | undefined };
 export type FailureHeaders = { HttpStatus?: string | undefined; HttpBody?: string | undefined;
@@ -100,7 +101,7 @@ export type RawError = { code: string; message: string; number: number | null; r
 export type RawEvent = { outcome: EventKind; at: number; step: string | null; error: string | null; body: Opaque;
   packing: number };
 export type RawFailed = { messageId: string; queue: string; conversationHandle: string; error: Thrown;
-  attempts: number; next: string; retryAt: number | null };
+  attempts: number; next: string; retryAt: number | null; call?: FailedCall };
 export type RawFailedAt = { queue: string; name: string; message: string; stack: string; endpoint: string; at: number;
   attempts: number };
 export type RawFailure = { kind: RawFailureKind; after?: number | undefined; name: string; message: string;

@@ -172,6 +172,7 @@ pub(super) fn update_row(work: &mut Work<'_>, lane: &mut Conversation, node: &No
                 handle: lane.handle(ROLE),
                 error: Thrown { name: CANCELLED.into(), message: Rc::clone(error), code: None },
                 recovered: Recovered { attempts: 0, next: Next::Delayed, retry_at: None, handle: lane.handle(ROLE) },
+                call: None,
             });
         }
         _ => {}

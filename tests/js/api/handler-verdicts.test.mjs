@@ -85,3 +85,33 @@ test("no failure counts while the browser is offline, except a refusal", async (
     await activation.stop();
   }
 });
+
+test("a failure keeps its causes in the run, the event and the log, and names its run and step", async (h, pb) => {
+  const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
+  const cause = new TypeError("card declined", { cause: { code: 51 } });
+  const run = () => Promise.reject(new Error("Payment failed", { cause }));
+  const saga = await pb.saga(broker, "closing", { steps: { charge: { run } } });
+  await saga.start("job-7", null);
+  await h.until(() => logged.length > 0);
+  const causes = ' (cause: card declined) (cause: {"code":51})';
+  h.ok(logged[0].text.includes(causes), logged[0].text);
+  h.equal((await saga.get("job-7")).lastError, `Payment failed${causes}`);
+
+  const events = h.collect(broker, "message-failed");
+  await saga.retry("job-7");
+  await h.until(() => events.length > 0);
+  const [{ run: id, step, isUndo, error }] = events;
+  h.equal([id, step, isUndo, error.message], ["job-7", "charge", false, `Payment failed${causes}`]);
+});
+
+test("a thrown Response or plain object says what it holds", async (h, _, t) => {
+  for (const [thrown, text] of [
+    [new Response(null, { status: 502 }), /502/],
+    [{ status: 409 }, /"status":409/],
+  ]) {
+    const broker = await t.open();
+    await broker.enqueue("notes");
+    await broker.drain("notes", () => Promise.reject(thrown), t.RETRY);
+    h.match((await broker.pending("notes").first()).lastError, text);
+  }
+});
