@@ -3,6 +3,7 @@ import { SENDER, senderOf, type HandlerFailure, type HandlerResult } from "../ut
 import { AUTOMATIC_END } from "../util/automatic-end.js";
 import type { Attempt } from "../client/attempt.js";
 import { guarded } from "../client/message-array.js";
+import type { Core } from "../client/core.js";
 import type { Verdicts } from "../client/verdicts.js";
 import { causesOf, textOfValue } from "../util/causes.js";
 import { describe, isPlain } from "../util/check.js";
@@ -158,9 +159,9 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
 }
 
 /** What an exception of a handler means. */
-export function resultOfThrown(error: unknown): HandlerFailure {
+export function resultOfThrown(core: Core, error: unknown): HandlerFailure {
   const kind = errorKind(error);
-  return { kind, error, after: kind === "later" ? safely(() => waitOf(parts(error).after)) : undefined };
+  return { kind, error, after: kind === "later" ? safely(() => waitOf(parts(error).after, core.raw.now())) : undefined };
 }
 
 /** What was thrown, for the rules. */

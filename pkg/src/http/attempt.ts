@@ -83,8 +83,8 @@ export async function attempt<T>(
 }
 
 /** A function of the application's has thrown. If it names a wait, it means this message alone. */
-export function deferral(cause: unknown): Retry {
-  const after = requestedWait(cause);
+export function deferral(cause: unknown, context: Pick<AttemptContext, "now">): Retry {
+  const after = requestedWait(cause, context);
   return {
     kind: "retry",
     after,
@@ -165,7 +165,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     if (failure) return { ...failure, ...evidence };
     const firm = response && retryAfter(response.headers);
     const after =
-      firm ?? (cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause));
+      firm ?? (cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause, turn.context));
     return {
       kind: "retry",
       after,
@@ -193,7 +193,7 @@ async function concludeThrown<T>(
   error: unknown,
   wasOffline: boolean,
 ): Promise<AttemptResult<T>> {
-  const own = deferral(error);
+  const own = deferral(error, turn.context);
   // `RetryLater` is deliberate, like the verdict "retry".
   const table = arrived.response.ok || errorKind(error) === "later" ? undefined : await decide(arrived, asked);
   const decision =
@@ -252,8 +252,8 @@ export function askedIn(
 }
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */
-function requestedWait(error: unknown): number | undefined {
-  return errorKind(error) === "later" ? safely(() => waitOf((error as { after?: unknown }).after)) : undefined;
+function requestedWait(error: unknown, context: Pick<AttemptContext, "now">): number | undefined {
+  return errorKind(error) === "later" ? safely(() => waitOf((error as { after?: unknown }).after, context.now())) : undefined;
 }
 
 /** For a handler or transport that is called directly, not by an activation or a route. It remembers in memory, and backs nothing off. */

@@ -83,7 +83,7 @@ export class EnvelopeRequests {
         settings.headers(url, { method: "POST" }),
       );
     } catch (error) {
-      return context.run<Answer>(messageId, upload.origin, () => deferral(error));
+      return context.run<Answer>(messageId, upload.origin, () => deferral(error, context));
     }
     headers.set("content-type", "application/json");
     const send = (past: Past): Promise<AttemptResult<Answer>> => {
@@ -92,7 +92,7 @@ export class EnvelopeRequests {
       const call: Call = { input: url, init: { method: "POST", redirect: "manual", headers, body } };
       return this.#send({ ...post, call, upload, past });
     };
-    return inTurn(upload, signal, () => context.run(messageId, upload.origin, send)).catch(deferral);
+    return inTurn(upload, signal, () => context.run(messageId, upload.origin, send)).catch((error: unknown) => deferral(error, context));
   }
 
   async #send(turn: Turn): Promise<AttemptResult<Answer>> {

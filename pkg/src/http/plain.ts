@@ -78,7 +78,7 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
     });
   } catch (error) {
     if (error instanceof Unsendable) return { status: "refused", code: UNSENDABLE, description: error.message };
-    return resultOf(await hook.run<Reply>(messageId, new URL(settings.url).origin, () => deferral(error)), settings);
+    return resultOf(await hook.run<Reply>(messageId, new URL(settings.url).origin, () => deferral(error, hook)), settings);
   }
   if (call === null) return { status: "acknowledged" };
   const outcome = await attempt<Reply>({
@@ -86,7 +86,7 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
     onResponse: onResponse && ((response) => onResponse(response, envelope)),
     read: async (arrived) => (arrived.response.ok ? replyIn(arrived, envelope, settings) : undefined),
     keyHeaders: (keepsKey, mayBeApplied) => keyHeaders(envelope, keepsKey, mayBeApplied),
-  }, settings, hook, signal).catch((error: unknown) => deferral(error));
+  }, settings, hook, signal).catch((error: unknown) => deferral(error, hook));
   return outcome && resultOf(outcome, settings);
 }
 

@@ -136,7 +136,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     const isFinal = errorKind(cause) === "unrecoverable";
     // `request` decides for one message, while `headers` usually lacks a token for all.
     const isOwn = isInRequest && errorKind(cause) === "later" && !isOffline();
-    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), why: { kind: thrownReason(cause).kind === "refused" ? "refused" : "thrown" }, cause, headers: {}, ...unsent } : { ...deferral(cause), isOwn }));
+    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), why: { kind: thrownReason(cause).kind === "refused" ? "refused" : "thrown" }, cause, headers: {}, ...unsent } : { ...deferral(cause, context), isOwn }));
   }
   if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
   if (settings.progress && !settings.isFetchGiven && fitsXhr(call.init)) call = { ...call, onProgress: (progress) => tx.progress(progress) };

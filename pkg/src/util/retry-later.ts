@@ -16,9 +16,9 @@ export function errorKind(error: unknown): "unrecoverable" | "later" | "ordinary
   return "ordinary";
 }
 
-/** The milliseconds that the `after` of a `RetryLater` stands for; undefined if it names no time. A number near the present is an instant. */
-export function waitOf(after: unknown): number | undefined {
-  const ms = typeof after === "number" && !isNearNow(after) ? after : safely(() => epochOf(after) - Date.now());
+/** The milliseconds that the `after` of a `RetryLater` stands for; undefined if it names no time. A number near `now`, the broker's time, is an instant. */
+export function waitOf(after: unknown, now: number): number | undefined {
+  const ms = typeof after === "number" && !isNearNow(after, now) ? after : safely(() => epochOf(after) - now);
   return typeof ms === "number" && Number.isFinite(ms) ? Math.max(0, ms) : undefined;
 }
 

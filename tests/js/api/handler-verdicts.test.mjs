@@ -115,3 +115,17 @@ test("a thrown Response or plain object says what it holds", async (h, _, t) => 
     h.match((await broker.pending("notes").first()).lastError, text);
   }
 });
+
+test("RetryLater measures an instant by the broker's clock", async (h, pb, t) => {
+  const { replay } = await import("pocket-broker/http");
+  const { testClock } = await import("pocket-broker/testing");
+  const clock = testClock(Date.now() + 24 * t.HOUR);
+  const at = new Date(clock.now() + t.HOUR);
+  const later = () => Promise.reject(new pb.RetryLater(at));
+  for (const handler of [later, replay({ headers: later })]) {
+    const broker = await t.open({ clock });
+    await broker.enqueue("notes", { url: `${location.origin}/notes`, method: "POST", headers: [] });
+    await broker.drain("notes", handler);
+    h.equal((await broker.pending("notes").first()).dueAt, at);
+  }
+});

@@ -53,7 +53,7 @@ export async function takeStep(
     run = await runOf(core, task.run);
     tx.signal.throwIfAborted();
   } catch (error) {
-    return { ...resultOfThrown(error), applied: 0 };
+    return { ...resultOfThrown(core, error), applied: 0 };
   }
   const { id, input, results } = run;
   const { step: name, isUndo, isLast, key, runKey } = task;
