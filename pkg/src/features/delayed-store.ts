@@ -7,6 +7,7 @@ import { describe, items } from "../util/check.js";
 import { isCodecError, type Codec } from "../body/codec.js";
 import type { Core } from "../client/core.js";
 import { shown } from "../util/errors.js";
+import { withCauses } from "../util/causes.js";
 import { resultOf, throwIfFailed } from "../util/failed-response.js";
 import { errorKind } from "../util/retry-later.js";
 import { delayedMessage } from "../body/messages.js";
@@ -121,7 +122,7 @@ async function asked<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T>
     return await call();
   } catch (cause) {
     // What the wasm side reads; nobody else sees it.
-    throw { message: shown(cause).message, unrecoverable: errorKind(cause) === "unrecoverable", cause };
+    throw { message: withCauses(cause), unrecoverable: errorKind(cause) === "unrecoverable", cause };
   }
 }
 

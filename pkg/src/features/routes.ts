@@ -12,6 +12,7 @@ import { encodeBody } from "../body/encode.js";
 import { invalid, reading, safely, shown } from "../util/errors.js";
 import type { RawBackoffs } from "../wasm/raw-activation.js";
 import type { RawEnvelope, RawReply, RawSendResult, RawTransport } from "../wasm/raw.js";
+import { withCauses } from "../util/causes.js";
 import { throwIfFailed } from "../util/failed-response.js";
 import { isOffline } from "../util/retry-later.js";
 import { RESUME, TAKES_EARLY } from "../util/transport-hooks.js";
@@ -202,7 +203,7 @@ function rawTransport(transport: Transport, core: Core, backoffs: RawBackoffs): 
       for (const result of results) if (result.status === "retry" && probeIn() !== undefined) result.after ??= backoffs.longWait();
       return { ...attempt.report(), results };
     } catch (error) {
-      throw { message: shown(error).message };
+      throw { message: withCauses(error) };
     } finally {
       attempt.end();
       backoffs.end(number);

@@ -1,5 +1,5 @@
 // The text of what an application has thrown, with its chain of causes. Only text is stored, and reaches other tabs.
-import { safely } from "./errors.js";
+import { safely, shown } from "./errors.js";
 import { isResponse, statusOf } from "./failed-response.js";
 
 /** A chain may be a cycle. */
@@ -22,4 +22,10 @@ export function causesOf(error: unknown, message: string): string {
     cause = safely(() => (cause as Error).cause);
   }
   return causes;
+}
+
+/** The message of what was thrown, and its causes. */
+export function withCauses(error: unknown): string {
+  const { message } = shown(error);
+  return message + causesOf(error, message);
 }
