@@ -5,13 +5,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use log::Level;
 
 use super::connection::{Connection, in_task};
 use super::delayed::DelayedDelivery;
 use super::delayed_store::{Adapter, DelayedStore};
 use super::error::{ClientError, Result};
 use super::handle::Client;
+use super::logging::log;
 use super::platform;
+use super::refusals::Refusals;
 use super::settings::Settings;
 use super::signals::Signals;
 use super::testing::TestClock;
@@ -29,6 +32,7 @@ pub struct ClientBuilder {
     has_dispatch_time: bool,
     clock: Option<TestClock>,
     on_error: Rc<dyn Fn(ClientError)>,
+    refusals: Refusals,
 }
 
 impl Client {
@@ -38,7 +42,8 @@ impl Client {
             settings: Settings { name: name.into(), lock_timeout: LOCK_TIMEOUT, ..Settings::default() },
             has_dispatch_time: false,
             clock: None,
-            on_error: Rc::new(|error| platform::log(&format!("pocket-broker: {error}"))),
+            on_error: Rc::new(|error| log(Level::Error, error)),
+            refusals: Refusals::default(),
         }
     }
 }
@@ -84,9 +89,24 @@ impl ClientBuilder {
     }
 
     /// Receives the errors that no call returns: a worker can't use the storage, a [`DelayedStore`] keeps failing, or
-    /// the database was deleted or upgraded. By default they are logged to the console.
+    /// the database was deleted or upgraded. By default they are [logged](Client::failures) as errors.
     pub fn on_critical_error(mut self, listener: impl Fn(ClientError) + 'static) -> Self {
         self.on_error = Rc::new(listener);
+        self
+    }
+
+    /// Says which errors of the type `E` are refusals. In this client's handlers and steps, `?` then turns such an error
+    /// into [`HandlerError::give_up`](super::HandlerError::give_up). Call it once for each type of error.
+    ///
+    /// ```
+    /// # use pocket_broker::prelude::*;
+    /// # struct ApiError { status: u16 }
+    /// let builder = Client::builder("shop").give_up_if(|error: &ApiError| error.status == 422);
+    /// ```
+    ///
+    /// `E` is the type that reaches the `?`. If anyhow wraps your errors, take an `&anyhow::Error` and downcast it.
+    pub fn give_up_if<E: 'static>(mut self, is_refusal: impl Fn(&E) -> bool + 'static) -> Self {
+        self.refusals.add(is_refusal);
         self
     }
 
@@ -97,7 +117,7 @@ impl ClientBuilder {
     /// - `InvalidArgument` if it is encrypted, or is open in this tab with other options.
     /// - `NotSupported` outside a browser, unless it is [`in_memory`](Self::in_memory).
     pub async fn open(self) -> Result<Client> {
-        let Self { mut settings, has_dispatch_time, clock, on_error } = self;
+        let Self { mut settings, has_dispatch_time, clock, on_error, refusals } = self;
         if settings.name.is_empty() {
             return Err(Error::invalid_argument("name", "is empty. Give the broker's database a name").into());
         }
@@ -111,17 +131,15 @@ impl ClientBuilder {
         let test_clock = clock.clone();
         let open = async move {
             let broker = platform::open(settings, &signals).await?;
-            Ok(Connection { broker, signals, test_clock, caught_up: Default::default() })
+            Ok(Connection { broker, signals, test_clock, refusals, caught_up: Default::default() })
         };
         let client = Client { connection: Rc::new(in_task(open).await?) };
         if has_dispatch_time {
             client.connection.core.poller.has_dispatch_time.set(true);
         }
-        client.connection.on_warning(|text| {
-            let line = format!("pocket-broker: {text}");
-            // An application may have replaced the console, and its code must not run inside a commit.
-            platform::spawn(async move { platform::log(&line) }.boxed_local());
-        });
+        client.connection.on_warning(|text| log(Level::Warn, text.to_string()));
+        let failures = Rc::downgrade(&client.connection.signals.failures);
+        client.connection.core.observe(failures);
         if let Some(clock) = clock {
             clock.attach(&client.connection);
         }

@@ -12,6 +12,7 @@ use futures_util::future::{LocalBoxFuture, OptionFuture, Shared};
 use super::error::Result;
 use super::message::Row;
 use super::platform;
+use super::refusals::Refusals;
 use super::signals::Signals;
 use super::testing::TestClock;
 use crate::base::Error;
@@ -26,6 +27,7 @@ pub(super) struct Connection {
     pub(super) broker: Rc<platform::OpenBroker>,
     pub(super) signals: Rc<Signals>,
     pub(super) test_clock: Option<TestClock>,
+    pub(super) refusals: Refusals,
     /// Ends when its outboxes have made a pass over what they have staged so far.
     pub(super) caught_up: RefCell<Option<SharedTask<()>>>,
 }

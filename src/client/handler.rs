@@ -16,11 +16,14 @@ use crate::activation::backoff::{Backoffs, EVERYWHERE};
 use crate::activation::{Failed, Policy};
 use crate::base::ErrorCode;
 use crate::client::error::ClientError;
+use crate::client::refusals::is_refusal;
 use crate::client::time::millis;
 use crate::model::{Assessment, Failure, FailureKind, Finally, Report, Thrown};
 
 /// Longer texts of errors are cut, as in the npm package.
 const LONGEST_TEXT: usize = 16_384;
+/// The name of an error that only postpones its message.
+pub(super) const RETRY_LATER: &str = "RetryLater";
 
 /// Why a handler has not finished its message. The text becomes the message's `last_error`.
 ///
@@ -29,7 +32,7 @@ const LONGEST_TEXT: usize = 16_384;
 /// | Any error that implements `Display`, as with `?` | Is retried by the [worker's policy](super::WorkerBuilder), by default for a minute, and then fails. While the browser is offline, it waits as after `retry_later` |
 /// | [`retry_later`](Self::retry_later) or [`retry_after`](Self::retry_after) | Waits and is retried, without limit, as for a server that is down |
 /// | [`pause_queue`](Self::pause_queue) | Waits, and so do all others of its queue |
-/// | [`give_up`](Self::give_up) | Fails at once |
+/// | [`give_up`](Self::give_up), or an error that [`give_up_if`](super::ClientBuilder::give_up_if) names | Fails at once |
 /// | A [`ClientError`] that no retry can mend, such as `ValidationFailed`, also inside an error that displays it | Skips its remaining attempts |
 ///
 /// In a saga, [only `give_up`](super::SagaBuilder) ends the retries.
@@ -56,12 +59,12 @@ impl HandlerError {
     /// whole backlog waits, and one message at a time probes. The waits end early when the browser comes online or the page
     /// becomes visible.
     pub fn retry_later(reason: impl Display) -> Self {
-        Self::new(FailureKind::Later(None), "RetryLater", &reason)
+        Self::new(FailureKind::Later(None), RETRY_LATER, &reason)
     }
 
     /// [`retry_later`](Self::retry_later) with a wait of your choice, for this message alone.
     pub fn retry_after(wait: Duration, reason: impl Display) -> Self {
-        Self::new(FailureKind::Later(Some(millis(wait))), "RetryLater", &reason)
+        Self::new(FailureKind::Later(Some(millis(wait))), RETRY_LATER, &reason)
     }
 
     /// For a server's `Retry-After`: no handler of the queue gets a message for so long, in any tab and after a reload. Only
@@ -164,8 +167,11 @@ impl RetryPolicy {
     }
 }
 
-impl<E: Display> From<E> for HandlerError {
+impl<E: Display + 'static> From<E> for HandlerError {
     fn from(error: E) -> Self {
+        if is_refusal(&error) {
+            return Self::give_up(error);
+        }
         Self::new(FailureKind::Ordinary, type_name::<E>(), &error)
     }
 }

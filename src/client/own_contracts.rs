@@ -5,8 +5,8 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use super::handler::HandlerError;
+use super::logging::log;
 use super::message::Row;
-use super::platform;
 use crate::model::SentBy;
 use crate::model::message::system;
 
@@ -37,7 +37,7 @@ impl OwnContracts {
             return Err(reason.into());
         }
         if !self.has_logged.replace(true) {
-            platform::log(&format!("pocket-broker: {reason}"));
+            log(log::Level::Warn, reason.clone());
         }
         Err(HandlerError::retry_after(WAIT, reason))
     }

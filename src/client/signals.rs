@@ -7,6 +7,7 @@ use std::rc::Rc;
 use futures_util::future::{Either, select};
 
 use super::error::ClientError;
+use super::failure::FailureSink;
 use crate::base::{ErrorCode, Notifier};
 use crate::runtime::wait_for::QueueNotifier;
 
@@ -47,12 +48,18 @@ pub(super) async fn unless<T>(interruption: impl Future, work: impl Future<Outpu
 pub(super) struct Signals {
     pub(super) changes: QueueNotifier,
     pub(super) closed: Latch,
+    pub(super) failures: Rc<FailureSink>,
     on_error: Box<dyn Fn(ClientError)>,
 }
 
 impl Signals {
     pub(super) fn new(on_error: impl Fn(ClientError) + 'static) -> Self {
-        Self { changes: QueueNotifier::default(), closed: Latch::default(), on_error: Box::new(on_error) }
+        Self {
+            changes: QueueNotifier::default(),
+            closed: Latch::default(),
+            failures: Rc::default(),
+            on_error: Box::new(on_error),
+        }
     }
 
     /// A commit has changed these queues. Its subjects include the queues of its delayed messages.
@@ -75,6 +82,7 @@ impl Signals {
 
     pub(super) fn close(&self) {
         self.closed.set();
+        self.failures.close();
         self.changes.notify_all();
     }
 }

@@ -32,6 +32,8 @@ mod groups;
 mod list_store;
 mod lists;
 #[cfg(not(target_arch = "wasm32"))]
+mod logging;
+#[cfg(not(target_arch = "wasm32"))]
 mod native;
 #[cfg(target_arch = "wasm32")]
 mod outbox;

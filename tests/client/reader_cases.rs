@@ -103,7 +103,7 @@ impl Script {
                 ("fail", kind) => tx.fail(message.id, error(kind, name))?,
                 ("foreign", _) => {
                     let last = self.jobs.pending().await?.pop().unwrap();
-                    assert_eq!(tx.fail(last.id, name).unwrap_err().code(), ErrorCode::InvalidArgument);
+                    assert_eq!(tx.fail(last.id, name.to_string()).unwrap_err().code(), ErrorCode::InvalidArgument);
                 }
                 ("hang", _) => std::future::pending().await,
                 ("write", _) => drop(tx.enqueue(&self.written, name).await?),
@@ -121,7 +121,7 @@ impl Script {
 
 fn error(kind: &str, text: &str) -> HandlerError {
     match kind {
-        "error" => text.into(),
+        "error" => text.to_string().into(),
         "unrecoverable" => HandlerError::give_up(text),
         "later" => HandlerError::retry_later(text),
         "in5s" => HandlerError::retry_after(secs(5), text),

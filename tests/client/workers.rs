@@ -127,3 +127,51 @@ async fn a_handler_that_awaits_its_own_stop_commits_and_is_the_last(shop: Shop) 
     assert_eq!(shop.states().await, [(2, Ready)]);
     Ok(())
 }
+
+#[apply(mount)]
+async fn a_client_knows_which_errors_are_refusals_and_another_client_does_not(shop: Shop) -> Result<()> {
+    struct ApiError(u32);
+    impl std::fmt::Display for ApiError {
+        fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            write!(f, "HTTP {}", self.0)
+        }
+    }
+    let knowing = Client::builder("knowing").in_memory().clock(&shop.clock);
+    let knowing = knowing.give_up_if(|error: &ApiError| error.0 == 422).open().await?;
+    let post = |status| Err::<(), _>(ApiError(status));
+    for (client, refused) in [(&knowing, PendingState::Failed), (&shop.client, PendingState::Retrying)] {
+        let orders = client.queue::<u32>("orders").await?;
+        for status in [422, 500] {
+            orders.enqueue(&status).key(status).await?;
+        }
+        orders.worker().activate_with(async move |order, _| Ok(post(order.body)?)).drain().await?;
+        let states: Vec<_> = orders.pending().await?.iter().map(|order| order.state).collect();
+        assert_eq!(states, [refused, PendingState::Retrying]);
+    }
+    Ok(())
+}
+
+#[apply(mount)]
+async fn failures_come_as_a_stream_until_the_client_closes(shop: Shop) -> Result<()> {
+    use pocket_broker::AfterFailure;
+
+    let mut failures = shop.client.failures();
+    let id = shop.orders.enqueue(&1).key("table").await?;
+    let _worker =
+        shop.orders.worker().immediate_retries(0).delayed_retries(1).activate(async |_| Err::<(), _>("burnt"));
+    let first = failures.next().await.unwrap();
+    assert_eq!((first.message_id, &*first.queue, &*first.error, first.attempts), (id, "orders", "burnt", 1));
+    assert_eq!((first.next, first.step), (AfterFailure::RetryAt(shop.clock.now() + secs(10)), None));
+    shop.clock.advance(secs(10)).await;
+    assert_eq!(failures.next().await.unwrap().next, AfterFailure::Hold);
+
+    let saga = shop.client.saga::<()>("trip").step("flight", async |(), _| Ok(()));
+    let saga = saga.undo(async |(), _| Err::<(), _>(HandlerError::give_up("no refund")));
+    saga.step("hotel", async |(), _| Err::<(), _>(HandlerError::give_up("sold out"))).await?.start("rome", &()).await?;
+    let stuck = failures.next().await.unwrap();
+    let step = stuck.step.unwrap();
+    assert_eq!((stuck.next, &*step.run, &*step.name, step.is_undo), (AfterFailure::Hold, "rome", "flight", true));
+    shop.client.close().await;
+    assert_eq!(failures.next().await, None);
+    Ok(())
+}

@@ -5,6 +5,7 @@
 
 mod delayed;
 mod events;
+mod failure;
 pub(super) mod format;
 mod serializer;
 mod shape;
@@ -18,6 +19,7 @@ pub(super) use wasm_bindgen_futures::{spawn_local as spawn, spawn_local as start
 
 pub(super) use self::events::{is_offline, next_task, resumes};
 use super::error::ClientError;
+use super::failure::MessageFailure;
 use super::settings::Settings;
 use super::signals::Signals;
 use crate::base::{ErrorCode, Result, Value};
@@ -63,6 +65,9 @@ fn on_notification(signals: &Signals, notification: &Value) {
     let texts = |items: &[Value]| items.iter().filter_map(Value::text).map(Rc::from).collect::<Vec<Rc<str>>>();
     let subjects = Some(notification.field("subjects")).filter(Value::is_list).map(|names| texts(&names.items()));
     signals.changed(&texts(&queues), subjects.as_deref(), notification.field("delayed").boolean() == Some(true));
+    for failed in notification.field("failed").items() {
+        signals.failures.publish(&MessageFailure::of(&failure::read(&failed)));
+    }
     for critical in notification.field("critical").items() {
         let source = critical.field("source").text().unwrap_or_default();
         let error = critical.field("error");
@@ -94,7 +99,7 @@ pub(super) fn drive<F: Future>(future: F) -> F {
     future
 }
 
-pub(super) fn log(text: &str) {
+pub(super) fn print(text: &str) {
     web_sys::console::error_1(&text.into());
 }
 

@@ -22,6 +22,7 @@ use futures_util::{FutureExt, Stream, stream};
 
 pub(super) use self::executor::{drive, next_task, spawn, start};
 pub use self::storage::MemoryStorage;
+use super::failure::MessageFailure;
 use super::settings::Settings;
 use super::signals::Signals;
 use super::time::millis;
@@ -66,6 +67,9 @@ pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc
 
 fn notify(signals: &Signals, notification: &Notification) {
     signals.changed(&notification.queues, notification.subjects.names(), notification.delayed);
+    for failed in &notification.failed {
+        signals.failures.publish(&MessageFailure::of(failed));
+    }
     for critical in &notification.critical {
         signals.critical(&critical.source, critical.error.code.as_deref(), &critical.error.message);
     }
@@ -90,7 +94,7 @@ pub(super) fn random() -> f64 {
     f64::from(u32::from_le_bytes(bytes)) / f64::from(u32::MAX)
 }
 
-pub(super) fn log(text: &str) {
+pub(super) fn print(text: &str) {
     // `eprintln!` would panic if stderr is closed.
     let _ = writeln!(std::io::stderr(), "{text}");
 }

@@ -89,7 +89,7 @@ impl Caller {
         let mut handling = pin!(catch_panic((self.handler)(messages, task, tx)));
         let mut handling = poll_fn(|context| {
             self.control.is_in_handler.set(true);
-            let poll = handling.as_mut().poll(context);
+            let poll = self.connection.refusals.during(|| handling.as_mut().poll(context));
             self.control.is_in_handler.set(false);
             poll
         });

@@ -146,8 +146,8 @@ async fn a_refused_undo_is_stuck_and_reported_until_retry_or_abandon(world: &Wor
 #[apply(scenario)]
 async fn an_id_has_one_run_in_all_tabs_until_keep_has_passed(world: &World) -> Result<()> {
     let tab = world.tab().await?;
-    let saga = world.steps(&tab, &["a"]).keep(HOUR).await?;
-    let other = world.steps(&world.tab().await?, &["a"]).keep(HOUR).await?;
+    let saga = world.steps(&tab, &["a"]).keep(HOUR).timeout(Duration::MAX).await?;
+    let other = world.steps(&world.tab().await?, &["a"]).keep(HOUR).timeout(Duration::MAX).await?;
     world.server.answer_after("a", 2 * HOUR, Answer::Accept);
     let (here, there) = join(saga.start(1, &()).into_future(), other.start("1", &()).into_future()).await;
     assert_ne!(here?, there?);
