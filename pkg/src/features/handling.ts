@@ -80,12 +80,15 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
       const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
       attempt.replayed = results?.replayed;
       const refusal = damage.at(-1) ?? refusalOf(core, rows) ?? (poison && new UnrecoverableError(poison));
-      const result = refusal ? resultOfThrown(core, refusal) : await this.#run(call, attempt, results, isAnnounced, task);
+      const result = refusal
+        ? resultOfThrown(core, refusal)
+        : await this.#run(call, attempt, results, isAnnounced, task);
       if (result.kind !== "done") return this.#fail(call, "failed", result);
       const body = result.result;
       if (body !== undefined) tx.setResult(rows[0]?.messageId ?? "", body.value, body.packing, body.size);
       // If they can't be encoded now, that is not the messages' fault.
-      const trouble = results && (await results.addTo(unit).catch((error) => resultOfThrown(core, reasonOf(core, error))));
+      const trouble =
+        results && (await results.addTo(unit).catch((error) => resultOfThrown(core, reasonOf(core, error))));
       if (trouble) return this.#fail(call, "interrupted", trouble);
       for (const messageId of attempt.verdicts.skipped) tx.skipMessage(messageId);
       await unit.prepare();
@@ -99,7 +102,9 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
       if (unit.attempt !== undefined) return this.#fail(call, "failed", resultOfThrown(core, error));
       if (unit.isLost) return call;
       this.undecodable = { error };
-      return this.#conclude(call, "unseen", [failureOf(resultOfThrown(core, error), { messageId: "" }, queue, core.name)]);
+      return this.#conclude(call, "unseen", [
+        failureOf(resultOfThrown(core, error), { messageId: "" }, queue, core.name),
+      ]);
     }
   }
 

@@ -165,7 +165,10 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     if (failure) return { ...failure, ...evidence };
     const firm = response && retryAfter(response.headers);
     const after =
-      firm ?? (cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause, turn.context));
+      firm ??
+      (cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began)
+        ? RETRY_ALONE
+        : requestedWait(cause, turn.context));
     return {
       kind: "retry",
       after,
@@ -253,7 +256,9 @@ export function askedIn(
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */
 function requestedWait(error: unknown, context: Pick<AttemptContext, "now">): number | undefined {
-  return errorKind(error) === "later" ? safely(() => waitOf((error as { after?: unknown }).after, context.now())) : undefined;
+  return errorKind(error) === "later"
+    ? safely(() => waitOf((error as { after?: unknown }).after, context.now()))
+    : undefined;
 }
 
 /** For a handler or transport that is called directly, not by an activation or a route. It remembers in memory, and backs nothing off. */

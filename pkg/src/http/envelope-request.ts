@@ -92,7 +92,9 @@ export class EnvelopeRequests {
       const call: Call = { input: url, init: { method: "POST", redirect: "manual", headers, body } };
       return this.#send({ ...post, call, upload, past });
     };
-    return inTurn(upload, signal, () => context.run(messageId, upload.origin, send)).catch((error: unknown) => deferral(error, context));
+    return inTurn(upload, signal, () => context.run(messageId, upload.origin, send)).catch((error: unknown) =>
+      deferral(error, context),
+    );
   }
 
   async #send(turn: Turn): Promise<AttemptResult<Answer>> {

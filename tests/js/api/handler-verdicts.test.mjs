@@ -35,7 +35,7 @@ test("a delayed store that resolves with a refusal has not stored the message", 
     return new Response(null, { status: 503 });
   };
   const refusing = { ...store, initialize: () => new Response(null, { status: 401 }) };
-  await h.rejects(t.open({ delayedDelivery: { store: refusing } }), { message: /401/ });
+  h.match(await t.open({ delayedDelivery: { store: refusing } }).catch(String), /401/);
 
   const broker = await t.open({ delayedDelivery: { store } });
   await broker.enqueue("notes", "note", { delay: t.HOUR });
@@ -55,10 +55,7 @@ test("taking the array for a message is an error, even if it is caught, and the 
   }
   const broker = await t.open();
   await broker.enqueue("notes", "note");
-  await h.rejects(
-    broker.transaction(async (tx) => send(await tx.receive("notes"))),
-    { message: /array of messages/ },
-  );
+  h.match(await broker.transaction(async (tx) => send(await tx.receive("notes"))).catch(String), /array of messages/);
   await broker.drain("notes", (messages, tx) => tx.enqueue("other", messages));
   h.equal([sent, h.bodies((await broker.pending("other").first()).body)], [[], ["note"]]);
 });
