@@ -4,15 +4,12 @@
  * @packageDocumentation
  */
 import { checked } from "./checked.js";
-import { taggedUser } from "./http/credentials.js";
 import { envelopeTransport } from "./http/envelope.js";
 import { transportOptions } from "./http/options.js";
-import { hasPassword } from "./http/passwords.js";
 import { plainTransport } from "./http/plain.js";
-import { readInOrder } from "./http/to-stored-request.js";
-import type { HttpTransportOptions, StoredRequest } from "./types/http.js";
+import { toStoredRequest as storeRequest } from "./http/to-stored-request.js";
+import type { HttpTransportOptions } from "./types/http.js";
 import type { Transport } from "./types/transmission.js";
-import { invalid } from "./util/errors.js";
 
 export { fetchBatch } from "./http/fetch-batch.js";
 export { replay } from "./http/replay.js";
@@ -20,22 +17,13 @@ export { SignInRequired } from "./http/sign-in.js";
 export type { HttpOptions, HttpTransportOptions, ReplayOptions, ReplayResult, StoredRequest, Verdict } from "./types/http.js";
 
 /**
- * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. It keeps what the function of `pocket-broker/outbox` keeps.
+ * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. It is the function of `pocket-broker/outbox`, which lists what it keeps.
  * It leaves out credential headers, such as `Authorization`: return them from the option `headers` of `replay`. Calls for the same URL resolve in call order.
  *
  * Errors: InvalidArgument, also if a field of a JSON or form body has a password and the second argument is not `{ storePasswords: true }`.
  */
-export function toStoredRequest(request: Request, options?: {
-  /** Accepts a body with a password, which is then stored like the rest. Default: false. */
-  storePasswords?: boolean;
-}): Promise<StoredRequest> {
-  const user = taggedUser();
-  const finish = async (stored: StoredRequest): Promise<StoredRequest> => {
-    if (options?.storePasswords === true || !(await hasPassword(stored))) return { ...stored, ...(user && { user }) };
-    throw invalid("request", "has a password in its body. Send it with `fetch`, or pass `{ storePasswords: true }` to store it");
-  };
-  return readInOrder(request, finish).catch((error: unknown) => checked(() => { throw error; }));
-}
+export const toStoredRequest: typeof storeRequest = (request, options) =>
+  storeRequest(request, options).catch((error: unknown) => checked(() => { throw error; }));
 
 /**
  * A transport that POSTs messages to an HTTP endpoint, for `broker.route`. With the plain protocol, answers mean what they mean for `replay`; docs/responses.md has the table.

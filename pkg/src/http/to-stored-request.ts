@@ -4,7 +4,8 @@ import { isChromium } from "../util/chromium.js";
 import { tagOf } from "../util/tag.js";
 import { invalid, safely } from "../util/errors.js";
 import { inOneBuffer } from "../util/one-buffer.js";
-import { credentialsIn, subjectOf } from "./credentials.js";
+import { credentialsIn, subjectOf, taggedUser } from "./credentials.js";
+import { hasPassword } from "./passwords.js";
 
 /** The settings of a request that are stored, with the defaults of `fetch`. */
 const DEFAULTS = {
@@ -38,24 +39,31 @@ const reading = new Map<string, Promise<unknown>>();
  *
  * Credential headers, such as `Authorization` and `X-Api-Key`, are left out too: return them from the option `headers` of `replay`.
  * The user may delete a file of the body once the result is stored.
- * Calls for the same URL resolve in call order. The function of `pocket-broker/http` also refuses a body with a password, and notes the page's user.
+ * Calls for the same URL resolve in call order. The result notes the user whom the page's meta tag `pocket-broker-user` names.
  *
- * Errors: InvalidArgument.
+ * Errors: InvalidArgument, also if a field of a JSON or form body has a password and the second argument is not `{ storePasswords: true }`.
  */
-export const toStoredRequest: (request: Request) => Promise<StoredRequest> = readInOrder;
-
-/** `finish` gets the result before its turn ends, and may change or reject it. */
-export async function readInOrder(
+export async function toStoredRequest(
   request: Request,
-  finish?: (stored: StoredRequest) => Promise<StoredRequest>,
+  options?: {
+    /** Accepts a body with a password, which is then stored like the rest. Default: false. */
+    storePasswords?: boolean;
+  },
 ): Promise<StoredRequest> {
   if (tagOf(request) !== "Request") throw invalid("request", "must be a Request");
   if (request.bodyUsed) throw invalid("request", "has been read already: pass `request.clone()` to `fetch`");
   if (!/^https?:/.test(request.url)) throw invalid("request", "must be http or https");
-  const stored = withoutBody(request);
+  const user = taggedUser();
+  const stored = { ...withoutBody(request), ...(user && { user }) };
   // That mode would drop the idempotency key and hide the response.
   if (stored.mode === "no-cors") delete stored.mode;
-  const whole = withBodyOf(request, stored).then(finish);
+  const whole = withBodyOf(request, stored).then(async (read): Promise<StoredRequest> => {
+    if (options?.storePasswords === true || !(await hasPassword(read))) return read;
+    throw invalid(
+      "request",
+      "has a password in its body. Send it with `fetch`, or pass `{ storePasswords: true }` to store it",
+    );
+  });
   const turn = Promise.allSettled([whole, reading.get(request.url)]);
   reading.set(request.url, turn);
   await turn;

@@ -55,6 +55,13 @@ forReplay("toStoredRequest refuses a password field, but not text that mentions 
     h.equal((await store(body)).body, body);
 });
 
+forReplay("toStoredRequest of the outbox refuses a password too, unless it is told to store it", async (h) => {
+  const { toStoredRequest } = await import("/pkg/dist/outbox.js");
+  const signUp = () => new Request("/x", { method: "POST", body: '{"password":"hunter2"}' });
+  h.equal(await toStoredRequest(signUp()).catch(({ code }) => code), "InvalidArgument");
+  h.equal((await toStoredRequest(signUp(), { storePasswords: true })).body, '{"password":"hunter2"}');
+});
+
 forReplay("a request whose credential nothing replaces names the option headers", async (h, _, t) => {
   const server = t.scriptedServer(401);
   const sender = await t.open({ fetch: server.fetch, init: { headers: { "X-Api-Key": "secret" } } });
