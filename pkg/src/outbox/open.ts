@@ -2,11 +2,12 @@ import type { Definitions } from "../types/definitions.js";
 import type { BrokerErrorCode } from "../types/errors.js";
 import type { Outbox, OutboxOptions } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
-import { BrokerError } from "../util/errors.js";
+import { oneOf, options as readOptions } from "../util/check.js";
+import { BrokerError, reading } from "../util/errors.js";
 import { persistSilently } from "../util/eviction.js";
 import { openDatabase } from "../util/opening.js";
 import { recount } from "../util/recount.js";
-import { check, checkOptions, NAME } from "../util/rules.js";
+import { check, NAME } from "../util/rules.js";
 import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { notify } from "./notify.js";
 import { recordOf } from "./record.js";
@@ -41,9 +42,11 @@ function refuse(cause: unknown): never {
 export function openOutbox<D extends Definitions = any>(name: string, options?: OutboxOptions): Promise<Outbox<D>>;
 export async function openOutbox(name: string, options?: OutboxOptions): Promise<Outbox> {
   check(name, "name", NAME);
-  const { durability = "strict" }: OutboxOptions = checkOptions(options, {
-    durability: [(value) => value === "relaxed" || value === "strict", '"strict" or "relaxed"'],
-  });
+  const { durability = "strict" } = reading(() =>
+    readOptions(options, "options", {
+      durability: (value, argument) => oneOf(value, argument, ["strict", "relaxed"] as const),
+    }),
+  );
   let database: IDBDatabase;
   let isClosed = false;
   let opening: Promise<void> | undefined;

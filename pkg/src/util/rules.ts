@@ -1,5 +1,5 @@
-// The rules for arguments, each with its test and its words. The entries that load without the engine apply them with `check`.
-// check.ts applies them too, and says in its errors what was given. The code for those descriptions would not fit the small entries.
+// The rules for arguments, each with its test and its words. The entries `fetch`, `forms` and `site` apply them with `check`.
+// check.ts applies them too, and says in its errors what was given.
 import { type BrokerError, invalid } from "./errors.js";
 import { isNearNow } from "./instant.js";
 import { tagOf } from "./tag.js";
