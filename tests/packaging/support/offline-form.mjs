@@ -3,17 +3,12 @@ import assert from "node:assert/strict";
 import { open } from "./browser.mjs";
 import { start, VITE } from "./project.mjs";
 
-/** The released examples, which `make test-released` runs with this file, have their count in an `<output>`. */
 export const shows = (page, count) =>
   page
     .waitForFunction(
-      (count) => {
-        const output = document.querySelector("output");
-        const rows = document
-          .querySelector("pocket-unsent")
-          ?.shadowRoot?.querySelectorAll("[part~=row]:not([part~=sent])");
-        return (output ? Number.parseInt(output.value, 10) : rows?.length) === count;
-      },
+      (count) =>
+        document.querySelector("pocket-unsent")?.shadowRoot?.querySelectorAll("[part~=row]:not([part~=sent])")
+          .length === count,
       { timeout: 60_000 },
       count,
     )
