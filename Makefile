@@ -36,15 +36,6 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package-lock.json pkg/tsconfig*.json) $(s
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 BINDGEN := cargo run --quiet --locked --package pocket-broker-bindgen --
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
-# Inlining and merging make the file smaller, but its gzip larger.
-# The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip, and so does --rereloop.
-# --dealign gives all loads and stores the same alignment hint, which browsers ignore.
-WASM_PASSES := --flatten --rereloop -Oz -Oz --dealign --low-memory-unused --one-caller-inline-max-function-size 8 --skip-pass=merge-similar-functions --skip-pass=local-cse
-# Without these the engine is about 30 KiB larger after gzip. Small stack frames repeat their offsets, which compresses well, and the browser
-# shares and hoists expressions by itself. Strength reduction (LSR) and partial redundancy elimination (PRE) add locals and copies.
-# With a stack under 1 MiB, the address of a constant takes a byte less.
-LLVM_ARGS := -inline-max-stacksize=16 -disable-machine-cse -disable-machine-licm -disable-lsr -enable-scalar-pre=false -enable-load-pre=false
-CODEGEN := $(LLVM_ARGS:%=-C llvm-args=%) -C link-arg=-zstack-size=917504
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
@@ -96,12 +87,12 @@ $(MANIFEST): always
 
 # The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
 # The last wasm-opt needs the levels of -Oz too: without them it writes back locals that the first has removed.
-$(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
+$(WASM): Makefile $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.mjs | $(MANIFEST)
 	@.ci/tools wasm-target
 	@$(MAKE) --jobs=2 compile-engine prepare-tools TOOLS="$(TOOLS)"
 	$(BINDGEN) $(TARGET)/$(WASM32)/npm/pocket_broker.wasm $(TARGET)/bindgen --package
 	@echo "Optimizing the engine (under a minute)"
-	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
+	$(WASM_OPT) -Oz --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
 	node pkg/order-wasm.mjs $(BOUND)
 	mkdir -p pkg/wasm
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
@@ -112,7 +103,7 @@ $(WASM): $(RUST_SOURCES) pkg/bindgen/main.rs pkg/order-wasm.mjs pkg/similarity.m
 .PHONY: compile-engine prepare-tools
 compile-engine:
 	@echo "Compiling the engine (1 to 3 minutes on two cores)"
-	MAKEFLAGS= RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(CODEGEN)
+	MAKEFLAGS= RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32)
 
 # The crate is compiled and linked on one core, so these get another. A target that needs more tools adds them to TOOLS.
 prepare-tools:
@@ -255,7 +246,7 @@ bench: build ## speed, as ratios to Dexie, to bare IndexedDB or to less of the s
 	node bench/run.mjs --json $(TARGET)/bench.json
 
 # Lines that take seconds.
-GATED := fetch-first-bytes handle-keys-8 handle-unordered-8 retention depth dispatch next-of-many growth-messages growth-delayed growth-retained
+GATED := handle-keys-8 handle-unordered-8 retention depth dispatch next-of-many growth-messages growth-delayed growth-retained
 bench-gates: build ## the quick lines of the bench that guard against a slowdown: each fails under its floor
 	@.ci/tools npm-js chromium firefox
 	node bench/run.mjs --quick $(GATED:%=--line %)

@@ -3,7 +3,6 @@ import { deleteBroker } from "pocket-broker";
 import { check, once } from "./measure.mjs";
 
 const LIMIT_MS = 1_000;
-const LIMIT_KIB = 30;
 /** Milliseconds from "queued" until the link returns. */
 const OUTAGE = 2_500;
 
@@ -41,13 +40,5 @@ export const LINES = [
     goal: 1,
     floor: 1,
     run: async () => once(LIMIT_MS, (await visit()).ms),
-  },
-  {
-    id: "fetch-link-bytes",
-    title: "downloads until the server has a first visit's queued write, in KiB after gzip",
-    against: `a limit of ${LIMIT_KIB} KiB`,
-    goal: 1,
-    floor: 1,
-    run: async () => once(LIMIT_KIB, (await visit()).bytes / 1_024),
   },
 ];

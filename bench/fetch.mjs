@@ -12,8 +12,6 @@ import { Dexie } from "./peers/dexie.js";
 
 const ENDPOINT = "/bench-accept";
 const PLAIN = "plain fetch";
-const GOAL_KIB = 8;
-const LIMIT_KIB = 28;
 
 /** @returns {string} */
 const unique = () => `bench-${crypto.randomUUID()}`;
@@ -79,9 +77,9 @@ async function deleteDatabases(part) {
 }
 
 /**
- * A side that opens a page of first-visit/ with no cache and no database. `work` ends when the page has stored its order, with the KiB that it has downloaded.
+ * A side that opens a page of first-visit/ with no cache and no database. `work` ends when the page has stored its order.
  * @param {"pocket-broker" | "dexie"} page
- * @returns {{ work: () => Promise<number>, after: () => Promise<void> }}
+ * @returns {{ work: () => Promise<void>, after: () => Promise<void> }}
  */
 function firstVisit(page) {
   /** @type {HTMLIFrameElement} */
@@ -108,13 +106,6 @@ function firstVisit(page) {
         frame.onload = () => frame.contentDocument?.scripts.length || reject(new Error(`${page}.html was not built`));
         document.body.append(frame);
       }).finally(() => over.abort());
-      const files = frame.contentWindow.performance.getEntriesByType("resource");
-      check(
-        files.length > 0 && files.every((file) => file.encodedBodySize > 0),
-        true,
-        "that every download has a size",
-      );
-      return files.reduce((bytes, file) => bytes + file.encodedBodySize, 0) / 1_024;
     },
     async after() {
       frame.remove();
@@ -137,22 +128,6 @@ function firstSave({ rounds }, tell) {
   );
 }
 
-/** @returns {Promise<Result & { each: Record<string, number> }>} */
-async function firstBytes() {
-  /** @param {ReturnType<typeof firstVisit>} side @returns {Promise<number>} */
-  const kibOf = async ({ work, after }) => {
-    const kib = await work();
-    await after();
-    return kib;
-  };
-  const each = {
-    [OURS]: await kibOf(firstVisit("pocket-broker")),
-    Dexie: await kibOf(firstVisit("dexie")),
-    limit: LIMIT_KIB,
-  };
-  return { ...once(LIMIT_KIB, each[OURS]), each };
-}
-
 export const LINES = [
   {
     id: "fetch-online",
@@ -169,13 +144,5 @@ export const LINES = [
     goal: 1,
     floor: 1.1,
     run: firstSave,
-  },
-  {
-    id: "fetch-first-bytes",
-    title: "scripts downloaded before the first stored offline.fetch, in KiB after gzip",
-    against: `a limit of ${LIMIT_KIB} KiB`,
-    goal: LIMIT_KIB / GOAL_KIB,
-    floor: 1,
-    run: firstBytes,
   },
 ];

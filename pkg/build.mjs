@@ -4,7 +4,6 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
-import { minify } from "terser";
 import { thirdPartyLicenses } from "./licenses.mjs";
 
 /** The oldest browsers of docs/browsers.md. tests/js/docs/old-browsers.test.mjs compares the two. */
@@ -58,10 +57,9 @@ const trapGuard = {
       // zone.js replaces the global Promise, but async functions still return the native one.
       ["arg0 instanceof Promise", 'typeof arg0?.then === "function"'],
     ]);
-    // Their names hold hashes, by which src/wasm/load.ts recognises the wasm of another build.
-    const closures = [...new Set(glue.match(/(?<=wasm\.)wasm_bindgen\w+/g))];
-    if (closures.length === 0) throw new Error(`${path} no longer names the exports of its closures. Adapt trapGuard in build.mjs.`);
-    return { contents: `import * as trap from "../src/wasm/trap.js";\n${glue}\nexport const closureExports = ${JSON.stringify(closures)};` };
+    // By these names, some of which hold hashes, src/wasm/load.ts recognises the wasm of another build.
+    const names = WebAssembly.Module.exports(new WebAssembly.Module(readFileSync("wasm/pocket_broker_bg.wasm"))).map(({ name }) => name);
+    return { contents: `import * as trap from "../src/wasm/trap.js";\n${glue}\nexport const wasmExports = ${JSON.stringify(names)};` };
   }),
 };
 
@@ -121,15 +119,6 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   define: { PACKAGE_VERSION: JSON.stringify(version), ...options.define },
   plugins: [trapGuard, optionalWellFormed, ...options.plugins ?? []],
 })));
-
-// Terser inlines the functions that are called once, which saves these files 3 to 4 % after gzip.
-const ONE_PASS = { hoist_funs: true, lhs_constants: false };
-// `unsafe_arrows` would break only a function expression that is called with `new`, and the sources of these two entries have none.
-const THOROUGH = { ...ONE_PASS, passes: 3, unsafe_arrows: true };
-for (const [name, compress] of Object.entries({ "fetch-core": THOROUGH, outbox: THOROUGH, shared: ONE_PASS })) {
-  const { code } = await minify(readFileSync(`dist/${name}.js`, "utf8"), { module: true, ecma: 2020, compress });
-  writeFileSync(`dist/${name}.js`, code);
-}
 
 // No export condition is Vite's alone, but only Vite reads the field `jsnext` of a folder's package.json.
 for (const [prefix, main] of [["", "index"], ["fetch-", "fetch"]]) {

@@ -5,8 +5,8 @@ import { ROUND_TRIP, sendSlowly } from "./server.mjs";
 
 /** @typedef {import("node:http").IncomingMessage} IncomingMessage */
 /** @typedef {import("node:http").ServerResponse} ServerResponse */
-/** @typedef {{ body: string, ms: number, bytes: number }} Arrival `ms` counts from the link's return, `bytes` from navigation. */
-/** @typedef {{ isDown: boolean, upAt: number, bytes: number, arrival?: Arrival }} Link */
+/** @typedef {{ body: string, ms: number }} Arrival `ms` counts from the link's return. */
+/** @typedef {{ isDown: boolean, upAt: number, arrival?: Arrival }} Link */
 
 /** @type {Map<string, Link>} */
 const links = new Map();
@@ -26,7 +26,7 @@ async function answer(link, name, request, response) {
     const body = await text(request);
     // Like a download, the write pays one round trip.
     await pause(ROUND_TRIP);
-    link.arrival ??= { body, ms: performance.now() - link.upAt, bytes: link.bytes };
+    link.arrival ??= { body, ms: performance.now() - link.upAt };
     response.end();
   } else {
     await sendSlowly(name, response, link);
@@ -37,7 +37,7 @@ async function answer(link, name, request, response) {
 export function handleLink(request, response) {
   const [, prefix, visit, ...path] = request.url.split("?")[0].split("/");
   if (prefix !== "bench-link") return false;
-  if (!links.has(visit)) links.set(visit, { isDown: false, upAt: 0, bytes: 0 });
+  if (!links.has(visit)) links.set(visit, { isDown: false, upAt: 0 });
   answer(links.get(visit), path.at(-1), request, response).catch((error) => response.writeHead(500).end(error.message));
   return true;
 }

@@ -54,10 +54,10 @@ async function buildPages() {
 /**
  * @param {string} name
  * @param {ServerResponse} response
- * @param {{ isDown: boolean, bytes: number }} [link] counts the bytes sent, and breaks the download when it goes down
+ * @param {{ isDown: boolean }} [link] breaks the download when it goes down
  * @returns {Promise<void>}
  */
-export async function sendSlowly(name, response, link = { isDown: false, bytes: 0 }) {
+export async function sendSlowly(name, response, link = { isDown: false }) {
   built ??= buildPages();
   const bytes = (await built).get(name);
   if (bytes === undefined) return void response.writeHead(404).end();
@@ -75,7 +75,6 @@ export async function sendSlowly(name, response, link = { isDown: false, bytes: 
     freeAt += packet.length / BYTES_PER_MS;
     await pause(Math.max(0, freeAt - performance.now()));
     if (link.isDown) return void response.destroy();
-    link.bytes += packet.length;
     response.write(packet);
   }
   response.end();

@@ -2,12 +2,13 @@
 //! insert is linear.
 
 use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::Bound::{Excluded, Included};
 use std::ops::RangeBounds;
 
-use super::sorted::Sorted;
-
-/// It keeps its values beside the keys. So the wasm has the code for the keys once for each type of key, and not again
-/// for each type of value.
+/// It keeps its values beside the keys. So the wasm has the code of `BTreeMap` once for each type of key. With a copy
+/// for each type of value too, it would outgrow the 2 MiB that Workbox precaches.
 #[derive(Clone, Debug)]
 pub(crate) struct Map<K, V> {
     index: Index<K>,
@@ -17,7 +18,7 @@ pub(crate) struct Map<K, V> {
 /// The part of a [`Map`] that does not depend on its values.
 #[derive(Clone, Debug)]
 struct Index<K> {
-    slots: Sorted<K>,
+    slots: BTreeMap<K, usize>,
     /// The slots of removed keys.
     free: Vec<usize>,
 }
@@ -27,18 +28,14 @@ impl<K: Ord> Index<K> {
     where
         K: Borrow<Q>,
     {
-        Some(self.slots.at(self.slots.find(key).ok()?)?.1)
+        self.slots.get(key).copied()
     }
 
     /// The slot of a key. A new key gets a free slot, or else `next`.
     fn assign(&mut self, key: K, next: usize) -> usize {
-        match self.slots.find(&key) {
-            Ok(place) => self.slots.at(place).map_or(next, |(_, slot)| *slot),
-            Err(place) => {
-                let slot = self.free.pop().unwrap_or(next);
-                self.slots.insert(place, (key, slot));
-                slot
-            }
+        match self.slots.entry(key) {
+            Entry::Occupied(entry) => *entry.get(),
+            Entry::Vacant(entry) => *entry.insert(self.free.pop().unwrap_or(next)),
         }
     }
 
@@ -46,13 +43,13 @@ impl<K: Ord> Index<K> {
     where
         K: Borrow<Q>,
     {
-        let (key, slot) = self.slots.remove(self.slots.find(key).ok()?)?;
+        let (key, slot) = self.slots.remove_entry(key)?;
         self.free.push(slot);
         Some((key, slot))
     }
 
     fn retain(&mut self, keeps: &mut dyn FnMut(&K, usize) -> bool) {
-        self.slots.retain(&mut |(key, slot)| {
+        self.slots.retain(|key, slot| {
             let is_kept = keeps(key, *slot);
             if !is_kept {
                 self.free.push(*slot);
@@ -64,7 +61,7 @@ impl<K: Ord> Index<K> {
 
 impl<K, V> Default for Map<K, V> {
     fn default() -> Self {
-        Self { index: Index { slots: Sorted::new(), free: Vec::new() }, slots: Vec::new() }
+        Self { index: Index { slots: BTreeMap::new(), free: Vec::new() }, slots: Vec::new() }
     }
 }
 
@@ -147,7 +144,7 @@ impl<K: Ord, V> Map<K, V> {
     where
         K: Clone,
     {
-        if let Some((first, _)) = self.index.slots.at((0, 0)) {
+        if let Some((first, _)) = self.index.slots.first_key_value() {
             self.remove(&first.clone());
         }
     }
@@ -167,7 +164,7 @@ impl<K: Ord, V> Map<K, V> {
     }
 
     pub(crate) fn keys(&self) -> impl DoubleEndedIterator<Item = &K> {
-        self.index.slots.iter().map(|(key, _)| key)
+        self.index.slots.keys()
     }
 
     pub(crate) fn into_keys(self) -> impl Iterator<Item = K> {
@@ -182,7 +179,15 @@ impl<K: Ord, V> Map<K, V> {
         &self,
         range: R,
     ) -> impl DoubleEndedIterator<Item = (&K, &V)> + use<'_, K, V, R> {
-        self.index.slots.range(range.start_bound(), range.end_bound()).filter_map(|entry| self.entry(entry))
+        let bounds = (range.start_bound(), range.end_bound());
+        // `BTreeMap::range` panics on these.
+        let is_inverted = match bounds {
+            (Excluded(start), Excluded(end)) => start >= end,
+            (Included(start) | Excluded(start), Included(end) | Excluded(end)) => start > end,
+            _ => false,
+        };
+        let entries = (!is_inverted).then(|| self.index.slots.range::<K, _>(bounds));
+        entries.into_iter().flatten().filter_map(|entry| self.entry(entry))
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
@@ -194,16 +199,13 @@ impl<K: Ord, V> Map<K, V> {
         self.slots.iter_mut().flatten()
     }
 
-    fn entry<'a>(&'a self, (key, slot): &'a (K, usize)) -> Option<(&'a K, &'a V)> {
+    fn entry<'a>(&'a self, (key, slot): (&'a K, &usize)) -> Option<(&'a K, &'a V)> {
         Some((key, self.slots.get(*slot)?.as_ref()?))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-    use std::ops::Bound::{Excluded, Included};
-
     use super::*;
 
     #[test]
@@ -230,6 +232,7 @@ mod tests {
             for range in [(Excluded(key / 2), Included(key)), (Included(key / 2), Excluded(key + 1))] {
                 assert!(map.range(range).rev().eq(expected.range(range).rev()));
             }
+            assert_eq!(map.range(key + 1..key).count() + map.range((Excluded(key), Excluded(key))).count(), 0);
             assert_eq!((map.len(), map.values_mut().count()), (expected.len(), expected.len()));
             assert!(map.slots.len() <= 40);
         }

@@ -17,7 +17,6 @@ mod map;
 mod means;
 pub(crate) mod notifier;
 pub(crate) mod sort;
-mod sorted;
 
 pub(crate) use backoff::doubled;
 pub(crate) use body::{Body, LARGE_BODY, Part, Value};

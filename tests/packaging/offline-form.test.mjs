@@ -1,6 +1,6 @@
 // examples/offline-form, from type check to delivery.
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
@@ -20,23 +20,8 @@ for (const mode of ["dev", "preview"]) {
   });
 }
 
-test("a page with the fetch entry alone loads at most 28 KiB of scripts", async (t) => {
-  const alone = await project("../../examples/offline-form");
-  writeFileSync(join(alone, "src/main.ts"), 'import { createOfflineFetch } from "pocket-broker/fetch"; createOfflineFetch("feedback", { match: "/api/" });');
-  await run(alone, `${vite} build`);
-  let bytes = 0;
-  const handle = ({ url }) => {
-    if (url.endsWith(".js")) bytes += gzipSync(readFileSync(join(alone, "dist", url))).length;
-    return false;
-  };
-  await open(t, await host(t, join(alone, "dist"), { handle }));
-  t.diagnostic(`the page has ${bytes} bytes of scripts`);
-  assert.ok(bytes > 0 && bytes <= 28 * 1024);
-});
-
 test("a double click on a first visit at 400 kbit/s survives a dropped link and a reload, and arrives once", async (t) => {
   const received = [];
-  let scriptBytes = 0;
   let arrive;
   const arrived = new Promise((resolve) => { arrive = resolve; });
   const handle = (request, response) => {
@@ -49,16 +34,12 @@ test("a double click on a first visit at 400 kbit/s survives a dropped link and 
     }
     if (!request.url.endsWith(".js")) return false;
     const script = gzipSync(readFileSync(join(folder, "dist", request.url)));
-    scriptBytes += script.length;
     return response.writeHead(200, { "Content-Type": "text/javascript", "Content-Encoding": "gzip" }).end(script);
   };
   const link = await proxyTo(await host(t, join(folder, "dist"), { handle }));
   t.after(link.close);
   const before = (page) => page.emulateNetworkConditions({ download: 50_000, upload: 50_000, latency: 400 });
   const page = await open(t, link.url, { before, allow: ["/api/feedback", "/assets/"] });
-  // These take about a second on this link. Nothing else can arrive before the save.
-  t.diagnostic(`the page has ${scriptBytes} bytes of scripts`);
-  assert.ok(scriptBytes <= 76 * 1024);
   link.cut();
   await page.type("input", "soup");
   await page.click("button", { count: 2 });

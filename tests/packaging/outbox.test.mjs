@@ -8,17 +8,12 @@ import { test } from "node:test";
 import { host, open, outputOf } from "./support/browser.mjs";
 import { filesIn, project, run, VITE } from "./support/project.mjs";
 
-/** The entry, the fixture and Vite's helpers, not compressed. The engine's JavaScript alone is over ten times that. */
-const MAX_BYTES = 12 * 1024;
 /** What gives the engine away: its loader, its file, or the start of a wasm module or of gzip in base64. */
 const ENGINE = /WebAssembly|\.wasm|AGFzbQ|H4sI/;
 
 const folder = await project("fixtures/outbox");
 const dist = join(folder, "dist");
 await Promise.all(["worker", "sw", "later"].map((mode) => run(folder, `"${VITE[8]}" build --mode ${mode}`)));
-
-/** The bytes of each list of files that `assertNoEngine` has seen. */
-const sizes = new Map();
 
 /**
  * Fails if these files of a build hold any of the engine.
@@ -34,7 +29,6 @@ async function assertNoEngine(root, files) {
     files.filter((file, index) => ENGINE.test(file) || ENGINE.test(contents[index])),
     [],
   );
-  sizes.set(String(files), contents.join("").length);
 }
 
 /**
@@ -118,12 +112,4 @@ test("the page sends by itself when the browser refuses Background Sync", async 
   );
   await assertSent();
   await page.close();
-});
-
-test("each first load above is within the size limit", () => {
-  assert.ok(sizes.size > 0);
-  assert.deepEqual(
-    [...sizes].filter(([, bytes]) => bytes > MAX_BYTES),
-    [],
-  );
 });

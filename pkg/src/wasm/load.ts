@@ -1,4 +1,4 @@
-import instantiate, { RawBroker, closureExports, deleteBroker, onPanic } from "../../wasm/pocket_broker.js";
+import instantiate, { RawBroker, deleteBroker, onPanic, wasmExports } from "../../wasm/pocket_broker.js";
 import { describe } from "../util/check.js";
 import { nodeModule } from "../util/node.js";
 import { tagOf } from "../util/tag.js";
@@ -89,7 +89,7 @@ async function start(source: WasmSource | undefined, request: RequestInit = {}):
     const module = await compile(given, from, download);
     // The glue keeps the first module that instantiates, even a foreign one, and no later attempt could replace it.
     const exported = WebAssembly.Module.exports(module).map(({ name }) => name);
-    if (!["deleteBroker", ...closureExports as string[]].every((name) => exported.includes(name))) {
+    if (!(wasmExports as string[]).every((name) => exported.includes(name))) {
       throw new WebAssembly.LinkError("the module lacks the package's exports");
     }
     await glue.default({ module_or_path: module });

@@ -1,5 +1,5 @@
 // Keeps an unfinished download of the wasm in Cache Storage, for the next page and for other tabs. Without it, a download only takes longer.
-import { closureExports } from "../../wasm/pocket_broker.js";
+import { wasmExports } from "../../wasm/pocket_broker.js";
 import { within } from "../util/waiting.js";
 
 const CACHE = "pocket-broker:download";
@@ -8,8 +8,8 @@ const KEY = "/pocket-broker-download";
 /** Milliseconds to wait for Cache Storage. */
 const PATIENCE = 2_000;
 
-/** The names of the closures differ between builds, which may share a URL. */
-const sourceOf = (url: string): string => encodeURI(`${url} ${closureExports}`);
+/** The names of the exports differ between builds, which may share a URL. */
+const sourceOf = (url: string): string => encodeURI(`${url} ${wasmExports}`);
 
 /** The last deletion. WebKit lets a later call overtake it, which would find the bytes of an outdated file. */
 let deletion: Promise<unknown> = Promise.resolve();
