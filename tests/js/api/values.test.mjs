@@ -132,21 +132,17 @@ inPage("seconds are refused as the instant of a filter, and RetryLater takes epo
   h.ok(Math.abs((await broker.pending("kitchen").first()).dueAt - at) < 60_000);
 });
 
-inStagingPage("the outbox reads options that are getters of a class", async (h, pb, t) => {
+inStagingPage("the outbox refuses options that are getters of a class, as the broker does", async (h, pb, t) => {
   const broker = await t.openWith();
   const outbox = await t.openOutbox(broker.name);
   h.afterwards(() => pb.deleteBroker(broker.name));
-  await outbox.enqueue(
-    "mail",
-    1,
-    new (class {
-      get key() {
-        return "k";
-      }
-    })(),
-  );
-  await broker.relay().idle();
-  h.equal((await broker.pending("mail").first()).key, "k");
+  const options = new (class {
+    get key() {
+      return "k";
+    }
+  })();
+  for (const sender of [broker, outbox])
+    h.equal(await sender.enqueue("mail", 1, options).catch(({ code }) => code), "InvalidArgument");
 });
 
 inPage("Infinity is no limit for retention and for a handler, and a handler's limit may be a fraction", async (h) => {
