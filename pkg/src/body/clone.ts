@@ -1,6 +1,8 @@
 // Takes the copy of a body that is stored or encoded.
+import { isChromium } from "../util/chromium.js";
 import { isOwn } from "../util/errors.js";
 import { DEEPEST, snapshot } from "../util/snapshot.js";
+import { tagOf } from "../util/tag.js";
 import { cloneAroundBlobs, hasEmulatedBlobs } from "./emulated-blobs.js";
 import { type Survey, Surveyor } from "./survey.js";
 import { cloneFailure, refuseHiddenState, tooDeep } from "./uncloneable.js";
@@ -10,6 +12,30 @@ export function cloneObject(value: unknown): unknown {
   const clone: unknown = structuredClone(value);
   if (clone === null) throw new RangeError("structuredClone could not build the copy");
   return clone;
+}
+
+/**
+ * Whether structuredClone could run for ever, on getters that make new objects. Chromium's soon runs out of stack, but Firefox's uses none.
+ * Such a value needs a snapshot, which stops at `DEEPEST`.
+ */
+export const mayBeEndless = (value: unknown): boolean => !isChromium() && hasGetterOrDepth(value, new Set(), 1);
+
+/** Runs no getter, so that each is still read once. */
+function hasGetterOrDepth(value: unknown, seen: Set<object>, depth: number): boolean {
+  if (typeof value !== "object" || value === null || seen.has(value) || ArrayBuffer.isView(value)) return false;
+  if (depth > DEEPEST) return true;
+  seen.add(value);
+  const tag = tagOf(value);
+  if (tag === "Map" || tag === "Set") {
+    for (const [key, item] of (value as Map<unknown, unknown>).entries())
+      if (hasGetterOrDepth(key, seen, depth + 1) || hasGetterOrDepth(item, seen, depth + 1)) return true;
+    return false;
+  }
+  for (const key of tag === "Error" ? ["cause"] : Object.keys(value)) {
+    const property = Object.getOwnPropertyDescriptor(value, key);
+    if (property?.get !== undefined || hasGetterOrDepth(property?.value, seen, depth + 1)) return true;
+  }
+  return false;
 }
 
 /** A structured clone of a body, with plain data in place of reactive proxies. `name` is what errors call the body. Errors: NotCloneable, InvalidArgument. */
@@ -32,8 +58,8 @@ function cloneAnyDepth(body: unknown, name: string): { value: unknown; survey: S
     if (withBlobs !== undefined) return surveyed(withBlobs);
     // Most bodies need no snapshot, which would cost a second pass.
     try {
-      const clone = surveyed(cloneObject(body));
-      if (!clone.survey.mayBeReactive) return clone;
+      const clone = mayBeEndless(body) ? undefined : surveyed(cloneObject(body));
+      if (clone !== undefined && !clone.survey.mayBeReactive) return clone;
     } catch (thrown) {
       if ((thrown as Error | null)?.name !== "DataCloneError") throw thrown;
     }

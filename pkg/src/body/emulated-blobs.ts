@@ -3,7 +3,7 @@ import { safely } from "../util/errors.js";
 import { snapshot } from "../util/snapshot.js";
 import { tagOf } from "../util/tag.js";
 import { replaceAll } from "./blobs.js";
-import { places, root } from "./walk.js";
+import { placesToLimit, root } from "./walk.js";
 
 let areEmulated: boolean | undefined;
 
@@ -16,7 +16,7 @@ export function hasEmulatedBlobs(): boolean {
 
 /** A clone that shares the body's Blobs, which cannot change. undefined if the body has none. */
 export function cloneAroundBlobs(body: unknown, name: string): unknown {
-  const blobs = [...places(root(body, name))].map(({ value }) => value).filter((value) => value instanceof Blob);
+  const blobs = [...placesToLimit(root(body, name))].map(({ value }) => value).filter((value) => value instanceof Blob);
   if (blobs.length === 0) return undefined;
   const placeholders = blobs.map(() => ({}));
   const data = snapshot(body, name, new Map(blobs.map((blob, index) => [blob, placeholders[index]])));

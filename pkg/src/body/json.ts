@@ -1,5 +1,6 @@
 // What "json" means: JSON.parse(JSON.stringify(body)) is the same.
 import { describe, isPlain } from "../util/check.js";
+import { DEEPEST } from "../util/snapshot.js";
 import { inside, pathOf, root, type Place } from "./walk.js";
 
 /**
@@ -25,6 +26,7 @@ export function jsonProblem(body: unknown, name: string, isStrict = false): { pa
       if (isStrict) return { path: pathOf(at), problem: "stands in two places" };
       continue;
     }
+    if (at.depth >= DEEPEST) return { path: name, problem: `is nested more than ${DEEPEST} levels deep` };
     open.add(value);
     stack.push({ close: value });
     const children = inside(at);

@@ -4,7 +4,7 @@ import { DEEPEST, hidesState } from "../util/snapshot.js";
 import { tagOf } from "../util/tag.js";
 import { BrokerError, safely, withName } from "../util/errors.js";
 import { REFUSED } from "./survey.js";
-import { inside, pathOf, places, root, type Place } from "./walk.js";
+import { inside, pathOf, places, placesToLimit, root, type Place } from "./walk.js";
 
 /** How many parts of a body are cloned one by one to find the guilty one. */
 const TRIALS = 1_000;
@@ -42,7 +42,7 @@ function explained(body: unknown, name: string, thrown: unknown): BrokerError {
 export function refuseHiddenState(body: unknown, name: string): void {
   // A getter that fails only now has given its value to the clone.
   const fault = safely(() => {
-    for (const place of places(root(body, name))) {
+    for (const place of placesToLimit(root(body, name))) {
       const found = hiddenState(place);
       if (found !== undefined) return found;
     }
@@ -62,7 +62,7 @@ function hiddenState(place: Place): Fault | undefined {
 }
 
 export function tooDeep(name: string, depth: number, cause?: unknown): BrokerError {
-  return notCloneable(name, `is nested ${depth} levels deep, and the limit is ${DEEPEST}; send it flatter, for example as a list with ids`, { depth, kind: "depth" }, cause);
+  return notCloneable(name, `is nested at least ${depth} levels deep, and the limit is ${DEEPEST}; send it flatter, for example as a list with ids`, { depth, kind: "depth" }, cause);
 }
 
 function refusal(fault: Fault, thrown: unknown): BrokerError {
@@ -98,7 +98,7 @@ function findFault(body: unknown, name: string): Fault | undefined {
   const pending: Place[] = [];
   let reading: Place = root(body, name);
   try {
-    for (const place of places(reading, (at) => pending.at(-1) === at || OPEN.has(tagOf(at.value as object)))) {
+    for (const place of placesToLimit(reading, (at) => pending.at(-1) === at || OPEN.has(tagOf(at.value as object)))) {
       reading = place;
       const fault = faultOf(place);
       if (fault === undefined) continue;
@@ -179,12 +179,12 @@ function proxyIn(first: Place): Fault {
   return { place, problem: "looks like a Proxy of something other than plain data", kind: "proxy", advice: "send the object behind it" };
 }
 
-/** How deep it is nested; or what in it can't be read. */
+/** How deep it is nested, up to a level beyond the limit; or what in it can't be read. */
 function measure(body: unknown, name: string): { depth: number; fault?: Fault } {
   let depth = 0;
   let reading = root(body, name);
   try {
-    for (const place of places(reading, (at) => {
+    for (const place of placesToLimit(reading, (at) => {
       reading = at;
       return true;
     })) depth = Math.max(depth, place.depth + Number(Object(place.value) === place.value));

@@ -1,5 +1,6 @@
 // Walking through bodies: always with a stack of our own, since a body may be nested as deeply as its sender likes.
 import { member } from "../util/check.js";
+import { DEEPEST } from "../util/snapshot.js";
 import { tagOf } from "../util/tag.js";
 
 /** A place in a body: its value, and how it was reached. */
@@ -75,5 +76,13 @@ export function* places(first: Place, enter: (place: Place) => boolean = () => t
     } else {
       yield place;
     }
+  }
+}
+
+/** `places` for a value of the application's, whose getters may make new objects for ever. It ends with the first object that is too deep. */
+export function* placesToLimit(first: Place, enter?: (place: Place) => boolean): Generator<Place, void> {
+  for (const place of places(first, enter)) {
+    yield place;
+    if (place.depth >= DEEPEST && Object(place.value) === place.value) return;
   }
 }

@@ -1,6 +1,6 @@
 // A body on its way in: cloned at the call, measured, and checked for what the store would refuse.
 import { AS_IS, ENCODED, packBlobs, WITH_BYTES } from "../body/blobs.js";
-import { cloneBody, cloneObject } from "../body/clone.js";
+import { cloneBody, cloneObject, mayBeEndless } from "../body/clone.js";
 import { hasEmulatedBlobs } from "../body/emulated-blobs.js";
 import { withOwnBytes } from "../body/files.js";
 import { NO_LIMITS, type Size, sizeError } from "../body/limits.js";
@@ -57,6 +57,7 @@ export function takeBodies(core: Core, bodies: readonly unknown[], name: (index:
   if (hasEmulatedBlobs()) return oneByOne();
   let values: unknown[];
   try {
+    if (mayBeEndless(bodies)) return oneByOne();
     values = cloneObject(bodies) as unknown[];
   } catch {
     return oneByOne(); // which says whose fault it is

@@ -34,16 +34,17 @@ export function snapshot(value: any, name: string, copies = new Map<unknown, unk
   const tag = tagOf(value);
   if (copies.has(value)) return copies.get(value);
   if (depth > DEEPEST && Object(value) === value) throw new RangeError(`it has more than ${DEEPEST} levels`);
-  if (tag === "Error") {
-    // It is not copied, but its cause counts for the depth.
-    copies.set(value, value);
-    snapshot(value.cause, name, copies, depth + 1);
-  }
   // The clone of jsdom's or happy-dom's Blob has no bytes.
   if (value instanceof Blob && !(structuredClone(value) instanceof Blob))
     throw invalid(name, "has a mock Blob: pass its `.arrayBuffer()`");
   // A proxy of a Date has the tag Object, and its copy would be empty.
-  if (!/^(Object|Array|Map|Set)$/.test(tag) || value instanceof Date) return value;
+  if (!/^(Object|Array|Map|Set)$/.test(tag) || value instanceof Date) {
+    if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || "nodeType" in value) return value;
+    // It is not copied, but its parts count for the depth: an Error's cause, or the fields of a class with a tag of its own.
+    copies.set(value, value);
+    for (const part of tag === "Error" ? [value.cause] : Object.values(value)) snapshot(part, name, copies, depth + 1);
+    return value;
+  }
   if (value[VUE_REF] && "value" in value) throw invalid(name, "has a Vue ref: pass its `.value`");
   if (tag === "Object" && hidesState(value))
     throw new BrokerError("NotCloneable", `\`${name}\` has an instance with only private fields: pass plain data.`);

@@ -141,7 +141,7 @@ inPage("what can't even be looked at is named by its exact path", async (h) => {
     await h.rejects(counter.sendMany([{ messageType: "Order" }, { messageType: "Order", body: { a: make() } }]), { code: "NotCloneable", details: { path: "messages[1].body.a" } }, kind);
     await h.rejects(broker.setGroupState(counter, { a: make() }), { code: "NotCloneable", details: { path: "state.a" } }, kind);
     let deep = { culprit: make() };
-    for (let level = 0; level < 20_000; level += 1) deep = [deep];
+    for (let level = 0; level < 990; level += 1) deep = [deep];
     const error = await h.rejects(counter.send("Order", deep), { codes: ["NotCloneable"] }, `${kind} deep`);
     h.match(error.details.path, /culprit$/, "deep");
   }
@@ -201,6 +201,36 @@ inPage("a hundred thousand levels deep: stored or refused by name, and the broke
     const got = await h.within(30_000, broker.receive("kitchen", { top: Infinity }), "the receive");
     h.equal([got.length, got.at(-1).body], [sent === true ? 2 : 1, "after"]);
   }
+});
+
+inPage("getters that make new objects for ever are refused at the limit of depth, by every call", async (h, pb) => {
+  const { openOutbox } = await import("/pkg/dist/outbox.js");
+  const broker = await h.openShop({ queues: { jobs: { keepOutcomes: Infinity } } });
+  const [dialog, outbox] = [await h.dialog(broker), await openOutbox(broker.name)];
+  h.afterwards(() => pb.deleteBroker(broker.name));
+  const lazy = () => ({ get next() { return lazy(); } });
+  const forked = () => ({ get left() { return forked(); }, get right() { return forked(); } });
+  const tagged = () => ({ [Symbol.toStringTag]: "Node", get next() { return tagged(); } });
+  const calls = [
+    (body) => broker.enqueue("kitchen", body),
+    (body) => broker.enqueueMany("kitchen", [1, body]),
+    (body) => dialog.sendMany([{ messageType: "Order", body }]),
+    (body) => dialog.beginTimer(1, { body }),
+    (body) => broker.setGroupState(dialog, body),
+    pb.encodeBody,
+  ];
+  for (const body of [lazy(), forked(), tagged(), new Map([[1, [forked()]]]), { first() {}, then: forked() }]) {
+    for (const call of calls) await h.rejects(call(body), { code: "NotCloneable", details: { kind: "depth" } }, String(call));
+    h.equal(await outbox.enqueue("kitchen", body).catch(({ code }) => code), "NotCloneable");
+  }
+  await h.rejects(broker.enqueue("kitchen", 1, { headers: forked() }), { code: "InvalidArgument" });
+  h.match(pb.type("json")["~standard"].validate(forked()).issues[0].message, /more than 1000 levels/);
+  const id = await broker.enqueue("jobs");
+  const logged = [];
+  h.patch(console, "error", () => (...parts) => logged.push(parts.join(" ")));
+  await broker.drain("jobs", forked);
+  h.equal((await broker.outcome("jobs", id)).state, "done");
+  h.match(logged.join(), /result.*levels deep/s);
 });
 
 inPage("bodies that have an object in common share nothing once they are sent, and a hole among messages is named", async (h) => {
