@@ -12,7 +12,7 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Role, Value};
-use crate::model::record::{float, whole};
+use crate::model::record::{float, optional, whole};
 use crate::model::{Class, Conversation};
 use crate::store::{Key, Range};
 
@@ -45,6 +45,11 @@ impl FailureLookup {
     pub(crate) fn by_source(&self) -> Key {
         let (side, (class, row)) = (float(self.side.number()), self.row);
         Key::list(["e".into(), self.source.clone(), side.into(), class.number().into(), float(row).into()])
+    }
+
+    /// The value of the lookup by source.
+    pub(crate) fn record(id: Option<&str>) -> Value {
+        Value::list(vec![Value::from(1u32), optional(id)])
     }
 
     pub(crate) fn by_id(&self, id: &str) -> Key {

@@ -21,11 +21,7 @@ pub(crate) fn flush(work: &mut Work<'_>) -> VerbResult<()> {
     for_all(changed.iter(), &mut |(stored, current)| update(work, stored.as_deref(), current.as_deref()))
 }
 
-pub(crate) fn update(
-    work: &mut Work<'_>,
-    before: Option<&Conversation>,
-    after: Option<&Conversation>,
-) -> VerbResult<()> {
+fn update(work: &mut Work<'_>, before: Option<&Conversation>, after: Option<&Conversation>) -> VerbResult<()> {
     let (old, new) = (FailureLookup::all(before), FailureLookup::all(after));
     for lookup in old.iter().filter(|lookup| !new.contains(lookup)) {
         let id = work.get(StoreName::Members, lookup.by_source())?.and_then(|record| record.item(1).text());
@@ -36,8 +32,7 @@ pub(crate) fn update(
             Some(row) => Some(text(row.id)),
             None => pass_over(read_id(work, lookup.side, lookup.row), &mut None)?,
         };
-        let record = Value::list(vec![Value::from(1u32), record::optional(id.as_deref())]);
-        set(work, lookup, id.as_deref(), Some(record));
+        set(work, lookup, id.as_deref(), Some(FailureLookup::record(id.as_deref())));
     }
     Ok(())
 }

@@ -1,83 +1,129 @@
-//! Upgrades the records of an older format, by adding the lookups that it lacks. Messages are not rewritten, and
-//! unreadable records are left to repair. `runtime::upgrade` runs these steps.
+//! What the records of an older format lack: lookups, which are derived from those records. An upgrade adds nothing
+//! else and rewrites no message, so a broker can work while it does not fit. `runtime::upgrade` applies these steps.
+//!
+//! A later format that needs new lookups adds a variant to [`Lookups`]. Unreadable records are left to repair.
+
+use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::Value;
-use crate::model::archive::Archived;
-use crate::model::delayed::run::Run;
-use crate::model::pending::delayed_lookups;
-use crate::model::{Conversation, record};
+use crate::base::ids::text;
+use crate::base::{Body, Result, Value};
+use crate::model::archive::{self, Archived};
+use crate::model::failure_lookup::FailureLookup;
+use crate::model::message::{self, ABOVE_ALL_ROWS};
+use crate::model::pending::{delayed_lookups, failed_lookups};
+use crate::model::{Conversation, Run, delayed, record};
 use crate::rules::delayed::handoff;
-use crate::rules::failures;
-use crate::store::{Change, Key, Range, StoreName, VERSION};
-use crate::work::{VerbResult, Work, for_all};
-
-/// The object stores whose records have lookups.
-pub(crate) const STORES: [StoreName; 3] = [StoreName::Conversations, StoreName::Delayed, StoreName::Archive];
+use crate::store::{Bound, Change, Direction, Key, Range, Session, StoreName, VERSION};
 
 /// The records read at once.
 const PAGE: u32 = 128;
 
-/// The last format that added lookups. From it on, an upgrade changes only IndexedDB's version.
-const LAST_WITH_NEW_LOOKUPS: u32 = 6;
-
-/// Whether the records lack lookups, given the database's birth record.
-pub(crate) fn is_needed(birth: &Value) -> bool {
-    format(birth) < LAST_WITH_NEW_LOOKUPS
+/// The lookups that one kind of record calls for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lookups {
+    Failures,
+    Delayed,
+    Handoffs,
+    Archive,
 }
 
-/// The birth record of format 1 has no number.
-fn format(birth: &Value) -> u32 {
-    birth.item(3).number().and_then(|number| number.to_u32()).unwrap_or(1)
+/// Those that a database lacks, given its birth record.
+pub(crate) fn missing(birth: &Value) -> Vec<Lookups> {
+    // The birth record of format 1 has no number.
+    let format = birth.item(3).number().and_then(|number| number.to_u32()).unwrap_or(1);
+    let since = [(Lookups::Handoffs, 2), (Lookups::Failures, 6), (Lookups::Delayed, 6), (Lookups::Archive, 6)];
+    since.into_iter().filter(|(_, since)| format < *since).map(|(lookups, _)| lookups).collect()
 }
 
-/// Records the new format, and returns the old one. `None`: another context has been first.
-pub(crate) fn begin(work: &mut Work<'_>) -> VerbResult<Option<u32>> {
-    let key = Key::from("birth");
-    let Some(birth) = work.get(StoreName::Meta, key.clone())?.filter(is_needed) else { return Ok(None) };
-    let record = Value::list(vec![birth.item(0), birth.item(1), birth.item(2), VERSION.into()]);
-    work.write(Change::Put(StoreName::Meta, key, record));
-    // Up to format 5, they begin with the key instead of the queue.
-    work.write(Change::DeleteRange(StoreName::Members, delayed_lookups(&[])));
-    Ok(Some(format(&birth)))
+/// The birth record of a database that lacks nothing.
+pub(crate) fn upgraded(birth: &Value) -> Value {
+    Value::list(vec![birth.item(0), birth.item(1), birth.item(2), VERSION.into()])
 }
 
-/// Adds the lookups of the first records in a range. Returns the last key, if there was any.
-pub(crate) fn page(work: &mut Work<'_>, format: u32, store: StoreName, range: &Range) -> VerbResult<Option<Key>> {
-    work.reads.want_range(store, range.clone(), Some(PAGE));
-    let keys = work.get_keys(store, range.clone(), Some(PAGE))?.to_vec();
-    let records = work.get_range(store, range.clone(), Some(PAGE))?.to_vec();
-    for_all(keys.iter().zip(&records), &mut |(key, stored)| {
-        match store {
-            StoreName::Conversations => return of_conversation(work, key, stored),
-            StoreName::Delayed => of_delayed(work, format, key, stored),
-            _ => {
-                for lookup in Archived::read(stored).iter().flat_map(Archived::lookups) {
-                    work.write(Change::Put(store, lookup, record::empty()));
-                }
+impl Lookups {
+    /// The object store that has them.
+    pub(crate) fn store(self) -> StoreName {
+        if self == Self::Archive { StoreName::Archive } else { StoreName::Members }
+    }
+
+    /// Where they are in that store.
+    pub(crate) fn ranges(self) -> Vec<Range> {
+        match self {
+            Self::Failures => {
+                vec![failed_lookups(None), Range::prefix(vec!["e".into()]), Range::prefix(vec!["m".into()])]
             }
+            Self::Delayed => vec![delayed_lookups(&[])],
+            Self::Handoffs => vec![handoff::all_names()],
+            Self::Archive => vec![Range { lower: Bound::Including(Key::list(["".into()])), upper: Bound::Open }],
         }
-        Ok(())
-    })?;
-    Ok(keys.last().and_then(Key::from_value))
+    }
+
+    /// Whether [`Self::derive`] gives all that belongs in the ranges. A name outlasts its row in the handoff.
+    pub(crate) fn fill_their_ranges(self) -> bool {
+        self != Self::Handoffs
+    }
+
+    /// The writes that add them. Some may be stored already, because a broker has worked without the upgrade.
+    pub(crate) async fn derive(self, stored: &dyn Session) -> Result<Vec<Change>> {
+        let (store, mut rest) = match self {
+            Self::Failures => (StoreName::Conversations, Range::all()),
+            Self::Delayed => (StoreName::Delayed, Range::all()),
+            Self::Handoffs => (StoreName::Delayed, handoff::rows()),
+            Self::Archive => (StoreName::Archive, archive::all_records()),
+        };
+        let mut changes = Vec::new();
+        if self == Self::Delayed {
+            // Up to format 5, they begin with the key instead of the queue.
+            changes.push(Change::DeleteRange(StoreName::Members, delayed_lookups(&[])));
+        }
+        loop {
+            let keys = stored.get_keys(store.into(), &rest, Some(PAGE)).await?;
+            let Some(last) = keys.last() else { return Ok(changes) };
+            let records = stored.get_range(store.into(), &rest, Some(PAGE), Direction::Forward).await?;
+            for (key, record) in keys.iter().map(Key::to_value).zip(&records) {
+                let lookups = match self {
+                    Self::Failures => of_conversation(stored, &key, record).await?,
+                    Self::Delayed => empty(delayed::run::Run::read(&key, record).ok().and_then(|run| run.lookup())),
+                    Self::Handoffs => of_handoff(&key, record).into_iter().collect(),
+                    Self::Archive => empty(Archived::read(record).iter().flat_map(Archived::lookups)),
+                };
+                changes.extend(lookups.into_iter().map(|(key, value)| Change::Put(self.store(), key, value)));
+            }
+            rest = rest.behind(last.clone());
+        }
+    }
 }
 
-fn of_conversation(work: &mut Work<'_>, key: &Value, stored: &Value) -> VerbResult<()> {
+fn empty(keys: impl IntoIterator<Item = Key>) -> Vec<(Key, Value)> {
+    keys.into_iter().map(|key| (key, record::empty())).collect()
+}
+
+async fn of_conversation(stored: &dyn Session, key: &Value, record: &Value) -> Result<Vec<(Key, Value)>> {
     let number = record::whole(key).unwrap_or_default();
-    let Ok(conversation) = Conversation::from_record(number, stored) else { return Ok(()) };
-    if let Some(failed) = conversation.failed() {
-        work.set_member(failed.lookup(number), Some(record::empty()));
+    let Ok(conversation) = Conversation::from_record(number, record) else { return Ok(Vec::new()) };
+    let mut lookups = empty(conversation.failed().map(|failed| failed.lookup(number)));
+    for failure in FailureLookup::all(Some(&conversation)) {
+        let id = message_id(stored, &failure).await?;
+        lookups.extend(empty(id.as_deref().map(|id| failure.by_id(id))));
+        lookups.push((failure.by_source(), FailureLookup::record(id.as_deref())));
     }
-    failures::update(work, None, Some(&conversation))
+    Ok(lookups)
 }
 
-fn of_delayed(work: &mut Work<'_>, format: u32, key: &Value, stored: &Value) {
-    if let Some(lookup) = Run::read(key, stored).ok().and_then(|run| run.lookup()) {
-        work.set_member(lookup, Some(record::empty()));
-    } else if format == 1
-        && let Ok(delayed) = handoff::stamp_of(key).and_then(|stamp| handoff::read(stamp, stored))
-    {
-        work.set_member(handoff::name(delayed.id), Some(handoff::name_record(&delayed, false)));
-    }
+/// `None` if its run is missing or unreadable.
+async fn message_id(stored: &dyn Session, failure: &FailureLookup) -> Result<Option<Rc<str>>> {
+    let (class, number) = failure.row;
+    let range = message::keys_between(failure.side, class, number, ABOVE_ALL_ROWS);
+    let records = stored.get_range(StoreName::Messages.into(), &range, Some(1), Direction::Forward).await?;
+    let Some(Ok(run)) = records.first().map(Run::read) else { return Ok(None) };
+    let index = number.checked_sub(run.first()).and_then(|index| index.to_usize()).filter(|index| *index < run.count);
+    Ok(index.map(|index| text(run.row_with(index, Body::none()).id)))
+}
+
+/// The names of format 1 lack the queue and the key.
+fn of_handoff(key: &Value, record: &Value) -> Option<(Key, Value)> {
+    let delayed = handoff::read(handoff::stamp_of(key).ok()?, record).ok()?;
+    Some((handoff::name(delayed.id), handoff::name_record(&delayed, false)))
 }

@@ -164,6 +164,7 @@ impl Core {
                     }
                     self.answer_each(part, results);
                     self.keep_reserve().await;
+                    self.keep_upgrading().await;
                 }
                 Err(error) => match self.recover(&part, &error).await {
                     Recovery::MadeRoom => parts.push(part),

@@ -11,7 +11,6 @@ use crate::context::host::Host;
 use crate::context::locks::Sharing;
 use crate::model::{CONVERSATIONS, Counts, Critical, Loss, Notification, Number, Numbers, Resumed, Tally, Thrown};
 use crate::rules::definitions::load;
-use crate::rules::upgrade;
 use crate::runtime::commit::GroupCommit;
 use crate::runtime::leaving::Leaving;
 use crate::runtime::poller::{Poller, first_due};
@@ -21,6 +20,7 @@ use crate::runtime::speculation::Speculation;
 use crate::runtime::store_poller::StorePoller;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::unrouted::Unrouted;
+use crate::runtime::upgrade::Upgrade;
 use crate::runtime::wait_for::QueueNotifier;
 use crate::store::{Key, Mode, StoreName, Tx, transact};
 
@@ -54,6 +54,7 @@ pub(crate) struct Core {
     pub(super) leaving: Leaving,
     pub(super) ways: Ways,
     pub(super) reserve: Reserve,
+    pub(super) upgrade: Upgrade,
     pub(crate) speculation: Speculation,
     pub(crate) poller: Poller,
     pub(crate) unrouted: Unrouted,
@@ -94,6 +95,7 @@ impl Core {
                 Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
             })
             .await?;
+        let (host, upgrade) = Upgrade::around(host, &birth);
         let core = Self {
             context: Context::new(host, gate, instance_id, catalog),
             codec: birth.item(2),
@@ -106,6 +108,7 @@ impl Core {
             leaving: Leaving::default(),
             ways: Ways::default(),
             reserve: Reserve::default(),
+            upgrade,
             speculation: Speculation::default(),
             poller: Poller::default(),
             unrouted: Unrouted::default(),
@@ -119,9 +122,7 @@ impl Core {
             listeners: RefCell::default(),
             observers: RefCell::default(),
         };
-        if upgrade::is_needed(&birth) {
-            core.upgrade_records().await?;
-        }
+        core.upgrade_records().await?;
         core.stamp_ages.note(stamp, &*core.host.clock);
         core.poller.observe(core.host.clock.now());
         Ok((Rc::new(core), due))

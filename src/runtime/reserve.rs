@@ -37,6 +37,11 @@ impl Reserve {
     pub(super) fn allow_compactions(&self) {
         self.compactions.set(0);
     }
+
+    /// Whether blocks may be missing.
+    pub(super) fn is_short(&self) -> bool {
+        self.short_for.get().is_some()
+    }
 }
 
 /// How many blocks a verb may release. 0: it adds data.
@@ -137,11 +142,6 @@ impl Core {
         self.release_block(1).await
     }
 
-    /// Frees space after an upgrade has failed, and returns whether it did. The last block is for finishing messages.
-    pub(super) async fn make_room_for_upgrade(&self, error: &Error) -> bool {
-        is_full(error) && self.host.store.has_quota() && (self.make_room_for_mark().await || self.compact().await)
-    }
-
     /// Tries to put missing blocks back after a commit, less often the longer that fails.
     pub(super) async fn keep_reserve(&self) {
         let Reserve { short_for, compactions, .. } = &self.reserve;
@@ -150,6 +150,20 @@ impl Core {
         if short_for.get().is_some_and(u32::is_power_of_two) {
             _ = self.refill_reserve().await;
         }
+    }
+
+    /// Fails unless so many bytes fit beside the reserve, which it completes. It deletes its filler before the commit.
+    pub(super) async fn require_room(&self, bytes: usize) -> Result<()> {
+        self.refill_reserve().await?;
+        let probe = async |tx: &Tx| {
+            let filler = noise(BLOCK_BYTES);
+            for number in 0..u32::try_from(bytes).unwrap_or(u32::MAX).div_ceil(BLOCK_BYTES) {
+                tx.put(StoreName::Journal, Key::list(["probe".into(), number.into()]), filler.clone());
+            }
+            tx.delete_range(StoreName::Journal, Range::prefix(vec!["probe".into()]));
+            Ok(())
+        };
+        self.transact(&[StoreName::Journal], Mode::ReadWrite, probe).await
     }
 
     async fn refill_reserve(&self) -> Result<()> {

@@ -3,7 +3,7 @@
 use crate::base::{Error, Result};
 use crate::model::Notification;
 use crate::runtime::core::Core;
-use crate::store::{Mode, StoreName, Tx, transact};
+use crate::store::{Mode, Store, StoreName, Tx, transact};
 
 impl Core {
     /// Whether a suspension or a lost value caused the error, so that the work can be repeated. `closings`: the gate's
@@ -19,9 +19,20 @@ impl Core {
         mode: Mode,
         work: impl AsyncFn(&Tx) -> Result<T>,
     ) -> Result<T> {
+        self.transact_on(&*self.host.store, scope, mode, work).await
+    }
+
+    /// The same on a given store.
+    pub(super) async fn transact_on<T>(
+        &self,
+        store: &dyn Store,
+        scope: &[StoreName],
+        mode: Mode,
+        work: impl AsyncFn(&Tx) -> Result<T>,
+    ) -> Result<T> {
         loop {
             let closings = self.gate.closings();
-            match transact(&*self.host.store, scope, mode, &work).await {
+            match transact(store, scope, mode, &work).await {
                 Err(error) if self.was_cut_off(&error, closings) => {}
                 result => return result,
             }

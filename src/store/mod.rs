@@ -23,7 +23,7 @@ pub(crate) use indexed_db::delete_when_free;
 #[cfg(target_arch = "wasm32")]
 pub use indexed_db::{CloseReason, IndexedDbOptions, IndexedDbStore};
 pub use memory::MemoryStore;
-pub(crate) use memory::overlay::Overlay;
+pub(crate) use memory::overlay::{Overlay, OverlaySession};
 pub use schema::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
 pub use transact::{Tx, transact};
 

@@ -79,6 +79,12 @@ impl Tx {
         self.counted(self.session.count(source.into(), range)).await
     }
 
+    /// Runs reads that are written for a [`Session`].
+    pub(crate) async fn read<T>(&self, read: impl AsyncFnOnce(&dyn Session) -> Result<T>) -> Result<T> {
+        self.flush()?;
+        self.counted(read(&*self.session)).await
+    }
+
     /// Stores a value.
     pub fn put(&self, store: StoreName, key: Key, value: Value) {
         self.changes.borrow_mut().push(Change::Put(store, key, value));

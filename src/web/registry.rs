@@ -5,6 +5,7 @@
 //! `storage: "memory"` gets a connection of its own, which is not registered.
 
 mod channel;
+mod loss;
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;
@@ -158,7 +159,10 @@ impl Connection {
         } else {
             let (durability, database) = (settings.durability, name.to_owned());
             let on_close = Rc::new(move |reason| close_all(&database, reason_name(reason)));
-            Rc::new(IndexedDbStore::open(name, IndexedDbOptions { durability, on_close: Some(on_close) }).await?)
+            let database = name.to_owned();
+            let on_lost = Rc::new(move || spawn(loss::check(database.clone())));
+            let options = IndexedDbOptions { durability, on_close: Some(on_close), on_lost: Some(on_lost) };
+            Rc::new(IndexedDbStore::open(name, options).await?)
         };
         let is_shared = settings.storage != Storage::Memory;
         let database = name.to_owned();

@@ -69,7 +69,10 @@ impl fmt::Debug for Connection {
 
 impl Connection {
     pub(super) async fn open(name: &str, options: &IndexedDbOptions, is_known: bool) -> Result<Rc<Self>> {
-        let database = open(name, is_known).await?;
+        Ok(Self::new(open(name, is_known).await?, options))
+    }
+
+    pub(super) fn new(database: Database, options: &IndexedDbOptions) -> Rc<Self> {
         let requests = Rc::new(Requests::new());
         let transactions = Rc::new(Transactions::new());
         let fate = Rc::new(Cell::new(Fate::Open));
@@ -90,16 +93,20 @@ impl Connection {
         });
         let on_close = Closure::new({
             let (fate, requests, transactions) = (Rc::clone(&fate), Rc::clone(&requests), Rc::clone(&transactions));
+            let notify = options.on_lost.clone();
             move |_: Event| {
                 lose(&fate);
                 requests.lose();
                 transactions.lose();
+                if let Some(notify) = &notify {
+                    notify();
+                }
             }
         });
         database.set_onversionchange(Some(on_version_change.as_ref().unchecked_ref()));
         database.set_onclose(Some(on_close.as_ref().unchecked_ref()));
 
-        Ok(Rc::new(Self {
+        Rc::new(Self {
             database,
             requests,
             transactions,
@@ -114,7 +121,7 @@ impl Connection {
             fate,
             _on_version_change: on_version_change,
             _on_close: on_close,
-        }))
+        })
     }
 }
 

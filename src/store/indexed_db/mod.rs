@@ -19,6 +19,7 @@
 //! | `request` | Its sentinel request rolls back if Firefox ends a closing tab's script between two writes |
 //! | `own_blobs` | No transaction reads a Blob that it has written |
 //! | `compact`, `recount` | Freed space can be used again, on Chromium's LevelDB and on its SQLite |
+//! | `version_change` | A database of an older format opens although the quota is full |
 //! | `lost` | A value whose file is lost can be repaired |
 //! | `cached_pages` | A page in the back/forward cache does not block the database |
 
@@ -36,6 +37,7 @@ mod session;
 mod stall;
 mod sys;
 mod transaction;
+mod version_change;
 mod watchdog;
 
 use std::cell::{Cell, RefCell};
@@ -71,6 +73,9 @@ pub struct IndexedDbOptions {
     /// Called after another tab made this connection close. Running transactions still finish; later ones are refused with `Closed`.
     /// The store keeps it, so it must not own the store.
     pub on_close: Option<Rc<dyn Fn(CloseReason)>>,
+    /// Called after the browser has taken the connection away, as when it clears the site's data. The next transaction
+    /// opens another, which may lead to a new database. It must not own the store either.
+    pub on_lost: Option<Rc<dyn Fn()>>,
 }
 
 impl fmt::Debug for IndexedDbOptions {
@@ -117,7 +122,7 @@ impl IndexedDbStore {
     /// # Errors
     /// Within 10 seconds: `UpgradeBlocked`, `VersionTooNew`, `QuotaExceeded`, or `StorageUnavailable` for everything else.
     pub async fn open(name: &str, options: IndexedDbOptions) -> Result<Self> {
-        let connection = Connection::open(name, &options, false).await?;
+        let connection = version_change::connect(name, &options).await?;
         Ok(Self {
             name: name.to_owned(),
             options,

@@ -56,16 +56,25 @@ impl Drop for Database {
 
 /// Opens a database and creates missing object stores. With `is_known`, a missing database gives `Closed` instead.
 pub(super) async fn open(name: &str, is_known: bool) -> Result<Database> {
+    open_at(name, Some(VERSION), is_known).await
+}
+
+/// Opens a database at the version that it has. A missing one gives `Closed`.
+pub(super) async fn open_as_it_is(name: &str) -> Result<Database> {
+    open_at(name, None, true).await
+}
+
+async fn open_at(name: &str, version: Option<u32>, is_known: bool) -> Result<Database> {
     loop {
-        if let Some(database) = try_open(name, is_known).await? {
+        if let Some(database) = try_open(name, version, is_known).await? {
             return Ok(database);
         }
     }
 }
 
 /// `None` if the back/forward cache has interrupted it.
-async fn try_open(name: &str, is_known: bool) -> Result<Option<Database>> {
-    let mut request = factory()?.open(name, Some(VERSION)).map_err(|error| unopened(name, error))?;
+async fn try_open(name: &str, version: Option<u32>, is_known: bool) -> Result<Option<Database>> {
+    let mut request = factory()?.open(name, version).map_err(|error| unopened(name, error))?;
     let upgrade = Rc::new(RefCell::new(Upgrade { is_known, ..Upgrade::default() }));
     request.on_upgrade_needed({
         let upgrade = Rc::clone(&upgrade);

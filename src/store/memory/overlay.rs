@@ -21,7 +21,7 @@ impl Store for Overlay<'_> {
     fn begin<'a>(&'a self, scope: &'a [StoreName], _: Mode) -> LocalBoxFuture<'a, Result<Box<dyn Session>>> {
         Box::pin(async move {
             let stored = self.0.begin(scope, Mode::ReadOnly).await?;
-            let session: Box<dyn Session> = Box::new(OverlaySession { stored, written: RefCell::default() });
+            let session: Box<dyn Session> = Box::new(OverlaySession::new(stored));
             Ok(session)
         })
     }
@@ -113,12 +113,22 @@ impl Written {
     }
 }
 
-struct OverlaySession {
+/// Keeps its writes in memory. Its commit and abort are those of the session below.
+pub(crate) struct OverlaySession {
     stored: Box<dyn Session>,
     written: RefCell<Written>,
 }
 
 impl OverlaySession {
+    pub(crate) fn new(stored: Box<dyn Session>) -> Self {
+        Self { stored, written: RefCell::default() }
+    }
+
+    /// The session below.
+    pub(crate) fn stored(&self) -> &dyn Session {
+        &*self.stored
+    }
+
     /// Hides the index entries of the stored runs that were replaced or deleted.
     async fn update_index(&self) -> Result<()> {
         let ranges = self.written.borrow().unindexed.clone();

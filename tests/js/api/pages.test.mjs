@@ -277,7 +277,7 @@ withPages("deleteBroker in one page closes the broker of another", 2, async ([le
 });
 
 // Reports: learningequality/studio#2094
-withPages("storage cleared by the browser under an open broker: nothing hangs, nothing pretends", 1, async ([page]) => {
+withPages("storage cleared by the browser under an idle broker: it closes at once, and nothing pretends", 1, async ([page]) => {
   const name = database();
   await page.step(openHere, name);
   await page.step(async (h) => {
@@ -286,9 +286,9 @@ withPages("storage cleared by the browser under an open broker: nothing hangs, n
   });
   const session = await page.page.createCDPSession();
   await session.send("Storage.clearDataForOrigin", { origin: new URL(address()).origin, storageTypes: "indexeddb" });
-  await page.step((h) => h.rejects(h.within(10_000, h.state.conversation.send("Order"), "the send"), { code: "StorageLost" }));
   assert.deepEqual(await page.step((h) => h.state.closed), { reason: "storage-lost" });
   await page.step(async (h) => {
+    await h.rejects(h.state.conversation.send("Order"), { code: "Closed", details: { reason: "storage-lost" } });
     await h.rejects(h.state.broker.queues(), { code: "Closed", details: { reason: "storage-lost" } });
     await h.state.broker.close();
   });

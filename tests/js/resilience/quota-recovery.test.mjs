@@ -1,4 +1,5 @@
 /** The broker works on with a real quota that is nearly or entirely used. It is a file of its own because browsers cache the quota. */
+import assert from "node:assert/strict";
 import { browserName } from "../fixtures/harness.mjs";
 import { open, whileFull, withQuota } from "../fixtures/quota-tests.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
@@ -155,3 +156,58 @@ withQuota(`with the quota full, a dialog ends and archives a large message and $
     }, UNREAD + 1),
   );
 });
+
+/** Runs in the page. Leaves a database of format 5, whose missing lookups are larger than the reserve. */
+async function storeInFormat5(h, pb, rows) {
+  const { dump, noise, restore } = await import("/fixtures/database.mjs");
+  const { broker } = h.state;
+  const keys = Array.from({ length: rows }, () => String.fromCharCode(...noise(900).map((byte) => 48 + (byte % 64))));
+  await broker.alterQueue("requests", { archive: true });
+  await Promise.all(keys.map((key) => broker.enqueue("requests", "archived", { key })));
+  await broker.drain("requests", () => {});
+  await Promise.all(keys.map((key) => broker.enqueue("requests", "delayed", { key, delay: 3_600_000 })));
+  await broker.alterQueue("requests", { archive: false });
+  await broker.enqueue("requests", "ready");
+  await broker.close();
+  const { stores } = await dump(broker.name);
+  await pb.deleteBroker(broker.name);
+  new Map(stores.meta.records).get("birth")[3] = 5;
+  stores.members.records = stores.members.records.filter(([[tag]]) => tag !== "k");
+  stores.archive.records = stores.archive.records.filter(([[time]]) => typeof time === "number");
+  stores.journal.records = [0, 1, 2, 3].map((block) => [["reserve", block], noise(131_072)]);
+  await restore({ version: 5, stores }, broker.name);
+  return keys[0];
+}
+
+withQuota(
+  "with the quota full, a database whose upgrade does not fit opens, sends and frees space",
+  async (page, name) => {
+    const rows = 200;
+    const key = await page.step(storeInFormat5, rows);
+    const format = () =>
+      page.step(async (h) => {
+        const database = await h.raw(h.state.broker.name);
+        const birth = await h.done(database.transaction("meta").objectStore("meta").get("birth"));
+        database.close();
+        return birth[3];
+      });
+    await whileFull(page, async () => {
+      await open(page, name);
+      assert.equal(await format(), 5);
+      await page.step(
+        async (h, _, { key, rows }) => {
+          const { broker } = h.state;
+          h.equal((await broker.drain("requests", () => {})).handled, 1);
+          h.equal(h.bodies(await broker.archive({ key }).toArray()), ["archived"]);
+          h.equal(await broker.cancel("requests", { key }), 1);
+          h.equal(await broker.purgeArchive(Date.now() + 1_000), rows);
+          h.equal(await broker.cancel("requests", {}), rows - 1);
+          await broker.close();
+        },
+        { key, rows },
+      );
+    });
+    await open(page, name);
+    assert.ok((await format()) > 5);
+  },
+);

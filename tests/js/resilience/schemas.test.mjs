@@ -22,12 +22,15 @@ withPages("every schema up to the current one has a fixture, with records in eve
   for (let each = 1; each <= version; each += 1) assert.ok(saved(`${each}.json.gz`));
 });
 
-for (const file of readdirSync(folder).filter((name) => /^\d+\.json\.gz$/.test(name))) {
-  inPage(`a saved database opens, and its unfinished work completes (${file})`, async (h, pb, encoded) => {
-    const { dump, restore } = await import("/fixtures/database.mjs");
+const formats = readdirSync(folder).filter((name) => /^\d+\.json\.gz$/.test(name));
+for (const [file, isRefused] of formats.flatMap((file) => [[file, false], [file, true]])) {
+  inPage(`a saved database opens, and its unfinished work completes (${file}${isRefused ? ", no room for an upgrade" : ""})`, async (h, pb, { encoded, isRefused }) => {
+    const { dump, refuseUpgrades, restore } = await import("/fixtures/database.mjs");
     const { everythingIn, finish, openAt } = await import("/fixtures/stocked.mjs");
     const copy = pb.decodeBody(encoded);
-    const broker = await openAt(2, await restore(copy));
+    const name = await restore(copy);
+    const allowUpgrades = isRefused ? refuseUpgrades() : undefined;
+    const broker = await openAt(2, name);
     h.equal(broker.instanceId, new Map(copy.stores.meta.records).get("birth")[1]);
     const ids = async (rows) => (await rows.toArray()).map(({ messageId }) => messageId);
     for (const { messageId, conversationId } of await broker.archive().toArray())
@@ -37,9 +40,10 @@ for (const file of readdirSync(folder).filter((name) => /^\d+\.json\.gz$/.test(n
     for (const { messageId, destination } of await broker.delayed.select().toArray())
       h.equal((await ids(broker.delayed.select({ destination }))).includes(messageId), true, "those of delayed messages");
     h.equal([await finish(broker), await broker.failed().toArray()], [everythingIn(copy.version), []]);
+    allowUpgrades?.();
     const layout = async ({ name }) => Object.entries((await dump(name)).stores).map(([store, { records, ...rest }]) => [store, rest]);
     h.equal(await layout(broker), await layout(await h.open()), "the same stores and indexes as a new database");
-  }, { argument: saved(file) });
+  }, { argument: { encoded: saved(file), isRefused } });
 }
 
 for (const format of [6, 7]) {

@@ -27,13 +27,14 @@ const PENDING = [
 ].sort();
 
 /** Runs in the page. Restores the database, and gives the helpers for it. */
-async function setUp(h, pb, { saved, all }) {
-  const [notes, { dump, restore }] = await Promise.all([
+async function setUp(h, pb, { saved, all, isRefused }) {
+  const [notes, { dump, refuseUpgrades, restore }] = await Promise.all([
     import("/fixtures/notes.mjs"),
     import("/fixtures/database.mjs"),
   ]);
   const { database, ids } = pb.decodeBody(saved);
   const [name, clock] = [await restore(database), notes.newClock()];
+  if (isRefused) refuseUpgrades();
   const open = () => h.open({ clock }, name);
   const list = async (broker, filter) =>
     (await broker.pending("notes", filter).toArray()).map(({ body, key, state }) => [body.trim(), key, state]).sort();
@@ -74,11 +75,15 @@ async function setUp(h, pb, { saved, all }) {
   };
 }
 
-function withOldDatabase(title, body, formats = [1, 2]) {
-  for (const format of formats) {
-    inPage(`${title} (format ${format})`, `async (h, pb, given) => (${body})(h, pb, await (${setUp})(h, pb, given))`, {
-      argument: { saved: savedIn(format), all: PENDING },
-    });
+function withOldDatabase(title, body) {
+  for (const format of [1, 2]) {
+    for (const isRefused of [false, true]) {
+      inPage(
+        `${title} (format ${format}${isRefused ? ", no room for an upgrade" : ""})`,
+        `async (h, pb, given) => (${body})(h, pb, await (${setUp})(h, pb, given))`,
+        { argument: { saved: savedIn(format), all: PENDING, isRefused } },
+      );
+    }
   }
 }
 
@@ -166,26 +171,6 @@ withOldDatabase("its messages can be waited for in every state, and get outcomes
   }
   h.equal([handled.length, await t.list(broker)], [t.all.length + keys.length, []]);
 });
-
-withOldDatabase(
-  "an upgrade of the records that fails is done at the next open",
-  async (h, _, t) => {
-    const restore = h.patch(
-      IDBObjectStore.prototype,
-      "put",
-      (original) =>
-        function (value, key) {
-          if (key === "birth") throw new DOMException("The disk is full.", "QuotaExceededError");
-          return original.call(this, value, key);
-        },
-    );
-    await h.rejects(t.open(), { code: "QuotaExceeded" });
-    restore();
-    h.equal((await t.dump(t.name)).stores.members, t.database.stores.members);
-    h.equal(await t.list(await t.open(), { key: "a" }), t.of("a"));
-  },
-  [1],
-);
 
 withOldDatabase("the build that wrote it can't open it afterwards, and leaves it unchanged", async (h, pb, t) => {
   await (await t.open()).close();
