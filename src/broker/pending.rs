@@ -11,9 +11,8 @@ use crate::features::custom_store::pending::list_pending;
 use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
 use crate::features::views::pending_changes::{PendingChanges, locked};
-use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::features::views::{Extent, Page, QueryResult, View, Viewpoint};
 use crate::model::Resumed;
-use crate::model::message::count;
 use crate::model::{PendingFilter, PendingMessage, PendingState};
 use crate::runtime::call::Call;
 use crate::verbs::pending::retry_with::RetryWith;
@@ -35,12 +34,8 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<PendingMessage>> {
-        filter.check()?;
-        self.check_open()?;
-        // Only the first page asks the custom store, so that a store that hangs is waited for once.
-        let listed = if position.is_none() { list_pending(&self.core, queue, state).await? } else { Vec::new() };
-        let extent = if listed.is_empty() { extent } else { Extent::All };
-        self.query_pending(PendingQuery { listed, ..PendingQuery::new(queue, filter, state) }, position, extent).await
+        let view = View::ListPending(PendingQuery::new(queue, filter, state));
+        extract!(self.see(&view, position, extent).await?, QueryResult::Pending(page) => page)
     }
 
     /// The length of the list of [`pending`](Self::pending). Without a filter, a state and a custom delayed
@@ -49,15 +44,8 @@ impl Broker {
     /// # Errors
     /// As `pending`.
     pub async fn count_pending(&self, queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Result<u64> {
-        let is_whole = filter.key.is_none() && filter.message_id.is_none() && state.is_none();
-        if is_whole
-            && self.core.host.delayed_store.is_none()
-            && let QueryResult::CountIfKnown(Some(known)) =
-                self.see(&View::CountPending(queue.into()), None, Extent::All).await?
-        {
-            return Ok(known);
-        }
-        Ok(count(self.pending(queue, filter, state, None, Extent::All).await?.rows.len()))
+        let view = View::CountPending(PendingQuery::new(queue, filter, state));
+        extract!(self.see(&view, None, Extent::All).await?, QueryResult::Count(count) => count)
     }
 
     /// What has changed in the list of [`pending`](Self::pending). `since` is the
@@ -76,7 +64,7 @@ impl Broker {
         filter.check()?;
         self.check_open()?;
         let query = PendingQuery {
-            listed: list_pending(&self.core, queue, state).await?,
+            listed: list_pending(Viewpoint::committed(&self.core), queue, state).await?,
             ..PendingQuery::new(queue, filter, state)
         };
         let mut since = since.to_vec();
@@ -170,7 +158,7 @@ impl Broker {
         state: Option<PendingState>,
         action: Action,
     ) -> Result<u64> {
-        let listed = list_for(&self.core, queue).await?;
+        let listed = list_for(Viewpoint::committed(&self.core), queue).await?;
         let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
         let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
         match &filter.message_id {

@@ -8,8 +8,9 @@ use uuid::Uuid;
 
 use super::Broker;
 use crate::base::{Body, Result};
-use crate::features::previews;
-use crate::model::{Delay, OutgoingMessage, RowFilter, Rows};
+use crate::features::views::pending::PendingQuery;
+use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::model::{Delay, OutgoingMessage, PendingFilter, PendingMessage, RowFilter, Rows};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, unexpected};
 use crate::runtime::transaction::Transaction;
@@ -179,7 +180,17 @@ impl Transaction {
     /// # Errors
     /// As `select`.
     pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
-        previews::count(self, queue, &filter.into()).await
+        let result = self.see(&View::Count(queue.into(), filter.into()), None, Extent::All).await?;
+        extract!(result, QueryResult::Count(count) => count)
+    }
+
+    /// [`Broker::pending`], as if the transaction had committed.
+    ///
+    /// # Errors
+    /// As `Broker::pending`; the error that a commit would meet.
+    pub async fn pending(&self, queue: &str, position: Option<&[f64]>, extent: Extent) -> Result<Page<PendingMessage>> {
+        let view = View::ListPending(PendingQuery::new(queue, &PendingFilter::default(), None));
+        extract!(self.see(&view, position, extent).await?, QueryResult::Pending(page) => page)
     }
 
     /// `GET CONVERSATION GROUP`: locks the next free group of a queue that has something to receive, until the

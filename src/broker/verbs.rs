@@ -8,7 +8,7 @@ use super::Broker;
 use crate::base::{Instant, Result};
 use crate::features::custom_store::api::{cancel_in_store, recall};
 use crate::features::previews;
-use crate::features::views::{Extent, Page};
+use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::{PendingFilter, PendingState, RowFilter, Rows};
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
@@ -98,15 +98,23 @@ impl Transaction {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        previews::select(self, queue, &filter.into(), position, extent).await
+        let result = self.see(&View::Select(queue.into(), filter.into()), position, extent).await?;
+        extract!(result, QueryResult::Rows(page) => page)
     }
 
     /// [`Self::select`] for the rows of status 0 and 3 of `filter.conversation` or `filter.group`, in whichever queue.
+    /// It locks the group. The commit fails with `Conflict` if another reader has received from these conversations since,
+    /// or if the transaction ends one of them and others have sent on them since.
     ///
     /// # Errors
-    /// `InvalidArgument`, also if the queue has no retention; the error that a commit would meet.
+    /// `InvalidArgument`, also if the queue has no retention; `GroupLocked`; the error that a commit would meet.
     pub async fn retained(&self, filter: &RowFilter) -> Result<Vec<Rows>> {
         Ok(previews::retained(self, filter, None).await?.rows)
+    }
+
+    /// Runs any view, as if the transaction had committed.
+    pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
+        previews::see(self, view, position, extent).await
     }
 }
 

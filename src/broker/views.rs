@@ -7,9 +7,8 @@ use crate::base::{Instant, Result};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter};
 use crate::features::views::stats::BrokerStats;
 use crate::features::views::transmission::TransmissionRow;
-use crate::features::views::{Extent, Page, QueryResult, View, query};
+use crate::features::views::{Extent, Page, QueryResult, View, Viewpoint, query};
 use crate::model::{DelayedFilter, DelayedMessage, RowFilter, Rows};
-use crate::runtime::breakers::Operation;
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.
@@ -115,19 +114,15 @@ impl Broker {
     /// Runs any view, and repeats it if a suspension interrupted it.
     pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
         self.check_open()?;
+        view.check(self.core.host.clock.now())?;
         let mut result = loop {
             let closings = self.core.gate.closings();
-            match query(&self.core, view, position, extent).await {
+            match query(Viewpoint::committed(&self.core), view, position, extent).await {
                 Err(error) if self.core.was_cut_off(&error, closings) => {}
                 result => break result?,
             }
         };
-        if let QueryResult::Stats(stats) = &mut result {
-            stats.counts = self.tally.counts();
-            let built_in = &self.core.poller.breakers;
-            let custom = &self.core.store_poller.breakers;
-            stats.breakers = Operation::ALL.map(|one| built_in.of(one).state().max(custom.of(one).state()));
-        }
+        result.add_activity(&self.core, &self.tally);
         Ok(result)
     }
 }

@@ -28,6 +28,9 @@ impl Transaction {
     /// What this end of a conversation has received and sent, oldest first, as if this transaction had committed. So a
     /// handler finds its own message and its replies. Use it to undo the steps of a conversation, or to copy its record
     /// before you [`end`](Self::end) it.
+    ///
+    /// It locks the conversation's group until the transaction ends, so no worker handles a reply meanwhile. The commit
+    /// fails with `Conflict` if the transaction ends the conversation, and others have sent on this end since.
     pub fn retained<C: ConversationRef>(&self, of: C) -> Retained<C::Sends> {
         let filter = RowFilter { conversation: Some(of.handle().text()), ..RowFilter::default() };
         Retained { engine: Rc::clone(&self.engine), filter, sends: PhantomData }
@@ -38,7 +41,7 @@ impl Transaction {
 /// in the commit, which also applies the service's retention limits.
 ///
 /// # Errors
-/// `InvalidArgument` without [`retention`](super::ServiceBuilder::retention).
+/// `InvalidArgument` without [`retention`](super::ServiceBuilder::retention); `GroupLocked`.
 #[derive(Debug)]
 #[must_use = "it does nothing until it is awaited"]
 pub struct Retained<S = Untyped> {

@@ -1,4 +1,4 @@
-//! The calls of a transaction that look at a queue as its commit would leave it: `select`, `count`, `retained` and `cancel`.
+//! The calls of a transaction that look at the database as its commit would leave it: the views, `retained` and `cancel`.
 //!
 //! A message that has moved to the error queue counts as received. If a dialog's message is retried from there, its row
 //! leaves the retained ones until it is received again. If a lane's message is retried, its row stays, and it gets another.
@@ -12,13 +12,15 @@ use crate::base::ids::is_id;
 use crate::base::{Decoded, Error, Result, Role, sort};
 use crate::features::custom_store::api::withdraw;
 use crate::features::custom_store::views::list_for;
-use crate::features::views::pending::{PendingQuery, pending};
+use crate::features::views::pending::PendingQuery;
 use crate::features::views::queues::count_rows;
 use crate::features::views::select::{self, Selection};
-use crate::features::views::{Extent, Page};
+use crate::features::views::{Extent, Page, QueryResult, View, Viewpoint, query};
 use crate::model::change_log::Changed;
 use crate::model::record::float;
-use crate::model::{Conversation, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery, Rows, message};
+use crate::model::{
+    Conversation, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery, Rows, Status, message,
+};
 use crate::rules::membership;
 use crate::runtime::call::{Call, unexpected};
 use crate::runtime::transaction::stages::Removed;
@@ -26,47 +28,57 @@ use crate::runtime::transaction::{Preview, Replay, Transaction};
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::pending::{Action, ChangePending, Target};
+use crate::verbs::retained_read::{RetainedRead, Retainer};
 use crate::verbs::{Answer, Cancel, Verb, errors};
 use crate::work::{VerbResult, Work};
 
-/// All questions share one type, and so one call path, which keeps the wasm small.
+/// All questions share one type, and so one call path.
+#[derive(Clone, Copy)]
 enum Question<'a> {
     Select(&'a str, &'a RowQuery, Option<&'a [f64]>, Extent),
     Count(&'a str, &'a RowQuery),
     Retained(&'a RowFilter),
-    Pending(&'a PendingQuery),
-    /// What the last verb, a `cancel`, removes.
-    Removed,
 }
 
-enum Reply {
-    Rows(Page<Rows>),
-    Count(u64),
-    Pending(Option<Box<PendingMessage>>),
-    Removed(Removed),
-}
-
-async fn ask(preview: &Preview<'_>, question: Question<'_>) -> Result<Reply> {
-    Box::pin(preview.read(async |mut replay| {
-        Ok(match question {
+/// Answers a question that may show retained rows, and has the commit check those.
+async fn ask(preview: &mut Preview<'_>, question: Question<'_>) -> Result<QueryResult> {
+    let (result, read) = Box::pin(preview.read(async |mut replay| {
+        let (queue, filter, result) = match question {
             Question::Select(queue, filter, position, extent) => {
-                Reply::Rows(page(&mut replay, queue, filter, position, extent).await?)
+                (queue, filter, QueryResult::Rows(page(&mut replay, queue, filter, position, extent).await?))
             }
             Question::Count(queue, filter) => {
                 replay.run().await?;
-                Reply::Count(count_rows(&mut replay.driver, queue, filter).await?)
+                (queue, filter, QueryResult::Count(count_rows(&mut replay.driver, queue, filter).await?))
             }
             Question::Retained(filter) => {
-                Reply::Rows(Page { rows: retained_rows(&mut replay, filter).await?, next: None })
+                let (rows, read) = retained_rows(&mut replay, filter).await?;
+                return Ok((QueryResult::Rows(Page { rows, next: None }), read));
             }
-            Question::Pending(query) => {
-                replay.run().await?;
-                Reply::Pending(pending(&mut replay.driver, query, None, Extent::All).await?.rows.pop().map(Box::new))
-            }
-            Question::Removed => Reply::Removed(replay.run().await?),
-        })
+        };
+        Ok((result, replay.driver.look(|work| unlocked_read(work, queue, filter)).await?))
     }))
-    .await
+    .await?;
+    if let Some(read) = read {
+        preview.check_at_commit(read);
+    }
+    Ok(result)
+}
+
+/// A `select` or `count` of the retained rows of one conversation or group.
+fn unlocked_read(work: &mut Work<'_>, queue: &str, filter: &RowFilter) -> VerbResult<Option<RetainedRead>> {
+    let retains = work.look_up(|catalog| catalog.queue(queue))?.retention;
+    let retainer = match (&filter.conversation, &filter.group) {
+        _ if !retains || retained_statuses(filter).is_empty() => None,
+        (Some(handle), _) => Decoded::parse(handle).map(|decoded| Retainer::Endpoint(decoded.side)),
+        (None, group) => group.as_ref().map(|group| Retainer::Group(group.to_ascii_lowercase().into())),
+    };
+    retainer.map(|retainer| RetainedRead::new(work, retainer, false)).transpose()
+}
+
+fn retained_statuses(filter: &RowFilter) -> Vec<f64> {
+    let statuses = [Status::RetainedReceived, Status::RetainedSent].map(|status| status.number().into());
+    statuses.into_iter().filter(|status| filter.has_status(*status)).collect()
 }
 
 /// A position begins with the number of verbs that the first read has seen, and later reads see the same ones. Returns
@@ -77,24 +89,37 @@ fn rewind<'a>(preview: &mut Preview<'_>, position: Option<&'a [f64]>) -> Option<
     Some(position)
 }
 
-/// All pages see the same verbs, so a loop that sends a message for each row ends.
-pub(crate) async fn select(
+/// Answers a view as if the transaction had committed. All pages see the same verbs, so a loop that sends a message for
+/// each row ends.
+pub(crate) async fn see(
     transaction: &Transaction,
-    queue: &str,
-    filter: &RowQuery,
+    view: &View,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Result<Page<Rows>> {
-    filter.check()?;
+) -> Result<QueryResult> {
+    let core = &transaction.core;
+    view.check(core.host.clock.now())?;
     let mut preview = transaction.preview().await?;
     let position = rewind(&mut preview, position);
-    let Reply::Rows(mut page) = ask(&preview, Question::Select(queue, filter, position, extent)).await? else {
-        return Err(unexpected());
+    let mut result = match view {
+        View::Select(queue, filter) => ask(&mut preview, Question::Select(queue, filter, position, extent)).await?,
+        View::Count(queue, filter) => ask(&mut preview, Question::Count(queue, filter)).await?,
+        _ => {
+            let extent = if may_add_rows(&preview.verbs, view) { Extent::All } else { extent };
+            query(Viewpoint { core, preview: Some(&preview) }, view, position, extent).await?
+        }
     };
-    if let Some(next) = &mut page.next {
+    result.add_activity(core, &transaction.tally);
+    if let Some(next) = result.next_mut() {
         next.insert(0, float(message::count(preview.verbs.len())));
     }
-    Ok(page)
+    Ok(result)
+}
+
+/// Each replay gives the transaction's own rows other times and stamps, so a later page could not continue among them.
+fn may_add_rows(verbs: &[Rc<Verb>], view: &View) -> bool {
+    let lists_received = matches!(view, View::Outcomes(..) | View::Archive(_));
+    verbs.iter().any(|verb| lists_received || !matches!(**verb, Verb::Consume(..)))
 }
 
 /// A page never ends among the transaction's own rows. Another commit would change their orders, and they would come twice.
@@ -124,16 +149,8 @@ async fn page(
     }
 }
 
-pub(crate) async fn count(transaction: &Transaction, queue: &str, filter: &RowQuery) -> Result<u64> {
-    filter.check()?;
-    match ask(&transaction.preview().await?, Question::Count(queue, filter)).await? {
-        Reply::Count(count) => Ok(count),
-        _ => Err(unexpected()),
-    }
-}
-
 /// The filter has a conversation or a group. A group may be given by the handle of an endpoint in it.
-/// The page has all rows. With its `next` as `position`, another call sees the same verbs.
+/// It locks the group. The page has all rows. With its `next` as `position`, another call sees the same verbs.
 pub(crate) async fn retained(
     transaction: &Transaction,
     filter: &RowFilter,
@@ -142,7 +159,9 @@ pub(crate) async fn retained(
     check_retained(filter)?;
     let mut preview = transaction.preview().await?;
     rewind(&mut preview, position);
-    let Reply::Rows(page) = ask(&preview, Question::Retained(filter)).await? else { return Err(unexpected()) };
+    let QueryResult::Rows(page) = ask(&mut preview, Question::Retained(filter)).await? else {
+        return Err(unexpected());
+    };
     Ok(Page { next: Some(vec![float(message::count(preview.verbs.len()))]), ..page })
 }
 
@@ -161,7 +180,7 @@ fn check_retained(filter: &RowFilter) -> Result<()> {
     Err(Error::invalid_argument(argument, problem))
 }
 
-async fn retained_rows(replay: &mut Replay<'_>, filter: &RowFilter) -> VerbResult<Vec<Rows>> {
+async fn retained_rows(replay: &mut Replay<'_>, filter: &RowFilter) -> VerbResult<(Vec<Rows>, Option<RetainedRead>)> {
     let member = |work: &mut Work<'_>| match (&filter.conversation, &filter.group) {
         (Some(handle), _) => work.find(handle),
         (None, group) => membership::named_member(work, group.as_deref().unwrap_or_default()),
@@ -173,15 +192,18 @@ async fn retained_rows(replay: &mut Replay<'_>, filter: &RowFilter) -> VerbResul
         // An ended endpoint has no rows. But its handle no longer names its group, which may have some.
         return match filter.group.as_deref().filter(|name| is_handle(name)) {
             Some(handle) => Err(errors::group_of_ended(handle).into()),
-            None => Ok(Vec::new()),
+            None => Ok((Vec::new(), None)),
         };
     };
     let group = filter.group.as_ref().map(|_| conversation.group(role));
     let (queue, members) = replay.driver.look(|work| retainers(work, &conversation, role, group.as_deref())).await?;
-    let status = Some(vec![0.0, 3.0].into_iter().filter(|status| filter.has_status(*status)).collect());
+    replay.lock(&conversation.group(role)).await?;
+    let retainer = group.clone().map_or(Retainer::Endpoint(conversation.id_of(role)), Retainer::Group);
+    let read = replay.driver.look(|work| RetainedRead::new(work, retainer.clone(), true)).await?;
+    let status = Some(retained_statuses(filter));
     let filter = RowQuery { filter: RowFilter { status, group, ..filter.clone() }, key: None };
     let selection = Selection { only: Some(&members), ..Selection::of(Some(&queue)) };
-    Ok(select::select(&mut replay.driver, selection, &filter, None, Extent::All).await?.rows)
+    Ok((select::select(&mut replay.driver, selection, &filter, None, Extent::All).await?.rows, Some(read)))
 }
 
 /// The queue of an endpoint, and the conversations of `group`.
@@ -210,32 +232,30 @@ pub(crate) async fn cancel(
     action: Action,
 ) -> Result<u64> {
     filter.check()?;
-    let mut preview = transaction.preview().await?;
+    let preview = transaction.preview().await?;
     let core = &transaction.core;
     let size_limit = Default::default();
     let target = Target::of(filter);
     let change = ChangePending { queue: queue.into(), state, action, target, size_limit, count: 0 };
-    let listed = if PendingState::Delayed.matches(state) { list_for(core, queue).await? } else { Vec::new() };
+    let listed = if PendingState::Delayed.matches(state) {
+        list_for(Viewpoint::committed(core), queue).await?
+    } else {
+        Vec::new()
+    };
     // Relays drop what was staged before this call. A staged message has no state yet, and is not counted.
     let staged = core.staging_clock.get().filter(|_| state.is_none());
     let staged = staged.map(|now| ChangePending { target: Target::Staged(filter.clone(), now()), ..change.clone() });
     let Some(id) = filter.message_id.as_deref().and_then(|id| Uuid::try_parse(id).ok()) else {
-        if let Some(staged) = staged {
-            keep(&mut preview, staged, None).await?;
-        }
-        let count = keep(&mut preview, change.clone(), None).await?;
         // Another database may have put these into the custom store.
         let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
         let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
-        if ids.is_empty() {
-            return Ok(count);
-        }
-        return Ok(count + keep(&mut preview, ChangePending { target: Target::Listed(ids), ..change }, None).await?);
+        let listed = (!ids.is_empty()).then(|| ChangePending { target: Target::Listed(ids), ..change.clone() });
+        return keep(preview, staged.into_iter().chain([change]).chain(listed).collect(), None).await;
     };
-    let query = PendingQuery { listed, ..PendingQuery::new(queue, filter, state) };
-    let Reply::Pending(Some(found)) = ask(&preview, Question::Pending(&query)).await? else {
-        return if let Some(staged) = staged { keep(&mut preview, staged, None).await } else { Ok(0) };
-    };
+    let view = View::Pending(PendingQuery { listed, ..PendingQuery::new(queue, filter, state) });
+    let own = Viewpoint { core, preview: Some(&preview) };
+    let QueryResult::Pending(mut page) = query(own, &view, None, Extent::All).await? else { return Err(unexpected()) };
+    let Some(found) = page.rows.pop() else { return keep(preview, staged.into_iter().collect(), None).await };
     let Some(row) = found.address else {
         drop(preview);
         return Ok(cancel_delayed(transaction, &found.message_id).await?.into());
@@ -246,7 +266,7 @@ pub(crate) async fn cancel(
         Verb::Verdicts(verdicts, _) => verdicts.items.iter().any(|item| item.id == id && item.row.side != row.0),
         _ => false,
     });
-    keep(&mut preview, ChangePending { target: Target::Rows(vec![row]), ..change }, is_own.then_some(id)).await
+    keep(preview, vec![ChangePending { target: Target::Rows(vec![row]), ..change }], is_own.then_some(id)).await
 }
 
 /// Returns whether the message is still waiting, here or in the custom store.
@@ -261,11 +281,19 @@ pub(crate) async fn cancel_delayed(transaction: &Transaction, id: &str) -> Resul
     }
 }
 
-async fn keep(preview: &mut Preview<'_>, change: ChangePending, own: Option<Uuid>) -> Result<u64> {
-    preview.verbs.push(Rc::new(Verb::CancelAtCommit { change: change.clone(), own, reported: 0 }));
-    let Reply::Removed(removed) = ask(preview, Question::Removed).await? else { return Err(unexpected()) };
-    preview.verbs.pop();
-    let reported = removed.count;
-    preview.keep(Verb::CancelAtCommit { change, own, reported }, removed);
-    Ok(reported)
+/// Keeps all of the changes for the commit, or none. Returns how many messages they remove.
+async fn keep(mut preview: Preview<'_>, changes: Vec<ChangePending>, own: Option<Uuid>) -> Result<u64> {
+    let mut all = Removed::default();
+    for change in changes {
+        preview.verbs.push(Rc::new(Verb::CancelAtCommit { change: change.clone(), own, reported: 0 }));
+        let mut removed = Box::pin(preview.read(async |mut replay| replay.run().await)).await?;
+        preview.verbs.pop();
+        preview.verbs.push(Rc::new(Verb::CancelAtCommit { change, own, reported: removed.count }));
+        all.count += removed.count;
+        all.lanes.append(&mut removed.lanes);
+        all.seen = removed.seen;
+    }
+    let count = all.count;
+    preview.keep(all);
+    Ok(count)
 }

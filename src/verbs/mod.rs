@@ -32,6 +32,7 @@ mod receive_selection;
 pub(crate) mod redrive;
 pub(crate) mod relay;
 mod relay_failures;
+pub(crate) mod retained_read;
 pub(crate) mod saga;
 pub(crate) mod send;
 pub(crate) mod timer;
@@ -52,6 +53,7 @@ pub(crate) use move_conversation::{Destination, Move};
 pub(crate) use poll::{Poll, Polled, Which};
 pub(crate) use receive::ReceiveOptions;
 pub(crate) use redrive::{FailedFilter, Redrive};
+pub(crate) use retained_read::RetainedRead;
 pub(crate) use send::Send;
 pub(crate) use timer::{BeginTimer, TimerOptions};
 pub(crate) use wait::{MaybeNothing, Wait};
@@ -114,6 +116,7 @@ pub(crate) enum Verb {
     SetGroupState(Rc<str>, Body),
     /// Checks that a group state that a transaction read is unchanged.
     CheckGroupState(StateRead),
+    CheckRetained(RetainedRead),
     Define(Definitions),
     /// The plan is only checked.
     DefineSaga(Rc<str>, Plan),
@@ -263,6 +266,7 @@ impl Verb {
                 GroupState(group).get(work).map(|(state, read)| Answer::GroupState(state, read))
             }
             Self::CheckGroupState(read) => read.check(work).map(|()| Answer::Done),
+            Self::CheckRetained(read) => read.check(work).map(|()| Answer::Done),
             Self::SetGroupState(group, state) => GroupState(group).set(work, state).map(|()| Answer::Done),
             Self::Define(definitions) => define::define(work, definitions).map(|()| Answer::Done),
             Self::DefineSaga(name, _) => define::define_saga(work, name).map(|()| Answer::Done),
@@ -325,18 +329,6 @@ impl Verb {
             Self::RecordStep(_) => true,
             _ => false,
         }
-    }
-
-    /// The queue and timeout of a verb that can wait for messages.
-    pub(crate) fn wait(&self) -> Option<Wait> {
-        let (queue, id, timeout) = match self {
-            Self::Receive(queue, options, _) => {
-                (queue, options.conversation.as_deref().or(options.group.as_deref()), options.timeout)
-            }
-            Self::GetConversationGroup(queue, timeout) => (queue, None, *timeout),
-            _ => return None,
-        };
-        Some(Wait::new(Rc::clone(queue), id, timeout.unwrap_or(0.0)))
     }
 
     /// Whether it is a RECEIVE from one given conversation or group.

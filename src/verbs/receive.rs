@@ -182,7 +182,7 @@ fn add_precedents(work: &mut Work<'_>, queue: &QueueDefinition, received: &mut R
 /// Records what a transaction has received, so that its later calls do not get the same rows.
 pub(crate) fn note_received(changes: &mut ChangeSet, consumes: &[Consume]) {
     for consume in consumes {
-        changes.taken.change(consume.side, |taken| {
+        changes.taken.settle().change(consume.side, |taken| {
             consume.add_to(taken);
             taken.ids.extend(&consume.ids);
         });

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::verbs::Answer;
+use crate::verbs::{Answer, Verb};
 
 /// A long poll on a queue.
 #[derive(Clone, Debug)]
@@ -17,6 +17,20 @@ pub(crate) struct Wait {
 impl Wait {
     pub(crate) fn new(queue: Rc<str>, id: Option<&str>, timeout: f64) -> Self {
         Self { queue, subject: id.map(|id| id.to_ascii_lowercase().into()), timeout }
+    }
+}
+
+impl Verb {
+    /// The queue and timeout of a verb that can wait for messages.
+    pub(crate) fn wait(&self) -> Option<Wait> {
+        let (queue, id, timeout) = match self {
+            Self::Receive(queue, options, _) => {
+                (queue, options.conversation.as_deref().or(options.group.as_deref()), options.timeout)
+            }
+            Self::GetConversationGroup(queue, timeout) => (queue, None, *timeout),
+            _ => return None,
+        };
+        Some(Wait::new(Rc::clone(queue), id, timeout.unwrap_or(0.0)))
     }
 }
 

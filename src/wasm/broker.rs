@@ -1,4 +1,4 @@
-//! `RawBroker`: opening, definitions, views and closing. `verbs`, `transmit`, `deliver` and `codec` add more methods.
+//! `RawBroker`: opening, definitions and closing. `verbs`, `views`, `transmit`, `deliver` and `codec` add more methods.
 
 use std::rc::Rc;
 
@@ -12,7 +12,7 @@ use super::settings::{given, size_limit};
 use super::transaction::RawTransaction;
 use super::{input, output};
 use crate::base::Value;
-use crate::features::views::{Extent, QueryResult, View};
+use crate::features::views::{QueryResult, View};
 use crate::model::{OutcomeState, Thrown};
 use crate::verbs::Verb;
 use crate::web::convert::{read, read_or_default, write};
@@ -33,18 +33,6 @@ pub fn delete_broker(name: String) -> Promise {
 #[derive(Debug)]
 pub struct RawBroker {
     pub(super) member: Rc<Member>,
-}
-
-impl RawBroker {
-    /// Runs a view: all of it, or the page after `token`.
-    pub(super) fn see(&self, view: View, token: JsValue, all: bool) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move {
-            let extent = if all { Extent::All } else { Extent::Page };
-            let result = member.see(&view, position(&token)?.as_deref(), extent).await?;
-            output::result(Some(&view), &result)
-        })
-    }
 }
 
 /// Reads a page token: the `next` of the previous page.
@@ -127,23 +115,6 @@ impl RawBroker {
         self.verb(Verb::DropService(name.into()))
     }
 
-    /// The rows of a queue; without one, of all error queues.
-    pub fn select(&self, queue: Option<String>, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        checked(|| {
-            let query = input::row_query(&filter)?;
-            let view = match queue {
-                Some(queue) => View::Select(queue.into(), query),
-                None => View::SelectFailed(query, read_or_default(&filter, "filter")?),
-            };
-            Ok(self.see(view, token, all))
-        })
-    }
-
-    /// How many rows `select` would return.
-    pub fn count(&self, queue: String, filter: JsValue) -> Promise {
-        checked(|| Ok(self.see(View::Count(queue.into(), input::row_query(&filter)?), JsValue::NULL, true)))
-    }
-
     /// Gives the engine a function that resolves in a later task, and never fails. Only the first call has an effect.
     #[wasm_bindgen(js_name = setNextTask)]
     pub fn set_next_task(&self, next_task: Function) {
@@ -152,11 +123,6 @@ impl RawBroker {
             JsFuture::from(next).map(drop).boxed_local()
         };
         self.member.core.commits.next_task.get_or_init(|| Rc::new(next_task));
-    }
-
-    /// The outcomes of a queue's messages.
-    pub fn outcomes(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        checked(|| Ok(self.see(View::Outcomes(queue.into(), read_or_default(&filter, "filter")?), token, all)))
     }
 
     /// What has changed among them since a version.
@@ -218,63 +184,10 @@ impl RawBroker {
         })
     }
 
-    /// Every queue.
-    pub fn queues(&self) -> Promise {
-        self.see(View::Queues, JsValue::NULL, true)
-    }
-
-    /// What this broker has done, and what the database holds.
-    pub fn stats(&self) -> Promise {
-        self.see(View::Stats, JsValue::NULL, true)
-    }
-
-    /// Endpoints of conversations.
-    pub fn conversations(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        checked(|| Ok(self.see(View::Conversations(read_or_default(&filter, "filter")?), token, all)))
-    }
-
-    /// Conversation groups.
-    pub fn groups(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        checked(|| Ok(self.see(View::Groups(input::selection(&filter)?.service), token, all)))
-    }
-
-    /// One endpoint, or null.
-    pub fn info(&self, handle: String) -> Promise {
-        self.see(View::Info(handle.into()), JsValue::NULL, true)
-    }
-
-    /// The messages that wait to be transmitted.
-    #[wasm_bindgen(js_name = transmissionQueue)]
-    pub fn transmission_queue(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        checked(|| Ok(self.see(View::TransmissionQueue(input::selection(&filter)?.conversation), token, all)))
-    }
-
-    /// The archived rows.
-    pub fn archive(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        checked(|| Ok(self.see(View::Archive(input::row_query(&filter)?), token, all)))
-    }
-
     /// Deletes what was archived before a time.
     #[wasm_bindgen(js_name = purgeArchive)]
     pub fn purge_archive(&self, before: f64) -> Promise {
         self.verb(Verb::PurgeArchive(before))
-    }
-
-    /// The delayed messages.
-    pub fn delayed(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        checked(|| Ok(self.see(View::Delayed(read_or_default(&filter, "filter")?, Vec::new()), token, all)))
-    }
-
-    /// How many messages are delayed.
-    #[wasm_bindgen(js_name = countDelayed)]
-    pub fn count_delayed(&self) -> Promise {
-        self.see(View::CountDelayed, JsValue::NULL, true)
-    }
-
-    /// When the first delayed message is due, or null.
-    #[wasm_bindgen(js_name = nextDelayed)]
-    pub fn next_delayed(&self) -> Promise {
-        self.see(View::NextDelayed, JsValue::NULL, true)
     }
 
     /// When something is due next, or null.

@@ -39,6 +39,7 @@ mod transaction;
 mod transmit;
 mod transport;
 mod verbs;
+mod views;
 mod warnings;
 
 pub use broker::RawBroker;

@@ -12,7 +12,7 @@ use super::error::promise;
 use super::input;
 use super::rows::{RawObstacles, RawPending};
 use crate::base::Result;
-use crate::features::views::Extent;
+use crate::features::views::Page;
 use crate::model::PendingMessage;
 use crate::model::change_log::Changed;
 use crate::model::record::float;
@@ -44,27 +44,6 @@ struct RawChanges<'a> {
 
 #[wasm_bindgen]
 impl RawBroker {
-    /// The messages of a queue that are not done.
-    pub fn pending(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move {
-            let extent = if all { Extent::All } else { Extent::Page };
-            let ((filter, state), position) = (input::pending_filter(&filter)?, position(&token)?);
-            let page = member.pending(&queue, &filter, state, position.as_deref(), extent).await?;
-            write(&RawPage { rows: in_slices(page.rows, &member.core).await?, next: page.next })
-        })
-    }
-
-    /// Their number.
-    #[wasm_bindgen(js_name = countPending)]
-    pub fn count_pending(&self, queue: String, filter: JsValue) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move {
-            let (filter, state) = input::pending_filter(&filter)?;
-            Ok(float(member.count_pending(&queue, &filter, state).await?).into())
-        })
-    }
-
     /// Resolves when a live value whose read has just taken `cost` milliseconds may be read again.
     pub fn rest(&self, cost: f64, is_outdated: bool) -> Promise {
         let rest = self.member.core.rest(cost, is_outdated);
@@ -122,6 +101,11 @@ impl RawBroker {
             })
         })
     }
+}
+
+/// A page of `pending`.
+pub(super) async fn page(page: Page<PendingMessage>, core: &Core) -> Result<JsValue> {
+    write(&RawPage { rows: in_slices(page.rows, core).await?, next: page.next })
 }
 
 /// An array of the messages. A long one is made over several tasks, so that the page can paint meanwhile.

@@ -1,4 +1,4 @@
-//! `RawTransaction`: how a transaction ends, and the calls that only it has. The shared verbs are in `verbs`.
+//! `RawTransaction`: how a transaction ends, and the calls that only it has. The shared ones are in `verbs` and `views`.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use super::error::{promise, to_js};
 use super::{input, output};
 use crate::base::{ErrorCode, Result};
 use crate::features::previews;
-use crate::features::views::{Extent, QueryResult};
+use crate::features::views::QueryResult;
 use crate::model::record::float;
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
@@ -87,23 +87,6 @@ impl RawTransaction {
         })
     }
 
-    /// The rows of a queue that it would leave.
-    pub fn select(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move {
-            let (filter, position) = (input::row_query(&filter)?, position(&token)?);
-            let extent = if all { Extent::All } else { Extent::Page };
-            let page = previews::select(&transaction, &queue, &filter, position.as_deref(), extent).await?;
-            output::result(None, &QueryResult::Rows(page))
-        })
-    }
-
-    /// How many rows `select` would return.
-    pub fn count(&self, queue: String, filter: JsValue) -> Promise {
-        let transaction = Rc::clone(&self.transaction);
-        promise(async move { write(&previews::count(&transaction, &queue, &input::row_query(&filter)?).await?) })
-    }
-
     /// Cancels pending messages at the commit, with `running` also those that a reader has. Resolves to how many.
     #[wasm_bindgen(js_name = cancelPending)]
     pub fn cancel_pending(&self, queue: String, filter: JsValue, running: bool) -> Promise {
@@ -138,6 +121,16 @@ impl RawTransaction {
         let transaction = Rc::clone(&self.transaction);
         promise(async move {
             transaction.fail(code.as_deref().and_then(ErrorCode::named)).await;
+            Ok(JsValue::UNDEFINED)
+        })
+    }
+
+    /// Rolls back and counts no failure.
+    pub fn withdraw(&self) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move {
+            transaction.withdraw().await;
+            transaction.core.leases_given_back().await;
             Ok(JsValue::UNDEFINED)
         })
     }

@@ -1,4 +1,4 @@
-//! The records that a unit of work has read and changed, with an undo log for the running verb.
+//! The records that a unit of work has read and changed. `undo` takes back the changes of the running verb.
 
 use std::rc::Rc;
 
@@ -9,12 +9,12 @@ use crate::base::{Body, EndpointId, Error, Map, Role, Value};
 use crate::context::cache::IndexChange;
 use crate::model::change_log::Changed;
 use crate::model::outcome::{Finished, OutcomeChange};
-use crate::model::{
-    Checkpoint, Conversation, Counts, Lane, MessageRef, Notification, Numbers, Queue, Row, Shift, System, SystemRow,
-};
+use crate::model::{Conversation, Counts, Lane, MessageRef, Notification, Numbers, Queue, Shift, System, SystemRow};
 use crate::store::{Change, Key};
 use crate::work::dedupe::{DedupeRecord, Fate};
+use crate::work::logged_map::LoggedMap;
 use crate::work::pending::Pending;
+use crate::work::undo::{Mark, Undo};
 use crate::work::walk::Walk;
 
 /// A record as it is stored, and as it will be.
@@ -67,33 +67,33 @@ pub(crate) struct ChangeSet {
     pub(crate) conversations: Map<u64, Cached<Rc<Conversation>>>,
     /// The numbers of those that were read since [`Self::forget_unchanged`], and of those saved since the last flush. With
     /// them, a call or a flush does not visit the conversations of all others.
-    read: Vec<u64>,
-    saved: Map<u64, ()>,
+    pub(super) read: Vec<u64>,
+    pub(super) saved: Map<u64, ()>,
     /// Conversations whose records can't be read, and why.
     pub(crate) unreadable: Map<u64, Error>,
     pub(crate) queues: LiteMap<u32, Cached<Queue>>,
     pub(crate) numbers: Option<Numbers>,
     pub(crate) pending: Vec<Pending>,
-    pub(crate) taken: Map<EndpointId, Taken>,
+    pub(crate) taken: LoggedMap<EndpointId, Taken>,
     /// Where a transaction's next receive continues, by queue or group.
-    pub(crate) walks: Map<Key, Walk>,
+    pub(crate) walks: LoggedMap<Key, Walk>,
     /// Endpoints that were ended.
     pub(crate) ended: Vec<EndpointId>,
     /// Endpoints whose ready-index entries sort too early, each with the order of its oldest unread row.
     pub(crate) late: Vec<(EndpointId, u64)>,
-    pub(crate) group_states: Map<Rc<str>, Option<Body>>,
+    pub(crate) group_states: LoggedMap<Rc<str>, Option<Body>>,
     /// The conversation numbers of new lanes, by [`Lane::name`].
-    pub(crate) lanes: Map<Key, u64>,
+    pub(crate) lanes: LoggedMap<Key, u64>,
     /// The runs of sagas that a transaction has started, by the names of their locks, and their inputs.
     pub(crate) started: Vec<(Rc<str>, Body)>,
     /// Lanes that a flush keeps even if they are empty, because more verbs of the same transaction follow it.
     pub(crate) spared_lanes: Vec<u64>,
     /// Changed dedupe keys, by their keys in the store `seen`.
-    pub(crate) seen: Map<Key, Noted>,
+    pub(crate) seen: LoggedMap<Key, Noted>,
     /// Changes to delayed messages.
-    pub(crate) delayed: Map<Uuid, Shift>,
+    pub(crate) delayed: LoggedMap<Uuid, Shift>,
     /// The records of [`Work::set_member`](super::Work::set_member). `None`: deleted.
-    pub(crate) members: Map<Key, Option<Value>>,
+    pub(crate) members: LoggedMap<Key, Option<Value>>,
     /// For each group: the member at which `rules::membership` begins to look. It is only a hint, so it is never undone.
     pub(crate) member_pages: Map<Rc<str>, EndpointId>,
     pub(crate) finished: Vec<Finished>,
@@ -124,51 +124,7 @@ pub(crate) struct ChangeSet {
     pub(crate) progress: Option<(usize, Mark)>,
     pub(super) undo: Vec<Undo>,
     /// The queues that `undo` has since the latest savepoint.
-    saved_queues: Vec<u32>,
-}
-
-/// How to undo one effect.
-#[derive(Debug)]
-pub(super) enum Undo {
-    Conversation {
-        number: u64,
-        current: Option<Rc<Conversation>>,
-        dirty: bool,
-    },
-    NewConversation(u64),
-    Queue {
-        number: u32,
-        current: Option<Queue>,
-        dirty: bool,
-    },
-    /// An index into `pending`, and how many rows it had.
-    Rows(usize, usize),
-    /// An index into `pending`, and the rows dropped from it.
-    Dropped(usize, Vec<Row>),
-    Lane(Key, Option<u64>),
-    DedupeKey(Key, Option<Noted>),
-    Delayed(Uuid, Option<Shift>),
-    Member(Key, Option<Option<Value>>),
-}
-
-/// A savepoint for [`ChangeSet::back_to`].
-#[derive(Debug)]
-pub(crate) struct Mark {
-    undo: usize,
-    finished: usize,
-    fates: usize,
-    outcomes: usize,
-    logged: usize,
-    effects: u64,
-    numbers: Option<Numbers>,
-    block: (u64, u64),
-    pending: usize,
-    ended: usize,
-    late: usize,
-    writes: usize,
-    dropped_rows: usize,
-    checkpoint: Checkpoint,
-    counts: Counts,
+    pub(super) saved_queues: Vec<u32>,
 }
 
 impl ChangeSet {
@@ -211,7 +167,7 @@ impl ChangeSet {
     /// Forgets the conversations after a flush, so that a verb with many pages needs the memory of only one.
     pub(crate) fn forget_flushed(&mut self) {
         self.conversations.clear();
-        self.lanes.clear();
+        self.lanes.settle().clear();
     }
 
     /// Marks all changes as stored, after they were applied to the storage transaction.
@@ -224,94 +180,11 @@ impl ChangeSet {
         for (_, cached) in self.queues.iter_mut() {
             cached.handed_over();
         }
-        self.delayed.clear();
-        self.members.clear();
+        self.delayed.settle().clear();
+        self.members.settle().clear();
         self.outcomes.clear();
         self.logged.clear();
         self.effects = 0;
-    }
-
-    /// Sets the first savepoint of a verb. Earlier ones become invalid.
-    pub(crate) fn mark(&mut self) -> Mark {
-        self.undo.clear();
-        self.progress = None;
-        self.savepoint()
-    }
-
-    /// Sets a savepoint within a verb.
-    pub(crate) fn savepoint(&mut self) -> Mark {
-        self.saved_queues.clear();
-        Mark {
-            undo: self.undo.len(),
-            finished: self.finished.len(),
-            fates: self.fates.len(),
-            outcomes: self.outcomes.len(),
-            logged: self.logged.len(),
-            effects: self.effects,
-            numbers: self.numbers.clone(),
-            block: self.block,
-            pending: self.pending.len(),
-            ended: self.ended.len(),
-            late: self.late.len(),
-            writes: self.writes.len(),
-            dropped_rows: self.dropped_rows.len(),
-            checkpoint: self.notification.checkpoint(),
-            counts: self.counts,
-        }
-    }
-
-    /// Undoes the effects since the savepoint.
-    pub(crate) fn back_to(&mut self, mark: &Mark) {
-        self.saved_queues.clear();
-        while self.undo.len() > mark.undo
-            && let Some(undo) = self.undo.pop()
-        {
-            match undo {
-                Undo::Conversation { number, current, dirty } => {
-                    if let Some(cached) = self.conversations.get_mut(&number) {
-                        (cached.current, cached.dirty) = (current, dirty);
-                    }
-                }
-                Undo::NewConversation(number) => _ = self.conversations.remove(&number),
-                Undo::Queue { number, current, dirty } => {
-                    if let Some(cached) = self.queues.get_mut(&number) {
-                        (cached.current, cached.dirty) = (current, dirty);
-                    }
-                }
-                Undo::Rows(index, length) => {
-                    if let Some(pending) = self.pending.get_mut(index) {
-                        pending.rows.truncate(length);
-                    }
-                }
-                Undo::Dropped(index, rows) => {
-                    if let Some(pending) = self.pending.get_mut(index) {
-                        pending.rows = rows;
-                    }
-                }
-                Undo::Lane(lane, Some(number)) => _ = self.lanes.insert(lane, number),
-                Undo::Lane(lane, None) => _ = self.lanes.remove(&lane),
-                Undo::DedupeKey(key, Some(before)) => _ = self.seen.insert(key, before),
-                Undo::DedupeKey(key, None) => _ = self.seen.remove(&key),
-                Undo::Delayed(id, Some(before)) => _ = self.delayed.insert(id, before),
-                Undo::Delayed(id, None) => _ = self.delayed.remove(&id),
-                Undo::Member(key, Some(before)) => _ = self.members.insert(key, before),
-                Undo::Member(key, None) => _ = self.members.remove(&key),
-            }
-        }
-        self.effects = mark.effects;
-        self.numbers.clone_from(&mark.numbers);
-        self.block = mark.block;
-        self.pending.truncate(mark.pending);
-        self.ended.truncate(mark.ended);
-        self.late.truncate(mark.late);
-        self.finished.truncate(mark.finished);
-        self.fates.truncate(mark.fates);
-        self.outcomes.truncate(mark.outcomes);
-        self.logged.truncate(mark.logged);
-        self.writes.truncate(mark.writes);
-        self.dropped_rows.truncate(mark.dropped_rows);
-        self.notification.back_to(mark.checkpoint);
-        self.counts = mark.counts;
     }
 
     /// Applies this unit of work's group moves to a conversation that was just read.
@@ -360,25 +233,21 @@ impl ChangeSet {
 
     /// Records a new lane.
     pub(crate) fn name_lane(&mut self, lane: &Lane, number: u64) {
-        let before = self.lanes.insert(lane.name(), number);
-        self.undo.push(Undo::Lane(lane.name(), before));
+        self.lanes.insert(lane.name(), number);
     }
 
     pub(crate) fn note_dedupe_key(&mut self, key: Key, noted: Noted) {
-        let before = self.seen.insert(key.clone(), noted);
-        self.undo.push(Undo::DedupeKey(key, before));
+        self.seen.insert(key, noted);
     }
 
     pub(crate) fn note_delayed(&mut self, id: Uuid, shift: Shift) {
         self.effects += 1;
-        let before = self.delayed.insert(id, shift);
-        self.undo.push(Undo::Delayed(id, before));
+        self.delayed.insert(id, shift);
     }
 
     pub(super) fn set_member(&mut self, key: Key, record: Option<Value>) {
         self.effects += 1;
-        let before = self.members.insert(key.clone(), record);
-        self.undo.push(Undo::Member(key, before));
+        self.members.insert(key, record);
     }
 
     pub(crate) fn note_finished(&mut self, finished: Finished) {

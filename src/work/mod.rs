@@ -14,12 +14,14 @@ pub(crate) mod dedupe;
 mod first_runs;
 pub(crate) mod interrupt;
 mod locking;
+mod logged_map;
 mod members;
 mod pending;
 mod pipeline;
 pub(crate) mod read_set;
 pub(crate) mod sequences;
 mod timers;
+mod undo;
 mod unread;
 mod walk;
 

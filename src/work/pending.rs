@@ -4,7 +4,8 @@ use crate::base::EndpointId;
 use crate::model::columns::run_length;
 use crate::model::message::{self, count};
 use crate::model::{Class, Row, Run};
-use crate::work::change_set::{ChangeSet, Undo};
+use crate::work::ChangeSet;
+use crate::work::undo::Undo;
 
 /// Consecutive rows of one endpoint and class that are not in a run yet.
 #[derive(Debug)]

@@ -9,12 +9,14 @@ import { BrokerError, fromRaw, invalid, isBrokerError, reading } from "../util/e
 import { Refusals } from "./refusals.js";
 import { Line } from "./line.js";
 import { ProgressThrottle, readProgress, type Received } from "./progress.js";
-import type { RawTransaction, RawVerbs } from "../wasm/raw.js";
+import type { RawTransaction, RawVerbs, RawViews } from "../wasm/raw.js";
 import { release } from "../wasm/release.js";
 import { TransactionFacade } from "./transaction-facade.js";
 import type { Transaction } from "../types/broker.js";
 import { VerbCalls } from "./verbs.js";
 import { ViewCalls } from "./views.js";
+
+type RawCalls = RawVerbs & RawViews;
 
 /** A unit of work, from its begin to its outcome. */
 export class UnitOfWork {
@@ -60,7 +62,7 @@ export class UnitOfWork {
     const line = this.#line;
     line.follow(core.line);
     // Conversations go on with the broker afterwards; the transaction's own verbs do not.
-    const afterwards = (): RawVerbs | Promise<RawVerbs> => {
+    const afterwards = (): RawCalls | Promise<RawCalls> => {
       if (this.#state === "open") return this.#raw;
       const settled = this.#outcome;
       if (this.#state !== "committing" || settled === undefined) return openRaw(core);
@@ -69,8 +71,8 @@ export class UnitOfWork {
       later.catch(() => {});
       return later;
     };
-    const views: ViewCalls = new ViewCalls(core, () => conversations);
     const lineNow = (): Line => (line.isEmpty && (this.#state === "committed" || this.#state === "rolled back") ? core.line : line);
+    const views: ViewCalls = new ViewCalls(core, () => conversations, (question) => lineNow().run(afterwards(), question));
     const route = { core, views, speaker: () => conversations };
     const watch = <T>(call: Promise<T>): Promise<T> => (this.#state === "open" ? this.#refusals.watch(call) : call);
     // A conversation outlives the work, so the commit does not wait for its later calls.
@@ -78,13 +80,7 @@ export class UnitOfWork {
     const conversations: VerbCalls = new VerbCalls({ ...route, line: lineNow, target: afterwards, watch: watchDuringWork });
     const verbs = new VerbCalls({ ...route, line: () => line, target: () => this.#openRaw(), watch });
     // What the transaction shows ends with it; its conversations' own `info` does not.
-    const ownViews = new ViewCalls(core, () => conversations, () => {
-      this.#openRaw();
-      return openRaw(core);
-    }, {
-      select: (...given) => line.run(this.#raw, (raw) => raw.select(...given)),
-      count: (...given) => line.run(this.#raw, (raw) => raw.count(...given)),
-    });
+    const ownViews = new ViewCalls(core, () => conversations, (question) => line.run(this.#openRaw(), question));
     this.facade = new TransactionFacade(this.#controller.signal, verbs, ownViews, views, this);
   }
 

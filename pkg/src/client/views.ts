@@ -5,7 +5,7 @@ import { reading, refuse, type BrokerError } from "../util/errors.js";
 import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, outcomeFilter, pendingFilter, rowFilter, transmissionFilter } from "./filters.js";
 import { AS_IS } from "../body/blobs.js";
 import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, outcomeRow, pendingMessage, stuck, transmissionRow } from "../body/messages.js";
-import type { Batch, Page, RawBroker, RawFailedFilter, RawOutcome, RawOutcomeFilter, RawPending, RawPendingFilter, Token } from "../wasm/raw.js";
+import type { Batch, Page, RawFailedFilter, RawOutcome, RawOutcomeFilter, RawPending, RawPendingFilter, RawViews, Token } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 import { applied, currentRow, type PendingList } from "./pending-list.js";
 import { batchesWithStagedBodies, withStagedBodies } from "./placeholders.js";
@@ -23,7 +23,8 @@ import type { PendingMessage } from "../types/pending.js";
 import type { ConversationRef } from "../types/verbs.js";
 import type { VerbCalls } from "./verbs.js";
 
-type RowSource = Pick<RawBroker, "select" | "count">;
+/** Puts a question to the broker or to a transaction. Throws when nothing may be asked any more. */
+type Asker = <T>(question: (raw: RawViews) => Promise<T>) => Promise<T>;
 
 /** `outcomes` are by stamp, oldest first. */
 interface OutcomeList { outcomes: ReadonlyMap<number, Outcome>; version: number[] }
@@ -38,25 +39,22 @@ function isMeant(row: FailedMessage, { messageId, failedQueue, failedBefore }: R
     && (failedBefore === undefined || Number(row.timeOfFailure) < failedBefore);
 }
 
-/** The views of a Broker and of its transactions. They read what is committed, except a transaction's `select` and `count`. */
+/** The views of a Broker and of its transactions. */
 export class ViewCalls implements Omit<Views, "delayed"> {
   /** What conversations that are looked up here speak through. */
   readonly #speaker: () => VerbCalls;
-  readonly #open: () => RawBroker;
-  readonly #own: RowSource | undefined;
+  readonly #asker: Asker;
   readonly #core: Core;
 
-  /** `open` gives what is asked, or throws when nothing may be asked any more. `own` answers `select` and `count` in a transaction. */
-  constructor(core: Core, speaker: () => VerbCalls, open = () => openRaw(core), own?: RowSource) {
-    this.#own = own;
+  constructor(core: Core, speaker: () => VerbCalls, asker: Asker = (question) => question(openRaw(core))) {
     this.#core = core;
     this.#speaker = speaker;
-    this.#open = open;
+    this.#asker = asker;
   }
 
   select<B = any>(queue: string, filter?: unknown): Rows<Message<B>> {
     return this.#rows(() => [text(queue, "queue"), rowFilter(filter)] as const,
-      (raw, [name, given], token, all, one) => (this.#own ?? raw).select(name, one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
+      (raw, [name, given], token, all, one) => raw.select(name, one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
       async (batches) => expand(await this.#decodedBatches(batches)));
   }
 
@@ -160,7 +158,13 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   count(queue: string, filter?: unknown): Promise<number> {
-    return this.#ask((raw) => (this.#own ?? raw).count(text(queue, "queue"), rowFilter(filter)));
+    try {
+      // A transaction may put the question later.
+      const given = [text(queue, "queue"), rowFilter(filter)] as const;
+      return this.#ask((raw) => raw.count(...given));
+    } catch (error) {
+      return refuse(error);
+    }
   }
 
   queues(): Promise<QueueInfo[]> {
@@ -187,7 +191,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   #pendingReader(queue: string, filter: RawPendingFilter): ListReader<PendingList, PendingMessage> {
     return {
       read: async (earlier) => {
-        const changes = await this.#ask((raw) => raw.pendingChanges(queue, filter, earlier?.version ?? null));
+        const changes = await this.#ask(() => openRaw(this.#core).pendingChanges(queue, filter, earlier?.version ?? null));
         return applied(earlier, changes, await inSlices(changes.rows, (slice) => this.#decodedPending(slice)));
       },
       rows: ({ entries, obstacles }) => inSlices(entries, (slice) =>
@@ -199,7 +203,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   #outcomeReader(queue: string, { key }: RawOutcomeFilter): ListReader<OutcomeList, Outcome> {
     return {
       read: async (earlier) => {
-        const { added, deleted, version } = await this.#ask((raw) => raw.outcomeChanges(queue, key, earlier?.version ?? null));
+        const { added, deleted, version } = await this.#ask(() => openRaw(this.#core).outcomeChanges(queue, key, earlier?.version ?? null));
         const outcomes = new Map(deleted ? earlier?.outcomes : []);
         for (const stamp of deleted ?? []) outcomes.delete(stamp);
         for (const row of await this.#decodedOutcomes(added)) outcomes.set(row.stamp, outcomeRow(row));
@@ -241,16 +245,16 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     return this.#core.codec?.batches(batches, (error, { failed, isOnHold }) => { if (failed === undefined && !isOnHold) throw error; }) ?? batches;
   }
 
-  #ask<T>(question: (raw: RawBroker) => Promise<T>): Promise<T> {
+  #ask<T>(question: (raw: RawViews) => Promise<T>): Promise<T> {
     try {
-      return question(this.#open()).then(undefined, rethrowOf(this.#core));
+      return this.#asker(question).then(undefined, rethrowOf(this.#core));
     } catch (error) {
       return refuse(error);
     }
   }
 
   /** `check` reads the arguments, now; what is wrong with them shows when the rows are asked for. */
-  #rows<A, C, R>(check: () => A, read: (raw: RawBroker, argument: A, token: unknown, all: boolean, one: boolean) => Promise<Page<C>>, expandPage: (rows: C[]) => R[] | Promise<R[]>): Rows<R> {
+  #rows<A, C, R>(check: () => A, read: (raw: RawViews, argument: A, token: unknown, all: boolean, one: boolean) => Promise<Page<C>>, expandPage: (rows: C[]) => R[] | Promise<R[]>): Rows<R> {
     let argument: A;
     try {
       argument = check();
@@ -258,9 +262,8 @@ export class ViewCalls implements Omit<Views, "delayed"> {
       return new RowPages<R>(() => refuse(error));
     }
     return new RowPages<R>(async (token, all, one) => {
-      const raw = this.#open();
       try {
-        const page = await read(raw, argument, token, all, one);
+        const page = await this.#asker((raw) => read(raw, argument, token, all, one));
         return { rows: await expandPage(page.rows), next: page.next };
       } catch (error) {
         throw reasonOf(this.#core, error);

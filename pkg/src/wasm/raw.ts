@@ -192,13 +192,29 @@ export interface RawVerbs {
   cancel(id: string): Promise<boolean>;
   reschedule(id: string, to: number): Promise<boolean>;
 }
-export interface RawTransaction extends RawVerbs {
+/** The views. Those of a transaction show what its commit would leave. */
+export interface RawViews {
+  /** Without a queue: of all queues that hold failed messages. */
+  select(queue: string | undefined, filter: RawFilter, token: Token, all: boolean): Promise<Rust.Page<Batch>>;
+  count(queue: string, filter: RawFilter): Promise<number>;
+  pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Rust.Page<RawPending>>;
+  countPending(queue: string, filter: RawPendingFilter): Promise<number>;
+  outcomes(queue: string, filter: Rust.PendingFilter, token: Token, all: boolean): Promise<Rust.Page<RawOutcome>>;
+  queues(): Promise<Rust.QueueInfo[]>;
+  conversations(filter: Rust.EndpointFilter, token: Token, all: boolean): Promise<Rust.Page<Rust.Endpoint>>;
+  groups(filter: Pick<Rust.Selection, "service">, token: Token, all: boolean): Promise<Rust.Page<Rust.ConversationGroup>>;
+  stats(): Promise<RawStats>;
+  info(handle: string): Promise<Rust.Endpoint | null | undefined>;
+  transmissionQueue(filter: Pick<Rust.Selection, "conversation">, token: Token, all: boolean): Promise<Rust.Page<Rust.RawTransmissionRow>>;
+  archive(filter: RawArchiveFilter, token: Token, all: boolean): Promise<Rust.Page<Batch>>;
+  delayed(filter: Rust.DelayedFilter, token: Token, all: boolean): Promise<Rust.Page<RawDelayed>>;
+  countDelayed(): Promise<number>;
+  nextDelayed(): Promise<number | null>;
+}
+export interface RawTransaction extends RawVerbs, RawViews {
   getConversationGroup(queue: string, timeout: number | undefined, signal: AbortSignal | undefined): Promise<string | null>;
   /** All rows. With the `next` of an earlier result as `token`, it leaves out the calls since. */
   retained(filter: RawFilter, token: Token): Promise<Page<Batch>>;
-  /** As those of the broker, with its own changes. */
-  select: RawBroker["select"];
-  count: RawBroker["count"];
   /** Resolves to how many its commit will remove. */
   cancelPending(queue: string, filter: RawPendingFilter, running: boolean): Promise<number>;
   /** Locks a group, which need not exist yet, in order to wait for its messages. */
@@ -223,13 +239,15 @@ export interface RawTransaction extends RawVerbs {
   commit(): Promise<void>;
   /** `code`: of the broker error that the work failed with. */
   fail(code?: string): Promise<void>;
+  /** Rolls back, and counts no failure. */
+  withdraw(): Promise<void>;
   rollback(): void;
   /** Calls `lost` when it was rolled back because it can't commit any more. */
   onLost(lost: (failure: unknown) => void): void;
   /** It ended by nobody's doing: its locks were taken away, or its broker was closed under it. */
   readonly isLost: boolean;
 }
-export interface RawBroker extends RawVerbs, RawSagas {
+export interface RawBroker extends RawVerbs, RawViews, RawSagas {
   readonly instanceId: string;
   /** What the codec that the database was created with made of the sample. */
   readonly codecSample: unknown;
@@ -244,16 +262,10 @@ export interface RawBroker extends RawVerbs, RawSagas {
   dropQueue(name: string): Promise<void>;
   alterService(name: string, change: Rust.ServiceChange): Promise<void>;
   dropService(name: string): Promise<void>;
-  /** Without a queue: of all queues that hold failed messages. */
-  select(queue: string | undefined, filter: RawFilter, token: Token, all: boolean): Promise<Rust.Page<Batch>>;
-  count(queue: string, filter: RawFilter): Promise<number>;
   setNextTask(nextTask: () => Promise<void>): void;
-  pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Rust.Page<RawPending>>;
-  countPending(queue: string, filter: RawPendingFilter): Promise<number>;
   pendingChanges(queue: string, filter: RawPendingFilter, since: number[] | null): Promise<RawPendingChanges>;
   /** By the cached definitions, which are current after a receive. */
   keepsOutcomes(queue: string): boolean;
-  outcomes(queue: string, filter: Rust.PendingFilter, token: Token, all: boolean): Promise<Rust.Page<RawOutcome>>;
   outcomeChanges(queue: string, key: string | undefined, since: number[] | null): Promise<RawOutcomeChanges>;
   retryNow(queue: string, filter: RawPendingFilter): Promise<number>;
   /** An enqueued message has no type. */
@@ -269,17 +281,7 @@ export interface RawBroker extends RawVerbs, RawSagas {
   /** Relays then drop the matching messages that were staged before `at`. A second call resolves to how many they have dropped. */
   cancelStaged(queue: string, key: string | undefined, messageId: string | undefined, at: number): Promise<number>;
   setStagingClock(now: () => number): void;
-  queues(): Promise<Rust.QueueInfo[]>;
-  conversations(filter: Rust.EndpointFilter, token: Token, all: boolean): Promise<Rust.Page<Rust.Endpoint>>;
-  groups(filter: Pick<Rust.Selection, "service">, token: Token, all: boolean): Promise<Rust.Page<Rust.ConversationGroup>>;
-  stats(): Promise<RawStats>;
-  info(handle: string): Promise<Rust.Endpoint | null | undefined>;
-  transmissionQueue(filter: Pick<Rust.Selection, "conversation">, token: Token, all: boolean): Promise<Rust.Page<Rust.RawTransmissionRow>>;
-  archive(filter: RawArchiveFilter, token: Token, all: boolean): Promise<Rust.Page<Batch>>;
   purgeArchive(before: number): Promise<number>;
-  delayed(filter: Rust.DelayedFilter, token: Token, all: boolean): Promise<Rust.Page<RawDelayed>>;
-  countDelayed(): Promise<number>;
-  nextDelayed(): Promise<number | null>;
   /** When something is due next, of whatever kind. */
   nextDue(): Promise<number | null>;
   poll(): Promise<number>;

@@ -48,6 +48,8 @@ pub(crate) enum Claim {
 #[derive(Default)]
 struct Holders {
     transaction: Option<u64>,
+    /// The call in which the transaction claimed it.
+    claimed_in: Option<u64>,
     /// Calls that requested the lock or share it. They are short-lived.
     calls: Vec<u64>,
     guard: Option<Guard>,
@@ -103,6 +105,7 @@ impl GroupLocks {
             if caller.transaction.is_some() {
                 if holders.transaction.is_none() {
                     (holders.transaction, holders.claimed_at, holders.successors) = (caller.transaction, now, 0);
+                    holders.claimed_in = Some(caller.call);
                 }
             } else if !holders.calls.contains(&caller.call) {
                 holders.calls.push(caller.call);
@@ -125,10 +128,8 @@ impl GroupLocks {
             };
         }
         if caller.transaction.is_some() {
-            groups.insert(
-                Rc::clone(group),
-                Holders { transaction: caller.transaction, claimed_at: now, ..Holders::default() },
-            );
+            let (transaction, claimed_in) = (caller.transaction, Some(caller.call));
+            groups.insert(Rc::clone(group), Holders { transaction, claimed_in, claimed_at: now, ..Holders::default() });
         }
         Claim::Ours
     }
@@ -234,6 +235,15 @@ impl GroupLocks {
     pub(crate) fn finish(&self, call: u64) {
         self.calls.borrow_mut().remove(&call);
         self.release_where(&|holders| holders.calls.retain(|other| *other != call));
+    }
+
+    /// Releases the groups that a transaction got in a call that has failed.
+    pub(crate) fn undo_claims(&self, transaction: u64, call: u64) {
+        self.release_where(&|holders| {
+            if holders.claimed_in == Some(call) {
+                holders.transaction.take_if(|holder| *holder == transaction);
+            }
+        });
     }
 
     /// Releases the groups of a transaction and wakes the waiters. A predecessor that has not ended gets its group back.

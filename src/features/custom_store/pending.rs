@@ -4,23 +4,39 @@ use std::rc::Rc;
 
 use super::views::{in_handoff, list_for};
 use crate::base::{Error, ErrorCode, Result};
+use crate::features::views::pending::PendingQuery;
+use crate::features::views::{Extent, QueryResult, View, Viewpoint, query_database};
 use crate::model::{DelayedMessage, PendingState, Thrown};
 use crate::rules::delayed::handoff::{all_names, read_name};
 use crate::runtime::core::Core;
 use crate::store::{Direction, Mode, StoreName};
 
+/// `pending`, with the messages of the custom store.
+pub(crate) async fn query_pending(
+    from: Viewpoint<'_>,
+    query: &PendingQuery,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Result<QueryResult> {
+    // Only the first page asks the custom store, so that a store that hangs is waited for once.
+    let listed = if position.is_none() { list_pending(from, &query.queue, query.state).await? } else { Vec::new() };
+    let extent = if listed.is_empty() { extent } else { Extent::All };
+    query_database(from, &View::Pending(PendingQuery { listed, ..query.clone() }), position, extent).await
+}
+
 /// A queue's messages in the handoff and the custom store. If the store fails, this fails too, unless no message of the
 /// queue is known to be there. Another device may still have stored one, so the failure is then reported.
 pub(crate) async fn list_pending(
-    core: &Rc<Core>,
+    from: Viewpoint<'_>,
     queue: &str,
     state: Option<PendingState>,
 ) -> Result<Vec<DelayedMessage>> {
     if !PendingState::Delayed.matches(state) {
         return Ok(Vec::new());
     }
+    let core = from.core;
     let listing = &core.store_poller.listing;
-    let error = match list_for(core, queue).await {
+    let error = match list_for(from, queue).await {
         Ok(listed) => {
             listing.succeeded(queue, !listed.is_empty());
             return Ok(listed);
@@ -29,7 +45,7 @@ pub(crate) async fn list_pending(
         Err(error) => return Err(error),
     };
     // The handoff is read first, so that a message that the forwarder moves meanwhile is not missed.
-    let waiting = in_handoff(core, queue).await?;
+    let waiting = in_handoff(from, queue).await?;
     if listing.had_messages(queue) || has_forwarded(core, queue).await? {
         return Err(error);
     }

@@ -6,13 +6,13 @@ use uuid::Uuid;
 
 use super::calls::{LIMIT, ask, ask_within};
 use crate::base::{Decoded, Result, Value, sort};
-use crate::features::views::{Extent, QueryResult, View, query_database};
+use crate::features::views::{Extent, QueryResult, View, Viewpoint, query_database};
 use crate::model::message::count;
 use crate::model::{Delayed, DelayedFilter, DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::handoff::{read, rows, stamp_of, whole};
 use crate::rules::delayed::tombstones::gone;
 use crate::runtime::core::Core;
-use crate::store::{Direction, Key, Mode, StoreName};
+use crate::store::{Direction, Key, StoreName};
 use crate::verbs::errors::store_lacks;
 use crate::work::bodies::read_body;
 
@@ -22,10 +22,11 @@ const PATIENCE: f64 = 8_000.0;
 /// Answers a view of delayed messages. `None`: the database alone answers this view. The handoff may have rows even
 /// without a custom store, if the broker was opened with one before.
 pub(crate) async fn query_delayed(
-    core: &Rc<Core>,
+    from: Viewpoint<'_>,
     view: &View,
     position: Option<&[f64]>,
 ) -> Result<Option<QueryResult>> {
+    let core = from.core;
     let store = core.host.delayed_store.as_ref();
     let filter = match view {
         View::Delayed(filter, _) if position.is_none() => filter.clone(),
@@ -33,8 +34,7 @@ pub(crate) async fn query_delayed(
         View::CountDelayed | View::NextDue if store.is_some() => DelayedFilter::default(),
         _ => return Ok(None),
     };
-    filter.check()?;
-    let backlog = read_backlog(core, None).await?;
+    let backlog = read_backlog(from, None).await?;
     if store.is_none() && backlog.handoff.is_empty() {
         return Ok(None);
     }
@@ -45,12 +45,12 @@ pub(crate) async fn query_delayed(
         _ => store.is_some_and(|store| store.can_select()) && backlog.may_have_leftovers(core),
     };
     let source = if needs_list {
-        let listed = list(core, &filter, LIMIT).await?;
+        let listed = list(from, &filter, LIMIT).await?;
         &View::Delayed(filter, listed)
     } else {
         view
     };
-    Ok(Some(match (query_database(core, source, None, Extent::All).await?, view, store) {
+    Ok(Some(match (query_database(from, source, None, Extent::All).await?, view, store) {
         (QueryResult::Delayed(page), View::CountDelayed, _) => QueryResult::Count(count(page.rows.len())),
         (QueryResult::Delayed(page), View::NextDelayed, _) => QueryResult::Next(page.rows.first().map(|row| row.time)),
         (QueryResult::Count(own), _, Some(store)) => {
@@ -97,16 +97,16 @@ pub(crate) async fn find(
 }
 
 /// The [`list`] for a queue. It is empty without a custom store.
-pub(crate) async fn list_for(core: &Rc<Core>, queue: &str) -> Result<Vec<DelayedMessage>> {
-    if core.host.delayed_store.is_none() {
+pub(crate) async fn list_for(from: Viewpoint<'_>, queue: &str) -> Result<Vec<DelayedMessage>> {
+    if from.core.host.delayed_store.is_none() {
         return Ok(Vec::new());
     }
-    list(core, &of_queue(queue), PATIENCE).await
+    list(from, &of_queue(queue), PATIENCE).await
 }
 
 /// A queue's messages that the store has yet to accept.
-pub(super) async fn in_handoff(core: &Core, queue: &str) -> Result<Vec<DelayedMessage>> {
-    Ok(read_backlog(core, Some(&of_queue(queue))).await?.wanted)
+pub(super) async fn in_handoff(from: Viewpoint<'_>, queue: &str) -> Result<Vec<DelayedMessage>> {
+    Ok(read_backlog(from, Some(&of_queue(queue))).await?.wanted)
 }
 
 fn of_queue(queue: &str) -> DelayedFilter {
@@ -115,10 +115,10 @@ fn of_queue(queue: &str) -> DelayedFilter {
 
 /// The messages in the handoff and the custom store, earliest first. Reads the handoff first, so that a message that the
 /// forwarder moves meanwhile is not missed. The caller drops those with a tombstone, and then applies the limit.
-async fn list(core: &Rc<Core>, filter: &DelayedFilter, timeout: f64) -> Result<Vec<DelayedMessage>> {
-    let Backlog { handoff, mut wanted, .. } = read_backlog(core, Some(filter)).await?;
-    let Some(store) = &core.host.delayed_store else { return Ok(wanted) };
-    let mut all = selected(core, store, &DelayedFilter { limit: None, ..filter.clone() }, timeout).await?;
+async fn list(from: Viewpoint<'_>, filter: &DelayedFilter, timeout: f64) -> Result<Vec<DelayedMessage>> {
+    let Backlog { handoff, mut wanted, .. } = read_backlog(from, Some(filter)).await?;
+    let Some(store) = &from.core.host.delayed_store else { return Ok(wanted) };
+    let mut all = selected(from.core, store, &DelayedFilter { limit: None, ..filter.clone() }, timeout).await?;
     // The store's copy of a message in the handoff may still have its old time.
     let is_in_handoff = |id: Uuid| handoff.iter().any(|delayed| delayed.id == id);
     all.retain(|message| is_wanted(filter, message) && !Uuid::try_parse(&message.message_id).is_ok_and(is_in_handoff));
@@ -144,10 +144,10 @@ impl Backlog {
     }
 }
 
-async fn read_backlog(core: &Core, filter: Option<&DelayedFilter>) -> Result<Backlog> {
-    core.transact(&[StoreName::Delayed, StoreName::Bodies, StoreName::Meta], Mode::ReadOnly, async |tx| {
-        let has_removals =
-            core.host.delayed_store.is_some() && !tx.get_keys(StoreName::Delayed, &gone(), Some(1)).await?.is_empty();
+async fn read_backlog(from: Viewpoint<'_>, filter: Option<&DelayedFilter>) -> Result<Backlog> {
+    from.read(&[StoreName::Delayed, StoreName::Bodies, StoreName::Meta], async |tx| {
+        let has_removals = from.core.host.delayed_store.is_some()
+            && !tx.get_keys(StoreName::Delayed, &gone(), Some(1)).await?.is_empty();
         let mut backlog = Backlog { handoff: Vec::new(), wanted: Vec::new(), has_removals };
         let keys = tx.get_keys(StoreName::Delayed, &rows(), None).await?;
         if keys.is_empty() {

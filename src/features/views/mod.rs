@@ -1,5 +1,5 @@
 //! Views: queries that take no locks, and must not write except to repair a corrupt record. They show what is
-//! committed, even inside a transaction, whose own changes only verbs see.
+//! committed or, in a transaction, what its commit would leave.
 //!
 //! A live list is kept up to date from its queue's change log. `model::change_log` says what is logged, and
 //! `rules::change_log` writes it. [`pending_changes`] reads the places that it names, and [`outcomes`] learns from it
@@ -24,13 +24,17 @@ pub(crate) mod stats;
 mod streams;
 pub(crate) mod transmission;
 pub(crate) mod transmittable;
+mod viewpoint;
 mod waits;
+
+pub(crate) use viewpoint::Viewpoint;
 
 use std::rc::Rc;
 
 use serde::Serialize;
 
 use crate::base::{Body, Instant, Result};
+use crate::features::custom_store::pending::query_pending;
 use crate::features::custom_store::views::query_delayed;
 use crate::features::views::archived::select_archive;
 use crate::features::views::delayed::{next_delayed, next_due, select_delayed, still_waiting};
@@ -47,11 +51,14 @@ use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
 use crate::features::views::transmission::{Unsent, transmission_queue};
 use crate::features::views::transmittable::is_transmittable;
+use crate::model::message::count;
 use crate::model::saga::SagaRun;
 use crate::model::time_units::check_instant;
 use crate::model::{
-    DelayedFilter, DelayedMessage, MessageOutcome, PendingFilter, PendingMessage, RowQuery, Rows, Services,
+    DelayedFilter, DelayedMessage, MessageOutcome, PendingFilter, PendingMessage, RowQuery, Rows, Services, Tally,
 };
+use crate::runtime::breakers::Operation;
+use crate::runtime::call::unexpected;
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
@@ -90,9 +97,12 @@ pub(crate) enum View {
     SelectFailed(RowQuery, FailedFilter),
     Count(Rc<str>, RowQuery),
     Pending(PendingQuery),
+    /// With what a custom store has, which [`query`] fills in.
+    ListPending(PendingQuery),
     /// Its position is the version of the earlier list.
     PendingChanges(PendingQuery),
-    CountPending(Rc<str>),
+    /// The length of that list.
+    CountPending(PendingQuery),
     Outcomes(Rc<str>, PendingFilter),
     /// Of a queue, or of one of its keys. Its position is a version too.
     OutcomeChanges(Rc<str>, Option<Rc<str>>),
@@ -144,22 +154,107 @@ pub(crate) enum QueryResult {
     Next(Option<Instant>),
 }
 
-/// Answers a view. Views of delayed messages include the handoff and the custom store.
+impl View {
+    /// Validates the arguments, without reading anything.
+    pub(crate) fn check(&self, now: Instant) -> Result<()> {
+        match self {
+            Self::Select(_, filter)
+            | Self::SelectFailed(filter, _)
+            | Self::Count(_, filter)
+            | Self::Archive(filter) => filter.check(),
+            Self::ListPending(query) | Self::CountPending(query) => query.filter.check(),
+            Self::Delayed(filter, _) => filter.check().and_then(|()| check_instant("before", filter.before, now)),
+            Self::Conversations(filter) => check_instant("createdBefore", filter.created_before, now),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl QueryResult {
+    /// Where the next page begins, if there is one.
+    pub(crate) fn next_mut(&mut self) -> Option<&mut Vec<f64>> {
+        match self {
+            Self::Rows(Page { next, .. })
+            | Self::Pending(Page { next, .. })
+            | Self::Outcomes(Page { next, .. })
+            | Self::Runs(Page { next, .. })
+            | Self::Endpoints(Page { next, .. })
+            | Self::Groups(Page { next, .. })
+            | Self::TransmissionQueue(Page { next, .. })
+            | Self::Delayed(Page { next, .. }) => next.as_mut(),
+            _ => None,
+        }
+    }
+
+    /// Adds to the statistics what is not in the database.
+    pub(crate) fn add_activity(&mut self, core: &Core, tally: &Tally) {
+        if let Self::Stats(stats) = self {
+            stats.counts = tally.counts();
+            let (built_in, custom) = (&core.poller.breakers, &core.store_poller.breakers);
+            stats.breakers = Operation::ALL.map(|one| built_in.of(one).state().max(custom.of(one).state()));
+        }
+    }
+}
+
+/// Answers a [checked](View::check) view. Views of delayed messages include the handoff and the custom store.
 pub(crate) async fn query(
-    core: &Rc<Core>,
+    from: Viewpoint<'_>,
     view: &View,
     position: Option<&[f64]>,
     extent: Extent,
 ) -> Result<QueryResult> {
-    match query_delayed(core, view, position).await? {
-        Some(result) => Ok(result),
-        None => query_database(core, view, position, extent).await,
+    match view {
+        View::ListPending(query) => query_pending(from, query, position, extent).await,
+        View::CountPending(query) => {
+            let is_whole = query.filter.key.is_none() && query.filter.message_id.is_none() && query.state.is_none();
+            if is_whole
+                && from.core.host.delayed_store.is_none()
+                && let QueryResult::CountIfKnown(Some(known)) = query_database(from, view, None, extent).await?
+            {
+                return Ok(QueryResult::Count(known));
+            }
+            match query_pending(from, query, None, Extent::All).await? {
+                QueryResult::Pending(page) => Ok(QueryResult::Count(count(page.rows.len()))),
+                _ => Err(unexpected()),
+            }
+        }
+        _ => match query_delayed(from, view, position).await? {
+            Some(result) => Ok(result),
+            None => query_database(from, view, position, extent).await,
+        },
     }
 }
 
-/// Answers in one read-only storage transaction. If it meets a corrupt record, repairs that and tries again.
-/// Messages whose repair has to wait are left out.
+/// Answers in one read-only storage transaction, and adds what the locks show.
 pub(crate) async fn query_database(
+    Viewpoint { core, preview }: Viewpoint<'_>,
+    view: &View,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Result<QueryResult> {
+    let mut result = match preview {
+        None => query_committed(core, view, position, extent).await?,
+        Some(preview) => {
+            Box::pin(preview.read(async |mut replay| {
+                replay.run().await?;
+                answer(&mut replay.driver, view, position, extent).await
+            }))
+            .await?
+        }
+    };
+    match &mut result {
+        QueryResult::Groups(page) => fill_held_by(core, &mut page.rows).await,
+        QueryResult::Inspected(found) => fill_group_locks(core, &core.locks.held_in_origin().await, found),
+        QueryResult::Pending(Page { rows, .. }) | QueryResult::PendingChanges(PendingChanges { rows, .. }) => {
+            waits::confirm_running(core, rows).await;
+        }
+        _ => {}
+    }
+    Ok(result)
+}
+
+/// If it meets a corrupt record, repairs that and tries again. Messages whose repair has to wait are left out.
+async fn query_committed(
     core: &Rc<Core>,
     view: &View,
     position: Option<&[f64]>,
@@ -182,18 +277,6 @@ async fn query_once(
     extent: Extent,
     omits_unreadable: bool,
 ) -> Result<QueryResult> {
-    if let View::Select(_, filter) | View::SelectFailed(filter, _) | View::Count(_, filter) | View::Archive(filter) =
-        view
-    {
-        filter.check()?;
-    }
-    if let View::Delayed(filter, _) = view {
-        filter.check()?;
-        check_instant("before", filter.before, core.host.clock.now())?;
-    }
-    if let View::Conversations(filter) = view {
-        check_instant("createdBefore", filter.created_before, core.host.clock.now())?;
-    }
     let scope: &[StoreName] = match view {
         View::Archive(_) => &[StoreName::Meta, StoreName::Archive, StoreName::Bodies],
         View::Delayed(..) => {
@@ -220,16 +303,7 @@ async fn query_once(
             result => result,
         }
     });
-    let mut result = result.await?;
-    match &mut result {
-        QueryResult::Groups(page) => fill_held_by(core, &mut page.rows).await,
-        QueryResult::Inspected(found) => fill_group_locks(core, &core.locks.held_in_origin().await, found),
-        QueryResult::Pending(Page { rows, .. }) | QueryResult::PendingChanges(PendingChanges { rows, .. }) => {
-            waits::confirm_running(core, rows).await;
-        }
-        _ => {}
-    }
-    Ok(result)
+    Ok(result.await?)
 }
 
 async fn answer(
@@ -290,7 +364,7 @@ fn look(work: &mut Work<'_>, view: &View, position: Option<&[f64]>, extent: Exte
         View::Inspect(handles) => inspect(work, handles).map(QueryResult::Inspected),
         View::GroupStates(groups) => group_states(work, groups).map(QueryResult::GroupStates),
         View::Transmittable(routes) => is_transmittable(work, routes).map(QueryResult::Transmittable),
-        View::CountPending(queue) => count_pending(work, queue).map(QueryResult::CountIfKnown),
+        View::CountPending(query) => count_pending(work, &query.queue).map(QueryResult::CountIfKnown),
         View::CountDelayed => work.numbers().map(|numbers| QueryResult::Count(numbers.delayed)),
         View::Stats => gauges(work).map(|gauges| QueryResult::Stats(BrokerStats { gauges, ..BrokerStats::default() })),
         _ => queues(work).map(QueryResult::Queues),

@@ -19,15 +19,16 @@ impl Transaction {
     ///
     /// # Errors
     /// `TransactionClosed` if another reader committed first; the error of a verb that is no longer possible, with
-    /// `details.at` = "commit"; storage errors. Nothing was committed then, unless the error says that the outcome is
-    /// unknown.
+    /// `details.at` = "commit"; `Conflict` if retained rows that it has read have changed; storage errors. Nothing was
+    /// committed then, unless the error says that the outcome is unknown.
     pub async fn commit(&self) -> Result<()> {
         let state = self.borrow_state().await?;
-        let verbs = self.step.applied_to(self.with_failures(&state.done));
-        if let Err(error) = check_failures(&verbs) {
+        let calls = self.with_failures(&state.done);
+        if let Err(error) = check_failures(&self.step.applied_to(calls.clone())) {
             self.return_state(state);
             return Err(error);
         }
+        let verbs = self.step.applied_to(state.with_checks(calls));
         self.phase.set(Phase::Committing);
         let outcome = if verbs.is_empty() {
             Ok(())

@@ -6,13 +6,14 @@
 //! plus the transaction's own changes. The exceptions are the first receive from a queue and each from a lane: they
 //! store the attempt's mark, in a read-write one with relaxed durability or, for a `successor`, in the previous commit.
 //! The commit runs all verbs again in one read-write storage transaction, which rechecks every precondition. A group is
-//! held from the first call that needs it until the transaction ends.
+//! held from the first call that needs it until the transaction ends. A call that fails leaves no change and no lock.
 //!
 //! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
 
 mod batches;
 mod cancellation;
 mod circumstances;
+mod dry_run;
 mod ending;
 #[cfg(target_arch = "wasm32")]
 mod holding;
@@ -43,14 +44,12 @@ use crate::runtime::attempts::{Attempts, lock_next_ready};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, with_groups};
 use crate::runtime::core::Core;
-use crate::runtime::driver::{Driver, SCOPE as VIEWED};
 use crate::runtime::wait_for::wait_for;
-use crate::store::{Mode, StoreName, transact};
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::receive::note_received;
-use crate::verbs::{Answer, Results, StateRead, Verb};
-use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
+use crate::verbs::{Answer, Results, RetainedRead, StateRead, Verb};
+use crate::work::ChangeSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -76,7 +75,7 @@ type OnLost = Box<dyn FnOnce(&Error)>;
 pub struct Transaction {
     pub(crate) core: Rc<Core>,
     lock_timeout: f64,
-    tally: Rc<Tally>,
+    pub(crate) tally: Rc<Tally>,
     number: u64,
     phase: Cell<Phase>,
     /// Taken by the running call. Later calls queue in `waiting`.
@@ -113,6 +112,23 @@ struct State {
     changes: ChangeSet,
     done: Vec<Rc<Verb>>,
     states_read: Vec<StateRead>,
+    /// Each with the number of verbs that it has seen.
+    retained_read: Vec<(usize, RetainedRead)>,
+}
+
+impl State {
+    /// Puts the check of each read of retained rows at its place among `verbs`, which stand for `done`.
+    fn with_checks(&self, mut verbs: Vec<Rc<Verb>>) -> Vec<Rc<Verb>> {
+        // A transaction that has only read commits nothing.
+        if !verbs.is_empty() {
+            for (place, read) in self.retained_read.iter().rev() {
+                if let Some(check) = read.for_commit(&self.changes.ended) {
+                    verbs.insert(verbs.len().min(*place), Rc::new(Verb::CheckRetained(check)));
+                }
+            }
+        }
+        verbs
+    }
 }
 
 impl fmt::Debug for Transaction {
@@ -280,6 +296,9 @@ impl Transaction {
             }
             None => attempt().await,
         };
+        if outcome.is_err() {
+            self.core.locks.undo_claims(self.number, call);
+        }
         drop(locking);
         match &outcome {
             Ok(Answer::Received(_, consumes)) if consumes.is_empty() => {}
@@ -311,69 +330,6 @@ impl Transaction {
             self.core.locks.release(self.number);
         }
         is_open
-    }
-
-    async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet) -> VerbResult<Answer> {
-        let is_receive = matches!(**verb, Verb::Receive(..));
-        let mut marks = self.attempts.may_begin(&self.core, verb) || (is_receive && self.attempts.has_lanes());
-        let mut has_room = true;
-        loop {
-            let outcome = self.dry_run(verb, call, changes, marks).await;
-            match &outcome {
-                Ok(Answer::Received(_, found)) if !marks && has_room && found.iter().any(|rows| rows.is_lane) => {
-                    marks = true
-                }
-                // If the reserve has no room for the attempt's mark, receive without it, since receiving frees space.
-                Err(Interrupt::Failed(error)) if marks && error.code() == ErrorCode::QuotaExceeded => {
-                    has_room = self.core.make_room_for_mark().await;
-                    marks = has_room;
-                }
-                _ => return outcome,
-            }
-        }
-    }
-
-    /// One dry run of a verb. With `marks`, also stores the mark of an attempt on the rows that it receives.
-    async fn dry_run(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, marks: bool) -> VerbResult<Answer> {
-        // What was read for an earlier call may have changed since.
-        changes.forget_unchanged();
-        let mode = if marks { self.mode_of_mark(verb) } else { Mode::ReadOnly };
-        let mut begun = None;
-        let is_of_delayed = matches!(**verb, Verb::Cancel(_) | Verb::Reschedule(_) | Verb::Custom(_));
-        let purpose = Purpose::DryRun(self.number);
-        let scope: &[StoreName] = if is_of_delayed { &StoreName::ALL } else { &VIEWED };
-        let attempt = transact(&*self.core.host.store, scope, mode, async |tx| {
-            self.core.check_database(tx).await?;
-            let mut reads = ReadSet::default();
-            if let Some(queue) = verb.unfiltered_queue(&self.core) {
-                reads.want_queue(queue);
-                if let Some(entry) = self.core.heads.predict(queue) {
-                    reads.want_stored(entry.side.conversation);
-                }
-            }
-            let mut driver = Driver { call, ..Driver::new(&self.core, tx, &mut reads, changes) };
-            let answer = match driver.run(purpose, |work| verb.run(work)).await {
-                Err(Interrupt::StaleCatalog) => {
-                    driver.read_definitions().await?;
-                    driver.run(purpose, |work| verb.run(work)).await
-                }
-                outcome => outcome,
-            }?;
-            if let Answer::Received(_, consumes) = &answer
-                && marks
-            {
-                begun = self.attempts.begin(&driver, consumes).await?;
-            }
-            Ok::<_, Interrupt>(answer)
-        });
-        let answer = attempt.await?;
-        if let Some(begun) = begun {
-            self.attempts.begun(&self.core, begun)?;
-        }
-        if !self.is_open() {
-            self.attempts.withdraw(&self.core, Attempt::Withdrawn);
-        }
-        Ok(answer)
     }
 
     /// Waits for the state, so that calls run one at a time in the order in which they were made.

@@ -6,9 +6,10 @@ use std::rc::Rc;
 use super::stages::{self, Removed};
 use super::{State, Transaction};
 use crate::base::Result;
+use crate::runtime::call::with_groups;
 use crate::runtime::driver::Driver;
 use crate::store::{Mode, Overlay, StoreName, transact};
-use crate::verbs::Verb;
+use crate::verbs::{RetainedRead, Verb};
 use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
 
 /// A transaction's turn for previews. Its other calls wait until this is dropped.
@@ -37,15 +38,38 @@ impl Transaction {
 impl Preview<'_> {
     /// As a view does, it repairs a corrupt record and tries again, and leaves out rows whose repair has to wait.
     pub(crate) async fn read<T>(&self, reader: impl AsyncFn(Replay<'_>) -> VerbResult<T>) -> Result<T> {
+        let Transaction { core, lock_timeout, number, .. } = self.transaction;
+        let locking = core.locking();
+        let mut omits_unreadable = false;
+        loop {
+            let attempt = async || self.attempt(locking.call, omits_unreadable, &reader).await;
+            let outcome = with_groups(core, *lock_timeout, locking.call, Vec::new(), attempt).await;
+            if outcome.is_err() {
+                core.locks.undo_claims(*number, locking.call);
+            }
+            core.ensure_heartbeat();
+            match outcome {
+                Err(error) if error.is_corrupt() && !omits_unreadable => omits_unreadable = true,
+                outcome => return self.transaction.check_open().and(outcome),
+            }
+        }
+    }
+
+    async fn attempt<T>(
+        &self,
+        call: u64,
+        omits_unreadable: bool,
+        reader: &impl AsyncFn(Replay<'_>) -> VerbResult<T>,
+    ) -> VerbResult<T> {
         let core = &self.transaction.core;
-        let (mut repaired, mut omits_unreadable, mut is_stale) = (None, false, false);
         let store = Overlay(&*core.host.store);
+        let mut is_stale = false;
         loop {
             self.transaction.check_open()?;
             let result = transact(&store, &StoreName::ALL, Mode::ReadOnly, async |tx| {
                 core.check_database(tx).await?;
                 let (mut reads, mut changes) = (ReadSet::default(), Box::<ChangeSet>::default());
-                let mut driver = Driver { omits_unreadable, ..Driver::new(core, tx, &mut reads, &mut changes) };
+                let mut driver = Driver { call, omits_unreadable, ..Driver::new(core, tx, &mut reads, &mut changes) };
                 if is_stale {
                     driver.read_definitions().await?;
                 }
@@ -53,22 +77,26 @@ impl Preview<'_> {
             });
             match result.await {
                 Err(Interrupt::StaleCatalog) if !is_stale => is_stale = true,
-                Err(Interrupt::Failed(error)) if core.repair(&error, &mut repaired).await? => {}
-                Err(Interrupt::Failed(error)) if error.is_corrupt() && !omits_unreadable => omits_unreadable = true,
-                result => return self.transaction.check_open().and_then(|()| Ok(result?)),
+                result => return result,
             }
         }
     }
 
-    /// Keeps a `cancel` for the commit. Later receives pass over the lanes that it changes, whose stored rows are outdated.
-    pub(crate) fn keep(&mut self, cancel: Verb, mut removed: Removed) {
-        let cancel = Rc::new(cancel);
-        self.verbs.push(Rc::clone(&cancel));
-        if let Some(state) = &mut self.state {
-            state.done.push(cancel);
-            state.changes.ended.append(&mut removed.lanes);
-            // A later `enqueue` must find the dedupe keys of the cancelled messages free.
-            state.changes.seen = removed.seen;
+    /// Keeps the verbs that a `cancel` has added for the commit. Later receives pass over the lanes that they change,
+    /// whose stored rows are outdated.
+    pub(crate) fn keep(mut self, mut removed: Removed) {
+        let Some(state) = self.state.as_mut().filter(|state| state.done.len() < self.verbs.len()) else { return };
+        state.done.extend(self.verbs.drain(state.done.len()..));
+        state.changes.ended.append(&mut removed.lanes);
+        // A later `enqueue` must find the dedupe keys of the cancelled messages free.
+        *state.changes.seen.settle() = removed.seen;
+    }
+
+    /// Has the commit check a read of retained rows.
+    pub(crate) fn check_at_commit(&mut self, read: RetainedRead) {
+        let place = self.verbs.len();
+        if let Some(State { retained_read, .. }) = &mut self.state {
+            retained_read.insert(retained_read.partition_point(|(other, _)| *other <= place), (place, read));
         }
     }
 }
@@ -83,6 +111,11 @@ impl Drop for Preview<'_> {
 }
 
 impl Replay<'_> {
+    /// Locks a group for the transaction.
+    pub(crate) async fn lock(&mut self, group: &Rc<str>) -> VerbResult<()> {
+        self.driver.run(Purpose::DryRun(self.transaction), |work| work.lock(group)).await
+    }
+
     /// Runs the verbs, so that the driver reads what they leave.
     pub(crate) async fn run(&mut self) -> VerbResult<Removed> {
         let Self { driver, verbs, transaction } = self;

@@ -221,3 +221,19 @@ async fn a_message_in_the_store_can_neither_wait_nor_be_waited_for(shop: &Shop) 
     assert_eq!(states(&tab, &all()).await, ["a ready", "b ready", "c delayed"]);
     tab.close().await;
 }
+
+#[apply(mount)]
+async fn a_transaction_lists_its_own_delayed_messages_and_not_those_that_it_has_cancelled(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    enqueue(shop, &tab, "a1", delayed("a", 1.0)).await;
+    enqueue(shop, &tab, "b1", delayed("b", 2.0)).await;
+    let transaction = tab.begin().expect("it is open");
+    assert_eq!(transaction.cancel_pending("kitchen", &key("a"), None).await.expect("the store works"), 1);
+    transaction.enqueue("kitchen", vec![shop.message("DEFAULT", "c1")], delayed("c", 3.0)).await.expect("it is open");
+
+    let page = transaction.pending("kitchen", None, Extent::All).await.expect("the store works");
+    assert_eq!(Vec::from_iter(page.rows.iter().filter_map(|message| message.body.text())), ["b1", "c1"]);
+    assert_eq!(states(&tab, &all()).await, ["a1 delayed", "b1 delayed"]);
+    tab.close().await;
+}

@@ -12,8 +12,8 @@ use pocket_broker::engine::{
 
 use super::super::support::chance::{Chance, rounds};
 use super::super::support::shop::{
-    Shop, archived, begin, cleanup, dialog_of, keyed, named, receive, refused, send, show_all, show_body, show_message,
-    top_of, with_error,
+    Dialog, Shop, archived, begin, cleanup, dialog_of, keyed, named, receive, refused, send, show_all, show_body,
+    show_message, top_of, with_error,
 };
 
 fn of(handle: &Rc<str>) -> RowFilter {
@@ -286,4 +286,88 @@ async fn it_reads_nothing_of_other_conversations(shop: &Shop) {
         shop.order("tea").await;
     }
     assert_eq!([cost(of(&dialog.initiator)).await, cost(of_group(&dialog.initiator)).await], alone);
+}
+
+/// The counter has sent an order, and has yet to receive the reply.
+async fn confirmed(shop: &Shop) -> Dialog {
+    shop.retain("counter", true).await;
+    let dialog = shop.order("soup").await;
+    shop.send(&dialog.target, "Confirm", "ok").await;
+    dialog
+}
+
+#[apply(mount)]
+async fn it_keeps_other_readers_from_the_group(shop: &Shop) {
+    let dialog = confirmed(shop).await;
+    let (transaction, other_tab) = (begin(shop), shop.another_tab().await);
+    assert_eq!(shown(&transaction, of(&dialog.initiator)).await, ["3 Order 0 soup"]);
+    assert_eq!(shop.receive("counter").await, [""; 0]);
+    assert!(other_tab.receive("counter", top_of(1), None).await.expect("it is on").is_empty());
+    transaction.rollback();
+    assert_eq!(shop.receive("counter").await, ["0 Confirm 0 ok"]);
+    other_tab.close().await;
+}
+
+#[apply(mount)]
+async fn the_commit_is_refused_if_a_reader_has_passed_the_lock(shop: &Shop) {
+    let other_tab = shop.tab_without_locks().await;
+    for (filter, is_timer) in [(of as fn(&Rc<str>) -> RowFilter, false), (of_group, false), (of, true)] {
+        let dialog = confirmed(shop).await;
+        if is_timer {
+            shop.receive_from("counter", &dialog.initiator).await;
+            shop.timer_of(&dialog.initiator, 1.0, "").await;
+            shop.pass(1.0).await;
+        }
+        let transaction = begin(shop);
+        shown(&transaction, filter(&dialog.initiator)).await;
+        assert_eq!(other_tab.receive("counter", top_of(1), None).await.expect("it is on").len(), 1);
+        send(shop, &transaction, &dialog.initiator, "Note", "undo").await.expect("it may be sent");
+        refused(transaction.commit().await, ErrorCode::Conflict);
+    }
+    other_tab.close().await;
+}
+
+#[apply(mount)]
+async fn the_send_of_another_refuses_only_a_commit_that_ends_the_conversation(shop: &Shop) {
+    for ends in [false, true] {
+        let dialog = confirmed(shop).await;
+        let transaction = begin(shop);
+        send(shop, &transaction, &dialog.initiator, "Note", "before").await.expect("it may be sent");
+        shown(&transaction, of_group(&dialog.initiator)).await;
+        shop.send(&dialog.initiator, "Order", "tea").await;
+        if ends {
+            transaction.end_conversation(&dialog.initiator, EndOptions::default()).await.expect("it can be ended");
+            refused(transaction.commit().await, ErrorCode::Conflict);
+        } else {
+            transaction.commit().await.expect("the send counts as later");
+        }
+    }
+}
+
+#[apply(mount)]
+async fn an_arrival_and_the_transactions_own_calls_refuse_no_commit(shop: &Shop) {
+    let dialog = confirmed(shop).await;
+    let transaction = begin(shop);
+    shown(&transaction, of(&dialog.initiator)).await;
+    receive(&transaction, "counter").await;
+    shown(&transaction, of_group(&dialog.initiator)).await;
+    shop.send(&dialog.target, "Note", "late").await;
+    send(shop, &transaction, &dialog.initiator, "Note", "undo").await.expect("it may be sent");
+    transaction.end_conversation(&dialog.initiator, EndOptions::default()).await.expect("it can be ended");
+    transaction.commit().await.expect("it has seen every retained row");
+    assert_eq!(shop.dropped().len(), 1, "the unread message is reported");
+}
+
+#[apply(mount)]
+async fn select_takes_no_lock_but_no_end_deletes_a_retained_row_that_it_has_missed(shop: &Shop) {
+    let dialog = confirmed(shop).await;
+    let (goes_on, ends) = (begin(shop), begin(shop));
+    for transaction in [&goes_on, &ends] {
+        selected(transaction, "counter", &of(&dialog.initiator)).await;
+    }
+    assert_eq!(shop.receive("counter").await, ["0 Confirm 0 ok"]);
+    send(shop, &goes_on, &dialog.initiator, "Note", "more").await.expect("it may be sent");
+    ends.end_conversation(&dialog.initiator, EndOptions::default()).await.expect("it can be ended");
+    refused(ends.commit().await, ErrorCode::Conflict);
+    goes_on.commit().await.expect("it deletes nothing");
 }

@@ -1,12 +1,14 @@
 //! Transactions: commit, rollback, locks, and what may change in between.
 
 use futures_util::future::{join, join3};
-use pocket_broker::engine::error::{Error, ErrorCode};
+use pocket_broker::engine::error::{Error, ErrorCode, Result};
 use pocket_broker::engine::store::{Fault, Operation};
-use pocket_broker::engine::{EndOptions, EndResult, ReceiveOptions};
+use pocket_broker::engine::{
+    Delay, EndOptions, EndResult, EnqueueOptions, Extent, PendingFilter, PendingMessage, ReceiveOptions,
+};
 
 use super::super::support::shop::{
-    Dialog, Shop, begin, cleanup, dialog_of, receive, refused, send, show_all, to_kitchen, top_of,
+    Dialog, Shop, begin, cleanup, dialog_of, keyed, receive, refused, send, show_all, show_body, to_kitchen, top_of,
 };
 use super::super::support::{detail, poll_once};
 
@@ -215,4 +217,85 @@ async fn a_commit_that_storage_refuses_frees_the_groups(shop: &Shop) {
     assert!(poll_once(shop.broker.begin().expect("the broker is open").commit()).await.is_ready());
     assert_eq!((shop.rows("counter").await, shop.rows("kitchen").await), (vec![], vec!["1 Order 0 m1".to_owned()]));
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
+}
+
+/// Lets the storage transaction of a call fail after its verb has run, and repeats the call.
+async fn repeated<T: std::fmt::Debug>(shop: &Shop, call: impl AsyncFn() -> Result<T>) -> T {
+    shop.faults.plan(Operation::Commit, 1, Fault::Abort(Error::new(ErrorCode::StorageLost, "Injected.")));
+    refused(call().await, ErrorCode::StorageLost);
+    call().await.expect("the storage works again")
+}
+
+#[apply(mount)]
+async fn a_call_that_has_failed_in_storage_leaves_no_trace(shop: &Shop) {
+    let dialog = shop.order("soup").await;
+    let transaction = begin(shop);
+    receive(&transaction, "kitchen").await;
+    let once = EnqueueOptions { dedupe_id: Some("once".into()), ..EnqueueOptions::default() };
+    let enqueue = async || transaction.enqueue("house", vec![shop.message("DEFAULT", "job")], once.clone()).await;
+    let ids = repeated(shop, enqueue).await;
+    repeated(shop, async || transaction.end_conversation(&dialog.target, EndOptions::default()).await).await;
+    transaction.commit().await.expect("nothing has interfered");
+
+    assert_eq!(*shop.messages("house", Default::default()).await[0].message_id, ids[0].to_string());
+    assert_eq!(shop.state(&dialog.target).await, "");
+}
+
+#[apply(mount)]
+async fn a_call_that_has_failed_in_storage_keeps_no_group(shop: &Shop) {
+    // A lease has commits of its own, which fail no call.
+    const COMMITS: u32 = 3;
+    shop.order("soup").await;
+    let mut has_failed = false;
+    for nth in 1..=COMMITS {
+        let transaction = begin(shop);
+        shop.faults.plan(Operation::Commit, nth, Fault::Abort(Error::new(ErrorCode::StorageLost, "Injected.")));
+        let first = transaction.get_conversation_group("kitchen", None).await;
+        shop.faults.clear();
+        if first.is_err() {
+            has_failed = true;
+            assert!(transaction.get_conversation_group("kitchen", None).await.expect("it is on").is_some());
+        }
+        transaction.commit().await.expect("it has only read");
+    }
+    assert!(has_failed);
+}
+
+fn bodies(messages: &[PendingMessage]) -> Vec<String> {
+    messages.iter().map(|message| show_body(&message.body)).collect()
+}
+
+#[apply(mount)]
+async fn pending_sees_what_the_transaction_has_received_enqueued_and_cancelled(shop: &Shop) {
+    for key in ["received", "cancelled", "left"] {
+        shop.enqueue_key("kitchen", key, key).await;
+    }
+    let transaction = begin(shop);
+    transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
+    let filter = PendingFilter { key: Some("cancelled".into()), message_id: None };
+    transaction.cancel_pending("kitchen", &filter, None).await.expect("it is there");
+    transaction.enqueue("kitchen", vec![shop.message("DEFAULT", "new")], keyed("new")).await.expect("there is room");
+
+    let own = transaction.pending("kitchen", None, Extent::All).await.expect("it is open");
+    assert_eq!(bodies(&own.rows), ["left", "new"]);
+    let committed = shop.broker.pending("kitchen", &PendingFilter::default(), None, None, Extent::All).await;
+    assert_eq!(bodies(&committed.expect("it is open").rows), ["received", "cancelled", "left"]);
+}
+
+#[apply(mount)]
+async fn the_pages_of_a_view_have_each_row_of_the_transaction_once_while_time_passes(shop: &Shop) {
+    const MESSAGES: usize = 300;
+    let transaction = begin(shop);
+    let messages = (0..MESSAGES).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
+    let later = EnqueueOptions { delay: Some(Delay::After(60_000.0)), ..EnqueueOptions::default() };
+    transaction.enqueue("kitchen", messages, later).await.expect("there is room");
+
+    let mut page = transaction.pending("kitchen", None, Extent::Page).await.expect("it is open");
+    let mut seen = bodies(&page.rows);
+    while page.next.is_some() && seen.len() <= MESSAGES {
+        shop.clock().advance(1.0);
+        page = transaction.pending("kitchen", page.next.as_deref(), Extent::Page).await.expect("it is open");
+        seen.append(&mut bodies(&page.rows));
+    }
+    assert_eq!(seen, Vec::from_iter((0..MESSAGES).map(|number| number.to_string())));
 }

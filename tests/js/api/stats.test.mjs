@@ -65,7 +65,7 @@ inPage("groups() of a broker and of a transaction, walked, taken at once, the fi
     const [message] = await tx.receive("kitchen");
     const walked = [];
     for await (const group of tx.groups({ service: "Kitchen" })) walked.push([group.conversationGroupId === message.conversationGroupId, group.ready, group.heldBy]);
-    h.equal(walked, [[true, 2, "this"], [false, 1, null]]);
+    h.equal(walked, [[true, 1, "this"], [false, 1, null]]);
   });
   await h.rejects(broker.groups({ services: "Kitchen" }).toArray(), { code: "InvalidArgument" });
 });

@@ -79,7 +79,7 @@ inPage("l02, l14: in a transaction a delay counts from the commit, cancel may co
   }).catch((error) => h.equal(error, thrown));
   const id = await broker.transaction(async (tx) => {
     const given = await tx.enqueue("kitchen", 2, { delay: 1_000 });
-    h.equal(await tx.delayed.count(), 0, "not before the commit");
+    h.equal([await tx.delayed.count(), await broker.delayed.count()], [1, 0], "others see it after the commit");
     h.state.now += 500;
     return given;
   });
