@@ -6,6 +6,8 @@ import { abortSignal, describe, options } from "../util/check.js";
 import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, fromRaw, invalid, isBrokerError, reading } from "../util/errors.js";
+import { throwIfFailed } from "../util/failed-response.js";
+import { errorKind, isOffline } from "../util/retry-later.js";
 import { Refusals } from "./refusals.js";
 import { Line } from "./line.js";
 import { ProgressThrottle, readProgress, type Received } from "./progress.js";
@@ -160,11 +162,12 @@ export class UnitOfWork {
     this.#controller.abort(reason);
   }
 
-  /** Rolls back because the work has failed. What it received counts as failed once. After an abort it only waits until the groups are free. */
+  /** Rolls back because the work has failed. What it received counts as failed once, unless it only has to wait. After an abort it only waits until the groups are free. */
   async fail(reason: unknown): Promise<void> {
     this.abandon(reason);
     try {
-      await this.#raw.fail(isBrokerError(reason) ? reason.code : undefined);
+      if (errorKind(reason) === "later" || isOffline()) await this.#raw.withdraw();
+      else await this.#raw.fail(isBrokerError(reason) ? reason.code : undefined);
     } catch {
       // It was over already.
     }
@@ -223,6 +226,7 @@ export async function transact<T>(core: Core, open: Set<UnitOfWork>, work: (tx: 
     signal?.addEventListener("abort", abort, { once: true });
     begun?.(unit);
     const value = await Promise.race([unit.stopped, work(unit.facade)]);
+    throwIfFailed(value);
     await unit.commit();
     return value;
   } catch (reason) {

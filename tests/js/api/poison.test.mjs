@@ -22,6 +22,20 @@ inPage("d04: an abort, a closed broker and a lock are nobody's poison", async (h
   h.equal((await broker.receive("kitchen", { top: Infinity })).length, 1);
 });
 
+inPage("RetryLater, and any failure while the browser is offline, are nobody's poison", async (h, pb) => {
+  const broker = await h.openShop();
+  await h.order(broker, 1);
+  const rollbacksAfter = async (error) => {
+    const work = (tx) => tx.receive("kitchen").then(() => Promise.reject(error));
+    h.equal(await broker.transaction(work).catch((reason) => reason === error), true);
+    return (await broker.queues()).find(({ name }) => name === "kitchen").consecutiveRollbacks;
+  };
+  for (let count = 0; count < 6; count += 1) h.equal(await rollbacksAfter(new pb.RetryLater()), 0);
+  Object.defineProperty(navigator, "onLine", { value: false, configurable: true });
+  const offline = await rollbacksAfter(new TypeError("Failed to fetch")).finally(() => delete navigator.onLine);
+  h.equal([offline, await rollbacksAfter(new TypeError("Failed to fetch"))], [0, 1]);
+});
+
 // b97.
 withPages("d04: the count goes over pages and reloads, and every page hears of the end once", 2, async ([left, right]) => {
   const name = `poison-${crypto.randomUUID()}`;

@@ -286,7 +286,52 @@ inPage("a clock that can't sleep is not waited by: the wait is over in real time
   h.match(error.message, /clock\.sleep/);
 });
 
-inPage("views inside a transaction read what is committed, and never lock", async (h) => {
+inPage("work that resolves with a Response that is not ok is rolled back", async (h) => {
+  const broker = await h.openShop();
+  await h.order(broker, 1);
+  const answered = (status, call) => broker.transaction((tx) => call(tx).then(() => new Response(null, { status })));
+  for (const call of [(tx) => tx.receive("kitchen"), (tx) => tx.enqueue("counter", 1)]) {
+    h.match(await answered(500, call).catch((error) => error.message), /500/);
+  }
+  h.equal([await broker.count("kitchen"), await broker.count("counter")], [1, 0]);
+  h.equal([(await answered(200, (tx) => tx.receive("kitchen"))).status, await broker.count("kitchen")], [200, 0]);
+});
+
+inPage("every view of a transaction shows what its commit leaves", async (h, pb) => {
+  const broker = await h.open({ definitions: h.shop({ kitchen: { retention: true }, queues: { jobs: { keepOutcomes: 60_000 } } }) });
+  await broker.enqueue("jobs", "failed");
+  await broker.drain("jobs", () => { throw new pb.UnrecoverableError("on purpose"); });
+  await broker.enqueue("jobs", "done");
+  const ended = await h.order(broker, 1);
+  const length = async (rows) => (await rows.toArray()).length;
+  const views = {
+    pending: async (on) => (await on.pending("jobs").toArray()).map(({ body }) => body),
+    pendingCount: (on) => on.pending("counter").count(),
+    outcomes: async (on) => (await on.outcomes("jobs").toArray()).map(({ state }) => state),
+    queues: (on) => on.queues(),
+    stats: async (on) => (await on.stats()).transmissionQueued,
+    info: async (on) => (await on.conversation(ended).info()).state,
+    delayed: (on) => length(on.delayed.select()),
+    delayedCount: (on) => on.delayed.count(),
+    next: (on) => on.delayed.next(),
+    ...Object.fromEntries(["conversations", "groups", "transmissionQueue", "archive", "failed"].map((view) => [view, (on) => length(on[view]())])),
+  };
+  const look = async (on) => Object.fromEntries(await Promise.all(Object.entries(views).map(async ([name, view]) => [name, await view(on)])));
+  const before = await look(broker);
+  const inside = await broker.transaction(async (tx) => {
+    await tx.receive("jobs");
+    await tx.cancel("jobs", { state: "failed" });
+    await tx.endConversation((await tx.receive("kitchen"))[0], { archive: true });
+    await tx.enqueue("jobs", "later", { deliverAt: Date.now() + 60_000 });
+    for (const body of [1, 2, 3]) await (await h.dialog(tx, { to: "Bank" })).send("Order", body);
+    void tx.enqueue("jobs", "not awaited");
+    return look(tx);
+  });
+  h.equal(inside, await look(broker));
+  h.equal(Object.keys(views).filter((name) => JSON.stringify(before[name]) === JSON.stringify(inside[name])), [], "these prove nothing");
+});
+
+inPage("views inside a transaction never lock", async (h) => {
   const broker = await h.openShop({ kitchen: { retention: true } });
   const counter = await h.order(broker, 3);
   await broker.transaction(async (tx) => {
