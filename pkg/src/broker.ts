@@ -8,7 +8,6 @@ import { closedError, openRaw, rethrowOf, type Core } from "./client/core.js";
 import { DelayedCalls } from "./client/delayed.js";
 import { deliver } from "./features/deliver.js";
 import { normalise, queueOptions, remember, serviceChange } from "./client/definitions.js";
-import { OwnContracts } from "./client/own-contracts.js";
 import { logWarning, warnOfLimits } from "./client/warnings.js";
 import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading, safely } from "./util/errors.js";
@@ -101,10 +100,9 @@ export class PocketBroker extends Target implements Broker {
       hints: new Hints(this, {
         changed: (queue, subjects) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue], subjects: subjects ?? null, failures: subjects === undefined }); },
         progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
-        cancelled: () => queueMicrotask(() => { if (core.closed === undefined) raw.checkReceived(); }),
         staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
       }),
-      unstored: new Map(), asking: new Set(), relays: new Set(), contracts: new OwnContracts(),
+      unstored: new Map(), asking: new Set(), relays: new Set(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
@@ -178,7 +176,6 @@ export class PocketBroker extends Target implements Broker {
   async alterService(name: string, change: ServiceChange): Promise<void> {
     const [service, changes] = reading(() => [text(name, "name"), serviceChange(change, "change")] as const);
     await this.#inTurn((raw) => raw.alterService(service, changes));
-    this.#core.contracts.accept(service, changes.addContracts);
     this.#routes.servicesChanged();
   }
 

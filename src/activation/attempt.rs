@@ -81,6 +81,12 @@ impl Activation {
                 retries.split(&call.rows);
                 Ending::Continued
             }
+            Verdict::Skipped(unknown) => {
+                let until = conclusion.evidence.assessment.retry_by.unwrap_or(f64::INFINITY);
+                self.skipper.skip(&call.tx, &self.settings.queue, &call.rows, unknown, until).await;
+                conclusion.stored = Stored::Skip;
+                Ending::Deferred
+            }
             Verdict::Unseen(_) => {
                 call.tx.put_back();
                 Ending::Deferred

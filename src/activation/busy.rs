@@ -3,23 +3,30 @@
 use std::rc::Rc;
 
 use crate::base::Result;
-use crate::model::ReadyEntry;
+use crate::model::{ReadyEntry, ready_index};
 use crate::rules::membership;
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
-use crate::store::{Mode, StoreName, Tx};
+use crate::runtime::skipper::Skipper;
+use crate::store::{Key, Mode, StoreName, Tx};
 use crate::work::{ChangeSet, Interrupt, ReadSet, VerbResult, Work, pass_over};
 
 /// Whether a transaction has messages of the queue, or with `or_ready` could get some.
 ///
 /// A received message stays in the ready index until its commit. So with `or_ready` one read decides, and no handler can
-/// slip through between two attempts.
-pub(crate) async fn is_busy(core: &Rc<Core>, queue: &str, or_ready: bool) -> Result<bool> {
-    let held = if or_ready { Vec::new() } else { core.locks.held_in_origin().await };
+/// slip through between two attempts. What the caller has skipped counts only while another reader has it.
+pub(crate) async fn is_busy(core: &Rc<Core>, queue: &str, skipper: &Skipper, or_ready: bool) -> Result<bool> {
+    let skipped = core.skips.count(skipper.number);
+    let held = if or_ready && skipped == 0 { Vec::new() } else { core.locks.held_in_origin().await };
     let look = |work: &mut Work<'_>| {
         let number = work.look_up(|catalog| catalog.queue(queue))?.number;
         if or_ready {
-            return Ok(!work.get_keys(StoreName::Turns, ReadyEntry::of_queue(number), Some(1))?.is_empty());
+            let keys =
+                work.get_keys(StoreName::Turns, ReadyEntry::of_queue(number), Some(skipped.saturating_add(1)))?;
+            let mut sides = keys.iter().map(|key| ready_index::side_of(&Key::from_value(key)?));
+            if sides.any(|side| side.is_none_or(|side| !core.skips.stops(side, skipper.number))) {
+                return Ok(true);
+            }
         }
         for group in &held {
             if pass_over(is_in_flight(work, group, number), &mut None)? == Some(true) {

@@ -35,6 +35,7 @@ use crate::base::{Error, Value};
 use crate::broker::Broker;
 use crate::model::saga::PlannedStep;
 use crate::model::{Assessment, Failure, Recoverability, Report, Rows, Thrown};
+use crate::runtime::skipper::Unknown;
 use crate::runtime::transaction::Transaction;
 
 /// A broker, and whatever keeps it open.
@@ -114,6 +115,8 @@ pub(crate) enum Verdict {
     Interrupted(Option<Thrown>),
     /// The same, before the application has seen the messages.
     Unseen(Option<Thrown>),
+    /// One of the messages is for another release, and the application has seen none.
+    Skipped(Unknown),
 }
 
 /// The failure of one message. That of a whole call is the first message's.
@@ -158,6 +161,8 @@ pub(crate) struct Request {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stored {
     Nothing,
+    /// Nothing either, but the live views have been told.
+    Skip,
     Failure,
     Commit,
 }

@@ -14,6 +14,7 @@ use super::{Handler, Settings, SharedBroker};
 use crate::base::{Error, ErrorCode, Notifier, Result, doubled};
 use crate::model::{Notification, Thrown};
 use crate::runtime::core::Observer;
+use crate::runtime::skipper::Skipper;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::ReceiveOptions;
 
@@ -32,6 +33,7 @@ pub(crate) struct Activation {
     pub(super) handler: Box<dyn Handler>,
     pub(crate) backoffs: Rc<Backoffs>,
     pub(super) backlog: Backlog,
+    pub(super) skipper: Skipper,
     /// The fraction by which the waits of messages are shortened. Those that failed together are woken by one storage transaction.
     pub(super) jitter: f64,
     pub(super) state: Cell<State>,
@@ -77,6 +79,7 @@ impl Activation {
             let backoffs = Backoffs::new(&broker, Some(Rc::clone(&settings.queue)), random, Box::new(recheck));
             Self {
                 jitter: backoffs.jitter(),
+                skipper: Skipper::new(&broker.core),
                 broker,
                 settings,
                 handler,
@@ -201,7 +204,8 @@ impl Activation {
 
     async fn listen(self: &Rc<Self>) -> Result<()> {
         // For `idle`, it looks again in case the notification of another reader's last commit is lost.
-        let timeout = Some(if self.idlers.borrow().is_empty() { f64::INFINITY } else { RECHECK });
+        let recheck = if self.idlers.borrow().is_empty() { f64::INFINITY } else { RECHECK };
+        let timeout = Some(recheck.min(self.skipper.due_in()));
         let tx = self.begin()?;
         let rows = self.receive(&tx, ReceiveOptions { timeout, ..ReceiveOptions::default() }).await;
         self.start_reader(tx, rows).await?;
@@ -234,7 +238,7 @@ impl Activation {
         let or_ready = self.state.get().phase == Phase::Listening;
         let has_later_calls = self.idlers.borrow().len() > asked;
         let asks_all = self.idlers.borrow().iter().take(asked).any(|idler| !idler.is_here_only);
-        let is_busy = asks_all && is_busy(&self.broker.core, &self.settings.queue, or_ready).await?;
+        let is_busy = asks_all && is_busy(&self.broker.core, &self.settings.queue, &self.skipper, or_ready).await?;
         for (index, idler) in self.idlers.take().into_iter().enumerate() {
             if index < asked && (idler.is_here_only || !is_busy) {
                 _ = idler.answer.send(());

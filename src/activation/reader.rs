@@ -71,6 +71,8 @@ impl Activation {
     pub(super) fn begin(&self) -> Result<Rc<Transaction>> {
         let tx = self.broker.begin()?;
         tx.stay_open_when_full();
+        tx.heed(&self.skipper);
+        tx.heed_cancels();
         if self.settings.policy.recoverability.finally != Finally::Rollback {
             tx.tolerate_unfinished();
         }

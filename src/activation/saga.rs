@@ -15,14 +15,10 @@ use crate::model::saga::{
     result_subject,
 };
 use crate::model::{FailedCall, FailureKind, Finally, Recoverability, Thrown};
+use crate::runtime::skipper::Unknown;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::Verb;
 use crate::verbs::saga::RecordStep;
-
-/// A newer release may be open in another tab, and any tab may get a retry. So a run whose step is unknown is first
-/// offered again this often, at this interval in milliseconds, before its waits grow.
-const OFFERS: u64 = 20;
-const OFFER_INTERVAL: f64 = 500.0;
 
 /// A call of a step's function.
 #[derive(Debug)]
@@ -59,7 +55,7 @@ impl Activation {
     pub(super) async fn take_step(&self, call: &Call, release: &[PlannedStep]) -> Handled {
         // A run that is stuck on an undo reaches no reader.
         let run = call.rows.first().and_then(|rows| rows.run.as_deref()).filter(|run| run.state != RunState::Stuck);
-        let Some(run) = run else { return self.decline(call, DAMAGED, FailureKind::Unrecoverable) };
+        let Some(run) = run else { return self.decline_damaged(call) };
         let history = &run.history;
         let deadline = if history.cause().is_none() { history.plan.deadline } else { None };
         // An added undo does not go before one that may have been applied.
@@ -98,8 +94,7 @@ impl Activation {
         if !release.iter().any(|own| own.name == *step && (own.has_undo || !is_undo)) {
             let what = if is_undo { "undo for the step" } else { "step" };
             let reason = format!("This release has no {what} \"{step}\". The run waits for one that has.");
-            let waits = call.rows.first().and_then(|rows| rows.retry.as_ref()).map_or(0, |retry| retry.postponed);
-            return self.decline(call, &reason, FailureKind::Later((waits < OFFERS).then_some(OFFER_INTERVAL)));
+            return uncalled(Verdict::Skipped(Unknown { index: 0, reason: reason.into() }));
         }
         // Without the mark, a crash would hide that the step may have been applied.
         if !is_undo && !call.tx.is_marked() {
@@ -165,11 +160,11 @@ impl Activation {
         call.tx.end_with(Verb::RecordStep(record));
     }
 
-    /// Fails without a call, for a run that this context can't go on with.
-    fn decline(&self, call: &Call, reason: &str, kind: FailureKind) -> Handled {
+    /// Fails without a call, for a run that no release can go on with.
+    fn decline_damaged(&self, call: &Call) -> Handled {
         let mut handled = uncalled(Verdict::Unseen(None));
-        let mut failed = self.refused(call, &Error::new(ErrorCode::InvalidState, reason), &handled.evidence);
-        failed.failure.kind = kind;
+        let mut failed = self.refused(call, &Error::new(ErrorCode::InvalidState, DAMAGED), &handled.evidence);
+        failed.failure.kind = FailureKind::Unrecoverable;
         failed.policy = Some(Policy::default());
         handled.result = Verdict::Failed(Box::new(failed));
         handled

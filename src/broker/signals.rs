@@ -32,16 +32,6 @@ impl Broker {
         self.core.wake.notify_cancelled();
     }
 
-    /// Reports that running messages were cancelled. If a check fails, that transaction's commit is still refused.
-    #[cfg(target_arch = "wasm32")]
-    pub(crate) fn on_cancel(&self) {
-        for transaction in self.core.transactions() {
-            if transaction.is_of(&self.tally) && transaction.is_open() {
-                (self.core.host.spawn)(Box::pin(async move { drop(transaction.check_received().await) }));
-            }
-        }
-    }
-
     /// Reports that the connection is lost or no longer needed. Every broker on it refuses calls from now on.
     pub fn abandon(&self) {
         self.core.closed.set(true);

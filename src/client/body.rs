@@ -29,7 +29,8 @@ pub(super) fn encode<T: Serialize + ?Sized>(body: &T) -> Result<Body> {
 /// Reads a message's body. If `T` is an enum with a variant named like the message type, the body is its content.
 pub(super) fn decode<T: DeserializeOwned>(message_type: &str, value: &Value, packing: u32) -> Result<T> {
     if !variant::is_of::<T>(message_type) {
-        return decode_named("body", value, packing);
+        let other = || variant::other().filter(|_| names_other_variant::<T>(message_type, value, packing));
+        return decode_named("body", value, packing).or_else(|error| other().ok_or(error));
     }
     let body = unpack(value, packing).and_then(|body| {
         format::deserialize(&variant::join(message_type, Value::clone(&body))).or_else(|problem| {
@@ -39,6 +40,13 @@ pub(super) fn decode<T: DeserializeOwned>(message_type: &str, value: &Value, pac
         })
     });
     body.map_err(|problem| unreadable::<T>("body", &problem))
+}
+
+/// Whether a message that is no `T` has the form of a variant that the enum `T` lacks.
+pub(super) fn names_other_variant<T: DeserializeOwned>(message_type: &str, value: &Value, packing: u32) -> bool {
+    let (Some(names), Ok(body)) = (variant::names::<T>(), unpack(value, packing)) else { return false };
+    let is_lacking = variant::split(&body).map_or(message_type != DEFAULT, |(name, _)| !names.contains(&&*name));
+    is_lacking && !variant::is_of::<T>(message_type)
 }
 
 /// `name` is what the error calls the value.

@@ -8,8 +8,10 @@ use super::queue::Queue;
 use super::transaction::Transaction;
 use crate::base::Result;
 use crate::broker::Broker;
+use crate::features::previews;
 use crate::features::views::Extent;
 use crate::model::{PendingFilter, PendingState};
+use crate::verbs::pending::Action;
 use crate::verbs::redrive::FailedFilter;
 
 impl Transaction {
@@ -22,15 +24,26 @@ impl Transaction {
         let (engine, name, filter) = (self.engine_for(queue)?, Rc::clone(&queue.name), filter.into());
         in_task(async move { engine.cancel_pending(&name, &filter.messages, filter.state).await }).await
     }
+
+    /// [`Queue::cancel_running`] in this transaction, as [`cancel`](Self::cancel) describes. The handlers go on until the commit.
+    ///
+    /// # Errors
+    /// As `cancel`.
+    pub async fn cancel_running<T>(&self, queue: &Queue<T>, filter: impl Into<Filter>) -> super::Result<u64> {
+        let engine = self.engine_for(queue)?;
+        let name = Rc::clone(&queue.name);
+        let Filter { messages, state } = filter.into();
+        in_task(async move { previews::cancel(&engine, &name, &messages, state, Action::CancelRunning).await }).await
+    }
 }
 
-/// Returns how many messages it has removed.
-pub(super) async fn cancel(broker: &Broker, queue: &str, filter: &Filter) -> Result<u64> {
+/// Returns how many messages it has removed. With `running`, that includes those that a handler has.
+pub(super) async fn cancel(broker: &Broker, queue: &str, filter: &Filter, running: bool) -> Result<u64> {
     if is_error_queue(broker, queue) {
-        return in_error_queue(broker, queue, filter).await;
+        return in_error_queue(broker, queue, filter, running).await;
     }
     let at = broker.core.staging_clock.get().map(|now| now());
-    let count = broker.cancel_as_of(queue, (&filter.messages, filter.state), false, at).await?;
+    let count = broker.cancel_as_of(queue, (&filter.messages, filter.state), running, at).await?;
     let PendingFilter { key, message_id } = filter.messages.clone();
     if key.is_some() || !PendingState::Failed.matches(filter.state) || (message_id.is_some() && count > 0) {
         return Ok(count);
@@ -40,7 +53,7 @@ pub(super) async fn cancel(broker: &Broker, queue: &str, filter: &Filter) -> Res
 }
 
 /// Goes by id for the messages that no filter of the engine selects.
-async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter) -> Result<u64> {
+async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter, running: bool) -> Result<u64> {
     let discard = async |message_id| {
         broker.discard_failed(&FailedFilter { message_id, limit: Some(1.0), ..FailedFilter::default() }).await
     };
@@ -51,7 +64,7 @@ async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter) -> Result
     }
     let mut count = 0;
     if filter.state.is_none() {
-        count += broker.cancel_pending(queue, &filter.messages, None, false).await?;
+        count += broker.cancel_pending(queue, &filter.messages, None, running).await?;
     }
     let left = broker.pending(queue, &filter.messages, None, None, Extent::All).await?;
     for row in filter.listed(&left.rows) {
@@ -59,7 +72,7 @@ async fn in_error_queue(broker: &Broker, queue: &str, filter: &Filter) -> Result
         count += if row.failed.is_some() {
             discard(message_id).await?
         } else {
-            broker.cancel_pending(queue, &PendingFilter { key: None, message_id }, None, false).await?
+            broker.cancel_pending(queue, &PendingFilter { key: None, message_id }, None, running).await?
         };
     }
     Ok(count)

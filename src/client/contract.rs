@@ -73,6 +73,11 @@ use crate::model::SentBy;
 /// variant such as `Ready` is an `"empty"` message type. Both ends may send a name that both enums have.
 /// serde's `rename` applies, but `tag` and `untagged` are refused.
 ///
+/// # Adding and dropping variants
+///
+/// A release [skips](super::Queue#variants-of-other-releases) the message types that its enum lacks, or receives them as
+/// its `#[serde(other)]` variant if it has one.
+///
 /// # A service with several contracts
 ///
 /// Get one [`Service`](super::Service) of the same name for each contract, and send through those. Run the worker on

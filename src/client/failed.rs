@@ -64,6 +64,8 @@ impl Client {
     /// The failed messages of all queues: those in the error queue, including what a server has refused, and then those
     /// that handlers have left on hold. Each one's [`dead_letter`](PendingMessage::dead_letter) says where it has failed,
     /// and why. Pass its id to [`retry_failed`](Self::retry_failed) or [`discard_failed`](Self::discard_failed).
+    ///
+    /// Last come the messages that this tab has [skipped](super::Queue#variants-of-other-releases). A retry does nothing for those.
     pub fn failed<T: DeserializeOwned + 'static>(&self) -> List<PendingMessage<T>, FailedFilter> {
         List::new(&self.connection, async |broker, filter, position, extent| {
             let Page { rows, next } = read(broker, &filter, position, extent).await?;

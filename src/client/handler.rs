@@ -19,6 +19,7 @@ use crate::client::error::ClientError;
 use crate::client::refusals::is_refusal;
 use crate::client::time::millis;
 use crate::model::{Assessment, Failure, FailureKind, Finally, Report, Thrown};
+use crate::runtime::skipper::Unknown;
 
 /// Longer texts of errors are cut, as in the npm package.
 const LONGEST_TEXT: usize = 16_384;
@@ -52,6 +53,8 @@ pub struct HandlerError {
     applied: Option<u64>,
     pauses_queue: bool,
     gives_up: bool,
+    /// The place of a message in its call, if that message is left to another release.
+    skipped: Option<usize>,
 }
 
 impl HandlerError {
@@ -90,9 +93,18 @@ impl HandlerError {
         Self { name: "BrokerError", is_unreadable: true, applied: Some(0), ..Self::give_up(error) }
     }
 
-    /// This release can't call a saga's step, and a later one may.
-    pub(super) fn uncalled(error: ClientError) -> Self {
-        Self { name: "BrokerError", applied: Some(0), ..Self::retry_later(error) }
+    /// This release can't take a message or call a saga's step, and another one may.
+    pub(super) fn uncalled(reason: impl Display) -> Self {
+        Self { skipped: Some(0), ..Self::retry_later(reason) }
+    }
+
+    /// The same error, of the message at this place in a batch.
+    pub(super) fn at(self, index: usize) -> Self {
+        Self { skipped: self.skipped.and(Some(index)), ..self }
+    }
+
+    pub(super) fn unknown(&self) -> Option<Unknown> {
+        self.skipped.map(|index| Unknown { index, reason: self.message.as_str().into() })
     }
 
     /// A saga's step has succeeded, but its result can't be serialized.
@@ -116,6 +128,7 @@ impl HandlerError {
             applied: None,
             pauses_queue: false,
             gives_up: false,
+            skipped: None,
         }
     }
 

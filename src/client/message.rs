@@ -11,10 +11,10 @@ use serde::de::DeserializeOwned;
 use super::body::{decode, headers};
 use super::contract::Untyped;
 use super::dead_letter::DeadLetter;
-use super::error::{ClientError, Result};
+use super::error::Result;
 use super::id::{ConversationHandle, GroupId, MessageId};
 use super::time::system_time;
-use crate::base::{ErrorCode, Instant, Value};
+use crate::base::{Instant, Value};
 use crate::model::archive::DropCause;
 use crate::model::conversation::endpoint::LastError;
 use crate::model::message::system;
@@ -180,16 +180,9 @@ impl<S> Row<S> {
     /// # Errors
     /// `ValidationFailed` if the body is no `T`.
     pub fn message<T: DeserializeOwned>(&self) -> Result<Message<DialogEvent<T>, S>> {
-        self.read()
-    }
-
-    pub(super) fn read<T: DeserializeOwned, O>(&self) -> Result<Message<DialogEvent<T>, O>> {
         read_event(&self.stored).map(|event| Message::new(self, event))
     }
 }
-
-/// Makes a handler's argument of a row. `None`: the row only says that its conversation is over.
-pub(super) type Read<T> = fn(&rows::Message) -> Result<Option<T>>;
 
 pub(super) fn read_event<T: DeserializeOwned>(row: &rows::Message) -> Result<DialogEvent<T>> {
     event(&row.message_type_name, &row.body, row.packing.to_u32().unwrap_or_default())
@@ -213,16 +206,4 @@ pub(super) fn system_event<T>(message_type: &str, body: &Value) -> Option<Dialog
         }
         _ => return None,
     })
-}
-
-/// A queue's own service can be the target of a dialog, so a queue's worker can meet any event.
-pub(super) fn read_body<T: DeserializeOwned>(row: &rows::Message) -> Result<Option<T>> {
-    match read_event(row)? {
-        DialogEvent::Message(body) => Ok(Some(body)),
-        DialogEvent::Ended | DialogEvent::Error { .. } => Ok(None),
-        DialogEvent::Timer(_) => Err(ClientError::new(
-            ErrorCode::ValidationFailed,
-            "The handler of a `Queue` can't take a conversation timer. Activate the `Service` instead.",
-        )),
-    }
 }

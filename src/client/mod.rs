@@ -52,7 +52,6 @@ mod message;
 #[cfg(target_arch = "wasm32")]
 mod outbox;
 mod outcome;
-mod own_contracts;
 mod pending;
 #[cfg_attr(target_arch = "wasm32", path = "browser/mod.rs")]
 #[cfg_attr(not(target_arch = "wasm32"), path = "native/mod.rs")]
@@ -60,6 +59,7 @@ mod platform;
 mod queue;
 mod receive;
 mod refusals;
+mod release;
 mod remote;
 mod retained;
 mod saga;

@@ -16,9 +16,10 @@ use super::error::{ClientError, Result};
 use super::handler::{HandlerError, HandlerOutput};
 use super::id::MessageId;
 use super::list::List;
-use super::message::{self, Message};
+use super::message::Message;
 use super::outcome::{self, Outcome};
 use super::pending::{Filter, PendingMessage, is_error_queue};
+use super::release::Release;
 use super::scope::Scope;
 use super::time::millis;
 use super::transaction::Transaction;
@@ -109,6 +110,16 @@ impl<T> QueueBuilder<T> {
 /// and its [`body`](PendingMessage::body) in the list is an `Err`. Stored messages outlive a release of your app, so give a
 /// new field `#[serde(default)]`.
 ///
+/// # Variants of other releases
+///
+/// A message may have a variant that your enum lacks, as its type or anywhere in its body. Workers and `receive` then skip
+/// it, and log that once. It stays ready, so a tab that has the variant takes it at once. Until one does, this tab lists it
+/// in [`Client::failed`](super::Client::failed), and can discard it. The rest of its key or conversation waits. Messages
+/// without a key count as one key, unless they are [`unordered`](Enqueue::unordered).
+///
+/// If `T` itself has a `#[serde(other)]` variant, such a message arrives as that instead. An `untagged` enum has no names
+/// to compare, so a body that fits none of its variants fails.
+///
 /// # What serde can't read back
 ///
 /// These limits apply in a browser and in native tests. In a browser, `usize` also has only 32 bits.
@@ -128,12 +139,13 @@ impl<T> QueueBuilder<T> {
 pub struct Queue<T> {
     pub(super) connection: Rc<Connection>,
     pub(super) name: Rc<str>,
+    pub(super) release: Rc<Release>,
     body: PhantomData<fn(T) -> T>,
 }
 
 impl<T> Queue<T> {
     pub(super) fn new(connection: &Rc<Connection>, name: Rc<str>) -> Self {
-        Self { connection: Rc::clone(connection), name, body: PhantomData }
+        Self { connection: Rc::clone(connection), name, release: Release::new(&connection.core), body: PhantomData }
     }
 
     /// Warns once if an error queue gets a limit, because no limit deletes a failed message.
@@ -167,7 +179,15 @@ impl<T> Queue<T> {
     /// failing `Ended` or `Error` ends this end of its conversation.
     pub async fn cancel(&self, filter: impl Into<Filter>) -> Result<u64> {
         let (name, filter) = (Rc::clone(&self.name), filter.into());
-        self.connection.run(async move |broker| cancel(broker, &name, &filter).await).await
+        self.connection.run(async move |broker| cancel(broker, &name, &filter, false).await).await
+    }
+
+    /// [`cancel`](Self::cancel), which also removes and counts the enqueued messages whose handlers are running. In whichever
+    /// tab such a handler runs, its future is dropped, and nothing that it did in its transaction commits. The other messages
+    /// of its batch come again. A server may still apply a request that the handler has sent.
+    pub async fn cancel_running(&self, filter: impl Into<Filter>) -> Result<u64> {
+        let (name, filter) = (Rc::clone(&self.name), filter.into());
+        self.connection.run(async move |broker| cancel(broker, &name, &filter, true).await).await
     }
 
     /// Makes retrying and failed messages ready, by [`MessageId`] or [`Filter`], and returns how many. A failed message
@@ -231,7 +251,7 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
 
     /// Prepares a worker with options.
     pub fn worker(&self) -> WorkerBuilder<T> {
-        WorkerBuilder::new(&self.connection, &self.name, Rc::default(), message::read_body)
+        WorkerBuilder::new(&self.connection, &self.name, Rc::clone(&self.release), Release::body)
     }
 
     /// The messages that are not done: first those in the error queue, then those in the queue, then the delayed ones.
@@ -304,7 +324,12 @@ impl Transaction {
 
 impl<T> Clone for Queue<T> {
     fn clone(&self) -> Self {
-        Self::new(&self.connection, Rc::clone(&self.name))
+        Self {
+            connection: Rc::clone(&self.connection),
+            name: Rc::clone(&self.name),
+            release: Rc::clone(&self.release),
+            ..*self
+        }
     }
 }
 

@@ -14,8 +14,7 @@ use super::conversation::{BeginDialog, Conversation};
 use super::error::Result;
 use super::handler::HandlerError;
 use super::id::ConversationHandle;
-use super::message::{DialogEvent, Message, read_event};
-use super::own_contracts::OwnContracts;
+use super::message::{DialogEvent, Message};
 use super::queue::Queue;
 use super::receive::Receive;
 use super::scope::Scope;
@@ -53,8 +52,7 @@ impl<T> ServiceBuilder<T> {
     /// Defines a contract by the names of its message types and their senders, and lets the service accept dialogs on it.
     /// A new service also accepts the contract "DEFAULT", on which both ends send the message type "DEFAULT".
     ///
-    /// If another release has added a type, the service's workers leave messages of that type waiting, with the rest of
-    /// their conversations. They log that once, and offer each message again every minute.
+    /// A message of a type that only another release has is [skipped](Queue#variants-of-other-releases).
     pub fn contract<'a>(mut self, name: impl Into<String>, types: impl IntoIterator<Item = (&'a str, SentBy)>) -> Self {
         let name = name.into();
         self.accepted.push(name.clone());
@@ -116,13 +114,15 @@ impl<T, S> ServiceBuilder<T, S> {
         // An empty `define` reads what other contexts have defined.
         connection.run(async |broker| broker.define(Definitions::default()).await).await?;
         let QueueOptions { max_age, max_rows, .. } = self.options;
-        let contracts = Rc::new(OwnContracts::new(self.contracts.clone()));
+        // Without the service, because other builders may give it more contracts.
+        let own = Definitions { contracts: self.contracts.clone(), ..Definitions::default() };
         let (queue, definitions) = self.definitions(&connection.core.catalog(), &empty);
         connection.run(async |broker| broker.define(definitions).await).await?;
         let queue = Queue::new(&connection, queue.into());
+        queue.release.contracts.add(&own);
         queue.warn_of_limit("retain_for", max_age);
         queue.warn_of_limit("retain_at_most", max_rows);
-        Ok(Service { name, queue, contracts, contract, sends: PhantomData })
+        Ok(Service { name, queue, contract, sends: PhantomData })
     }
 
     /// The service's queue, and definitions that only add to `catalog`.
@@ -181,7 +181,6 @@ impl<T, S> ServiceBuilder<T, S> {
 pub struct Service<T, S = Untyped> {
     name: Rc<str>,
     queue: Queue<T>,
-    contracts: Rc<OwnContracts>,
     /// The name of the contract that `S` belongs to.
     pub(super) contract: Option<&'static str>,
     sends: PhantomData<fn() -> S>,
@@ -228,8 +227,8 @@ impl<T: DeserializeOwned + 'static, S: 'static> Service<T, S> {
 
     /// Prepares a worker with options.
     pub fn worker(&self) -> WorkerBuilder<DialogEvent<T>, S> {
-        let Queue { connection, name, .. } = &self.queue;
-        WorkerBuilder::new(connection, name, Rc::clone(&self.contracts), |row| read_event(row).map(Some))
+        let Queue { connection, name, release, .. } = &self.queue;
+        WorkerBuilder::new(connection, name, Rc::clone(release), |release, row| release.event(row).map(Some))
     }
 }
 
@@ -243,7 +242,7 @@ impl Transaction {
 
 impl<T, S> Clone for Service<T, S> {
     fn clone(&self) -> Self {
-        Self { name: Rc::clone(&self.name), queue: self.queue.clone(), contracts: Rc::clone(&self.contracts), ..*self }
+        Self { name: Rc::clone(&self.name), queue: self.queue.clone(), ..*self }
     }
 }
 

@@ -30,6 +30,12 @@ pub(super) fn is_of<E: DeserializeOwned>(message_type: &str) -> bool {
     message_type != DEFAULT && names::<E>().is_some_and(|names| names.contains(&message_type))
 }
 
+/// The variant with `#[serde(other)]`, which stands for all that `E` lacks.
+pub(super) fn other<E: DeserializeOwned>() -> Option<E> {
+    // No variant has this name, because no message type may have it.
+    names::<E>().and_then(|_| E::deserialize(StrDeserializer::<Error>::new("")).ok())
+}
+
 /// The name and the content of a serialized variant. A unit variant has no body.
 pub(super) fn split(variant: &Value) -> Option<(Rc<str>, Value)> {
     if let Some(name) = variant.text() {

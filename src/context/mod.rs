@@ -11,6 +11,7 @@ pub(crate) mod locks;
 mod places;
 pub(crate) mod route;
 pub(crate) mod route_claims;
+pub(crate) mod skips;
 pub(crate) mod stamp_ages;
 #[cfg(test)]
 pub(crate) mod test_host;
@@ -28,6 +29,7 @@ use crate::context::lease::Leases;
 use crate::context::locks::Sharing;
 use crate::context::places::Places;
 use crate::context::route::Transmission;
+use crate::context::skips::Skips;
 use crate::context::stamp_ages::StampAges;
 use crate::context::warnings::Warnings;
 use crate::model::Catalog;
@@ -44,6 +46,7 @@ pub(crate) struct Context {
     pub(crate) runs: Runs,
     pub(crate) heads: Heads,
     pub(crate) parts: Parts,
+    pub(crate) skips: Skips,
     pub(crate) endpoint_queues: EndpointQueues,
     pub(crate) lanes: Lanes,
     pub(crate) places: Places,
@@ -79,6 +82,7 @@ impl Context {
             runs: Runs::default(),
             heads: Heads::default(),
             parts: Parts::default(),
+            skips: Skips::default(),
             endpoint_queues: EndpointQueues::default(),
             lanes: Lanes::default(),
             places: Places::default(),

@@ -57,6 +57,7 @@ pub(crate) use conversation::endpoint::EndpointRecord;
 pub(crate) use conversation::reorder::Ahead;
 pub(crate) use conversation::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
 pub(crate) use definitions::catalog::{Catalog, Contract, Kind, MessageType, QueueDefinition, ServiceDefinition};
+pub(crate) use definitions::own_contracts::OwnContracts;
 pub(crate) use definitions::{
     DEFAULT, Definitions, ERROR_QUEUE, FIRST_QUEUE, MAX_NAME, PriorityRule, QueueOptions, SentBy, ServiceChange,
     ServiceOptions, Validation,

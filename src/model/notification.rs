@@ -54,6 +54,8 @@ pub struct Notification {
     pub due: Option<Instant>,
     /// A message is waiting to be forwarded to a custom store, or to be removed from it.
     pub hop: bool,
+    /// Running messages may have been cancelled. Open transactions then check their own.
+    pub cancelled: bool,
     /// A leader election message. Not from a commit, and always sent alone.
     pub role: Option<ElectionMessage>,
     /// A group was released, so waiting contexts may try again. Not from a commit, and sent alone to other contexts.
@@ -119,7 +121,15 @@ impl Notification {
         let (disabled, failed) = (self.disabled.len(), self.failed.len());
         Checkpoint {
             lengths: [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical],
-            flags: [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop],
+            flags: [
+                self.conversations,
+                self.delayed,
+                self.transmission,
+                self.outgoing,
+                self.archive,
+                self.hop,
+                self.cancelled,
+            ],
             subjects: (subjects, self.subjects.is_incomplete, self.failures),
             due: self.due,
         }
@@ -137,7 +147,8 @@ impl Notification {
         self.transmitted.truncate(transmitted);
         self.unsent.truncate(unsent);
         self.critical.truncate(critical);
-        [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop] = checkpoint.flags;
+        [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop, self.cancelled] =
+            checkpoint.flags;
         self.subjects.names.truncate(checkpoint.subjects.0);
         (_, self.subjects.is_incomplete, self.failures) = checkpoint.subjects;
         self.due = checkpoint.due;
@@ -201,6 +212,7 @@ impl Notification {
         self.outgoing |= other.outgoing;
         self.archive |= other.archive;
         self.hop |= other.hop;
+        self.cancelled |= other.cancelled;
         self.states.extend(other.states.iter().cloned());
         self.dropped.extend(other.dropped.iter().cloned());
         self.disabled.extend(other.disabled.iter().cloned());
@@ -228,7 +240,7 @@ impl Notification {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Checkpoint {
     lengths: [usize; 9],
-    flags: [bool; 6],
+    flags: [bool; 7],
     subjects: (usize, bool, bool),
     due: Option<Instant>,
 }

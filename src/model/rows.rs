@@ -7,6 +7,7 @@ use crate::model::archive::DropCause;
 use crate::model::attempts::Retry;
 use crate::model::columns::Column;
 use crate::model::conversation::Conversation;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::definitions::DEFAULT;
 use crate::model::definitions::catalog::Catalog;
 use crate::model::failure::FailedAt;
@@ -18,6 +19,19 @@ use crate::model::saga::SagaRun;
 
 /// An endpoint, and the class and number of one of its rows.
 pub(crate) type RowAddress = (EndpointId, (Class, u64));
+
+/// How many rows have ever arrived at an endpoint.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Arrivals {
+    pub(crate) system: u64,
+    in_sequence: u64,
+}
+
+impl Arrivals {
+    pub(crate) fn of(side: &EndpointRecord) -> Self {
+        Self { system: side.next_system, in_sequence: side.next_expected }
+    }
+}
 
 /// Consecutive rows of a queue with the same conversation and status. Orders and sequence numbers rise by one.
 #[derive(Clone, Debug)]
@@ -66,6 +80,7 @@ pub struct Rows {
     pub(crate) retry: Option<Box<Retry>>,
     is_blocked: bool,
     pub(crate) is_in_lane: bool,
+    pub(crate) arrivals: Arrivals,
     /// Of rows that activation receives: what is known about earlier attempts.
     pub(crate) history: Option<Box<History>>,
     pub(crate) precedents: Option<Box<Precedents>>,
@@ -137,6 +152,7 @@ impl Rows {
             retry,
             is_blocked: owner.is_blocked,
             is_in_lane: owner.lane.is_some(),
+            arrivals: owner.arrivals,
             types,
             validations,
             times: run.times.slice(from, to),
@@ -262,6 +278,7 @@ pub(crate) struct Owner {
     pub(crate) lane: Option<LaneRecord>,
     pub(crate) retries: Vec<Retry>,
     pub(crate) is_blocked: bool,
+    pub(crate) arrivals: Arrivals,
 }
 
 impl Owner {
@@ -276,6 +293,7 @@ impl Owner {
             contract: Rc::clone(&conversation.contract),
             lane: conversation.lane.clone(),
             is_blocked: conversation.side(role).is_some_and(|side| side.is_blocked()),
+            arrivals: conversation.side(role).map(Arrivals::of).unwrap_or_default(),
             retries: conversation
                 .side(role)
                 .iter()

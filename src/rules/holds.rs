@@ -11,7 +11,7 @@ use crate::model::message::count;
 use crate::model::record::{self, float};
 use crate::model::{Class, Due, DueKind, EndpointRecord, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Thrown, due};
 use crate::rules::failures::{self, Kept};
-use crate::rules::{by_key, discard, finish, removal, resume};
+use crate::rules::{by_key, discard, finish, removal, resume, skips};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
@@ -53,12 +53,25 @@ pub(crate) fn total(work: &mut Work<'_>) -> VerbResult<u64> {
 
 /// Whether there is one from this stamp on.
 pub(crate) fn any_from(work: &mut Work<'_>, from: u64) -> VerbResult<bool> {
-    Ok(!due_rows(work, from, Some(1))?.is_empty())
+    Ok(!due_rows(work, from, Some(1))?.is_empty() || !skips::as_holds(work, None, from)?.is_empty())
 }
 
 /// The holds from the stamp `from` on, and the stamp at which the next page begins. With a key, those of its lanes. It
-/// may leave out those that lack the `wanted` id or queue.
+/// may leave out those that lack the `wanted` id or queue. The last page also has the messages that this context has skipped.
 pub(crate) fn page(
+    work: &mut Work<'_>,
+    key: Option<&Rc<str>>,
+    wanted: (Option<&Rc<str>>, Option<&Rc<str>>),
+    from: u64,
+) -> VerbResult<(Vec<Hold>, Option<u64>)> {
+    let (mut holds, next) = stored_page(work, key, wanted, from)?;
+    if next.is_none() {
+        holds.extend(skips::as_holds(work, key, from)?);
+    }
+    Ok((holds, next))
+}
+
+fn stored_page(
     work: &mut Work<'_>,
     key: Option<&Rc<str>>,
     wanted: (Option<&Rc<str>>, Option<&Rc<str>>),

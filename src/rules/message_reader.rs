@@ -126,8 +126,27 @@ fn find_first_order(work: &mut Work<'_>, conversation: &Conversation, id: Endpoi
     Ok(first)
 }
 
-/// Reads receivable rows into `rows`, until the allowance is used up or a record is unreadable.
+/// Reads receivable rows into `rows`, until the allowance is used up, a record is unreadable or a message was skipped.
 pub(crate) fn read_rows(
+    work: &mut Work<'_>,
+    conversation: &Conversation,
+    (id, reader): (EndpointId, Reader),
+    owner: &Owner,
+    allowance: &mut Allowance,
+    rows: &mut Vec<Rows>,
+) -> VerbResult<Vec<Consume>> {
+    let limit = work.context.skips.limit(id, reader.skipper);
+    if limit == 0 {
+        return Ok(Vec::new());
+    }
+    let for_others = allowance.rows.saturating_sub(limit);
+    allowance.rows -= for_others;
+    let consumes = read_allowed(work, conversation, (id, reader), owner, allowance, rows);
+    allowance.rows += for_others;
+    consumes
+}
+
+fn read_allowed(
     work: &mut Work<'_>,
     conversation: &Conversation,
     (id, reader): (EndpointId, Reader),

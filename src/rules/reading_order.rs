@@ -16,10 +16,12 @@ pub(crate) struct Reader {
     pub(crate) is_handler: bool,
     /// It names the conversation, so it does not wait for the end of a back-off.
     pub(crate) is_named: bool,
+    /// Its number in the context's [`Skips`](crate::context::skips::Skips), or 0.
+    pub(crate) skipper: u64,
 }
 
 impl Reader {
-    pub(crate) const HANDLER: Self = Self { is_handler: true, is_named: false };
+    pub(crate) const HANDLER: Self = Self { is_handler: true, is_named: false, skipper: 0 };
 
     /// Whether a failed row keeps it from the endpoint's messages.
     pub(crate) fn is_stopped(self, side: &EndpointRecord) -> bool {

@@ -1,4 +1,5 @@
-//! Chooses the next endpoint to receive from: by priority, then oldest unread row, skipping groups that others hold.
+//! Chooses the next endpoint to receive from: by priority, then oldest unread row, skipping groups that others hold
+//! and what the reader has [skipped](crate::context::skips).
 //!
 //! The order in a ready-index key is only a lower bound for the oldest unread row. It is corrected when it could change
 //! the choice: by RECEIVE or, in a transaction, by the write that begins its attempt. A corrected entry is compared
@@ -17,7 +18,8 @@ use crate::model::message::count;
 use crate::rules::membership;
 use crate::rules::message_reader::{ROWS, first_order, readable, ready_count};
 use crate::rules::reading_order::Reader;
-use crate::store::{Bound, Key, Range, StoreName};
+use crate::rules::ready_page::read_entries;
+use crate::store::{Bound, Key};
 use crate::work::{Interrupt, VerbResult, Walk, Work, for_all, pass_over};
 
 /// Ready-index entries per page.
@@ -176,6 +178,9 @@ impl ReceiveOrder {
                 continue;
             }
             self.open.push(entry.clone());
+            if self.is_skipped(work, &entry) {
+                continue;
+            }
             if !work.is_free(&entry.group) {
                 if self.held.len() < HELD && work.context.locks.are_asked_for_cheaply() {
                     self.held.push(entry.group);
@@ -223,6 +228,14 @@ impl ReceiveOrder {
         }
     }
 
+    fn is_skipped(&self, work: &Work<'_>, entry: &ReadyEntry) -> bool {
+        work.context.skips.stops(entry.side, self.reader.skipper)
+    }
+
+    fn is_available(&self, work: &Work<'_>, entry: &ReadyEntry) -> bool {
+        work.is_free(&entry.group) && !self.is_skipped(work, entry)
+    }
+
     /// Moves an entry to its exact order. A dry run cannot write, so it records the correction for the start of the attempt.
     fn step_back(&mut self, work: &mut Work<'_>, entry: ReadyEntry, order: u64) -> VerbResult<()> {
         if !work.is_dry_run() {
@@ -262,7 +275,8 @@ impl ReceiveOrder {
         while !self.walk.is_complete
             && self.walk.entries.front().is_none_or(|front| self.walk.end.is_none_or(|end| front.place() > end))
         {
-            self.read_page(work, u32::try_from(self.ahead + 1).unwrap_or(PAGE).max(PAGE))?;
+            let skipped = work.context.skips.count(self.reader.skipper);
+            self.read_page(work, u32::try_from(self.ahead + 1).unwrap_or(PAGE).max(PAGE).saturating_add(skipped))?;
         }
         Ok(())
     }
@@ -280,7 +294,7 @@ impl ReceiveOrder {
     /// Reads pages until it has more than `wanted` entries of free groups.
     pub(crate) fn read_free(&mut self, work: &mut Work<'_>, wanted: u64) -> VerbResult<()> {
         loop {
-            let free = count(self.walk.entries.iter().filter(|entry| work.is_free(&entry.group)).count());
+            let free = count(self.walk.entries.iter().filter(|entry| self.is_available(work, entry)).count());
             if self.walk.is_complete || free > wanted {
                 return Ok(());
             }
@@ -291,11 +305,11 @@ impl ReceiveOrder {
 
     /// Requests what [`Self::next`] needs for the entries that have the next `rows` rows, so that they share read phases.
     pub(crate) fn prefetch(&self, work: &mut Work<'_>, mut rows: u64) {
-        for ReadyEntry { side, group, .. } in &self.walk.entries {
+        for entry @ ReadyEntry { side, .. } in &self.walk.entries {
             if rows == 0 {
                 break;
             }
-            if !work.is_free(group) {
+            if !self.is_available(work, entry) {
                 continue;
             }
             // `next` meets any error again.
@@ -355,35 +369,4 @@ impl ReceiveOrder {
         }
         Ok(())
     }
-}
-
-#[derive(Debug)]
-struct Page {
-    entries: Vec<ReadyEntry>,
-    /// The number of records, readable or not.
-    count: u64,
-    /// The key of the last record, if any is unreadable.
-    last: Option<Key>,
-    /// The error of the first unreadable record.
-    problem: Option<Error>,
-}
-
-/// Reads a range of ready entries, skipping unreadable ones.
-fn read_entries(work: &mut Work<'_>, range: Range, limit: Option<u32>) -> VerbResult<Page> {
-    let records = work.get_range(StoreName::Turns, range.clone(), limit)?.to_vec();
-    let mut page =
-        Page { entries: Vec::with_capacity(records.len()), count: count(records.len()), last: None, problem: None };
-    for (index, record) in records.iter().enumerate() {
-        match ReadyEntry::read(record) {
-            Ok(entry) => page.entries.push(entry),
-            Err(problem) => {
-                // An unreadable record does not reveal its key, so read the keys.
-                let keys = work.get_keys(StoreName::Turns, range.clone(), limit)?;
-                page.last = keys.last().and_then(Key::from_value);
-                let key = keys.get(index).and_then(Key::from_value).unwrap_or(Key::Number(-1.0));
-                pass_over::<()>(Err(problem.at(StoreName::Turns, &key).into()), &mut page.problem)?;
-            }
-        }
-    }
-    Ok(page)
 }

@@ -13,7 +13,7 @@ use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
 use crate::model::{AttemptCounts, Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, System, SystemRow};
 use crate::rules::consume::Consume;
-use crate::rules::{poison, retry_state, sweep};
+use crate::rules::{poison, retry_state, skips, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
 use crate::work::{VerbResult, Work, pass_over};
@@ -25,6 +25,8 @@ pub(crate) struct Marks {
     pub(crate) sides: Vec<EndpointId>,
     /// See [`Assessment::applied`](crate::model::Assessment::applied).
     pub(crate) applied: Option<u64>,
+    /// The transaction ends because this endpoint has a message for another release.
+    pub(crate) skipped: Option<EndpointId>,
 }
 
 impl Marks {
@@ -36,6 +38,7 @@ impl Marks {
             let Some(side) = lane.side_mut(id.role) else { continue };
             if side.attempt_counts.in_flight.reader == self.reader {
                 side.clear_in_flight(self.applied);
+                side.attempt_counts.was_begun &= self.skipped.is_none() || side.may_be_applied(side.first_message());
                 if let Some(expiry) = side.expiry.as_mut().filter(|expiry| expiry.is_deferred) {
                     expiry.at = work.now;
                 }
@@ -43,7 +46,7 @@ impl Marks {
                 work.changes.set_conversation(id.conversation, Some(lane.into()));
             }
         }
-        Ok(())
+        self.skipped.map_or(Ok(()), |id| skips::step_aside(work, id))
     }
 }
 

@@ -62,6 +62,11 @@ pub(crate) struct Attempts {
     pub(crate) start: Cell<Attempt>,
     pub(crate) assessment: RefCell<Assessment>,
     progress: Rc<Reported>,
+    /// See [`ReceiveOptions::skipper`](crate::verbs::ReceiveOptions::skipper).
+    pub(crate) skipper: Cell<u64>,
+    pub(crate) heeds_cancels: Cell<bool>,
+    /// See [`Marks::skipped`].
+    pub(crate) skipped: Cell<Option<EndpointId>>,
 }
 
 /// The progress that a transaction has reported.
@@ -92,6 +97,9 @@ impl Attempts {
             start: Cell::new(Attempt::Begun),
             assessment: RefCell::default(),
             progress: Rc::default(),
+            skipper: Cell::new(0),
+            heeds_cancels: Cell::new(false),
+            skipped: Cell::new(None),
         }
     }
 
@@ -235,6 +243,7 @@ impl Attempts {
             reader: self.reader,
             sides: self.marked.borrow().clone(),
             applied: self.assessment.borrow().applied,
+            skipped: self.skipped.get(),
         };
         (self.first.borrow().values().copied().collect(), marks)
     }

@@ -237,6 +237,16 @@ impl Core {
     }
 
     pub(crate) fn tell_observers(&self, notification: &Notification) {
+        // The commit can't know that this context lists a message as failed.
+        if self.skips.note(notification) && !notification.failures {
+            let (queues, subjects) = (notification.queues.clone(), notification.subjects.clone());
+            self.publish_locally(&Notification { queues, subjects, failures: true, ..Notification::default() });
+        }
+        if notification.cancelled {
+            for transaction in self.transactions() {
+                transaction.on_cancel();
+            }
+        }
         self.observers.borrow_mut().retain(|observer| observer.strong_count() > 0);
         let observers = self.observers.borrow().clone();
         for observer in observers.iter().filter_map(Weak::upgrade) {

@@ -10,6 +10,7 @@
 //! | A holder that has stopped | [`takeover`] steals its lock when its [`heartbeat`] ends. The time limit is in `context::lease` |
 //! | A failure during a navigation | `leaving` excuses it, and `transaction::circumstances` has what the attempt remembers |
 //! | A full quota | `reserve` makes room. `store::indexed_db` has the remedies for Chromium |
+//! | A message for another release | [`skipper`] gives it back, and `context::skips` remembers it |
 //! | An unreadable record | [`repair`] starts `rules::repair` |
 
 pub(crate) mod attempts;
@@ -32,6 +33,7 @@ pub(crate) mod repair;
 mod reserve;
 mod rest;
 mod right_of_way;
+pub(crate) mod skipper;
 mod speculation;
 pub(crate) mod store_poller;
 pub(crate) mod suspend;

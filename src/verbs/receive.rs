@@ -30,6 +30,9 @@ pub struct ReceiveOptions {
     pub timeout: Option<f64>,
     /// For activation: refused while the queue's activation is off. Default false.
     pub activated: bool,
+    /// The reader whose skipped messages are passed over, with the rest of their conversations. Default 0: none.
+    #[serde(skip)]
+    pub skipper: u64,
 }
 
 impl ReceiveOptions {
@@ -116,7 +119,7 @@ fn select_rows(
     let top = options.top.and_then(|top| top.to_u64());
     match span {
         Span::Group => select(work, queue, options, top),
-        Span::Keys => receive_batch::next(work, queue, top),
+        Span::Keys => receive_batch::next(work, queue, options.skipper, top),
         Span::Part(reservation) => receive_batch::part(work, reservation, top),
     }
 }

@@ -11,6 +11,7 @@ use crate::rules::consume::Consume;
 use crate::rules::message_reader::{Allowance, ROWS, read_rows, ready_count};
 use crate::rules::reading_order::Reader;
 use crate::rules::receive_order::{ReceiveOrder, Sides};
+use crate::rules::skips;
 use crate::verbs::receive::Received;
 use crate::verbs::receive_selection::{first_ready, note_passed_over};
 use crate::work::{Interrupt, VerbResult, Work, for_all, pass_over};
@@ -26,9 +27,16 @@ pub(crate) struct Reservation {
 }
 
 /// Locks and reads the first ready rows of a queue.
-pub(super) fn next(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>) -> VerbResult<Received> {
-    let mut plan = Plan::new(top);
-    let mut order = ReceiveOrder::for_reader(queue.number, Reader::HANDLER);
+pub(super) fn next(
+    work: &mut Work<'_>,
+    queue: &QueueDefinition,
+    skipper: u64,
+    top: Option<u64>,
+) -> VerbResult<Received> {
+    skips::check(work, queue, skipper)?;
+    let reader = Reader { skipper, ..Reader::HANDLER };
+    let mut plan = Plan::new(reader, top);
+    let mut order = ReceiveOrder::for_reader(queue.number, reader);
     // Twice as many entries as it needs: the others say which locks to request for the next batch.
     order.read_free(work, 2 * plan.room)?;
     let chosen = choose(work, &mut order, &mut plan);
@@ -40,9 +48,10 @@ pub(super) fn next(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64
     let (mut expected, problem) = order.after_all();
     if received.consumes.is_empty() && problem.is_some() {
         // An ordinary RECEIVE looks behind the unreadable records, or reports them.
-        return first_ready(work, queue, Reader::HANDLER, Some(1));
+        return first_ready(work, queue, reader, Some(1));
     }
     note_passed_over(work, problem);
+    expected.entries.retain(|entry| !work.context.skips.stops(entry.side, skipper));
     expected.groups = plan.shares.len();
     work.context.heads.expect(queue.number, expected);
     Ok(received)
@@ -55,7 +64,7 @@ fn choose(work: &mut Work<'_>, order: &mut ReceiveOrder, plan: &mut Plan) -> Ver
         if entry.is_shared && plan.shares.iter().any(|share| share.group == entry.group) {
             continue;
         }
-        let mut members = Sides::of(work, &entry, Reader::HANDLER, Some(plan.room))?;
+        let mut members = Sides::of(work, &entry, plan.reader, Some(plan.room))?;
         while plan.room > 0
             && let Some(id) = members.next(work)?
         {
@@ -67,7 +76,7 @@ fn choose(work: &mut Work<'_>, order: &mut ReceiveOrder, plan: &mut Plan) -> Ver
                 let part = work.context.parts.size((id, side.first_message())).filter(|_| !has_failed(side));
                 plan.room = part.map_or(halved, |part| part.min(halved));
             }
-            let rows = ready_count(work, &conversation, id);
+            let rows = ready_count(work, &conversation, id).min(work.context.skips.limit(id, plan.reader.skipper));
             plan.add(conversation, id, rows);
         }
         order.problem = order.problem.take().or(members.finish(work));
@@ -77,7 +86,7 @@ fn choose(work: &mut Work<'_>, order: &mut ReceiveOrder, plan: &mut Plan) -> Ver
 
 /// Reads the first rows of a failed batch that are still ready, and borrows their groups from the reservation.
 pub(super) fn part(work: &mut Work<'_>, reservation: &Reservation, top: Option<u64>) -> VerbResult<Received> {
-    let (mut plan, mut problem) = (Plan::new(top), None);
+    let (mut plan, mut problem) = (Plan::new(Reader::HANDLER, top), None);
     work.need(reservation.consumes.iter().map(|consume| consume.side.conversation), [])?;
     for consumes in reservation.consumes.chunk_by(|one, other| one.side == other.side) {
         let Some(id) = consumes.first().map(|consume| consume.side).filter(|_| plan.room > 0) else { break };
@@ -99,6 +108,7 @@ pub(super) fn part(work: &mut Work<'_>, reservation: &Reservation, top: Option<u
 
 /// The endpoints of a batch, chosen by their records before any row is read.
 struct Plan {
+    reader: Reader,
     shares: Vec<Share>,
     /// How many more rows it may take.
     room: u64,
@@ -115,8 +125,8 @@ struct Share {
 }
 
 impl Plan {
-    fn new(top: Option<u64>) -> Self {
-        Self { shares: Vec::new(), room: top.unwrap_or(ROWS).min(ROWS), is_retry: None }
+    fn new(reader: Reader, top: Option<u64>) -> Self {
+        Self { reader, shares: Vec::new(), room: top.unwrap_or(ROWS).min(ROWS), is_retry: None }
     }
 
     fn add(&mut self, conversation: Box<Conversation>, id: EndpointId, ready: u64) {
@@ -141,7 +151,7 @@ impl Plan {
             if !allowance.is_used_up() {
                 let owner = Owner::of(conversation, id.role);
                 let consumes =
-                    read_rows(work, conversation, (*id, Reader::HANDLER), &owner, &mut allowance, &mut received.rows);
+                    read_rows(work, conversation, (*id, self.reader), &owner, &mut allowance, &mut received.rows);
                 received.consumes.extend(pass_over(consumes, problem)?.unwrap_or_default());
             }
             Ok(())

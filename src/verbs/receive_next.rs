@@ -87,6 +87,7 @@ impl Forecast {
             let (side, group) = (entry.side, Rc::clone(&entry.group));
             let rank = |order: u64| (10u32.saturating_sub(entry.priority), order);
             match consumes.iter().rfind(|consume| consume.side == side) {
+                None if context.skips.stops_any(side) => skipped += 1,
                 None if context.locks.is_held_by_another(&group, Caller { call, transaction: None }) => skipped += 1,
                 None => {
                     let runs = (!context.runs.has(side)).then_some((0, 1));

@@ -2,10 +2,10 @@
 
 use crate::base::{Error, Role};
 use crate::model::{Conversation, Owner, QueueDefinition};
-use crate::rules::membership;
 use crate::rules::message_reader::{Allowance, read_rows, ready_count};
 use crate::rules::reading_order::Reader;
 use crate::rules::receive_order::{ReceiveOrder, Sides};
+use crate::rules::{membership, skips};
 use crate::verbs::errors;
 use crate::verbs::receive::{ReceiveOptions, Received};
 use crate::work::{Interrupt, VerbResult, Work, pass_over};
@@ -17,22 +17,28 @@ pub(super) fn select(
     options: &ReceiveOptions,
     top: Option<u64>,
 ) -> VerbResult<Received> {
-    let reader = Reader { is_handler: options.activated, is_named: options.conversation.is_some() };
+    let &ReceiveOptions { activated: is_handler, skipper, .. } = options;
+    let reader = Reader { is_handler, is_named: options.conversation.is_some(), skipper };
+    if !skips::check(work, queue, skipper)? {
+        return Ok(Received::default());
+    }
     let sides = match (&options.conversation, &options.group) {
-        (Some(handle), _) => one_conversation(work, queue, handle)?,
+        (Some(handle), _) => one_conversation(work, queue, handle, reader)?,
         (None, Some(group)) => one_group(work, queue, group, reader, top)?,
         (None, None) => return first_ready(work, queue, reader, top),
     };
     read_sides(work, sides, reader, top)
 }
 
-fn one_conversation(work: &mut Work<'_>, queue: &QueueDefinition, handle: &str) -> VerbResult<Sides> {
+fn one_conversation(work: &mut Work<'_>, queue: &QueueDefinition, handle: &str, reader: Reader) -> VerbResult<Sides> {
     let (conversation, role) = work.endpoint(handle)?;
     if !is_on(work, queue, &conversation, role) {
         return Err(work.not_found(handle).into());
     }
-    let is_free = work.try_lock(&conversation.group(role))?;
-    Ok(Sides::One(is_free.then(|| conversation.id_of(role))))
+    let id = conversation.id_of(role);
+    // The lock would keep a skipped message from other readers for as long as this one waits.
+    let is_available = !work.context.skips.stops(id, reader.skipper) && work.try_lock(&conversation.group(role))?;
+    Ok(Sides::One(is_available.then_some(id)))
 }
 
 fn one_group(

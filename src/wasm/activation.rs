@@ -1,17 +1,17 @@
 //! `RawActivation`, and the package's handlers as an [`activation::Handler`](Handler). `pkg/src/wasm/raw.ts` has the types
-//! of the callbacks and their results.
+//! of the callbacks and their results. A handler gets only the messages that its broker's own definitions have.
 
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, ready};
 use js_sys::{Array, Function, Math, Promise};
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 
 use super::backoffs::RawBackoffs;
 use super::broker::RawBroker;
-use super::error::{promise, to_js};
+use super::error::{checked, promise, to_js};
 use super::rows::Batch;
 use super::saga::RawTask;
 use super::transaction::RawTransaction;
@@ -21,8 +21,11 @@ use crate::activation::{
 };
 use crate::base::{Error, Result, Value};
 use crate::model::record::float;
-use crate::model::{Rows, Thrown};
-use crate::web::convert::{read, write};
+use crate::model::{Definitions, OwnContracts, Rows, ServiceChange, Thrown};
+use crate::runtime::call;
+use crate::runtime::skipper::Unknown;
+use crate::verbs::Verb;
+use crate::web::convert::{read, read_or_default, write};
 
 /// The readers of one `activate` or `drain`.
 #[wasm_bindgen]
@@ -55,17 +58,51 @@ impl RawBroker {
                 saga: None,
             },
         };
-        let activation = Activation::new(self.member.clone(), settings, Box::new(Given(Value(handler))), Math::random);
+        let activation = Activation::new(
+            self.member.clone(),
+            settings,
+            Box::new(Given(Value(handler), Rc::clone(&self.contracts))),
+            Math::random,
+        );
         if flag(&options, "isDrain") {
             activation.drain();
         }
         Ok(RawActivation(activation))
     }
 
-    /// Running messages were cancelled. The transactions that have them are rolled back.
-    #[wasm_bindgen(js_name = checkReceived)]
-    pub fn check_received(&self) {
-        self.member.on_cancel();
+    /// Adds definitions.
+    pub fn define(&self, definitions: JsValue) -> Promise {
+        checked(|| {
+            let definitions: Definitions = read_or_default(&definitions, "definitions")?;
+            Ok(self.extend_contracts(Verb::Define(definitions.clone()), move |own| own.add(&definitions)))
+        })
+    }
+
+    /// ALTER SERVICE.
+    #[wasm_bindgen(js_name = alterService)]
+    pub fn alter_service(&self, name: String, change: JsValue) -> Promise {
+        checked(|| {
+            let change: ServiceChange = read_or_default(&change, "change")?;
+            let added = change.add_contracts.clone();
+            Ok(self.extend_contracts(Verb::AlterService(name.as_str().into(), change), move |own| {
+                own.accept(&name, added)
+            }))
+        })
+    }
+}
+
+impl RawBroker {
+    /// Runs a verb after which the broker's activations may be able to take what they have skipped.
+    fn extend_contracts(&self, verb: Verb, extend: impl FnOnce(&OwnContracts) + 'static) -> Promise {
+        let (member, contracts) = (Rc::clone(&self.member), Rc::clone(&self.contracts));
+        promise(async move {
+            member.call(call::Call::Verb(verb), None).await?;
+            extend(&contracts);
+            if member.core.skips.forget(|_| true) {
+                member.core.wake.notify_all();
+            }
+            Ok(JsValue::UNDEFINED)
+        })
     }
 }
 
@@ -108,9 +145,20 @@ impl RawActivation {
 }
 
 /// The package's object. Its methods neither throw nor reject, and call the application only from a later microtask.
-struct Given(Value);
+struct Given(Value, Rc<OwnContracts>);
 
 impl Given {
+    /// The first message whose type or contract the broker's own definitions leave out.
+    fn unknown(&self, rows: &[Rows]) -> Option<Unknown> {
+        if self.1.is_empty() {
+            return None;
+        }
+        let all = rows.iter().flat_map(|rows| (0..rows.count).map(move |row| (rows, rows.types.get(row))));
+        all.enumerate().find_map(|(index, (rows, message_type))| {
+            Some(Unknown { index, reason: self.1.lack(&rows.service_name, &rows.contract, message_type?)? })
+        })
+    }
+
     fn call(&self, method: &'static str, arguments: &[&JsValue]) -> JsValue {
         let arguments: Array = arguments.iter().collect();
         self.0.field(method).0.unchecked_ref::<Function>().apply(&self.0.0, &arguments).unwrap_or_default()
@@ -131,6 +179,10 @@ impl Handler for Given {
         task: Option<&'a Task<'a>>,
         poison: Option<&'static str>,
     ) -> LocalBoxFuture<'a, Handled> {
+        if let Some(unknown) = self.unknown(&call.rows) {
+            let result = Verdict::Skipped(unknown);
+            return Box::pin(ready(Handled { result, evidence: Evidence::default(), context: Value::undefined() }));
+        }
         let tx = RawTransaction { transaction: Rc::clone(&call.tx) }.into();
         let attempt = float(call.attempt).into();
         let task = write(&task.map(RawTask::from)).unwrap_or_default();
@@ -147,7 +199,7 @@ impl Handler for Given {
 
     fn ended(&self, context: &Value, stored: Stored, refusal: Option<&Error>) -> LocalBoxFuture<'static, ()> {
         let refusal = refusal.map(to_js).unwrap_or_default();
-        let is_stored = stored != Stored::Nothing;
+        let is_stored = matches!(stored, Stored::Failure | Stored::Commit);
         let is_committed = stored == Stored::Commit;
         Box::pin(
             settled(self.call("ended", &[&context.0, &is_stored.into(), &is_committed.into(), &refusal])).map(drop),

@@ -13,7 +13,7 @@ use super::transaction::RawTransaction;
 use super::{input, output};
 use crate::base::Value;
 use crate::features::views::{QueryResult, View};
-use crate::model::{OutcomeState, Thrown};
+use crate::model::{OutcomeState, OwnContracts, Thrown};
 use crate::verbs::Verb;
 use crate::web::convert::{read, read_or_default, write};
 use crate::web::registry::{self, Member};
@@ -33,6 +33,7 @@ pub fn delete_broker(name: String) -> Promise {
 #[derive(Debug)]
 pub struct RawBroker {
     pub(super) member: Rc<Member>,
+    pub(super) contracts: Rc<OwnContracts>,
 }
 
 /// Reads a page token: the `next` of the previous page.
@@ -51,7 +52,7 @@ impl RawBroker {
             if !Value(options).field("delayed").field("timeToTriggerDispatchCircuitBreaker").is_undefined() {
                 member.core.poller.has_dispatch_time.set(true);
             }
-            Ok(Self { member }.into())
+            Ok(Self { member, contracts: Rc::default() }.into())
         })
     }
 
@@ -86,11 +87,6 @@ impl RawBroker {
         self.member.connection.validators.clone()
     }
 
-    /// Adds definitions.
-    pub fn define(&self, definitions: JsValue) -> Promise {
-        checked(|| Ok(self.verb(Verb::Define(read_or_default(&definitions, "definitions")?))))
-    }
-
     /// ALTER QUEUE.
     #[wasm_bindgen(js_name = alterQueue)]
     pub fn alter_queue(&self, name: String, options: JsValue) -> Promise {
@@ -101,12 +97,6 @@ impl RawBroker {
     #[wasm_bindgen(js_name = dropQueue)]
     pub fn drop_queue(&self, name: String) -> Promise {
         self.verb(Verb::DropQueue(name.into()))
-    }
-
-    /// ALTER SERVICE.
-    #[wasm_bindgen(js_name = alterService)]
-    pub fn alter_service(&self, name: String, change: JsValue) -> Promise {
-        checked(|| Ok(self.verb(Verb::AlterService(name.into(), read_or_default(&change, "change")?))))
     }
 
     /// DROP SERVICE.

@@ -150,6 +150,7 @@ impl RawTransaction {
     /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks or its messages.
     #[wasm_bindgen(js_name = onLost)]
     pub fn on_lost(&self, lost: Function) {
+        self.transaction.heed_cancels();
         // The package's callback never throws.
         self.transaction.on_lost(move |error| _ = lost.call1(&JsValue::UNDEFINED, &to_js(error)));
     }

@@ -24,6 +24,7 @@ struct Received {
     outgoing: bool,
     due: Option<f64>,
     hop: bool,
+    cancelled: bool,
     role: Option<(Rc<str>, RoleKind)>,
     released: bool,
     #[expect(clippy::type_complexity, reason = "the generator of the TypeScript types follows no alias")]
@@ -32,7 +33,7 @@ struct Received {
 
 /// `None`: the message is not a notification. Any script of the origin can post to the channel.
 pub(crate) fn from_js(message: &JsValue) -> Option<Notification> {
-    let Received { queues, subjects, enqueued, outgoing, due, hop, role, released, resumed } =
+    let Received { queues, subjects, enqueued, outgoing, due, hop, cancelled, role, released, resumed } =
         read(message, "notification").ok()?;
     Some(Notification {
         queues,
@@ -41,6 +42,7 @@ pub(crate) fn from_js(message: &JsValue) -> Option<Notification> {
         outgoing,
         due,
         hop,
+        cancelled,
         role: role.map(|(role, kind)| ElectionMessage { role, kind }),
         released,
         resumed: resumed.map(|(queue, destination)| Resumed { queue, destination }),
@@ -68,6 +70,7 @@ pub(crate) fn to_js(notification: &Notification) -> JsValue {
         unsent: &notification.unsent,
         due: notification.due,
         hop: notification.hop,
+        cancelled: notification.cancelled,
         role: notification.role.as_ref().map(|message| (&*message.role, message.kind)),
         released: notification.released,
         resumed: notification
@@ -99,6 +102,7 @@ struct RawNotification<'a> {
     unsent: &'a [(Rc<str>, Rc<str>)],
     due: Option<f64>,
     hop: bool,
+    cancelled: bool,
     role: Option<(&'a str, RoleKind)>,
     released: bool,
     resumed: Option<(Option<&'a str>, Option<&'a str>)>,

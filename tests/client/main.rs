@@ -39,6 +39,7 @@ mod native;
 mod outbox;
 mod queues;
 mod reader_cases;
+mod releases;
 mod remote;
 #[cfg(not(target_arch = "wasm32"))]
 mod sagas;

@@ -114,3 +114,37 @@ fn every_sleep_ends_at_its_time_however_many_there_are() -> Result<()> {
 fn outside_a_browser_delete_is_refused() {
     assert_eq!(block_on(Client::delete("shop")).unwrap_err().code(), ErrorCode::NotSupported);
 }
+
+#[test]
+fn cancel_running_drops_the_handler_in_any_tab() -> Result<()> {
+    block_on(async {
+        let browser = Browser::default();
+        let (client, orders) = browser.tab().await?;
+        let (_, others) = browser.tab().await?;
+        for order in 1..=3 {
+            orders.enqueue(&order).key("table").await?;
+        }
+        let started = Log::default();
+        let _worker = browser.slow_worker(&others, &started);
+        let begun = async || {
+            browser.clock.advance(Duration::ZERO).await;
+            started.take()
+        };
+        assert_eq!(begun().await, [1]);
+
+        // The worker has one reader, so the next order begins only when the last handler is gone.
+        assert_eq!(orders.cancel_running(orders.pending().await?[0].id).await?, 1);
+        assert_eq!(begun().await, [2]);
+
+        let tx = client.begin()?;
+        assert_eq!(tx.cancel_running(&orders, orders.pending().await?[0].id).await?, 1);
+        assert!(begun().await.is_empty());
+        tx.commit().await?;
+        assert_eq!(begun().await, [3]);
+
+        orders.enqueue(&4).await?;
+        assert_eq!(others.cancel_running(Filter::key("table")).await?, 1);
+        assert_eq!(begun().await, [4]);
+        Ok(())
+    })
+}

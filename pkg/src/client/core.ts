@@ -4,7 +4,6 @@ import { BrokerError, fromRaw } from "../util/errors.js";
 import type { AttemptResult } from "../util/attempts.js";
 import type { Hints } from "./hints.js";
 import type { Line } from "./line.js";
-import type { OwnContracts } from "./own-contracts.js";
 import type { CloseReason, OwnValidation, RawBroker, RawOpenOptions } from "../wasm/raw.js";
 import { terminated } from "../wasm/trap.js";
 
@@ -24,7 +23,6 @@ export interface Core {
   readonly incoming: Line;
   /** The validations that this context was given while the database is open in it, by message type, and of queues (`bodyKey`). */
   readonly validators: Map<string, OwnValidation>;
-  readonly contracts: OwnContracts;
   readonly hints: Hints;
   /** By message id, the results of requests that could not be stored. The next attempt stores them instead of sending again. */
   readonly unstored: Map<string, AttemptResult>;

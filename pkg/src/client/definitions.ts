@@ -20,7 +20,6 @@ export interface Normalised {
 
 /** Keeps what a context's own definitions say, because another release of the application may store other ones. */
 export function remember(core: Core, { raw, validators }: Normalised): void {
-  core.contracts.add(raw);
   for (const [key, own] of validators) core.validators.set(key, own);
   for (const [queue] of raw.queues) if (!core.validators.has(bodyKey(queue))) core.validators.set(bodyKey(queue), "unset");
 }

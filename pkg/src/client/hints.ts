@@ -2,7 +2,6 @@
 import type { Message } from "../types/messages.js";
 import type { PendingMessage, Progress } from "../types/pending.js";
 import type { Hint, Notice } from "../wasm/raw.js";
-import { announceCancel, onCancel } from "./hints/cancels.js";
 import { type BrokerIdentity, HintChannel } from "./hints/channel.js";
 import { ProgressReports, type Report } from "./hints/progress.js";
 import { type Stall, Stalls } from "./hints/stalls.js";
@@ -16,7 +15,6 @@ export const NOTICEABLE = 50;
 export interface HintListener {
   readonly changed: (queue: string, subjects?: string[]) => void;
   readonly progress: (report: Report) => void;
-  readonly cancelled: () => void;
   /** Another page has staged a message while it was being left. */
   readonly staged: () => void;
 }
@@ -26,11 +24,10 @@ export class Hints {
   readonly stalls: Stalls;
   readonly #channel: HintChannel;
 
-  constructor(broker: BrokerIdentity, { changed, progress, cancelled, staged }: HintListener) {
+  constructor(broker: BrokerIdentity, { changed, progress, staged }: HintListener) {
     this.#channel = new HintChannel(broker);
     this.progress = new ProgressReports(this.#channel, progress);
     this.stalls = new Stalls(this.#channel, changed);
-    onCancel(this.#channel, cancelled);
     this.#channel.listen((news) => {
       if (news.kind === undefined && news.storage === undefined) changed(news.queue, news.subjects);
       if (news.kind === "staged") staged();
@@ -45,10 +42,6 @@ export class Hints {
   running(queue: string, rows: readonly Message[]): void {
     const names = rows.flatMap((row) => [row.key ?? [], row.conversationHandle, row.conversationGroupId].flat());
     this.#channel.send({ queue, subjects: [...new Set(names)] });
-  }
-
-  cancelled(): void {
-    announceCancel(this.#channel);
   }
 
   staged(): void {

@@ -227,7 +227,6 @@ export class VerbCalls implements Verbs {
     return this.#call(() => {
       const { core } = this.#route;
       const [name, which, { running = false }] = [text(queue, "queue"), cancelFilter(filter), readOptions(given, "options", { running: flag })] as const;
-      if (running) afterCommit(() => core.hints.cancelled());
       afterCommit(() => deleteStagedBodies(core, name));
       return this.#issue((raw) => (raw as RawTransaction).cancelPending(name, which, running)).catch(rethrowOf(core));
     });

@@ -35,7 +35,6 @@ export async function cancel(
   const everywhere = async (raw: RawBroker): Promise<number> => {
     const inQueue = async (notedAt?: number): Promise<number> => {
       const count = await raw.cancelPending(queue, filter, running, notedAt);
-      if (running && count > 0) core.hints.cancelled();
       if (count > 0) await deleteStagedBodies(core, queue);
       return count;
     };

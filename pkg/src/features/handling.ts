@@ -18,7 +18,6 @@ import type { Batch, RawThrown, RawTransaction } from "../wasm/raw.js";
 import { Destinations } from "./destinations.js";
 import { failureOf, resultOfThrown, UnrecoverableError, type Work } from "./handlers.js";
 import { Results } from "./results.js";
-import { refusalOf } from "./unknown-types.js";
 
 /** The most results that are remembered. Another tab may finish their messages, which leaves them behind. */
 const MOST_UNSTORED = 1_000;
@@ -79,7 +78,7 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
       const attempt = this.#begin(call, batches, number, earlier);
       const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
       attempt.replayed = results?.replayed;
-      const refusal = damage.at(-1) ?? refusalOf(core, rows) ?? (poison && new UnrecoverableError(poison));
+      const refusal = damage.at(-1) ?? (poison && new UnrecoverableError(poison));
       const result = refusal
         ? resultOfThrown(core, refusal)
         : await this.#run(call, attempt, results, isAnnounced, task);

@@ -46,10 +46,7 @@ export function inspectorHook(
     async changePending(queue, filter, ids, action): Promise<number> {
       const listed = { ...(filter as RawPendingFilter), ids: [...ids].sort() };
       const count = await call((raw) => raw.changeListed(queue, listed, action === "retry"));
-      if (action === "cancel") {
-        core.hints.cancelled();
-        await deleteStagedBodies(core, queue);
-      }
+      if (action === "cancel") await deleteStagedBodies(core, queue);
       return count;
     },
     runs: (saga): SagaRuns => new Runs(core, saga, true),

@@ -32,7 +32,7 @@ export interface InspectedRun {
   run: Run;
   call: Call | undefined;
   isUnderWay: boolean;
-  /** Why the last attempt at `call` has failed. */
+  /** Why the last attempt at `call` has failed, or why this tab can't make one. */
   failure: string | undefined;
 }
 
@@ -47,7 +47,9 @@ function callOf({ step, history, endedAt }: Run): Call | undefined {
 
 function inspected(saga: string, run: Run, lane?: Side): InspectedRun {
   const isUnderWay = run.endedAt === null && lane?.isGroupLocked === true;
-  return { saga, run, call: callOf(run), isUnderWay, failure: lane?.handling?.error };
+  // If this tab's release lacks the step, only `lastError` says so.
+  const unrecorded = run.history.some(({ error }) => error === run.lastError) ? null : run.lastError;
+  return { saga, run, call: callOf(run), isUnderWay, failure: unrecorded ?? lane?.handling?.error };
 }
 
 async function withLanes({ hook }: Monitor, saga: string, runs: Run[]): Promise<InspectedRun[]> {
@@ -97,7 +99,6 @@ export function waitOfRun({ saga, run, call, isUnderWay, failure }: InspectedRun
     return `It waits for a tab or worker: no open one works on ${quoted(saga)}.${lastError}`;
   if (run.state === "running" && run.retryAt !== null && run.deadline !== null && run.retryAt >= run.deadline)
     return `It waits for its deadline, which comes before the next retry of ${what}.${lastError}`;
-  // If no open release has the step, the error says so.
   if (run.retryAt !== null) return `It waits for a retry of ${what} at ${clockTime(run.retryAt)}: ${error}`;
   return `It waits for a free reader to take ${what}.${lastError}`;
 }

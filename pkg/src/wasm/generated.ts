@@ -118,7 +118,8 @@ export type RawNotification = { queues: string[]; subjects: string[] | null; fai
   conversations: boolean; delayed: boolean; transmission: boolean; outgoing: boolean; archive: boolean;
   states: [string, string][]; dropped: RawDropped[]; disabled: RawDisabled[]; failed: RawFailed[];
   critical: Critical[]; transmitted: [string, string][]; unsent: [string, string][]; due: number | null; hop: boolean;
-  role: [string, RoleKind] | null; released: boolean; resumed: [string | null, string | null] | null };
+  cancelled: boolean; role: [string, RoleKind] | null; released: boolean;
+  resumed: [string | null, string | null] | null };
 export type RawObstacles = { isOff: boolean; isActivationOff: boolean; isLeased: boolean; awaitsTurn: boolean;
   paused: string[]; outages: Outage[] };
 export type RawOutcome = { messageId: string; key: string | null; at: number; state: string; detail: Opaque;
@@ -158,8 +159,8 @@ export type Reason = { kind: string; status?: number | undefined; isPage?: boole
 export type ReceiveOptions = { top?: number | undefined; conversation?: string | undefined; group?: string | undefined;
   timeout?: number | undefined; activated?: boolean };
 export type Received = { queues?: string[]; subjects?: string[] | undefined; enqueued?: string[]; outgoing?: boolean;
-  due?: number | undefined; hop?: boolean; role?: [string, RoleKind] | undefined; released?: boolean;
-  resumed?: [string | undefined, string | undefined] | undefined };
+  due?: number | undefined; hop?: boolean; cancelled?: boolean; role?: [string, RoleKind] | undefined;
+  released?: boolean; resumed?: [string | undefined, string | undefined] | undefined };
 export type Rejection = { message?: string; unrecoverable?: boolean; cause?: Opaque };
 export type RoleKind = "hidden" | "wanted" | "ping" | "pong";
 export type RowFilter = { status?: number[] | undefined; conversation?: string | undefined; group?: string | undefined;

@@ -154,7 +154,7 @@ export type News =
   | { kind?: undefined; queue: string; subjects?: string[]; storage?: { messageIds: string[]; error: string | null } }
   /** Without `reports`, the transaction is over. */
   | { kind: "progress"; reader: number; reports?: BrokerEvents["progress"][] }
-  | { kind: "cancelled" | "opened" | "staged" };
+  | { kind: "opened" | "staged" };
 export type CloseReason = BrokerEvents["close"]["reason"];
 
 /** What a context's own definitions say of a body. "unset": they have the queue, without `body`. */
@@ -325,8 +325,6 @@ export interface RawBroker extends RawVerbs, RawViews, RawSagas {
   activate(queue: string, maxReaders: number | undefined, top: number, options: RawActivationOptions, handler: RawHandler<RawTransaction, Batch>): RawActivation;
   /** Those of a route. */
   backoffs(): RawBackoffs;
-  /** Running messages were cancelled. The transactions that have them are rolled back. */
-  checkReceived(): void;
   close(): Promise<void>;
 }
 /** `fits`: whether a staged message that was too large may be retried. */

@@ -19,14 +19,14 @@ use super::id::ConversationHandle;
 use super::message::{DialogEvent, Message, Row};
 use super::platform;
 use super::queue::Queue;
+use super::release::Release;
 use super::signals::{Latch, unless};
 use super::time::millis;
 use super::transaction::Transaction;
 use crate::base::{Error, Instant, doubled};
-use crate::model::{Assessment, Finally, Recoverability};
-use crate::runtime::call::{Call, unexpected};
+use crate::model::{Assessment, Finally, Recoverability, Rows};
+use crate::verbs::ReceiveOptions;
 use crate::verbs::receive::Span;
-use crate::verbs::{Answer, ReceiveOptions, Verb};
 
 /// How long a message stays locked for a receive that is not polled, in milliseconds. It doubles after each miss, so that
 /// a receive that is polled rarely still gets its message.
@@ -34,7 +34,8 @@ const FIRST_LOCK_TIME: f64 = 100.0;
 const LONGEST_LOCK_TIME: f64 = 60_000.0;
 
 /// Awaiting this takes the next message out of the queue, or gives `None` if there is none. A message whose body is no `T`
-/// moves to the error queue, and the next one is taken.
+/// moves to the error queue, and the next one is taken. A variant that only another release has is
+/// [skipped](Queue#variants-of-other-releases) instead.
 ///
 /// The message is removed before the caller sees it, so it is lost if the tab closes in between. A
 /// [`Worker`](super::Worker) removes a message only after its handler has succeeded.
@@ -51,7 +52,7 @@ pub struct Receive<T, S = Untyped> {
     queue: Queue<T>,
     conversation: Option<ConversationHandle>,
     timeout: Duration,
-    read: fn(&Row) -> Result<Event<T, S>>,
+    read: fn(&Release, &Row) -> Result<Event<T, S>, HandlerError>,
 }
 
 type Event<T, S> = Message<DialogEvent<T>, S>;
@@ -63,7 +64,8 @@ impl<T, S> Receive<T, S> {
     where
         T: DeserializeOwned,
     {
-        Self { queue: queue.clone(), conversation, timeout: Duration::ZERO, read: Row::read }
+        let read = |release: &Release, row: &Row| release.event(&row.stored).map(|event| Message::new(row, event));
+        Self { queue: queue.clone(), conversation, timeout: Duration::ZERO, read }
     }
 
     /// Waits so long for a message. `Duration::MAX` has no limit.
@@ -101,11 +103,11 @@ impl<T: 'static, S: 'static> Receive<T, S> {
     /// The buffer may have messages of other conversations, or of a receive with another `T`.
     fn wanted(&self, row: &Row) -> Option<Event<T, S>> {
         let is_meant = self.conversation.is_none_or(|own| own.text() == row.stored.conversation_handle);
-        is_meant.then(|| (self.read)(row).ok())?
+        is_meant.then(|| (self.read)(&self.queue.release, row).ok())?
     }
 
-    /// Waits for a message in the queue, and adds it to the buffer or moves it to the error queue. Returns false if the
-    /// deadline has passed.
+    /// Waits for a message in the queue, and adds it to the buffer, skips it or moves it to the error queue. Returns false
+    /// if the deadline has passed.
     async fn fill(&self, buffer: &Rc<Buffer>, tx: Transaction, deadline: Instant, lock_time: f64) -> Result<bool> {
         join_all(buffer.cancelled_reads()).await;
         let (core, cancelled) = (&self.queue.connection.core, Rc::<Latch>::default());
@@ -117,15 +119,20 @@ impl<T: 'static, S: 'static> Receive<T, S> {
         };
         let (target, queue, read) = (Rc::clone(buffer), Rc::clone(&self.queue.name), self.read);
         let flag = Rc::clone(&cancelled);
+        let release = Rc::clone(&self.queue.release);
+        tx.engine.heed(&release.skipper);
         let task = shared_task(async move {
-            let row = match lock_one(&tx, &queue, options, flag).await {
+            let rows = match lock_one(&tx, &queue, options, flag).await {
                 // The page was suspended during the wait.
                 Err(_) if tx.engine.is_lost() => return Ok(true),
-                row => row?,
+                rows => rows?,
             };
-            let Some(row) = row else { return Ok(false) };
+            let Some(row) = Row::all(&rows).pop() else { return Ok(false) };
             let host = &tx.engine.core.host;
-            if let Err(error) = read(&row).map_err(HandlerError::unreadable) {
+            let error = read(&release, &row).err();
+            if let Some(unknown) = error.as_ref().and_then(HandlerError::unknown) {
+                release.skipper.skip(&tx.engine, &queue, &rows, unknown, f64::INFINITY).await;
+            } else if let Some(error) = error {
                 let failure = error.failure(row.stored.message_id, &queue, &host.name);
                 // Without a worker, nothing would tell the caller why the conversation gives no more messages.
                 tx.engine
@@ -167,19 +174,10 @@ impl<T: 'static, S: 'static> Receive<T, S> {
     }
 }
 
-async fn lock_one(
-    tx: &Transaction,
-    queue: &Rc<str>,
-    options: ReceiveOptions,
-    cancelled: Rc<Latch>,
-) -> Result<Option<Row>> {
+async fn lock_one(tx: &Transaction, queue: &str, options: ReceiveOptions, cancelled: Rc<Latch>) -> Result<Vec<Rows>> {
     // After a rollback, the application has seen nothing.
     tx.engine.assess(Assessment { applied: Some(0), ..Assessment::default() });
-    let receive = Call::Verb(Verb::Receive(Rc::clone(queue), options, Span::Group));
-    match tx.engine.call(receive, Some(Rc::new(move || cancelled.is_set()))).await? {
-        Answer::Received(rows, _) => Ok(Row::all(&rows).pop()),
-        _ => Err(unexpected().into()),
-    }
+    Ok(tx.engine.receive_span(queue, options, Span::Group, Some(Rc::new(move || cancelled.is_set()))).await?)
 }
 
 /// Dropping it ends the read's wait, but not its current attempt. So a loop of short receives still makes progress.

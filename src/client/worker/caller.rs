@@ -65,6 +65,7 @@ impl Handler for Caller {
                     self.keep(result, &messages, &tx);
                     Verdict::Done(tx.failures.take())
                 }
+                Some(Err(error)) if let Some(unknown) = error.unknown() => Verdict::Skipped(unknown),
                 Some(Err(error)) => {
                     let first = messages.first().map(|row| Rc::clone(&row.stored.message_id)).unwrap_or_default();
                     let failed = self.policy.failed(first, &error);

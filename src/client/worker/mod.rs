@@ -16,8 +16,8 @@ use super::connection::Connection;
 use super::contract::Untyped;
 use super::error::Result;
 use super::handler::{HandlerError, HandlerOutput};
-use super::message::{Message, Read};
-use super::own_contracts::OwnContracts;
+use super::message::Message;
+use super::release::{Read, Release};
 use super::time::millis;
 use super::transaction::Transaction;
 use crate::activation::{Policy, Settings};
@@ -53,7 +53,7 @@ pub enum Finally {
 #[must_use = "call `activate`"]
 pub struct WorkerBuilder<T, S = Untyped> {
     connection: Rc<Connection>,
-    contracts: Rc<OwnContracts>,
+    release: Rc<Release>,
     read: Read<T>,
     settings: Settings,
     timeout: f64,
@@ -61,12 +61,7 @@ pub struct WorkerBuilder<T, S = Untyped> {
 }
 
 impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
-    pub(super) fn new(
-        connection: &Rc<Connection>,
-        queue: &Rc<str>,
-        contracts: Rc<OwnContracts>,
-        read: Read<T>,
-    ) -> Self {
+    pub(super) fn new(connection: &Rc<Connection>, queue: &Rc<str>, release: Rc<Release>, read: Read<T>) -> Self {
         let settings = Settings {
             queue: Rc::clone(queue),
             max_readers: 1,
@@ -76,14 +71,7 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
             is_replay: false,
             saga: None,
         };
-        Self {
-            connection: Rc::clone(connection),
-            contracts,
-            read,
-            settings,
-            timeout: f64::INFINITY,
-            sends: PhantomData,
-        }
+        Self { connection: Rc::clone(connection), release, read, settings, timeout: f64::INFINITY, sends: PhantomData }
     }
 
     /// How many calls of the handler may run at once, each for other keys or conversations. The default and the minimum is 1.
@@ -131,7 +119,7 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
     /// Starts the worker, which calls `handler` with the body of each message.
     ///
     /// If the handler returns `()` or `Ok`, the message is removed. [`HandlerError`] says what an error does. A body that
-    /// can't be deserialized fails without a call.
+    /// can't be deserialized fails without a call, unless it has a [variant that this release lacks](super::Queue#variants-of-other-releases).
     ///
     /// If the tab closes before the commit, the handler runs again. To give a server the message's id as an idempotency
     /// key, use [`activate_with`](Self::activate_with).
@@ -177,16 +165,15 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
         handler: impl AsyncFn(Vec<Message<T, S>>, &Transaction) -> Result<Result<Body>, HandlerError> + 'static,
     ) -> Worker {
         let handler = Rc::new(handler);
-        let Self { connection, contracts, read, settings, timeout, .. } = self;
+        let Self { connection, release, read, settings, timeout, .. } = self;
         // Without its types, so that the caller is compiled once.
         let handler: RowHandler = Box::new(move |rows, _, tx| {
             let handler = Rc::clone(&handler);
-            let contracts = Rc::clone(&contracts);
+            let release = Rc::clone(&release);
             Box::pin(async move {
-                contracts.check(rows)?;
                 let mut messages = Vec::new();
-                for row in rows {
-                    match read(&row.stored).map_err(HandlerError::unreadable)? {
+                for (index, row) in rows.iter().enumerate() {
+                    match read(&release, &row.stored).map_err(|error| error.at(index))? {
                         Some(body) => messages.push(Message::new(row, body)),
                         None => end_unhandled(tx, &row.stored).await?,
                     }

@@ -48,7 +48,9 @@ pub(super) fn runs(
     sort::by_key(&mut lanes, |lane| lane.side(ROLE).map(|side| side.first_order));
     let mut rows = Vec::new();
     for_all(lanes.iter(), &mut |lane| {
-        rows.extend(saga::read(work, lane)?.filter(|run| filter.state.is_none_or(|state| run.state == state)));
+        let skip = lane.side(ROLE).and_then(|side| work.context.skips.holding_up(lane.id_of(ROLE), side));
+        let run = saga::read(work, lane)?.filter(|run| filter.state.is_none_or(|state| run.state == state));
+        rows.extend(run.map(|run| SagaRun { failure: skip.map(|skip| skip.reason).or(run.failure), ..run }));
         Ok(())
     })?;
     Ok(Page { rows, next })

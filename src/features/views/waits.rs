@@ -61,6 +61,9 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
             }
             (message.after, message.lifetime) = (after, Lifetime::NotBegun(node.time_to_live));
         }
+        if let Some(skip) = driver.core.skips.holding_up(id, side).filter(|skip| skip.row == row) {
+            (message.last_error, message.reason) = (Some(skip.reason), Some(Reason::new(Reason::ERROR)));
+        }
         message.is_on_hold = message.state == PendingState::Failed;
         message.obstacles = obstacles.clone().filter(|_| message.state != PendingState::Failed);
         if side.attempt_counts.in_flight.is_waiting && row == head(side) {

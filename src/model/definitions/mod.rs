@@ -5,6 +5,7 @@
 
 pub(crate) mod catalog;
 mod names;
+pub(crate) mod own_contracts;
 
 pub use names::{MAX_NAME, check_name};
 

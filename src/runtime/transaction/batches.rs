@@ -73,6 +73,7 @@ impl Transaction {
         cancelled: Option<Cancelled>,
     ) -> Result<Vec<Rows>> {
         let is_batch = !matches!(span, Span::Group);
+        let options = ReceiveOptions { skipper: self.attempts.skipper.get(), ..options };
         let receive = Call::Verb(Verb::Receive(queue.into(), options, span));
         let Answer::Received(rows, consumes) = self.call(receive, cancelled).await? else { return Err(unexpected()) };
         if is_batch {

@@ -13,6 +13,19 @@ use crate::verbs::Verb;
 use crate::work::{ChangeSet, Purpose, ReadSet, VerbResult, Work};
 
 impl Transaction {
+    /// Makes it [check](Self::check_received) by itself, whenever any context has cancelled running messages.
+    pub(crate) fn heed_cancels(&self) {
+        self.attempts.heeds_cancels.set(true);
+    }
+
+    pub(crate) fn on_cancel(self: Rc<Self>) {
+        if self.attempts.heeds_cancels.get() && self.is_open() {
+            let spawn = Rc::clone(&self.core.host.spawn);
+            // If the check fails, the commit is still refused.
+            spawn(Box::pin(async move { drop(self.check_received().await) }));
+        }
+    }
+
     /// Rolls back and calls [`on_lost`](Self::on_lost) if a message that it has received was cancelled. If one of its
     /// calls is under way, it waits for that and checks again.
     ///

@@ -4,10 +4,11 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use super::Transaction;
-use crate::base::{Error, Result};
+use crate::base::{EndpointId, Error, Result};
 use crate::rules::poison::Attempt;
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::Call;
+use crate::runtime::skipper::Skipper;
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::{Answer, MaybeNothing, ReceiveOptions, Verb};
 use crate::work::{Interrupt, Purpose, VerbResult};
@@ -15,7 +16,8 @@ use crate::work::{Interrupt, Purpose, VerbResult};
 impl Transaction {
     /// See [`Self::receive_after`].
     pub(crate) async fn call_after(self: &Rc<Self>, previous: &Self, queue: &str, top: Option<f64>) -> Result<Answer> {
-        let options = ReceiveOptions { top, activated: true, ..ReceiveOptions::default() };
+        let options =
+            ReceiveOptions { top, activated: true, skipper: self.attempts.skipper.get(), ..ReceiveOptions::default() };
         options.check()?;
         self.check_same_database(previous, "previous")?;
         if self.is_open() && self.state.borrow().as_ref().is_none_or(|state| !state.done.is_empty()) {
@@ -76,5 +78,23 @@ impl Transaction {
         self.attempts.assessment.borrow_mut().applied = Some(0);
         self.attempts.withdraw(&self.core, attempt);
         self.rollback();
+    }
+
+    /// Makes its receives pass over what a reader has skipped.
+    pub(crate) fn heed(&self, skipper: &Skipper) {
+        self.attempts.skipper.set(skipper.number);
+    }
+
+    /// The number by which it marks rows as in flight.
+    pub(crate) fn mark(&self) -> u64 {
+        self.attempts.reader
+    }
+
+    /// Ends an attempt that no handler has seen, because an endpoint has a message for another release. It keeps its
+    /// groups until the marks are gone, or the next reader would take them for those of a tab that has crashed.
+    pub(crate) async fn give_back(&self, skipped: EndpointId) {
+        self.attempts.assessment.borrow_mut().applied = Some(0);
+        self.attempts.skipped.set(Some(skipped));
+        self.withdraw().await;
     }
 }

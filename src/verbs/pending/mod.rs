@@ -182,6 +182,7 @@ impl ChangePending {
         if !is_cancel {
             retry::end_pauses(work, &scope)?;
         }
+        work.changes.notification.cancelled |= has_running && count > 0;
         Ok(Answer::Count(count))
     }
 }

@@ -26,6 +26,18 @@ async fn a_run_waits_for_a_release_with_its_step_and_keeps_its_own_list(world: &
 }
 
 #[apply(scenario)]
+async fn a_run_that_one_tab_skips_has_no_wait_and_can_be_cancelled(world: &World) -> Result<()> {
+    start(world).await?;
+    let lacking = world.steps(&world.tab().await?, &["a", "c"]).await?;
+    assert_eq!(world.calls_after(600).await, ["a"]);
+    assert_eq!(run(&lacking).await.retry_at, None);
+    lacking.cancel(1).await?;
+    assert_eq!(world.calls_after(0).await, ["undo a"]);
+    assert_eq!(story(&run(&lacking).await), "Undone: a Done, Cancelled, a Undone");
+    Ok(())
+}
+
+#[apply(scenario)]
 async fn the_deadline_ends_the_wait_for_an_unknown_step_which_is_not_undone(world: &World) -> Result<()> {
     start(world).await?;
     let lacking = world.steps(&world.tab().await?, &["a", "c"]).await?;

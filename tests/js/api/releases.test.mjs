@@ -56,8 +56,7 @@ async function handle(h, _, isByType) {
   const ids = [];
   const note = ({ body }) => void ids.push(body.id);
   const ignoreOthers = (messages) => messages.filter((each) => known.includes(each.messageTypeName)).forEach(note);
-  const restore = h.patch(console, "error", () => () => {});
-  await broker.retryNow("kitchen");
+  const restore = h.patch(console, "warn", () => () => {});
   await broker.drain("kitchen", isByType ? Object.fromEntries(known.map((type) => [type, note])) : ignoreOthers);
   await broker.drain("jobs", { DEFAULT: note });
   restore();
@@ -65,7 +64,7 @@ async function handle(h, _, isByType) {
 }
 
 inPage(
-  "a message of a type that this release lacks waits, holds up only its conversation, and is logged",
+  "a message of a type that this release lacks stays ready, holds up only its conversation, and is logged and listed",
   async (h) => {
     const name = h.name();
     const open = (...types) => {
@@ -80,7 +79,7 @@ inPage(
     for (const [index, type] of ["Order", "Cancel", "Order"].entries()) await first.send(type, index);
     await (await h.dialog(newer)).send("Order", 3);
     const logs = [];
-    h.patch(console, "error", () => (_, error) => logs.push(error.message));
+    h.patch(console, "warn", () => (text) => logs.push(text));
     const bodiesFor = async (broker) => {
       const bodies = [];
       await broker.drain("kitchen", (messages) => bodies.push(...messages.map(({ body }) => body)), {
@@ -89,9 +88,29 @@ inPage(
       return bodies;
     };
     h.equal((await bodiesFor(older)).sort(), [0, 3]);
-    h.equal(logs, ['This release does not define the message type "Cancel" in the contract "Ordering".']);
-    await newer.retryNow("kitchen");
+    const reason =
+      'This release does not define the message type "Cancel" in the contract "Ordering". The message waits for one that does.';
+    h.equal(logs, [`pocket-broker: In the queue "kitchen": ${reason}`]);
+    const [{ state, attempts, lastError }] = await older.pending("kitchen").toArray();
+    h.equal([state, attempts, lastError], ["ready", 0, reason]);
     h.equal(await bodiesFor(newer), [1, 2]);
+
+    await first.send("Cancel", 4);
+    await first.send("Order", 5);
+    const handled = [];
+    const activation = older.activate("kitchen", (messages) => handled.push(...messages.map(({ body }) => body)));
+    await activation.idle();
+    const [{ messageId, body }, ...others] = await older.failed().toArray();
+    h.equal([body, others], [4, []]);
+    h.equal(await older.discardFailed({ messageId }), 1);
+    await activation.idle();
+    h.equal(handled, [5]);
+
+    await first.send("Cancel", 6);
+    await activation.idle();
+    await older.define({ contracts: { Ordering: { Cancel: "initiator" } } });
+    await h.until(() => handled.includes(6), "the message whose type is defined now");
+    await activation.stop();
   },
 );
 

@@ -20,6 +20,7 @@ export const EMPTY_NOTICE: Notice = {
   transmission: false,
   archive: false,
   outgoing: false,
+  cancelled: false,
   released: false,
   due: null,
 };
