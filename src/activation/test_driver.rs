@@ -11,7 +11,7 @@ use crate::broker::Broker;
 use crate::features::views::runs::RunFilter;
 use crate::features::views::{Extent, QueryResult, View};
 use crate::model::saga::{EventKind, Plan, PlannedStep, RunState, SagaRun};
-use crate::model::{Assessment, Failure, FailureKind, PendingFilter, PendingState, Report, Thrown};
+use crate::model::{Assessment, Failure, FailureKind, Report, Thrown};
 use crate::runtime::call::{self, unexpected};
 use crate::runtime::transaction::Transaction;
 use crate::verbs::saga::{ChangeRun, RunAction};
@@ -101,7 +101,6 @@ impl TestSaga {
         let steps: Vec<_> = steps.iter().map(|&(name, has_undo)| PlannedStep { name: name.into(), has_undo }).collect();
         let plan = Plan { steps: steps.clone(), deadline: None, keep: None };
         broker.call(call::Call::Verb(Verb::DefineSaga(name.into(), plan.clone())), None).await?;
-        broker.retry_now(name, &PendingFilter::default(), Some(PendingState::Retrying)).await?;
         let settings = Settings::of_saga(name.into(), steps, Some(max_readers));
         let handler = Box::new(Steps { saga: name.into(), function });
         Ok(Self { activation: Activation::new(Rc::new(broker), settings, handler, || 0.5), plan })

@@ -24,7 +24,6 @@ use crate::client::scope::Scope;
 use crate::client::time::millis;
 use crate::client::worker::Worker;
 use crate::model::saga::{Plan, PlannedStep};
-use crate::model::{PendingFilter, PendingState};
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
@@ -114,11 +113,6 @@ impl<I, Last> SagaBuilder<I, Last> {
         let planned = steps.iter().map(|step| PlannedStep { name: step.name.into(), has_undo: step.undo.is_some() });
         let plan = Plan { steps: planned.collect(), deadline: None, keep };
         Scope::new(&connection, None).call(Call::Verb(Verb::DefineSaga(Rc::clone(&name), plan.clone()))).await?;
-
-        // This release may have a step that a run waits for.
-        let queue = Rc::clone(&name);
-        let retrying = Some(PendingState::Retrying);
-        connection.run(async move |broker| broker.retry_now(&queue, &PendingFilter::default(), retrying).await).await?;
 
         let settings = Settings::of_saga(Rc::clone(&name), plan.steps.clone(), max_readers);
         let worker = Worker::start(&connection, settings, f64::INFINITY, driver::handler(&connection, steps));

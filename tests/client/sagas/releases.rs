@@ -96,3 +96,14 @@ async fn a_result_that_cannot_be_read_makes_the_next_step_and_its_own_undo_wait_
     assert_eq!(world.calls_after(0).await, ["a", "undo a"]);
     Ok(())
 }
+
+#[apply(scenario)]
+async fn a_new_tab_leaves_a_run_that_has_asked_for_a_wait(world: &World) -> Result<()> {
+    world.server.answer("a", Answer::Postpone);
+    world.saga().await?.start(1, &()).await?;
+    assert_eq!(world.calls_after(0).await, ["a"]);
+    world.saga().await?;
+    assert!(world.calls_after(3_599).await.is_empty());
+    assert_eq!(world.calls_after(1).await, ["a"]);
+    Ok(())
+}

@@ -60,8 +60,6 @@ export async function saga(broker: Broker, name: string, given: unknown): Promis
   if (steps === undefined) throw invalid("steps", "is missing: pass { steps: { name: { run, undo } } }");
   const plan = { steps: [...steps].map(([name, { undo }]) => ({ name, hasUndo: undo !== undefined })), keep };
   await openRaw(core).defineSaga(name, plan).catch(rethrowOf(core));
-  // This release may have a step that a run waits for.
-  await openRaw(core).retryNow(name, { state: "retrying" }).catch(rethrowOf(core));
   const work: Work = {
     isReplay: false,
     steps: plan.steps,
