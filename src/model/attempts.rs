@@ -118,6 +118,8 @@ pub(crate) struct Retry {
     pub(crate) has_timed_out: bool,
     /// The kind of `error`.
     pub(crate) reason: Option<Reason>,
+    /// The application has retried the row after a hold.
+    pub(crate) was_on_hold: bool,
 }
 
 impl Retry {
@@ -138,6 +140,7 @@ impl Retry {
             server_failures: 0,
             has_timed_out: false,
             reason: None,
+            was_on_hold: false,
         }
     }
 
@@ -155,6 +158,11 @@ impl Retry {
     /// Whether it waits for the application instead of a time.
     pub(crate) fn is_on_hold(&self) -> bool {
         self.until.is_some_and(|(at, _)| at == NEVER)
+    }
+
+    /// Whether the row's time to live no longer applies. Its expiry would let later rows overtake it, or undo its retry.
+    pub(crate) fn stops_expiry(&self) -> bool {
+        self.is_on_hold() || self.was_on_hold
     }
 
     pub(crate) fn record(&self) -> Value {
@@ -176,6 +184,7 @@ impl Retry {
             record::value(self.server_failures),
             Value::from(self.has_timed_out),
             self.reason.as_ref().map_or_else(Value::null, Reason::record),
+            Value::from(self.was_on_hold),
         ])
     }
 
@@ -200,6 +209,7 @@ impl Retry {
             server_failures: fields.optional_number()?.unwrap_or(0),
             has_timed_out: fields.any().boolean().unwrap_or(false),
             reason: Reason::read(&fields.any())?,
+            was_on_hold: fields.any().boolean().unwrap_or(false),
         }))
     }
 }

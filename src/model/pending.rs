@@ -297,6 +297,7 @@ impl PendingMessage {
                 None if message.retry_at.is_some() => (PendingState::Retrying, message.attempts, message.last_error),
                 None => (PendingState::Ready, message.attempts, message.last_error),
             };
+            let is_exempt = index == 0 && rows.retry.as_ref().is_some_and(|retry| retry.stops_expiry());
             Self {
                 message_id: message.message_id,
                 key: message.key,
@@ -326,7 +327,7 @@ impl PendingMessage {
                 is_ordered: lane.is_none_or(|(key, _)| key.keeps_order()),
                 is_on_hold: false,
                 is_returned: false,
-                lifetime: Lifetime::Until(rows.expires.get(index).copied().unwrap_or(NEVER)),
+                lifetime: Lifetime::Until(rows.expires.get(index).filter(|_| !is_exempt).copied().unwrap_or(NEVER)),
                 failed: rows.failure().cloned(),
                 is_system: system::is_system(&message.message_type_name),
                 message_type: (!is_enqueued).then(|| Rc::clone(&message.message_type_name)),

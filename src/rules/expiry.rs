@@ -1,4 +1,5 @@
-//! Moves messages whose time to live is over to the error queue, from any place in their lane or dialog.
+//! Moves messages whose time to live is over to the error queue, from any place in their lane or dialog. A message
+//! that is on hold, or has been, stays.
 //!
 //! The poller does it when the endpoint's due row fires. RECEIVE checks each row as well, so a late poller lets no expired
 //! message through: it is interrupted, and the runtime commits an [`Expire`] first.
@@ -15,6 +16,8 @@ use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{error_queue, removal, replaced};
 use crate::work::{Expired, VerbResult, Work, for_all};
 
+/// The name of an expired message's error.
+pub(crate) const EXPIRED: &str = "Expired";
 /// The most messages that expire in one commit, and the most bytes of one lane's.
 const ROWS: usize = 256;
 const BYTES: f64 = 16_777_216.0;
@@ -168,7 +171,7 @@ fn dead_letter(work: &mut Work<'_>, lane: &Conversation, id: EndpointId, expired
             lane: Lane::of(lane).map(|lane| (lane.key, lane.priority)),
             sequence: number,
             attempts: retry.map_or(0, |retry| retry.attempts),
-            error: Thrown { name: "Expired".into(), message: message.into(), code: None },
+            error: Thrown { name: EXPIRED.into(), message: message.into(), code: None },
             stack: "".into(),
             endpoint: Rc::clone(&work.context.host.name),
             at: work.now,

@@ -130,7 +130,7 @@ fn end_wait(work: &mut Work<'_>, id: EndpointId, is_meant: IsMeant<'_>) -> VerbR
     let (row, until, goes_last) = (retry.row, retry.until, retry.goes_last());
     if retry.is_on_hold() {
         // Like a redriven message, it starts over and keeps the headers of its failure.
-        *retry = Retry { headers: retry.headers.clone(), ..Retry::new(row) };
+        *retry = Retry { headers: retry.headers.clone(), was_on_hold: true, ..Retry::new(row) };
     }
     retry.until = None;
     // After a wait that ends early, such as on `online`, the message keeps its place.

@@ -25,14 +25,15 @@ pub(crate) fn remove(
 /// Takes the retry state of a row that has failed again, or makes its first.
 ///
 /// A DialogTimer or an Error leaves the state of a row that it has passed. A message takes the place of another row's
-/// state, of which the headers and server failures are kept.
+/// state, of which the headers, the server failures and a past hold are kept.
 pub(crate) fn take(work: &mut Work<'_>, id: EndpointId, side: &mut EndpointRecord, own: (Class, u64)) -> Retry {
     let retry = remove(work, id, side, &|row| row == own).or_else(|| side.retry_of(own).cloned());
     let other = side.retry.as_ref().map(|other| other.row).filter(|_| !side.is_timer_or_error(own));
-    if let Some(Retry { row, headers, server_failures, .. }) = remove(work, id, side, &|row| Some(row) == other)
-        && (!headers.is_undefined() || server_failures > 0)
+    if let Some(Retry { row, headers, server_failures, was_on_hold, .. }) =
+        remove(work, id, side, &|row| Some(row) == other)
+        && (!headers.is_undefined() || server_failures > 0 || was_on_hold)
     {
-        side.attempted.overtaken = Some(Box::new(Retry { headers, server_failures, ..Retry::new(row) }));
+        side.attempted.overtaken = Some(Box::new(Retry { headers, server_failures, was_on_hold, ..Retry::new(row) }));
     }
     retry.unwrap_or_else(|| Retry::new(own))
 }

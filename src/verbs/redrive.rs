@@ -3,12 +3,15 @@
 //!
 //! In an error queue, it skips a message that a reader or another tab's call has locked, and does not count it.
 
+pub(super) mod returning;
+
 use std::fmt;
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 use serde::Deserialize;
 
+use self::returning::{Returning, keep_hold_ahead};
 use crate::base::ids::text;
 use crate::base::{Decoded, Role, sort};
 use crate::model::dependency::Node;
@@ -20,7 +23,7 @@ use crate::rules::error_queue::Unread;
 use crate::rules::failures::{self, Kept};
 use crate::rules::run_reader::read_id;
 use crate::rules::send::send;
-use crate::rules::{arrival, by_key, error_queue, finish, holds, lane, outcomes, replaced, retention};
+use crate::rules::{by_key, error_queue, finish, holds, lane, outcomes, replaced, retention};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::work::dedupe::Fate;
@@ -253,6 +256,7 @@ impl Candidate {
             work.changes.notification.failed.push(failed.notification(text(row.id)));
             return Ok(false);
         };
+        let target = keep_hold_ahead(work, target, role, &failed)?;
         if let Some(message) = &conversation.message(row.id) {
             outcomes::set(work, message, None);
             holders::note(work, message, Fate::Returned)?;
@@ -280,30 +284,6 @@ impl Candidate {
             }
         }
         Ok(true)
-    }
-}
-
-/// A message on its way to the head of an endpoint.
-pub(super) struct Returning {
-    pub(super) row: Row,
-    pub(super) node: Option<Node>,
-    pub(super) sequence: u64,
-    pub(super) may_be_applied: bool,
-}
-
-impl Returning {
-    /// It goes before the rows in sequence, and behind those that have returned earlier.
-    pub(super) fn put_first(self, work: &mut Work<'_>, mut target: Box<Conversation>, role: Role) -> VerbResult<()> {
-        let returned = (Class::System, target.side(role).map_or(0, |side| side.next_system));
-        nodes::follow(work, self.node, &mut target, returned)?;
-        arrival::give_back(work, &mut target, role, self.row, self.sequence)?;
-        if let Some(side) = target.side_mut(role)
-            && self.may_be_applied
-        {
-            side.set_may_be_applied(returned);
-        }
-        work.save(target);
-        Ok(())
     }
 }
 

@@ -154,6 +154,9 @@ impl Model {
         }
         retry.held_since = (next == Next::Delayed && wait.is_none()).then_some(now);
         retry.until = wait.map(|wait| now + wait);
+        if retry.held_since.is_some() {
+            self.expiries.remove(&row.body);
+        }
         let mut told = (retry.attempts, next, retry.until);
         let is_due = answer.is_some_and(|answer| answer.retry_at == Some(now));
         if self.resumed.remove(&row.body) && retry.postponed > 0 && is_due {
@@ -236,6 +239,7 @@ impl Model {
             end: lane.is_none().then(|| end.clone()),
             lane: lane.map(|lane| (lane.key, lane.priority)),
             number: row.number,
+            behind: Vec::new(),
             was_delayed: false,
             attempts,
             error,
@@ -324,6 +328,20 @@ impl Model {
         }
     }
 
+    /// A held message returns before one that has expired behind it.
+    fn keep_hold_ahead(&mut self, end: &End, failed: &FailedAt, stamp: u64) {
+        let Some(side) = self.world.sides.get_mut(end) else { return };
+        let is_ahead = |retry: &&mut Retry| {
+            retry.held_since.is_some() && !retry.row.is_system() && failed.behind.contains(&retry.row.body)
+        };
+        let Some(hold) = side.retry.as_mut().filter(is_ahead) else { return };
+        side.rows.retain(|row| *row != hold.row);
+        hold.row.returned = Some(stamp);
+        let row = hold.row.clone();
+        self.failures.remove(end);
+        self.world.arrive(end, vec![row]);
+    }
+
     /// They go.
     pub(crate) fn unbury(&mut self, ends: &[End], discard: bool) {
         let stamp = self.world.stamp();
@@ -343,6 +361,7 @@ impl Model {
                 self.world.send(&target, first.kind, &[first.body], false).expect("it may be sent");
                 continue;
             }
+            self.keep_hold_ahead(&target, &failed, stamp);
             let next = self.world.sides[&target].next_expected;
             let row = if failed.was_delayed {
                 Row { number: next, ..first }

@@ -309,7 +309,8 @@ impl Model {
         };
         // Only a missing queue postpones an enqueued message, so its waits are its failures.
         let attempts = 1 + if lane.is_some() { u64::from(delayed.waits) } else { 0 };
-        let failed = FailedAt { queue, end, lane, number: 0, was_delayed: true, attempts, error: None };
+        let failed =
+            FailedAt { queue, end, lane, number: 0, behind: Vec::new(), was_delayed: true, attempts, error: None };
         self.put_failed(failed, delayed.kind, &delayed.body);
     }
 

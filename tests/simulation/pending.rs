@@ -251,7 +251,9 @@ impl Model {
         let Some((end, row)) = found else { return false };
         let side = &self.world.sides[&end];
         let attempts = side.retry.as_ref().filter(|retry| retry.row == row).map_or(0, |retry| retry.attempts);
-        let failed = self.failed_at(&end, &row, side.queue, (attempts, Some(EXPIRED.into())));
+        let earlier = side.rows.iter().filter(|other| other.status == 1 && other.number < row.number);
+        let behind = earlier.map(|other| other.body.clone()).collect();
+        let failed = FailedAt { behind, ..self.failed_at(&end, &row, side.queue, (attempts, Some(EXPIRED.into()))) };
         self.remove_row(&end, &row);
         self.put_failed(failed, row.kind, body);
         true

@@ -11,7 +11,8 @@ use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Node, RANKS, Wait};
 use crate::model::pending::{Lifetime, MAX_AWAITED};
 use crate::model::{
-    Awaited, Class, Due, EndpointRecord, FailedAt, MessageRef, Obstacles, PendingMessage, PendingState, Reason, System,
+    Awaited, Class, Due, EndpointRecord, FailedAt, MessageRef, NEVER, Obstacles, PendingMessage, PendingState, Reason,
+    System,
 };
 use crate::rules::dependencies::nodes;
 use crate::rules::run_reader::read_id;
@@ -50,7 +51,7 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
         message.is_returned =
             side.system.iter().any(|own| own.kind == System::Returned && (Class::System, own.number) == row);
         if let (Class::Received, Some(LinkState::Expires(at))) = (row.0, side.link_state(row.1)) {
-            message.lifetime = Lifetime::Until(at);
+            message.lifetime = Lifetime::Until(if side.never_expires(row.1) { NEVER } else { at });
         }
         if let Some((node, after)) = dependency {
             if node.hold.is_some() {

@@ -3,7 +3,9 @@
 
 use super::endpoint::EndpointRecord;
 use crate::base::{Instant, Value};
-use crate::model::message::{Run, count};
+use crate::model::attempts::Retry;
+use crate::model::expiry::NEVER;
+use crate::model::message::{Class, Run, count};
 use crate::model::record::{self, Fields, Read};
 
 /// The state of a row that entered its lane with unmet dependencies.
@@ -111,9 +113,16 @@ impl EndpointRecord {
         self.first_blocked() == Some(self.cursor) && self.system.iter().all(|row| row.held)
     }
 
+    /// Whether a row in sequence is [exempt from expiry](Retry::stops_expiry).
+    pub(crate) fn never_expires(&self, number: u64) -> bool {
+        self.retry_of((Class::Received, number)).is_some_and(Retry::stops_expiry)
+    }
+
     /// When a row in sequence expires.
     pub(crate) fn expires_at(&self, run: &Run, index: usize) -> Instant {
-        match self.link_state(run.first() + count(index)) {
+        let number = run.first() + count(index);
+        match self.link_state(number) {
+            _ if self.never_expires(number) => NEVER,
             Some(LinkState::Expires(at)) => at,
             _ => run.expires_at(index),
         }

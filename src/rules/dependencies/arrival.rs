@@ -144,8 +144,12 @@ fn first_dependent(work: &mut Work<'_>, lane: &Conversation, late: &Node) -> Ver
 /// Removes the rows from a blocked or held one on, to append them again. The retry state of the first is dropped.
 fn take_rows(work: &mut Work<'_>, lane: &mut Box<Conversation>, from: u64) -> VerbResult<Vec<Arriving>> {
     let mut taken = Vec::new();
-    for_all(lane_rows::copies(work, lane, from)?.into_iter(), &mut |(number, row)| {
-        let state = lane.side(ROLE).and_then(|side| side.link_state(number));
+    for_all(lane_rows::copies(work, lane, from)?.into_iter(), &mut |(number, mut row)| {
+        let mut state = lane.side(ROLE).and_then(|side| side.link_state(number));
+        if lane.side(ROLE).is_some_and(|side| side.never_expires(number)) {
+            row.expires = NEVER;
+            state = None;
+        }
         let may_be_applied = lane.side(ROLE).is_some_and(|side| side.may_be_applied((Class::Received, number)));
         nodes::of_row(work, lane, row.id).map(|node| taken.push(Arriving { row, node, state, may_be_applied }))
     })?;

@@ -4,14 +4,14 @@ use std::rc::Rc;
 
 use super::{Scope, retry};
 use crate::base::ids::text;
-use crate::base::{Body, Decoded, EndpointId, Value};
+use crate::base::{Body, Decoded, Value};
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::Node;
 use crate::model::{Class, Conversation, RETRY_KEY, Row, RowAddress, System};
-use crate::rules::dependencies::{arrival, nodes};
-use crate::rules::run_reader::read_row;
+use crate::rules::dependencies::arrival;
 use crate::rules::{outcomes, removal};
-use crate::verbs::redrive::{self, FailedFilter, Returning, SizeLimit};
+use crate::verbs::redrive::returning::{copy_of, move_to_head};
+use crate::verbs::redrive::{self, FailedFilter, SizeLimit};
 use crate::work::{VerbResult, Work};
 
 #[derive(Debug)]
@@ -70,14 +70,14 @@ impl RetryWith {
         if retry.is_none() && (class != Class::Received || side.link_state(number) != Some(LinkState::OnHold)) {
             return Ok(false);
         }
-        let mut first = returning(work, conversation, (id, held))?;
+        let mut first = copy_of(work, conversation, (id, held))?;
         first.row = self.corrected(work, first.row);
         if let Some(message) = conversation.message(first.row.id) {
             outcomes::set(work, &message, None);
         }
         if class == Class::Received && conversation.lane.is_some() {
             return arrival::rewrite(work, (id, number), &|row, node| {
-                *row = first.row.clone();
+                *row = Row { expires: row.expires, ..first.row.clone() };
                 *node = node.take().map(|node| Node { hold: None, lacks_body: false, ..node });
             });
         }
@@ -86,34 +86,9 @@ impl RetryWith {
         let mut rows = vec![(held, first)];
         for row in side.system.iter().filter(|row| class == Class::System && row.kind == System::Returned) {
             if row.number > number {
-                rows.push(((class, row.number), returning(work, conversation, (id, (class, row.number)))?));
+                rows.push(((class, row.number), copy_of(work, conversation, (id, (class, row.number)))?));
             }
         }
         move_to_head(work, id, rows).map(|()| true)
     }
-}
-
-/// A copy of an unread row, with the headers that it got when it failed.
-fn returning(work: &mut Work<'_>, conversation: &Conversation, (id, at): RowAddress) -> VerbResult<Returning> {
-    let (row, sequence, _) = read_row(work, id, at.0, at.1)?;
-    let side = conversation.side(id.role);
-    let headers = side.and_then(|side| side.retry_of(at)).map(|retry| retry.headers.clone()).unwrap_or_default();
-    Ok(Returning {
-        node: nodes::of_row(work, conversation, row.id)?,
-        row: row.with_headers(&headers),
-        sequence,
-        may_be_applied: side.is_some_and(|side| side.may_be_applied(at)),
-    })
-}
-
-fn move_to_head(work: &mut Work<'_>, id: EndpointId, rows: Vec<((Class, u64), Returning)>) -> VerbResult<()> {
-    // They were counted when they first arrived.
-    let counts = work.changes.counts;
-    for ((class, number), row) in rows {
-        removal::remove(work, id, class, number, number + 1)?;
-        let conversation = work.require_conversation(id.conversation)?;
-        row.put_first(work, conversation, id.role)?;
-    }
-    work.changes.counts = counts;
-    Ok(())
 }

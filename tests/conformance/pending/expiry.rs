@@ -78,19 +78,63 @@ async fn messages_expire_from_any_place_in_their_lane(shop: &Shop) {
 }
 
 #[apply(mount)]
-async fn expiry_ends_a_hold_and_a_retry_wait(shop: &Shop) {
-    enqueue(shop, "held", living("a", 1_000.0)).await;
-    make_failed(&shop.broker, Then::Hold).await;
+async fn expiry_ends_a_retry_wait(shop: &Shop) {
     enqueue(shop, "retrying", living("b", 1_000.0)).await;
     make_retrying(&shop.broker).await;
-    shop.enqueue_key(QUEUE, "a", "a2").await;
     shop.enqueue_key(QUEUE, "b", "b2").await;
     shop.pass(1_000.0).await;
-    assert_eq!(drain(&shop.broker).await, ["a2", "b2"]);
+    assert_eq!(drain(&shop.broker).await, ["b2"]);
     for message in list(&shop.broker, &all()).await {
         assert!(message.attempts == 1 && message.last_error.is_some_and(|text| text.ends_with("no bread")));
     }
-    assert_eq!(shop.rows("error").await.len(), 2);
+    assert_eq!(shop.rows("error").await.len(), 1);
+}
+
+#[apply(mount)]
+async fn a_held_message_stays_held_and_does_not_expire_after_its_retry(shop: &Shop) {
+    for (polls, corrects) in [(true, false), (false, false), (true, true), (false, true)] {
+        enqueue(shop, "held", living("a", 1_000.0)).await;
+        make_failed(&shop.broker, Then::Hold).await;
+        shop.enqueue_key(QUEUE, "a", "next").await;
+        shop.clock().advance(1_000.0);
+        if polls {
+            shop.pass(0.0).await;
+        }
+        assert_eq!(drain(&shop.broker).await, NONE);
+        let held = list(&shop.broker, &all()).await.remove(0);
+        assert_eq!((held.is_on_hold(), held.expires_at()), (true, None));
+        if corrects {
+            let body = Body::small("held".into());
+            assert!(shop.broker.retry_with(QUEUE, &held.message_id, body).await.expect("it can be corrected"));
+        } else {
+            assert_eq!(retry_now(&shop.broker, &all()).await, 1);
+        }
+        make_retrying(&shop.broker).await;
+        shop.pass(60_000.0).await;
+        assert_eq!(drain(&shop.broker).await, ["held", "next"]);
+    }
+}
+
+#[apply(mount)]
+async fn messages_that_expire_behind_a_held_one_return_behind_it(shop: &Shop) {
+    for is_retried_first in [false, true] {
+        enqueue(shop, "earlier", living("a", 1.0)).await;
+        enqueue_many(shop, 0..3, living("a", 1_000.0)).await;
+        shop.enqueue_key(QUEUE, "a", "last").await;
+        shop.pass(1.0).await;
+        make_failed(&shop.broker, Then::Hold).await;
+        shop.pass(1_000.0).await;
+        assert_eq!(shop.rows("error").await.len(), 3);
+        if is_retried_first {
+            for body in ["earlier", "1"] {
+                assert_eq!(retry_now(&shop.broker, &id_of(&shop.broker, body).await).await, 1);
+            }
+            assert_eq!(drain(&shop.broker).await, NONE);
+            shop.assert_sound().await;
+        }
+        assert_eq!(retry_now(&shop.broker, &key("a")).await, if is_retried_first { 2 } else { 4 });
+        assert_eq!(drain(&shop.broker).await, ["earlier", "0", "1", "2", "last"]);
+    }
 }
 
 #[apply(mount)]
@@ -105,7 +149,7 @@ async fn a_running_message_expires_only_if_its_handler_fails(shop: &Shop) {
         if succeeds {
             transaction.commit().await.expect("the handler wins");
         } else {
-            fail_with(&transaction, FailureKind::Unrecoverable, Then::Hold, Report::default()).await;
+            fail_with(&transaction, FailureKind::Ordinary, Then::Hold, Report::default()).await;
         }
         shop.pass(0.0).await;
         assert_eq!(shop.rows("error").await.len(), if succeeds { 1 } else { 2 });

@@ -34,6 +34,8 @@ pub(crate) struct FailedAt {
     pub(crate) end: Option<super::model::End>,
     pub(crate) lane: Option<(LaneKey, u32)>,
     pub(crate) number: u64,
+    /// If it has expired: the bodies of the unread messages before it.
+    pub(crate) behind: Vec<String>,
     /// It was delayed and never came there.
     pub(crate) was_delayed: bool,
     pub(crate) attempts: u64,

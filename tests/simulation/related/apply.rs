@@ -255,6 +255,7 @@ impl Model {
             Verdict::RetryIn(time) => self.get_mut(id).place = Place::Retrying(self.now + time),
             Verdict::Hold => {
                 self.get_mut(id).place = Place::OnHold;
+                self.get_mut(id).expires = None;
                 let lane = self.get_mut(id).lane;
                 self.record(id, lane, Fate::Failed(REFUSED));
             }
@@ -268,8 +269,21 @@ impl Model {
         self.messages.push(message);
     }
 
+    /// A held message returns before one that has expired behind it.
+    fn keep_hold_ahead(&mut self, id: Id) {
+        let behind = std::mem::take(&mut self.get_mut(id).behind);
+        for held in self.ids(|other| behind.contains(&other.id) && other.place == Place::OnHold && !other.is_returned) {
+            let message = Message { is_returned: true, ..self.take(held) };
+            self.messages.push(message);
+        }
+    }
+
     fn retry(&mut self, ids: &[Id]) -> Answer {
-        for id in ids {
+        // The error queue comes first, while the others are still on hold.
+        let mut ids = ids.to_vec();
+        ids.sort_by_key(|id| self.find(*id).is_some_and(|message| message.place == Place::OnHold));
+        for id in &ids {
+            self.keep_hold_ahead(*id);
             self.outcomes.remove(id);
             let message = self.get_mut(*id);
             match message.place {
@@ -289,6 +303,7 @@ impl Model {
         for id in self.ids(|message| message.expires.is_some_and(|at| at <= now)) {
             let was_released = self.get_mut(id).released_at.is_some();
             self.reach(Case::ExpiredAfterRelease, was_released);
+            self.get_mut(id).behind = self.find(id).map(|message| self.ahead_of(message)).unwrap_or_default();
             self.dead_letter(id, EXPIRED);
         }
         let mut due = Vec::new();

@@ -68,6 +68,8 @@ pub(super) struct Message {
     pub(super) is_orphan: bool,
     /// It came back from the error queue, so it goes before the rest of its lane.
     pub(super) is_returned: bool,
+    /// If it has expired: the messages that were before it.
+    pub(super) behind: Vec<Id>,
     pub(super) was_started: bool,
     /// Its transaction has vanished. The broker may still take it for running.
     pub(super) is_abandoned: bool,
@@ -319,6 +321,7 @@ impl Model {
             after: call.after.iter().copied().collect(),
             is_orphan: false,
             is_returned: false,
+            behind: Vec::new(),
             was_started: false,
             is_abandoned: false,
             replaced: None,
