@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{Body, EndpointId, Error, Result, Role};
+use crate::base::{Body, EndpointId, Error, Result, Role, Value};
 use crate::model::archive::DropCause;
 use crate::model::message::{self, system};
 use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State, Status};
@@ -24,6 +24,9 @@ use crate::work::{VerbResult, Work};
 /// The longest description of an error, in code points.
 const MAX_DESCRIPTION: usize = 3_000;
 
+/// The header of the EndDialog that `request` sends. pkg/src/util/automatic-end.ts reads it.
+const ENDS_REQUEST: &str = "EndsRequest";
+
 /// The options of END.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -37,6 +40,8 @@ pub struct EndOptions {
     /// For activation: no function of the handler takes the endpoint's EndDialog or Error. A timer without a reply still
     /// fires, the record of a failed conversation is archived, and the result is empty.
     pub automatic: bool,
+    /// For `request`: the EndDialog says that the peer has nothing left to do but end, which its activation then does.
+    pub request: bool,
 }
 
 /// `WITH ERROR = code DESCRIPTION = description`.
@@ -227,7 +232,10 @@ impl End {
     fn last_row(&self, work: &Work<'_>) -> Row {
         match &self.options.error {
             Some(error) => arrival::error_row(work, error.code, &error.description),
-            None => arrival::system_row(work, system::END_DIALOG, Body::none()),
+            None => {
+                let headers = self.options.request.then(|| Value::object(vec![(ENDS_REQUEST, "true".into())]).into());
+                Row { headers, ..arrival::system_row(work, system::END_DIALOG, Body::none()) }
+            }
         }
     }
 }

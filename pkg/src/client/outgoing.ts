@@ -1,5 +1,5 @@
 // The arguments of the verbs, read once at the call.
-import { isAutomaticEnd } from "../util/automatic-end.js";
+import { internalEnd } from "../util/automatic-end.js";
 import { abortSignal, anyValue, describe, duration, finiteMilliseconds, flag, instant, isWellFormed, items, keyText, LONGEST_TEXT, longText, milliseconds, options, plain, quoted, text, whole } from "../util/check.js";
 import { BrokerError, invalid } from "../util/errors.js";
 import { MOST_DEPENDENCIES } from "../util/staged.js";
@@ -159,8 +159,7 @@ export function timerOptions(value: unknown): { name?: string; body?: unknown } 
 }
 
 export function endOptions(value: unknown): RawEnd {
-  if (isAutomaticEnd(value)) return { automatic: true };
-  return options(value, "options", { error: endError, cleanup: flag, archive: flag }) as RawEnd;
+  return internalEnd(value) ?? options(value, "options", { error: endError, cleanup: flag, archive: flag }) as RawEnd;
 }
 
 function endError(value: unknown, argument: string): { code: number; description: string } {

@@ -1,6 +1,6 @@
 // What an application gives to `activate`, and what it throws there.
 import { SENDER, senderOf, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
-import { AUTOMATIC_END } from "../util/automatic-end.js";
+import { AUTOMATIC_END, endsRequest } from "../util/automatic-end.js";
 import type { Attempt } from "../client/attempt.js";
 import { guarded } from "../client/message-array.js";
 import type { Core } from "../client/core.js";
@@ -127,7 +127,7 @@ async function callWithArray(handle: (messages: Message[], tx: Transaction) => u
 
 /** One function, whatever the application gave. */
 function functionOf(handler: unknown): Handle {
-  if (typeof handler === "function") return (messages, tx, results) => callWithArray(handler as () => unknown, messages, tx, results);
+  if (typeof handler === "function") return (messages, tx, results, verdicts) => together(handler as () => unknown, messages, tx, results, verdicts);
   if (typeof handler !== "object" || handler === null || !isPlain(handler)) {
     throw invalid("handler", `must be a function, or an object with one for each message type, not ${describe(handler)}`);
   }
@@ -136,6 +136,16 @@ function functionOf(handler: unknown): Handle {
     if (typeof handle !== "function") throw invalid(`handler[${JSON.stringify(messageType)}]`, `must be a function, not ${describe(handle)}`);
   }
   return (messages, tx, results, verdicts) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results, verdicts);
+}
+
+async function together(handle: (messages: Message[], tx: Transaction) => unknown, messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts): Promise<void> {
+  const ends = messages.filter(endsRequest);
+  const others = messages.filter((message) => !endsRequest(message));
+  if (others.length > 0) await callWithArray(handle, others, tx, results);
+  for (const end of ends) {
+    if (verdicts.unfinished.has(end.messageId)) verdicts.skipped.push(end.messageId);
+    else await tx.endConversation(end, AUTOMATIC_END);
+  }
 }
 
 async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined, verdicts: Verdicts): Promise<void> {
@@ -147,8 +157,11 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
     }
     const { messageTypeName: type, conversationHandle: handle } = message;
     const handleOne = own.get(type);
-    if (handleOne !== undefined) await call(handleOne, message, tx, results?.expect([message]));
-    else if (type === SystemMessage.EndDialog || type === SystemMessage.Error) ending.add(handle);
+    if (handleOne !== undefined) {
+      const isLast = endsRequest(message);
+      await call(handleOne, message, tx, results?.expect([message]));
+      if (isLast && !verdicts.unfinished.has(message.messageId)) ending.add(handle);
+    } else if (type === SystemMessage.EndDialog || type === SystemMessage.Error) ending.add(handle);
     else if (!(type === SystemMessage.DialogTimer && ending.has(handle))) {
       const fix = type === SystemMessage.DialogTimer ? "Its conversation waits until `activate` has one under `[SystemMessage.DialogTimer]`." : "Give one to activate, or a function for all.";
       throw new UnrecoverableError(`There is no handler for the message type ${JSON.stringify(type)}. ${fix}`);

@@ -1,4 +1,5 @@
 // `request`: a dialog for one question and its answer.
+import { REQUEST_END } from "../util/automatic-end.js";
 import { abortSignal, milliseconds, plain } from "../util/check.js";
 import { isCodecError } from "../body/codec.js";
 import { openRaw, type Core } from "../client/core.js";
@@ -53,13 +54,13 @@ export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown
       const [first] = await own.receive({ top: 1, timeout, ...stoppable });
       // If the storage fails, the END reports that.
       if (first === undefined) cause = await openRaw(core).whyUnrouted(own.handle).catch(() => undefined);
-      await own.end();
+      await own.end(REQUEST_END);
       return first;
     }, (unit) => { waiting = unit; });
   } catch (error) {
     core.asking.delete(begin);
     // END would discard an answer that could not be decoded.
-    if (!isCodecError(error)) await asked?.then((begun) => begun.end()).catch(() => {});
+    if (!isCodecError(error)) await asked?.then((begun) => begun.end(REQUEST_END)).catch(() => {});
     throw error;
   }
   const conversation = await asked as Conversation;

@@ -10,6 +10,8 @@ import type { Inferred, Received, SystemMessages } from "./receiving.js";
  * and Error without one are answered with END, an Error also with a warning, and other types without one fail at once. With `keepOutcomes`, what a
  * function resolves with is the `result` of each message that it was called with. If that is a `Response` that is not ok, or an array with one, the attempt has failed.
  *
+ * The EndDialog of a `request` is always answered with END, and the one function for everything does not get it.
+ *
  * Timers and Errors come in the order in which they happened among the conversation's messages. But the Error of a lifetime comes first, and neither
  * waits for a message that is on hold, waits for a retry or has failed three times.
  */

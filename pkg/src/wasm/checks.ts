@@ -50,7 +50,7 @@ none<Options<OutcomeFilter, Rust.PendingFilter>>();
 none<Options<DelayedFilter, Rust.DelayedFilter>>();
 
 // Inputs that reach Rust unchanged.
-none<Passed<Verbs.EndOptions, Omit<Rust.EndOptions, "automatic">>>();
+none<Passed<Verbs.EndOptions, Omit<Rust.EndOptions, "automatic" | "request">>>();
 none<Passed<NonNullable<Verbs.EndOptions["error"]>, Rust.EndError>>();
 none<Passed<PriorityRule, Rust.PriorityRule>>();
 none<Passed<Recoverability, Rust.RawRecoverability>>();

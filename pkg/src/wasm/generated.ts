@@ -34,7 +34,7 @@ export type DropCause = "ended" | "peer-ended" | "failed" | "lifetime" | "refuse
 export type Durability = "strict" | "relaxed";
 export type EndError = { code: number; description: string };
 export type EndOptions = { error?: EndError | undefined; cleanup?: boolean; archive?: boolean | undefined;
-  automatic?: boolean };
+  automatic?: boolean; request?: boolean };
 export type EndResult = { discarded: number; archived: number };
 export type Endpoint = { conversationHandle: string; conversationId: string; isInitiator: boolean;
   conversationGroupId: string; service: string; farService: string; farBrokerInstance: string | null; contract: string;
