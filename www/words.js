@@ -29,6 +29,7 @@ export const queuedStatus = (status) => ({ name: STATUS[status] ?? String(status
 /** A row's status in the archive, where nothing waits to be received. @param {number} status */
 export function archivedStatus(status) {
   if (status === MessageStatus.RetainedSent) return { name: "sent", means: "Archived: this side sent it" };
+  if (status === MessageStatus.Undelivered) return { name: "undelivered", means: "Archived: it did not reach the other side" };
   if (status === MessageStatus.RetainedReceived) return { name: "received", means: "Archived: this side received it" };
   return { name: "unread", means: "Archived: this side never received it" };
 }

@@ -16,7 +16,8 @@ use super::time::instant;
 impl Client {
     /// The messages of all conversations that were ended [`with_archive`](super::EndConversation::with_archive), and
     /// those that the broker has dropped, in the order in which they were archived. A dropped message has a
-    /// [`cause`](Row::cause), and is deleted after 30 days unless the archive was asked for.
+    /// [`cause`](Row::cause), and is deleted after 30 days unless the archive was asked for. One that its sender could
+    /// not deliver is listed once, as [`Undelivered`](super::RowStatus::Undelivered).
     ///
     /// To upload an audit trail, take [`now`](Self::now), upload these rows, and then pass that time to
     /// [`purge_archive`](Self::purge_archive), so that nothing unread is deleted. A reload can make you upload a message

@@ -125,7 +125,7 @@ impl<S> Row<S> {
         self.stored.status
     }
 
-    /// Its direction: true if this end has sent it, and false if it was addressed to this end.
+    /// Whether this end has sent it. False if it was addressed to this end, or is [undelivered](Status::Undelivered).
     pub fn is_sent(&self) -> bool {
         self.status() == Status::RetainedSent
     }

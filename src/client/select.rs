@@ -1,13 +1,15 @@
 //! The lists of a service's waiting and retained messages, and the filters that the archive shares with them.
 
 use std::rc::Rc;
+use std::time::SystemTime;
 
 use super::conversation::Conversation;
 use super::id::{ConversationRef, GroupId};
-use super::list::List;
+use super::list::{List, earlier};
 use super::message::Row;
 use super::queue::Queue;
 use super::service::Service;
+use super::time::instant;
 use super::transaction::Transaction;
 use crate::features::views::Page;
 use crate::model::record::float;
@@ -38,9 +40,23 @@ impl<S> List<Row<S>, RowFilter> {
         self.only(|filter| &mut filter.0.status, vec![status.number().into()])
     }
 
-    /// Only the rows with a greater [`order`](Row::order).
+    /// For paging: only the rows after the one with this [`order`](Row::order). In a queue, those have a greater order.
+    /// In the archive, they were archived later. If the archive no longer has that row, the list starts at its beginning.
     pub fn after(mut self, order: u64) -> Self {
         self.filter.0.after = Some(float(order).max(self.filter.0.after.unwrap_or_default()));
+        self
+    }
+
+    /// Only the messages whose [`enqueued_at`](super::Message::enqueued_at) is this time or later, whenever they were archived.
+    pub fn enqueued_since(mut self, time: SystemTime) -> Self {
+        let since = &mut self.filter.0.enqueued_since;
+        *since = Some(instant(time).max(since.unwrap_or(f64::MIN)));
+        self
+    }
+
+    /// Only the messages whose [`enqueued_at`](super::Message::enqueued_at) is before this time.
+    pub fn enqueued_before(mut self, time: SystemTime) -> Self {
+        self.filter.0.enqueued_before = earlier(self.filter.0.enqueued_before, time);
         self
     }
 

@@ -3,6 +3,7 @@
 //!
 //! Two kinds of lookup with an empty value follow the records. [[name], time, stamp] leads from each [`name`] of the
 //! endpoint to its records, and ["names", time, stamp, name, …] lists those lookups, so that they are deleted with them.
+//! Undelivered rows have one more name, ["undelivered", handle].
 
 use std::rc::Rc;
 
@@ -19,6 +20,9 @@ use crate::store::{Bound, Key, Range};
 /// The first part of the keys of archived large bodies. Before format 4, they were inside the archive record.
 pub(crate) const BODIES: &str = "archive";
 const NAMES: &str = "names";
+const UNDELIVERED: &str = "undelivered";
+/// Above every queuing order that a queue gives out.
+const ORDERS_WITHOUT_QUEUE: u64 = 1 << 52;
 /// Where a key has the part and the row count.
 pub(crate) const PART_IN_KEY: usize = 2;
 pub(crate) const ROW_COUNT_IN_KEY: usize = 3;
@@ -73,10 +77,12 @@ impl DropCause {
 pub(crate) struct Origin {
     pub(crate) queue: Rc<str>,
     pub(crate) owner: Owner,
+    /// The application has asked for its archive, so its dropped rows stay until they are purged.
+    pub(crate) is_kept: bool,
 }
 
 impl Origin {
-    /// Its fields in a record, without the lane.
+    /// Its fields in a record, without the lane and `is_kept`.
     pub(crate) fn fields(&self) -> Vec<Value> {
         let Owner { priority, group_id, handle, conversation_id, service, far_service, contract, .. } = &self.owner;
         let texts = [&self.queue, group_id, handle, conversation_id, service, far_service, contract];
@@ -98,7 +104,7 @@ impl Origin {
             contract: fields.text()?,
             ..Owner::default()
         };
-        Ok(Self { queue, owner })
+        Ok(Self { queue, owner, is_kept: false })
     }
 }
 
@@ -121,11 +127,14 @@ impl Archived {
 
     /// The lookups of its stamp.
     pub(crate) fn lookups(&self) -> Vec<Key> {
-        let Origin { queue, owner } = &self.origin;
+        let Origin { queue, owner, .. } = &self.origin;
         let key = owner.lane.as_ref().and_then(LaneRecord::enqueue_key);
         let mut names = Vec::new();
         for text in [queue, &owner.handle, &owner.group_id, &owner.conversation_id].into_iter().chain(key) {
             names.extend(Some(name(text)).filter(|name| !names.contains(name)));
+        }
+        if self.status == Status::Undelivered {
+            names.push(Key::list([UNDELIVERED.into(), Key::Text(Rc::clone(&owner.handle))]));
         }
         let [at, stamp, ..] = self.key;
         let list = Key::List([vec![NAMES.into(), at.into(), stamp.into()], names].concat());
@@ -139,7 +148,9 @@ impl Archived {
         };
         let mut record = vec![Value::from(1u32)];
         record.extend(self.key.map(Value::from));
-        record.push(Value::from(self.status.number()));
+        // The cause tells an undelivered row from a sent one.
+        let status = if self.status.is_outgoing() { Status::RetainedSent } else { self.status };
+        record.push(Value::from(status.number()));
         record.extend(self.origin.fields());
         record.extend([self.run.record(), lane]);
         record.extend(self.cause.map(DropCause::record));
@@ -149,19 +160,28 @@ impl Archived {
     pub(crate) fn read(record: &Value) -> Read<Self> {
         let mut fields = Fields::open(record)?;
         let key = [fields.float()?, fields.float()?, fields.float()?, fields.float()?];
-        let status = match fields.number()? {
-            0 => Status::RetainedReceived,
-            1 => Status::Ready,
-            2 => Status::NotYetComplete,
-            _ => Status::RetainedSent,
-        };
+        let status = fields.number()?;
         let mut origin = Origin::read(&mut fields)?;
-        let run = Run::read(&fields.any())?;
+        let mut run = Run::read(&fields.any())?;
+        if run.first_order == 0 {
+            // A row for a service that is gone has no order, but a list must be able to continue after it.
+            let [_, stamp, ..] = key;
+            run.first_order = ORDERS_WITHOUT_QUEUE + record::whole(&Value::from(stamp))?;
+        }
         let lane = fields.any();
         if !lane.is_null() && !lane.is_undefined() {
             origin.owner.lane = Some(LaneRecord { key: LaneKey::read(&lane)?, base: 0, failed: None });
         }
-        Ok(Self { key, origin, status, run, cause: DropCause::read(&fields.any()) })
+        let cause = DropCause::read(&fields.any());
+        let status = match (status, cause) {
+            (0, _) => Status::RetainedReceived,
+            (1, _) => Status::Ready,
+            (2, _) => Status::NotYetComplete,
+            // An unhandled Error gives its cause to the retained copies too.
+            (_, None | Some(DropCause::UnhandledError)) => Status::RetainedSent,
+            _ => Status::Undelivered,
+        };
+        Ok(Self { key, origin, status, run, cause })
     }
 }
 
@@ -179,6 +199,23 @@ fn name(text: &str) -> Key {
 /// The lookups that lead from a text to its records, and perhaps to others.
 pub(crate) fn lookups_of(text: &str) -> Range {
     Range::prefix(vec![Key::list([name(text)])])
+}
+
+/// The lookups of the undelivered rows of the endpoint with this handle, or else of all endpoints.
+pub(crate) fn lookups_of_undelivered(handle: Option<&str>) -> Range {
+    let key = |name: Vec<Key>| Key::list([Key::list([Key::List(name)])]);
+    match handle {
+        Some(handle) => Range::prefix(vec![Key::list([Key::list([UNDELIVERED.into(), handle.into()])])]),
+        // A list sorts after every text.
+        None => Range::up_to(key(vec![UNDELIVERED.into()]), key(vec![UNDELIVERED.into(), Key::List(Vec::new())])),
+    }
+}
+
+/// The time and the stamp of the records that a lookup leads to.
+pub(crate) fn target(lookup: &Key) -> Option<(Instant, f64)> {
+    let Key::List(parts) = lookup else { return None };
+    let [_, Key::Number(at), Key::Number(stamp)] = parts.as_slice() else { return None };
+    Some((*at, *stamp))
 }
 
 /// The lists of lookups for the records whose keys begin with something from `from` up to `to`.

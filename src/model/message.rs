@@ -35,6 +35,8 @@ pub enum Status {
     NotYetComplete,
     /// 3: a copy of what this side sent.
     RetainedSent,
+    /// 4, only in the archive: this side tried to send it, and the broker dropped it without a confirmed delivery.
+    Undelivered,
 }
 
 impl Status {
@@ -45,7 +47,13 @@ impl Status {
             Self::Ready => 1,
             Self::NotYetComplete => 2,
             Self::RetainedSent => 3,
+            Self::Undelivered => 4,
         }
+    }
+
+    /// Whether the row is addressed to the other side.
+    pub(crate) fn is_outgoing(self) -> bool {
+        matches!(self, Self::RetainedSent | Self::Undelivered)
     }
 }
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::Deserialize;
 
-use crate::base::{Error, Result};
+use crate::base::{Error, Instant, Result};
 use crate::model::lane::LaneRecord;
 use crate::model::message::{Run, Status, count};
 use crate::model::record::float;
@@ -24,8 +24,12 @@ pub struct RowFilter {
     pub group: Option<Rc<str>>,
     /// Of this type.
     pub message_type: Option<Rc<str>>,
-    /// With a greater queuing order.
+    /// With a greater queuing order. In the archive: archived after the row that has this one.
     pub after: Option<f64>,
+    /// With an enqueue time from this instant on.
+    pub enqueued_since: Option<f64>,
+    /// With an enqueue time before this instant.
+    pub enqueued_before: Option<f64>,
     /// At most this many.
     pub limit: Option<f64>,
     /// Newest first.
@@ -73,14 +77,26 @@ impl RowFilter {
         if self.after.is_some_and(f64::is_nan) {
             return Err(Error::invalid_argument("after", "is not a queuing order"));
         }
-        if self.status.iter().flatten().any(|status| ![0.0, 1.0, 2.0, 3.0].contains(status)) {
-            return Err(Error::invalid_argument("status", "is not 0, 1, 2 or 3, or a list of them"));
+        if self.status.iter().flatten().any(|status| ![0.0, 1.0, 2.0, 3.0, 4.0].contains(status)) {
+            return Err(Error::invalid_argument("status", "is not 0, 1, 2, 3 or 4, or a list of them"));
+        }
+        Ok(())
+    }
+
+    /// Refuses the status that no queue has, because an empty list would say that nothing is undelivered.
+    pub(crate) fn check_for_queue(&self) -> Result<()> {
+        if self.status.iter().flatten().any(|status| *status == f64::from(Status::Undelivered.number())) {
+            return Err(Error::invalid_argument("status", "asks for undelivered messages, which only the archive has"));
         }
         Ok(())
     }
 
     pub(crate) fn has_status(&self, status: f64) -> bool {
         self.status.as_ref().is_none_or(|wanted| wanted.contains(&status))
+    }
+
+    fn has_time(&self, time: Instant) -> bool {
+        self.enqueued_since.is_none_or(|since| time >= since) && self.enqueued_before.is_none_or(|before| time < before)
     }
 
     pub(crate) fn limit(&self) -> Option<u64> {
@@ -109,10 +125,11 @@ impl RowFilter {
         let is_after = |index: usize| self.after.is_none_or(|after| float(order(index)) > after);
         let is_type =
             |index: usize| self.message_type.is_none() || run.columns.types.get(index) == self.message_type.as_ref();
+        let is_in_time = |index: usize| run.times.get(index).is_none_or(|time| self.has_time(*time));
         let mut stretches = Vec::new();
         let mut begin = from;
         for index in from..=to {
-            if index == to || !(is_ahead(index) && is_after(index) && is_type(index)) {
+            if index == to || !(is_ahead(index) && is_after(index) && is_type(index) && is_in_time(index)) {
                 if begin < index {
                     stretches.push((begin, index, status));
                 }

@@ -8,7 +8,8 @@ use num_traits::ToPrimitive;
 
 use crate::base::{EndpointId, Error, Instant, Role};
 use crate::model::archive::{
-    Archived, BODIES, DropCause, Origin, ROW_COUNT_IN_KEY, body_key, body_keys, listed, lists,
+    Archived, BODIES, DropCause, Origin, ROW_COUNT_IN_KEY, body_key, body_keys, listed, lists, lookups_of_undelivered,
+    target,
 };
 use crate::model::columns::Column;
 use crate::model::message::{self, LargeBody, count};
@@ -27,7 +28,7 @@ const KEPT: f64 = 30.0 * 86_400_000.0;
 pub(crate) enum Term {
     /// The application asked for them.
     UntilPurged,
-    /// [`KEPT`].
+    /// The broker archives them on its own: for [`KEPT`], unless their endpoint [is kept](Origin::is_kept).
     Limited,
 }
 
@@ -63,7 +64,9 @@ pub(crate) fn origin(work: &Work<'_>, conversation: &Conversation, role: Role) -
         None => work.catalog.services.get(conversation.service(role)).map(|service| service.number),
     };
     let queue = service.and_then(|service| work.catalog.queue_of(service));
+    let is_asked = conversation.side(role).and_then(|side| side.archive);
     Origin {
+        is_kept: is_asked.or(queue.map(|queue| queue.archive)).unwrap_or(false),
         queue: queue.map(|queue| Rc::clone(&queue.name)).unwrap_or_default(),
         owner: Owner::of(conversation, role),
     }
@@ -171,11 +174,30 @@ pub(crate) fn put(work: &mut Work<'_>, origin: &Origin, stretches: &[Stretch], t
         }
         total += count(rows.count);
     }
-    if term == Term::Limited {
-        work.put_due(&Due { at: at + KEPT, stamp, kind: DueKind::Archive, number: 0 }, record::empty());
+    if term == Term::Limited && !origin.is_kept {
+        work.put_due(&end_of_term(at, stamp), record::empty());
     }
     work.changes.notification.archive = true;
     Ok(total)
+}
+
+fn end_of_term(archived_at: Instant, stamp: u64) -> Due {
+    Due { at: archived_at + KEPT, stamp, kind: DueKind::Archive, number: 0 }
+}
+
+/// Lets the undelivered rows that an endpoint already has in the archive stay until they are purged.
+pub(crate) fn keep_undelivered(work: &mut Work<'_>, handle: &str) -> VerbResult<()> {
+    if work.is_dry_run() {
+        return Ok(());
+    }
+    let range = lookups_of_undelivered(Some(handle));
+    let stored = work.get_keys(StoreName::Archive, range.clone(), None)?;
+    let mut lookups: Vec<Key> = stored.iter().filter_map(Key::from_value).collect();
+    lookups.extend(work.changes.dropped_rows.iter().map(|(key, _)| key).filter(|key| range.contains(key)).cloned());
+    for (at, stamp) in lookups.iter().filter_map(target) {
+        work.drop_due(&end_of_term(at, stamp.to_u64().unwrap_or_default()));
+    }
+    Ok(())
 }
 
 /// The rows, which begin at the index `from` of `source`, as a run of their own without large bodies.

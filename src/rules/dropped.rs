@@ -54,7 +54,7 @@ pub(crate) fn drop_rows(
     why: Why<'_>,
 ) -> VerbResult<()> {
     let origin = archive::origin(work, conversation, role);
-    drop_unstored(work, &origin, (sequence, rows), Status::RetainedSent, why)
+    drop_unstored(work, &origin, (sequence, rows), Status::Undelivered, why)
 }
 
 /// [`drop_rows`] for rows of either direction, whose conversation may be gone.
@@ -102,7 +102,7 @@ impl Tail {
         if work.is_dry_run() {
             return Ok(());
         }
-        let status = if self.class == Class::Parked { Status::NotYetComplete } else { Status::RetainedSent };
+        let status = if self.class == Class::Parked { Status::NotYetComplete } else { Status::Undelivered };
         let stretches = match conversation.side(self.side.role) {
             // The rows in its gaps are in the error queue.
             Some(side) if self.class == Class::Received => side.stretches(self.from, ABOVE_ALL_ROWS),
@@ -151,7 +151,7 @@ pub(crate) fn report(work: &mut Work<'_>, origin: &Origin, lost: &[Stretch], Why
             rest if reported == REPORTS && rest > 1 => format!("{reason} ({rest} messages)").into(),
             _ => reason.into(),
         };
-        let service = if *status == Status::RetainedSent { &owner.far_service } else { &owner.service };
+        let service = if status.is_outgoing() { &owner.far_service } else { &owner.service };
         let message = vec![
             ("conversationHandle", Value::from(&*owner.handle)),
             ("conversationId", Value::from(&*owner.conversation_id)),

@@ -175,7 +175,7 @@ impl Trim {
             let counter = match status {
                 Status::RetainedReceived => &mut dropped.received,
                 Status::RetainedSent => &mut dropped.sent,
-                Status::Ready | Status::NotYetComplete => continue,
+                Status::Ready | Status::NotYetComplete | Status::Undelivered => continue,
             };
             for index in from..to {
                 let time = run.times.get(index).copied().unwrap_or_default();

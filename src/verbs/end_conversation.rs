@@ -138,6 +138,12 @@ impl End {
             Some(Why(DropCause::PeerEnded, _)) => Unread::Dropped(ENDED),
             Some(why) => Unread::Dropped(why),
         };
+        if self.options.archive == Some(true) {
+            archive::keep_undelivered(work, &conversation.handle(role))?;
+        }
+        if conversation.lane.is_none() {
+            conversation.require_side_mut(role)?.archive = self.options.archive;
+        }
         let is_unhandled = self.options.automatic && side.error.is_some();
         let mut archived = Leftovers { is_asked, is_unhandled, unread }.archive(work, &conversation, role)?;
         if conversation.lane.is_some() {
@@ -298,7 +304,7 @@ fn remove_rows(
     if let Some(left) = conversation.side_mut(role) {
         // Keep an empty endpoint in the same group, with the sequence numbers that must not be reused.
         let mut bare = EndpointRecord::new(side.service, side.state, side.priority, side.group.clone());
-        bare.has_group_state = side.has_group_state;
+        (bare.has_group_state, bare.archive) = (side.has_group_state, left.archive);
         (bare.next_send, bare.next_expected, bare.cursor, bare.next_system) =
             (side.next_send, side.next_expected, side.next_expected, side.next_system);
         (bare.outgoing, bare.runs, bare.has_bodies) = (side.outgoing.clone(), side.runs, side.has_bodies);

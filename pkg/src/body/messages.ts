@@ -19,6 +19,8 @@ export const MessageStatus = {
   NotYetComplete: 2,
   /** A copy of what was sent, kept until its side ENDs. */
   RetainedSent: 3,
+  /** Only in the archive: its side tried to send it, and the broker dropped it without a confirmed delivery. `cause` says why. */
+  Undelivered: 4,
 } as const;
 
 const DIGITS = /* @__PURE__ */ Uint8Array.from("0123456789abcdef", (digit) => digit.charCodeAt(0));

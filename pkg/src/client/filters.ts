@@ -9,9 +9,9 @@ const PENDING_STATES = ["ready", "delayed", "retrying", "failed"] as const;
 function statuses(value: unknown, argument: string): number[] {
   const list: unknown[] = Array.isArray(value) ? items(value, argument) : [value];
   return list.map((status, index) => {
-    if (status === 0 || status === 1 || status === 2 || status === 3) return status;
+    if (status === 0 || status === 1 || status === 2 || status === 3 || status === 4) return status;
     const given = typeof status === "number" ? status : describe(status);
-    throw invalid(argument, `must be 0, 1, 2 or 3, or an array of them, ${Array.isArray(value) ? `but item ${index} is` : "not"} ${given}`);
+    throw invalid(argument, `must be 0, 1, 2, 3 or 4, or an array of them, ${Array.isArray(value) ? `but item ${index} is` : "not"} ${given}`);
   });
 }
 
@@ -36,7 +36,7 @@ export function retainedFilter(value: unknown): RawFilter {
 }
 
 export function archiveFilter(value: unknown): RawArchiveFilter {
-  return options(value, "filter", { ...ROW, queue: text, conversationId: text });
+  return options(value, "filter", { ...ROW, queue: text, conversationId: text, enqueuedSince: instant, enqueuedBefore: instant });
 }
 
 export function endpointFilter(value: unknown): RawEndpointFilter {

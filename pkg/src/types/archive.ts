@@ -1,5 +1,5 @@
 /**
- * Why the broker has dropped a message. It is then in the archive for 30 days, and `message-dropped` fires.
+ * Why the broker has dropped a message. `message-dropped` fires, and the archive has it for 30 days or, with `archive: true`, until it is purged.
  *
  * | Cause | Meaning |
  * |---|---|

@@ -133,19 +133,24 @@ export interface Views<D extends Definitions = any> {
   stats(): Promise<BrokerStats>;
   /**
    * The messages that `archive: true` has kept, and those that the broker has dropped, in the order in which they were archived.
-   * Rows that the broker has archived on its own are deleted after 30 days. The others stay until `purgeArchive`.
+   * With `archive: true`, a side's rows stay until `purgeArchive`. Otherwise its dropped messages are deleted after 30 days.
+   * `after` gives the rows that were archived after the one with that queuingOrder, or all if the list no longer has that row.
    */
   archive(filter?: RowFilter & {
     /** From this queue. */
     queue?: string;
     /** Of this conversation, both sides. */
     conversationId?: string;
+    /** With a `messageEnqueueTime` from this instant on, whenever they were archived. */
+    enqueuedSince?: Instant;
+    /** With a `messageEnqueueTime` before this instant. */
+    enqueuedBefore?: Instant;
   }): Rows<Message & {
     /** Why the broker dropped the message. null: it did not, and the row is here because of `archive: true`. */
     cause: DropCause | null;
     /** When it was archived. */
     archivedAt: Date;
-    /** The queue of the service that had it: the sender's if `status` is 3, and otherwise the receiver's. */
+    /** The queue of the service that had it: the sender's if `status` is 3 or 4, and otherwise the receiver's. */
     queue: string;
     /** The service that sent it. */
     fromService: string;
@@ -282,6 +287,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * Begins a dialog, sends one message, waits for the first answer and ENDs. Errors: Timeout after `timeout` milliseconds (default 30 000); RemoteError when
    * the answer is an Error or comes in one commit with one, or the far side ends without an answer; InvalidArgument for `reuse`; those of `beginDialog` and `send`.
    * An abort of `signal` rejects with its reason. After a Timeout or an abort, the far side may still handle the message.
+   * If the far side has a handler, the broker ends that side too, once it has handled the message.
    * It holds the dialog's group while it waits, so no handler gets the answer, unless this tab closes or is frozen.
    */
   request<

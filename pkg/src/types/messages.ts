@@ -33,7 +33,7 @@ export interface EncodedBody {
  */
 export interface Message<B = any, N extends string = string, S = any> {
   /** See {@link MessageStatus}. Rows that `receive` gives show 0. */
-  status: 0 | 1 | 2 | 3;
+  status: 0 | 1 | 2 | 3 | 4;
   /** 1 to 10, of the conversation endpoint. */
   priority: number;
   /** Rises per queue. */
@@ -46,7 +46,7 @@ export interface Message<B = any, N extends string = string, S = any> {
   conversationId: string;
   /** From 0, per conversation and direction, given by the sender. */
   messageSequenceNumber: number;
-  /** The service that the message is addressed to: the local one on received rows, the far one on status 3 rows. */
+  /** The service that the message is addressed to: the local one on received rows, the far one on rows of status 3 or 4. */
   serviceName: string;
   /** The conversation's contract. */
   serviceContractName: string;
@@ -76,7 +76,7 @@ export interface Message<B = any, N extends string = string, S = any> {
 
 /** Which rows a view gives. All of it is optional; together they narrow. */
 export interface RowFilter {
-  /** One of these. Default: any. */
+  /** One of these. Default: any. Only `archive` accepts 4. */
   status?: Message["status"] | readonly Message["status"][];
   /** Of this endpoint. */
   conversation?: ConversationRef;
@@ -86,7 +86,7 @@ export interface RowFilter {
   key?: Key;
   /** Of this type. */
   messageType?: string;
-  /** Rows with a greater queuingOrder. */
+  /** For paging: the rows after the one with this queuingOrder. In a queue, those have a greater one. */
   after?: number;
   /** At most this many rows. Default: all. */
   limit?: number;

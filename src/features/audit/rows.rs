@@ -152,6 +152,8 @@ fn recount(side: &EndpointRecord, runs: &[Run]) -> Counters {
                 Status::Ready => counters.ready += rows,
                 Status::NotYetComplete => counters.parked += rows,
                 Status::RetainedSent => counters.copies += rows,
+                // Only the archive has such rows.
+                Status::Undelivered => {}
             }
         }
         counters.held += match run.class {

@@ -58,9 +58,11 @@ pub(crate) fn queues(work: &mut Work<'_>) -> VerbResult<Vec<QueueInfo>> {
     catalog.queues.values().map(|queue| work.queue(queue.number).map(|record| info(queue, record))).collect()
 }
 
-/// How many rows `select` would give. A scan only where a message type, a group, a key or an order is asked for.
+/// How many rows `select` would give. A scan only where a message type, a group, a key, an order or a time is asked for.
 pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &RowQuery) -> VerbResult<u64> {
-    if filter.message_type.is_some() || filter.group.is_some() || filter.after.is_some() || filter.key.is_some() {
+    filter.check_for_queue()?;
+    let has_bound = filter.after.or(filter.enqueued_since).or(filter.enqueued_before).is_some();
+    if filter.message_type.is_some() || filter.group.is_some() || has_bound || filter.key.is_some() {
         let page = select(driver, Selection::of(Some(name)), filter, None, Extent::All).await?;
         return Ok(page.rows.iter().map(|rows| count(rows.count)).sum());
     }

@@ -65,6 +65,7 @@ impl<'a> Cursor<'a> {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> VerbResult<Self> {
+        filter.check_for_queue()?;
         let whole = |index: usize| position.and_then(|position| position.get(index)).and_then(|number| number.to_u64());
         let reached = whole(0).or_else(|| filter.after.filter(|_| !filter.reverse).and_then(|after| after.to_u64()));
         let left = whole(1).or(filter.limit()).unwrap_or(u64::MAX);

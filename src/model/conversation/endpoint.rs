@@ -75,6 +75,8 @@ pub(crate) struct EndpointRecord {
     pub(crate) links: Option<Links>,
     /// For error texts, also after the Error's row is gone. Builds up to 0.4.0 do not store it.
     pub(crate) error: Option<Rc<LastError>>,
+    /// The option `archive` of its END, which also applies to what is dropped afterwards.
+    pub(crate) archive: Option<bool>,
 }
 
 /// The body of an Error that an endpoint has got.
@@ -144,6 +146,7 @@ impl EndpointRecord {
             expiry: None,
             links: None,
             error: None,
+            archive: None,
         }
     }
 

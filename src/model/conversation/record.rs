@@ -193,8 +193,8 @@ impl EndpointRecord {
         let has_attempts =
             self.retry.is_some() || self.attempt_counts.was_begun || self.attempted != Attempted::default();
         let has_wait = self.timer_wait != TimerWait::default();
-        let needs_attempts =
-            has_attempts || self.links.is_some() || self.error.is_some() || !self.passing.is_empty() || has_wait;
+        let has_last = self.links.is_some() || self.error.is_some() || !self.passing.is_empty() || has_wait;
+        let needs_attempts = has_attempts || has_last || self.archive.is_some();
         let needs_removals = !self.gaps.is_empty() || self.expiry.is_some() || needs_attempts;
         let is_ahead = self.ahead != Ahead::default();
         if self.delayed > 0 || is_ahead || needs_removals {
@@ -218,6 +218,7 @@ impl EndpointRecord {
             passing,
             since,
             defers_end,
+            self.archive.map(Value::from),
         ];
         let needed = last.iter().rposition(Option::is_some).map_or(0, |index| index + 1);
         side.extend(last.into_iter().take(needed).map(|field| field.unwrap_or_else(Value::undefined)));
@@ -297,6 +298,7 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
         side.passing.extend(Retry::read(&retry)?);
     }
     side.timer_wait = TimerWait { since: fields.optional_number()?.unwrap_or(0), defers_end: fields.flag()? };
+    side.archive = fields.any().boolean();
     Ok(Some(side))
 }
 

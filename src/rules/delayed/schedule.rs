@@ -118,7 +118,7 @@ pub(crate) fn forget_all(
     }
     let Some(why) = why.filter(|_| !lost.is_empty()) else { return Ok(()) };
     let rows = lost.iter().map(|delayed| delayed.row(delayed.time)).collect();
-    drop_unstored(work, &origin, (side.next_send, rows), Status::RetainedSent, why)
+    drop_unstored(work, &origin, (side.next_send, rows), Status::Undelivered, why)
 }
 
 /// Deletes an endpoint's runs in the built-in store. With `reads`, returns the messages that they still had.

@@ -56,7 +56,7 @@ pub(crate) fn remember(work: &mut Work<'_>, id: Uuid, removal: Removal, time: In
 /// The tombstone also has what the archive needs to know about the message's endpoint.
 pub(crate) fn remember_dropped(work: &mut Work<'_>, id: Uuid, time: Instant, (origin, cause): (&Origin, DropCause)) {
     let mut fields = origin.fields();
-    fields.push(cause.record());
+    fields.extend([cause.record(), Value::from(origin.is_kept)]);
     put(work, id, Removal::Dropped, time, fields);
 }
 
@@ -64,7 +64,9 @@ pub(crate) fn remember_dropped(work: &mut Work<'_>, id: Uuid, time: Instant, (or
 pub(crate) fn recall_dropped(work: &mut Work<'_>, id: Uuid) -> VerbResult<Option<(Origin, DropCause)>> {
     let record = work.get(StoreName::Delayed, key(id))?.unwrap_or_default();
     let mut fields = Fields::of(record.items().into_iter().skip(3).collect());
-    Ok(Origin::read(&mut fields).ok().zip(DropCause::read(&fields.any())))
+    let fate = Origin::read(&mut fields).ok().zip(DropCause::read(&fields.any()));
+    let is_kept = fields.any().boolean().unwrap_or(false);
+    Ok(fate.map(|(origin, cause)| (Origin { is_kept, ..origin }, cause)))
 }
 
 fn put(work: &mut Work<'_>, id: Uuid, removal: Removal, time: Instant, more: Vec<Value>) {

@@ -79,7 +79,7 @@ impl Arrive {
                 remember(work, id, Removal::Spared, time);
             } else if let Some((origin, cause)) = recall_dropped(work, id)? {
                 let rows = vec![delayed.row(delayed.time)];
-                drop_unstored(work, &origin, (0, rows), Status::RetainedSent, Why(cause, ENDED.1))?;
+                drop_unstored(work, &origin, (0, rows), Status::Undelivered, Why(cause, ENDED.1))?;
                 remember(work, id, Removal::Dispatched, delayed.time);
             }
             return Ok(Arrived::Done(0));

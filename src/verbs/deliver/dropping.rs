@@ -76,5 +76,6 @@ fn origin_of(work: &Work<'_>, message: &MessageEnvelope) -> Origin {
         contract: Rc::clone(&message.contract),
         ..Owner::default()
     };
-    Origin { queue: queue.map(|queue| Rc::clone(&queue.name)).unwrap_or_default(), owner }
+    let is_kept = queue.is_some_and(|queue| queue.archive);
+    Origin { is_kept, queue: queue.map(|queue| Rc::clone(&queue.name)).unwrap_or_default(), owner }
 }

@@ -13,7 +13,7 @@ use pocket_broker::engine::{
 use super::super::delayed::delivery::at;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
 use super::super::support::host::tick;
-use super::super::support::shop::{Shop, refused};
+use super::super::support::shop::{Shop, archived, refused};
 
 pub(crate) fn settings() -> DelayedSettings {
     DelayedSettings::default()
@@ -327,16 +327,19 @@ async fn l18_end_conversation_archives_messages_in_the_handoff_and_the_store(sho
     settle().await;
     assert_eq!(elsewhere.bodies(), ["m1", "m9"], "one is in the store, and one in the hop");
     shop.assert_sound().await;
-    assert_eq!(shop.end(&dialog.initiator).await.discarded, 2);
+    let ended = shop.broker.end_conversation(&dialog.initiator, archived()).await.expect("it can be ended");
+    assert_eq!(ended.discarded, 2);
     shop.assert_sound().await;
     tab.close().await;
     elsewhere.is_well();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
     assert_eq!(elsewhere.bodies(), ["m1", "m9"], "only the store has its content");
-    assert_eq!(shop.lost().await, ["Ended: 3 Note 1 m2"]);
+    assert_eq!(shop.lost().await, ["Ended: 4 Note 1 m2"]);
     assert_eq!(pass(shop, &tab, 1_000.0).await, 1);
-    assert_eq!(shop.lost().await, ["Ended: 3 Note 1 m2", "Ended: 3 Note 0 m1"]);
+    assert_eq!(shop.lost().await, ["Ended: 4 Note 1 m2", "Ended: 4 Note 0 m1"]);
+    pass(shop, &tab, 31.0 * 86_400_000.0).await;
+    assert_eq!(shop.lost().await.len(), 2, "the archive was asked for");
     assert_eq!(elsewhere.bodies(), [""; 0]);
     assert_eq!(shop.rows("error").await.len(), 0);
     tab.close().await;

@@ -120,7 +120,7 @@ async fn b17_a_service_defined_without_the_contract_answers_with_an_error(shop: 
     define(&shop.broker, &[]).await;
     shop.notices();
     assert_eq!(shop.pass(0.0).await, 0);
-    assert_eq!(shop.lost().await, ["Refused: 3 Order 0 m1", "Refused: 3 Order 0 m2"]);
+    assert_eq!(shop.lost().await, ["Refused: 4 Order 0 m1", "Refused: 4 Order 0 m2"]);
     assert_eq!((shop.state(&open).await, shop.state(&ended).await), ("ER", ""));
     assert_eq!(shop.receive("counter").await, ["0 Error 0 -8409"]);
     assert_eq!((shop.outside().await, shop.rows("kitchen").await), (vec![], vec![]));

@@ -112,7 +112,7 @@ async fn b70_an_error_replaces_the_senders_held_messages(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Error 3 42"], "b70: only the Error goes");
     assert!(shop.transmission().await[0].is_conversation_error());
     assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("DO", "CO"));
-    assert_eq!(shop.lost().await, ["Ended: 3 Note 1 m2", "Ended: 3 Note 2 m3"]);
+    assert_eq!(shop.lost().await, ["Ended: 4 Note 1 m2", "Ended: 4 Note 2 m3"]);
     assert_eq!(shop.bodies_after_purge().await, 0);
     shop.switch("kitchen", Status::On).await;
     assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("", "ER"));

@@ -105,6 +105,23 @@ async fn a_message_does_not_expire_while_a_handler_has_it(shop: &Shop) {
 }
 
 #[apply(mount)]
+async fn a_message_whose_time_ends_during_its_last_attempt_stays_held_and_first(shop: &Shop) {
+    let dialog = shop.order("m0").await;
+    shop.receive("kitchen").await;
+    send(shop, &dialog.initiator, "held", 10.0).await;
+    send(shop, &dialog.initiator, "expired", 10.0).await;
+    shop.send(&dialog.initiator, "Note", "last").await;
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    shop.pass(10.0).await;
+    fail_with(&transaction, FailureKind::Unrecoverable, Then::Hold, Report::default()).await;
+    shop.pass(0.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["expired failed", "held failed", "last ready"]);
+    assert_eq!(drain(&shop.broker).await, NONE);
+    assert_eq!(retry_now(&shop.broker, &all()).await, 2);
+    assert_eq!(drain(&shop.broker).await, ["held", "expired", "last"]);
+}
+
+#[apply(mount)]
 async fn the_time_counts_from_the_commit(shop: &Shop) {
     let handle = shop.begin().await.handle;
     let transaction = begin(shop);
@@ -180,7 +197,7 @@ async fn a_message_expires_while_the_queue_is_off_and_is_not_dropped_again(shop:
     with_gap(shop, &handle).await;
     assert_eq!(shop.outside().await, ["Note 0 a", "Note 2 b"]);
     shop.fail(&handle).await;
-    assert_eq!(shop.lost().await, ["Ended: 3 Note 0 a", "Ended: 3 Note 2 b"]);
+    assert_eq!(shop.lost().await, ["Ended: 4 Note 0 a", "Ended: 4 Note 2 b"]);
     shop.assert_sound().await;
     shop.pass(1e6).await;
     shop.switch(QUEUE, Status::On).await;

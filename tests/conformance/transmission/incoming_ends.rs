@@ -273,7 +273,7 @@ async fn an_inbound_conversations_lifetime_expires_by_the_local_clock(shop: &Sho
     shop.pass(1.0).await;
     assert_eq!(shop.state(&handle).await, "ER");
     assert_eq!(shop.outside().await, [""; 0], "what waits is held");
-    assert_eq!(shop.lost().await, ["Lifetime: 2 Note 3 waits", "Lifetime: 3 Confirm 0 it cooks"]);
+    assert_eq!(shop.lost().await, ["Lifetime: 2 Note 3 waits", "Lifetime: 4 Confirm 0 it cooks"]);
     assert_eq!(shop.receive("kitchen").await, ["0 Error 1 -8489", "0 Order 0 soup"]);
     assert_eq!(deliver_one(shop, far.message(0, "Order", "soup")).await, "repeated, 0");
     for (made, number) in [(far.message(1, "Note", "late"), 1), (far.error(6, 42), 6), (far.end_dialog(5), 5)] {

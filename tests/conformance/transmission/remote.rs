@@ -116,7 +116,7 @@ async fn a_large_body_waits_in_the_transmission_queue_and_is_deleted_with_its_ro
     shop.send_large(&handle, "large").await;
     assert_eq!(shop.outside().await, ["Order 0 m1", "Note 1 large"], "with their bodies");
     shop.fail(&handle).await;
-    assert_eq!(shop.lost().await, ["Ended: 3 Order 0 m1", "Ended: 3 Note 1 large"]);
+    assert_eq!(shop.lost().await, ["Ended: 4 Order 0 m1", "Ended: 4 Note 1 large"]);
     assert_eq!(shop.bodies_after_purge().await, 0);
 }
 

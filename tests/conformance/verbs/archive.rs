@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use pocket_broker::engine::body::{Body, Value};
+use pocket_broker::engine::clock::Clock;
 use pocket_broker::engine::definitions::QueueOptions;
 use pocket_broker::engine::error::ErrorCode;
 use pocket_broker::engine::{EndOptions, EndResult, Extent, Message, ReceiveOptions, RowFilter, Rows};
@@ -95,7 +96,7 @@ async fn an_error_that_awaits_transmission_is_archived_too(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("it begins");
     shop.send(&begun.handle, "Order", "m1").await;
     shop.broker.end_conversation(&begun.handle, archived_error()).await.expect("it can be ended");
-    assert_eq!(shown(shop).await, ["3 Order 0 m1", "3 Error 1 7"]);
+    assert_eq!(shown(shop).await, ["4 Order 0 m1", "3 Error 1 7"]);
     assert_eq!(shop.transmission().await.len(), 1);
 }
 
@@ -152,6 +153,60 @@ async fn archived_rows_are_filtered_and_paged(shop: &Shop) {
         }
         assert_eq!(paged, expected, "{filter:?}");
     }
+}
+
+/// Each row, from a page of its own.
+async fn one_by_one(shop: &Shop, filter: RowFilter) -> Vec<Message> {
+    let mut rows: Vec<Message> = Vec::new();
+    loop {
+        let after = rows.last().map(|row| row.queuing_order as f64);
+        let Some(row) = archive(shop, RowFilter { after, limit: Some(1.0), ..filter.clone() }).await.pop() else {
+            return rows;
+        };
+        assert!(!rows.contains(&row), "{row:?} comes twice");
+        rows.push(row);
+    }
+}
+
+#[apply(mount)]
+async fn paging_with_after_gives_every_row_once_whichever_conversation_ended_first(shop: &Shop) {
+    shop.retain("counter", true).await;
+    let unsent = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("it begins");
+    shop.send(&unsent.handle, "Order", "unsent").await;
+    let (a, b) = (shop.order("a").await, shop.order("b").await);
+    shop.send_many(&b.initiator, "Note", 0..3).await;
+    for handle in [&b.initiator, &a.target, &a.initiator] {
+        shop.broker.end_conversation(handle, archived()).await.expect("it can be ended");
+    }
+    shop.broker.end_conversation(&unsent.handle, archived_error()).await.expect("it can be ended");
+    for filter in [RowFilter::default(), RowFilter { queue: Some("counter".into()), ..RowFilter::default() }] {
+        assert_eq!(one_by_one(shop, filter.clone()).await, archive(shop, filter).await);
+    }
+
+    let all = archive(shop, RowFilter::default()).await;
+    let after = RowFilter { after: Some(all[1].queuing_order as f64), ..RowFilter::default() };
+    let backward = archive(shop, RowFilter { reverse: true, ..after.clone() }).await;
+    assert!(backward.iter().eq(all[2..].iter().rev()));
+
+    shop.broker.purge_archive(f64::MAX).await.expect("it can be purged");
+    shop.broker.end_conversation(&b.target, archived()).await.expect("it can be ended");
+    assert_eq!(archive(shop, after).await.len(), 5, "an upload goes on after its last row was purged");
+}
+
+#[apply(mount)]
+async fn a_time_range_selects_by_the_time_of_the_message(shop: &Shop) {
+    let dialog = shop.order("before").await;
+    let since = shop.clock().now() + 1.0;
+    for (ms, body) in [(1.0, "first"), (998.0, "last"), (2.0, "after")] {
+        shop.clock().advance(ms);
+        shop.send(&dialog.initiator, "Note", body).await;
+    }
+    let range = RowFilter { enqueued_since: Some(since), enqueued_before: Some(since + 1_000.0), ..Default::default() };
+    assert_eq!(shop.broker.count("kitchen", &range).await.expect("it can be counted"), 2);
+    shop.clock().advance(5_000.0);
+    shop.broker.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
+    let rows: Vec<String> = archive(shop, range).await.iter().map(show_message).collect();
+    assert_eq!(rows, ["1 Note 1 first", "1 Note 2 last"]);
 }
 
 #[apply(mount)]

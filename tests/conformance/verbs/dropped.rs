@@ -8,7 +8,7 @@ use pocket_broker::engine::store::{Fault, Operation, StoreName};
 use pocket_broker::engine::{BeginDialog, Delay, DropCause, EndOptions, Extent, RowFilter, Rows};
 
 use super::super::support::shop::{
-    Shop, archived, begin, dialog_of, receive, refused, send, show_all, to_kitchen, top_of,
+    Shop, archived, begin, dialog_of, receive, refused, send, show_all, to_kitchen, top_of, with_error,
 };
 
 const DAY: f64 = 86_400_000.0;
@@ -35,7 +35,7 @@ async fn d13_an_end_archives_unread_and_delayed_messages_but_no_timer_or_end_dia
     shop.pass(0.0).await;
     assert_eq!(shop.end(&dialog.initiator).await.archived, 1);
     assert_eq!(shop.end(&dialog.target).await.archived, 2);
-    assert_eq!(shop.lost().await, ["Ended: 3 Note 2 later", "Ended: 1 Order 0 m1", "Ended: 1 Note 1 m2"]);
+    assert_eq!(shop.lost().await, ["Ended: 4 Note 2 later", "Ended: 1 Order 0 m1", "Ended: 1 Note 1 m2"]);
     assert_eq!(causes(shop), [DropCause::Ended; 3]);
     assert_eq!(shop.broker.stats().await.expect("it is open").gauges.failed, 0);
 }
@@ -50,7 +50,7 @@ async fn d13_an_end_archives_what_the_same_transaction_has_sent(shop: &Shop) {
     transaction.send(vec![Rc::clone(&dialog.target)], later, Delay::After(1.0).into()).await.expect("it may send");
     transaction.end_conversation(&dialog.target, EndOptions::default()).await.expect("it can be ended");
     transaction.commit().await.expect("it commits");
-    assert_eq!(shop.lost().await, ["Ended: 1 Note 1 now", "Ended: 3 Note 0 later"]);
+    assert_eq!(shop.lost().await, ["Ended: 1 Note 1 now", "Ended: 4 Note 0 later"]);
 }
 
 #[apply(mount)]
@@ -71,10 +71,10 @@ async fn d13_a_lifetime_archives_untransmitted_messages_at_once_and_unread_ones_
     }
     let target = shop.dialog(&handles[1]).await.target;
     shop.pass(1_000.0).await;
-    assert_eq!(shop.lost().await, ["Lifetime: 3 Order 0 m1"]);
+    assert_eq!(shop.lost().await, ["Lifetime: 4 Order 0 m1"]);
     shop.receive_top("kitchen", 1).await;
     shop.end(&target).await;
-    assert_eq!(shop.lost().await, ["Lifetime: 3 Order 0 m1", "Lifetime: 1 Order 0 m1"]);
+    assert_eq!(shop.lost().await, ["Lifetime: 4 Order 0 m1", "Lifetime: 1 Order 0 m1"]);
     assert_eq!(causes(shop), [DropCause::Lifetime; 2]);
 }
 
@@ -82,7 +82,7 @@ async fn d13_a_lifetime_archives_untransmitted_messages_at_once_and_unread_ones_
 async fn d13_a_message_to_a_service_without_the_contract_is_archived(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "kitchen")).await.expect("nobody is contacted");
     shop.send(&begun.handle, "Order", "m1").await;
-    assert_eq!(shop.lost().await, ["Refused: 3 Order 0 m1"]);
+    assert_eq!(shop.lost().await, ["Refused: 4 Order 0 m1"]);
     assert_eq!(causes(shop), [DropCause::Refused]);
 }
 
@@ -108,7 +108,7 @@ async fn d13_a_handlers_reply_to_an_ended_peer_is_archived_and_its_other_work_co
     send(shop, &handler, &dialog.target, "Confirm", "r1").await.expect("a handler may reply");
     handler.commit().await.expect("it commits");
     assert_eq!(shop.rows("kitchen").await, ["1 EndDialog 1"]);
-    assert_eq!(shop.lost().await, ["PeerEnded: 3 Confirm 0 r1"]);
+    assert_eq!(shop.lost().await, ["PeerEnded: 4 Confirm 0 r1"]);
 }
 
 #[apply(mount)]
@@ -122,6 +122,68 @@ async fn d13_dropped_rows_are_deleted_after_30_days_unless_the_archive_was_asked
     shop.pass(1.0).await;
     assert_eq!(shop.lost().await, ["Ended: 1 Order 0 asked"]);
     assert_eq!((shop.records_in(StoreName::Bodies).await, shop.records_in(StoreName::Due).await), (0, 0));
+}
+
+#[apply(mount)]
+async fn an_undelivered_message_is_not_listed_as_sent_and_stays_with_its_archived_conversation(shop: &Shop) {
+    shop.retain("counter", true).await;
+    let dialog = shop.order("m1").await;
+    send_later(shop, &dialog.initiator, "later").await;
+    shop.broker.end_conversation(&dialog.initiator, archived()).await.expect("it can be ended");
+    shop.pass(31.0 * DAY).await;
+    for (status, shown) in [(3.0, "3 Order 0 m1"), (4.0, "4 Note 1 later")] {
+        let filter = RowFilter { status: Some(vec![status]), ..RowFilter::default() };
+        let rows = shop.broker.archive(&filter, None, Extent::All).await.expect("it can be read").rows;
+        assert_eq!(show_all(&rows), [shown]);
+        assert_eq!(&*rows[0].service_name, "Kitchen");
+    }
+}
+
+#[apply(mount)]
+async fn the_copy_of_an_undelivered_message_is_not_listed_whenever_it_was_dropped(shop: &Shop) {
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    enum Dropped {
+        BeforeEnd,
+        ByEnd,
+        AfterEnd,
+    }
+    for retention in [true, false] {
+        let options = QueueOptions { retention: Some(retention), archive: Some(!retention), ..Default::default() };
+        shop.alter("counter", options).await;
+        for when in [Dropped::BeforeEnd, Dropped::ByEnd, Dropped::AfterEnd] {
+            let dialog = BeginDialog { lifetime: Some(1_000.0), ..dialog_of("Counter", "Elsewhere") };
+            let handle = shop.broker.begin_dialog(dialog).await.expect("it begins").handle;
+            shop.send(&handle, "Order", "m1").await;
+            if when == Dropped::BeforeEnd {
+                shop.pass(1_000.0).await;
+            }
+            let options = if when == Dropped::ByEnd { with_error(7.0, "no") } else { EndOptions::default() };
+            let options = EndOptions { archive: retention.then_some(true), ..options };
+            shop.broker.end_conversation(&handle, options).await.expect("it can be ended");
+            shop.pass(1_000.0).await;
+            shop.pass(31.0 * DAY).await;
+            let rows = show_all(&archive(shop).await);
+            let orders: Vec<_> = rows.iter().filter(|row| row.contains("Order")).collect();
+            assert_eq!(orders, ["4 Order 0 m1"], "{when:?}, retention: {retention}");
+            assert!(rows.iter().all(|row| !row.starts_with('3')), "{rows:?}");
+            shop.broker.purge_archive(f64::MAX).await.expect("it can be purged");
+            assert_eq!(shop.records_in(StoreName::Archive).await, 0);
+        }
+    }
+}
+
+#[apply(mount)]
+async fn a_late_reply_stays_if_its_handler_ends_with_an_archive(shop: &Shop) {
+    let dialog = shop.order("m1").await;
+    shop.end(&dialog.initiator).await;
+    let handler = begin(shop);
+    handler.tolerate_unfinished();
+    receive(&handler, "kitchen").await;
+    send(shop, &handler, &dialog.target, "Confirm", "r1").await.expect("a handler may reply");
+    handler.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
+    handler.commit().await.expect("it commits");
+    shop.pass(31.0 * DAY).await;
+    assert_eq!(shop.lost().await, ["PeerEnded: 4 Confirm 0 r1"]);
 }
 
 #[apply(mount)]

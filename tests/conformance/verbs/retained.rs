@@ -201,7 +201,7 @@ async fn it_equals_what_select_and_the_archive_have_after_the_commit(shop: &Shop
         };
         transaction.commit().await.expect("nothing has interfered");
 
-        for (rows, filter) in expected {
+        for (mut rows, filter) in expected {
             let filter = RowFilter { status: Some(vec![0.0, 3.0]), ..filter };
             if !is_archived {
                 assert_eq!(printed(&rows), printed(&shop.messages("house", filter).await), "round {round}");
@@ -209,6 +209,11 @@ async fn it_equals_what_select_and_the_archive_have_after_the_commit(shop: &Shop
                 let mut archive =
                     shop.broker.archive(&filter, None, Extent::All).await.expect("the archive is readable");
                 archive.rows.retain(|rows| rows.cause.is_none());
+                // The archive lists an undelivered message in place of its retained copy.
+                let undelivered = RowFilter { status: Some(vec![4.0]), ..filter };
+                let undelivered = shop.broker.archive(&undelivered, None, Extent::All).await.expect("it is readable");
+                let undelivered = messages(&undelivered.rows);
+                rows.retain(|row| undelivered.iter().all(|other| other.message_id != row.message_id));
                 // The archive numbers new rows without those of other conversations.
                 let unordered = |rows: &[Message]| {
                     printed(&Vec::from_iter(rows.iter().map(|row| Message { queuing_order: 0, ..row.clone() })))

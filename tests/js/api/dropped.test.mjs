@@ -22,6 +22,11 @@ inPage("a dropped message has its cause in the archive and in the event, and has
   h.equal([cause, message.messageId, message.conversationId], ["ended", messageId, dialog.conversationId]);
   const [row, ...others] = await broker.archive({ conversation: message.conversationHandle }).toArray();
   h.equal([row.cause, row.messageId, row.body, row.queue, others], ["ended", messageId, "later", "counter", []]);
+  h.equal([row.status, row.fromService, row.serviceName], [4, "Counter", "Kitchen"]);
+  const time = row.messageEnqueueTime;
+  const found = async (filter) => (await broker.archive(filter).toArray()).length;
+  h.equal([await found({ status: 3 }), await found({ status: 4 })], [0, 1]);
+  h.equal([await found({ enqueuedSince: time }), await found({ enqueuedBefore: time })], [1, 0]);
   h.equal((await broker.stats()).failed, 0);
 });
 

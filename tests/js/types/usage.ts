@@ -61,7 +61,7 @@ export function refused(broker: Broker): unknown[] {
     // @ts-expect-error: a row is not a conversation's handle in disguise.
     broker.send(5, "Order"),
     // @ts-expect-error: no such status.
-    broker.count("kitchen", { status: 4 }),
+    broker.count("kitchen", { status: 5 }),
   ];
 }
 

@@ -1,13 +1,14 @@
 // Finds the endpoints of a timeline, open or archived. Their messages are read later, page by page.
 import type { ArchiveRow } from "../../body/messages.js";
 import type { InspectorHook } from "../../features/inspector-hook.js";
-import { type Broker, type GroupId, type Handle, MessageStatus, SystemMessage } from "../../index.js";
+import { type Broker, type GroupId, type Handle, SystemMessage } from "../../index.js";
 import type { RawInspected } from "../../wasm/raw.js";
 import type { Subject } from "../context.js";
 import { type Conversation, conversationsOf, isOpen, listConversations } from "../conversations.js";
 import type { FailureIndex } from "../failures.js";
 import { errorText, isSystemType } from "../format.js";
 import type { Monitor } from "../monitor.js";
+import { isOutbound } from "./steps.js";
 
 export interface Group {
   id: string;
@@ -48,9 +49,8 @@ const END_ROWS = 32;
 
 type Found = Omit<Outline, "failures">;
 
-const isSent = (row: ArchiveRow): boolean => row.status === MessageStatus.RetainedSent;
-export const serviceOf = (row: ArchiveRow): string => (isSent(row) ? row.fromService : row.serviceName);
-export const farServiceOf = (row: ArchiveRow): string => (isSent(row) ? row.serviceName : row.fromService);
+export const serviceOf = (row: ArchiveRow): string => (isOutbound(row) ? row.fromService : row.serviceName);
+export const farServiceOf = (row: ArchiveRow): string => (isOutbound(row) ? row.serviceName : row.fromService);
 
 const onePer = <T>(items: T[], key: (item: T) => string): T[] => [
   ...new Map(items.map((item) => [key(item), item])).values(),
@@ -61,8 +61,8 @@ export const hasState = ({ state, error }: Group): boolean => state !== undefine
 /** `first` are an endpoint's first rows, and `wantsSent` picks a direction. Messages are lost from the start, so the first one tells. */
 function hasStart(first: ArchiveRow[], wantsSent: boolean): boolean | undefined {
   // The broker's own messages are in no sequence.
-  const numbered = first.filter((row) => isSent(row) || !isSystemType(row.messageTypeName));
-  const rows = numbered.filter((row) => isSent(row) === wantsSent);
+  const numbered = first.filter((row) => isOutbound(row) || !isSystemType(row.messageTypeName));
+  const rows = numbered.filter((row) => isOutbound(row) === wantsSent);
   if (rows.length > 0) return rows.some((row) => row.messageSequenceNumber === 0);
   // Dropped messages and a sent Error are archived also by a queue that keeps nothing else.
   return numbered.some((row) => row.cause === null && !isError(row)) || undefined;

@@ -59,16 +59,19 @@ export interface Party {
 
 /** What the error queue adds to a message's own headers. */
 const FAILURE_HEADER = /^(ExceptionInfo\..*|FailedQ|TimeOfFailure|ProcessingEndpoint|Retries)$/;
-const { NotYetComplete, Ready, RetainedReceived, RetainedSent } = MessageStatus;
+const { NotYetComplete, Ready, RetainedReceived, RetainedSent, Undelivered } = MessageStatus;
 /** By `Message.status`. */
-const STORED = ["Received", "Ready", "Early", "Sent"] as const;
+const STORED = ["Received", "Ready", "Early", "Sent", "Dropped"] as const;
+
+/** Whether the row is addressed to the other side. */
+export const isOutbound = ({ status }: Message): boolean => status === RetainedSent || status === Undelivered;
 
 /** An endpoint gets one Error, which the timeline may know from its row, from the endpoint, and from the sender's copy. */
 const errorId = (handle: string): string => `${handle}/error`;
 
 function stored(row: Message, { own, far, handle, farHandle }: Party, queue: string): Step {
   const { messageId, messageTypeName, conversationId, queuingOrder, headers, body } = row;
-  const isSent = row.status === RetainedSent;
+  const isSent = isOutbound(row);
   return {
     id: messageTypeName === SystemMessage.Error ? errorId(isSent ? farHandle : handle) : messageId,
     type: typeName(messageTypeName),
@@ -100,11 +103,7 @@ export function ofArchive(row: ArchiveRow, party: Party): Step {
     return { ...step, status: "Never read", ...whyDropped(row) };
   // An unhandled Error gives its cause to the retained messages too, which were delivered.
   if (row.cause === "unhandled-error" && row.messageTypeName !== SystemMessage.Error) return step;
-  return {
-    ...step,
-    ...(row.cause !== null && row.status === RetainedSent && { status: "Dropped" }),
-    ...whyDropped(row),
-  };
+  return { ...step, ...whyDropped(row) };
 }
 
 export function ofTransmission(row: TransmissionRow, party: Party, from: string, side: Side): Step {

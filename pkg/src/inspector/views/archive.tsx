@@ -7,14 +7,16 @@ import { ActionButton, GoButton, TimeField, timeOf, useOrder } from "../controls
 import { counted, localTime, shortId, typeName } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
-import { STATUSES } from "./messages.js";
 
 type Row = ArchiveRow & Dropped;
+
+/** By `Message.status`. */
+const STATUSES = ["Received", "Unread", "Incomplete", "Sent", "Undelivered"] as const;
 
 const COLUMNS: Column<Row>[] = [
   { title: "Archived", width: 164, kind: "minor", cell: (row) => localTime(row.archivedAt) },
   { title: "Queue", width: 110, cell: (row) => row.queue },
-  { title: "Status", width: 100, kind: "extra", cell: (row) => (row.status === 1 ? "Unread" : STATUSES[row.status]) },
+  { title: "Status", width: 100, kind: "extra", cell: (row) => STATUSES[row.status] },
   { title: "Type", width: 120, kind: "minor", cell: (row) => typeName(row.messageTypeName) },
   { title: "Conversation", width: 120, kind: "mono extra", cell: (row) => shortId(row.conversationId) },
   { title: "Why it was dropped", width: 320, kind: "wide", cell: (row) => row.whyDropped ?? <span class="quiet">Not dropped</span> },

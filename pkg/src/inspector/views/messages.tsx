@@ -9,7 +9,7 @@ import { FAILED_HEADER } from "../monitor.js";
 import { Table, type LiveSource } from "../table.js";
 
 /** By `Message.status`. */
-export const STATUSES = ["Received", "Ready", "Incomplete", "Sent"] as const;
+const STATUSES = ["Received", "Ready", "Incomplete", "Sent"] as const;
 
 const columnsOf = (queue: string): Column<Message>[] => [
   { title: "Order", width: 76, kind: "number minor", cell: (row) => row.queuingOrder },
@@ -55,7 +55,7 @@ function Status({ queue, row }: { queue: string; row: Message }): VNode {
   const hasFirst = row.status === 1 && first?.conversationHandle === row.conversationHandle;
   const isBehind = hasFirst && first.messageId !== row.messageId && (first.retryAt !== null || onHold.has(first.messageId));
   if (isBehind || (hasFirst && first.isBlocked)) return <Badge tone="quiet">Blocked</Badge>;
-  return row.retryAt ? <Badge tone="warn">Retrying</Badge> : <Badge tone={row.status === 1 ? "good" : "quiet"}>{STATUSES[row.status]}</Badge>;
+  return row.retryAt ? <Badge tone="warn">Retrying</Badge> : <Badge tone={row.status === 1 ? "good" : "quiet"}>{STATUSES.at(row.status)}</Badge>;
 }
 
 export function Messages() {
