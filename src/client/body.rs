@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use super::contract::Sends;
 use super::error::{ClientError, Result};
 use super::platform::format;
+use super::shape::Shape;
 use super::variant;
 use crate::base::{Body, ErrorCode, Ids, Value};
 use crate::model::{DEFAULT, OutgoingMessage};
@@ -42,8 +43,19 @@ pub(super) fn decode<T: DeserializeOwned>(message_type: &str, value: &Value, pac
     body.map_err(|problem| unreadable::<T>("body", &problem))
 }
 
+/// Whether a message is no `T` because it has a variant that an enum lacks, as its type or anywhere in its body.
+pub(super) fn has_unknown_variant<T: DeserializeOwned>(message_type: &str, value: &Value, packing: u32) -> bool {
+    let Ok(body) = unpack(value, packing).map(Cow::into_owned) else { return false };
+    if format::is_too_deep(&body) {
+        return false;
+    }
+    let whole = if variant::is_of::<T>(message_type) { variant::join(message_type, body) } else { body };
+    names_other_variant::<T>(message_type, value, packing)
+        || T::deserialize(Shape::from(whole)).is_err_and(|error| error.is_unknown_variant)
+}
+
 /// Whether a message that is no `T` has the form of a variant that the enum `T` lacks.
-pub(super) fn names_other_variant<T: DeserializeOwned>(message_type: &str, value: &Value, packing: u32) -> bool {
+fn names_other_variant<T: DeserializeOwned>(message_type: &str, value: &Value, packing: u32) -> bool {
     let (Some(names), Ok(body)) = (variant::names::<T>(), unpack(value, packing)) else { return false };
     let is_lacking = variant::split(&body).map_or(message_type != DEFAULT, |(name, _)| !names.contains(&&*name));
     is_lacking && !variant::is_of::<T>(message_type)

@@ -35,6 +35,7 @@ mod dead_letter;
 mod delayed;
 mod delayed_record;
 mod delayed_store;
+mod deserializer;
 mod enqueue;
 mod error;
 mod failed;

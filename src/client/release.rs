@@ -7,7 +7,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::de::DeserializeOwned;
 
-use super::body::names_other_variant;
+use super::body::has_unknown_variant;
 use super::error::{ClientError, Result};
 use super::handler::HandlerError;
 use super::message::{DialogEvent, read_event};
@@ -16,9 +16,6 @@ use crate::base::ErrorCode;
 use crate::model::{DEFAULT, OwnContracts, rows};
 use crate::runtime::core::Core;
 use crate::runtime::skipper::Skipper;
-
-/// serde tells this error from others only by its words. It alone shows a tagged enum, or one inside a body.
-const UNKNOWN_VARIANT: &str = "unknown variant `";
 
 /// What the clones of a queue or a service share.
 #[derive(Debug)]
@@ -41,8 +38,7 @@ impl Release {
         }
         read_event(row).map_err(|error| {
             let packing = row.packing.to_u32().unwrap_or_default();
-            if names_other_variant::<T>(message_type, &row.body, packing) || error.to_string().contains(UNKNOWN_VARIANT)
-            {
+            if has_unknown_variant::<T>(message_type, &row.body, packing) {
                 let message = if message_type == DEFAULT { "The" } else { &format!("The \"{message_type}\"") };
                 HandlerError::uncalled(format_args!("{message} message waits for a release that can read it. {error}"))
             } else {

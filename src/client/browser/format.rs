@@ -61,6 +61,11 @@ fn forbid_null_entries(value: &JsValue) {
     }
 }
 
+/// A cycle is too deep.
+pub(crate) fn is_too_deep(value: &Value) -> bool {
+    size(&value.0, 0).is_err()
+}
+
 pub(crate) fn text_object(fields: &BTreeMap<String, String>) -> Value {
     // Texts always serialize.
     Value(fields.serialize(Plain).unwrap_or_default())

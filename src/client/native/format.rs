@@ -1,17 +1,16 @@
 //! Bodies outside a browser. They are written, measured and read as in a browser, so that a native test has the same result.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use num_traits::ToPrimitive;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::de::value::Error;
 
 use super::serializer::Plain;
-use super::shape::pairs;
 use crate::base::Value;
 use crate::client::format_rules::{WORD, deeper, describe};
-use crate::client::shape::Shape;
+use crate::client::shape::{Shape, pairs};
 
 /// The value, and its estimated size in bytes.
 pub(crate) fn serialize<T: Serialize + ?Sized>(body: &T) -> Result<(Value, f64), String> {
@@ -23,12 +22,16 @@ pub(crate) fn deserialize<T: DeserializeOwned>(value: &Value) -> Result<T, Strin
     serde_path_to_error::deserialize(Shape::from(value.clone())).map_err(explain)
 }
 
+pub(crate) fn is_too_deep(value: &Value) -> bool {
+    size(value.clone(), 0).is_err()
+}
+
 pub(crate) fn text_object(fields: &BTreeMap<String, String>) -> Value {
     // Texts always serialize.
     fields.serialize(Plain).unwrap_or_default()
 }
 
-fn explain(error: serde_path_to_error::Error<Error>) -> String {
+fn explain(error: serde_path_to_error::Error<impl Display>) -> String {
     describe(error.path(), &error.inner().to_string())
 }
 

@@ -1,10 +1,9 @@
 //! The platform outside a browser: memory, the system's clock and the calling thread. `browser` offers the same names.
 //!
-//! `serializer` and `deserializer` imitate the browser's formats, and `tests/client/formats.rs` tests both platforms
+//! `serializer` and `client::deserializer` imitate the browser's formats, and `tests/client/formats.rs` tests both platforms
 //! against one table. `executor` runs the background tasks, `storage` and `locks` connect several clients, and
 //! `client::testing` has the clock for tests.
 
-mod deserializer;
 mod executor;
 pub(super) mod format;
 mod locks;

@@ -1,19 +1,45 @@
 //! Reads a value as serde-wasm-bindgen does, also where that is lax. `tests/client/formats.rs` holds both to one table.
+//! A browser uses it only to find out why a body can't be read, because the errors of serde-wasm-bindgen have no kind.
+
+use std::fmt;
 
 use num_traits::ToPrimitive;
-use serde::de::value::{Error, MapDeserializer, SeqDeserializer};
+use serde::de::value::{self, MapDeserializer, SeqDeserializer};
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error as _, Expected, IntoDeserializer, Unexpected, VariantAccess,
     Visitor,
 };
 
-use super::shape::{is_object, pairs, property};
+use super::format_rules::{LIST_AS_MAP, MAX_SAFE_INTEGER, NOT_ITERABLE};
+use super::shape::{Shape, is_object, pairs, property};
 use crate::base::Value;
-use crate::client::format_rules::{LIST_AS_MAP, MAX_SAFE_INTEGER, NOT_ITERABLE};
-use crate::client::shape::Shape;
 
 type Result<T> = std::result::Result<T, Error>;
 type Name = &'static str;
+
+#[derive(Debug)]
+pub(super) struct Error {
+    text: value::Error,
+    pub(super) is_unknown_variant: bool,
+}
+
+impl serde::de::Error for Error {
+    fn custom<T: fmt::Display>(message: T) -> Self {
+        Self { text: value::Error::custom(message), is_unknown_variant: false }
+    }
+
+    fn unknown_variant(variant: &str, expected: &'static [Name]) -> Self {
+        Self { text: value::Error::unknown_variant(variant, expected), is_unknown_variant: true }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.text.fmt(f)
+    }
+}
+
+impl std::error::Error for Error {}
 
 impl Shape {
     fn mismatch<T>(&self, expected: &dyn Expected) -> Result<T> {
@@ -66,7 +92,7 @@ fn outside(name: &str, lowest: &str, highest: &str) -> Error {
     Error::custom(format!("Couldn't deserialize {name} from a BigInt outside {lowest}::MIN..{highest}::MAX bounds"))
 }
 
-impl IntoDeserializer<'_> for Shape {
+impl IntoDeserializer<'_, Error> for Shape {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
