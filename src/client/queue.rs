@@ -115,7 +115,7 @@ impl<T> QueueBuilder<T> {
 /// A message may have a variant that your enum lacks, as its type or anywhere in its body. Workers and `receive` then skip
 /// it, and log that once. It stays ready, so a tab that has the variant takes it at once. Until one does, this tab lists it
 /// in [`Client::failed`](super::Client::failed), and can discard it. The rest of its key or conversation waits. Messages
-/// without a key count as one key, unless they are [`unordered`](Enqueue::unordered).
+/// without a key wait for a minute, or not at all if they are [`unordered`](Enqueue::unordered).
 ///
 /// If `T` itself has a `#[serde(other)]` variant, such a message arrives as that instead. An `untagged` enum has no names
 /// to compare, so a body that fits none of its variants fails.

@@ -13,6 +13,9 @@ use crate::model::{Class, EndpointRecord, Notification};
 /// A skip is compared with its endpoint again after so many milliseconds, because a notification can be lost.
 const TRUSTED: f64 = 10_000.0;
 
+/// A skipped message without a key holds up its queue for so many milliseconds, as long as a failing one does by default.
+const PATIENCE: f64 = 60_000.0;
+
 /// An endpoint with a message that some readers can't take.
 #[derive(Clone, Debug)]
 pub(crate) struct Skip {
@@ -42,6 +45,15 @@ impl Skip {
         self.is_first && side.is_unread(self.row) && !is_taken && !side.waits()
     }
 
+    /// When the message leaves the lane that it shares with the other messages without a key.
+    pub(crate) fn steps_aside_at(&self) -> Instant {
+        self.at + PATIENCE
+    }
+
+    fn is_like(&self, other: &Self) -> bool {
+        self.queue == other.queue && self.reason == other.reason
+    }
+
     fn is_trusted(&self, now: Instant) -> bool {
         let is_due = self.until <= now && !self.skippers.is_empty();
         !is_due && self.checked_at.is_some_and(|at| (0.0..TRUSTED).contains(&(now - at)))
@@ -56,7 +68,8 @@ impl Skip {
 pub(crate) struct Skips(RefCell<Map<EndpointId, Skip>>);
 
 impl Skips {
-    pub(crate) fn add(&self, id: EndpointId, mut skip: Skip) {
+    pub(crate) fn add(&self, id: EndpointId, mut skip: Skip, is_keyless: bool) {
+        let now = skip.at;
         let mut skips = self.0.borrow_mut();
         if let Some(mut known) = skips.remove(&id).filter(|known| known.row == skip.row) {
             if known.is_first {
@@ -69,6 +82,13 @@ impl Skips {
                 known.skippers.retain(|(other, _)| skip.skippers.iter().all(|(own, _)| own != other));
                 skip.skippers.extend(known.skippers);
             }
+        }
+        // No release has come for an earlier message of this kind, so this one need not wait as long again.
+        if is_keyless && let Some(earlier) = skips.values().find(|other| other.is_like(&skip)) {
+            skip.at = skip.at.min(earlier.at);
+        }
+        if is_keyless && now < skip.steps_aside_at() {
+            skip.until = skip.until.min(skip.steps_aside_at());
         }
         skips.insert(id, skip);
     }

@@ -46,7 +46,10 @@ impl Marks {
                 work.changes.set_conversation(id.conversation, Some(lane.into()));
             }
         }
-        self.skipped.map_or(Ok(()), |id| skips::step_aside(work, id))
+        if let Some(id) = self.skipped {
+            skips::step_aside(work, id)?;
+        }
+        Ok(())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, ErrorCode, sort};
+use crate::model::lane::LaneKey;
 use crate::model::{FailedAt, Lane, QueueDefinition, Reason, Retry, Thrown};
 use crate::rules::error_queue::{self, Unread};
 use crate::rules::holds::Hold;
@@ -27,11 +28,14 @@ pub(crate) fn check(work: &mut Work<'_>, queue: &QueueDefinition, skipper: u64) 
     Ok(true)
 }
 
-/// Moves a skipped message out of an unordered lane, where it would hold up messages that have no order to keep.
+/// Moves a skipped message out of a lane that it shares by chance. From an unordered one it moves at once. From that of the
+/// messages without a key it moves when no other release has come for it, so that a dropped variant does not stop a queue.
 pub(crate) fn step_aside(work: &mut Work<'_>, id: EndpointId) -> VerbResult<()> {
-    let lane = pass_over(work.conversation(id.conversation), &mut None)?.flatten().filter(|lane| lane.is_unordered());
-    if let Some(side) = lane.as_ref().and_then(|lane| lane.side(id.role))
+    let lane = pass_over(work.conversation(id.conversation), &mut None)?.flatten();
+    if let Some(Lane { key, .. }) = lane.as_deref().and_then(Lane::of)
+        && let Some(side) = lane.as_ref().and_then(|lane| lane.side(id.role))
         && let Some(skip) = work.context.skips.holding_up(id, side)
+        && (key.is_unordered() || (key == LaneKey::DEFAULT && skip.steps_aside_at() <= work.now))
         && side.has_unread(skip.row)
         && !side.is_replaced(skip.row)
     {

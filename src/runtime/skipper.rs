@@ -61,7 +61,7 @@ impl Skipper {
             skippers: vec![(self.number, preceding)],
             checked_at: None,
         };
-        core.skips.add(id, skip);
+        core.skips.add(id, skip, first.is_in_lane && first.key.is_none());
         tx.give_back(id).await;
         // For live views, and for the readers that have found its group locked.
         let mut notification = Notification { failures: true, ..Notification::default() };

@@ -193,6 +193,22 @@ async fn a_variant_inside_a_body_is_skipped_and_a_malformed_body_fails(shop: Sho
     Ok(())
 }
 
+#[apply(mount)]
+async fn a_skipped_message_without_a_key_holds_up_its_queue_for_a_minute(shop: Shop) -> Result<()> {
+    let newer = shop.client.queue::<Wide>("jobs").await?;
+    for job in [REFUND, REFUND, Wide::Order(1)] {
+        newer.enqueue(&job).await?;
+    }
+    let log = shop.handled.writer();
+    let _older = shop.client.queue::<Narrow>("jobs").await?.activate(async move |_| log(1));
+    assert!(shop.handled_after(59).await.is_empty());
+    assert_eq!(shop.handled_after(1).await, [1]);
+    shop.clock.advance(secs(600)).await;
+    assert_eq!(shop.client.failed::<Wide>().await?.len(), 2);
+    assert_eq!(newer.activate(async |_| ()).drain().await?.handled, 2);
+    Ok(())
+}
+
 #[cfg(not(target_arch = "wasm32"))]
 #[test]
 fn old_tabs_come_to_rest_and_go_on_when_a_new_tab_has_taken_the_message() -> Result<()> {

@@ -164,8 +164,9 @@ export type Received = { queues?: string[]; subjects?: string[] | undefined; enq
 export type Rejection = { message?: string; unrecoverable?: boolean; cause?: Opaque };
 export type RoleKind = "hidden" | "wanted" | "ping" | "pong";
 export type RowFilter = { status?: number[] | undefined; conversation?: string | undefined; group?: string | undefined;
-  messageType?: string | undefined; after?: number | undefined; enqueuedSince?: number | undefined; enqueuedBefore?: number | undefined; limit?: number | undefined; reverse?: boolean;
-  queue?: string | undefined; conversationId?: string | undefined };
+  messageType?: string | undefined; after?: number | undefined; enqueuedSince?: number | undefined;
+  enqueuedBefore?: number | undefined; limit?: number | undefined; reverse?: boolean; queue?: string | undefined;
+  conversationId?: string | undefined };
 export type RunFilter = { id?: string | undefined; state?: RunState | undefined };
 export type RunState = "running" | "compensating" | "stuck" | "done" | "undone" | "abandoned";
 export type Selection = { key?: string | undefined; service?: string | undefined; conversation?: string | undefined;
