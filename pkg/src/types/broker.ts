@@ -68,7 +68,7 @@ export interface Clock {
   sleep?(ms: number, signal: AbortSignal): Promise<void>;
 }
 
-/** Reading without locks, from what is committed. In a transaction, `select` and `count` also see its own changes. */
+/** Reading without locks, from what is committed. In a transaction, every view also sees its own changes, and can fail with the error that its commit would meet. */
 export interface Views<D extends Definitions = any> {
   /** For TypeScript only; absent at run time. */
   readonly "~definitions"?: Carried<D>;
@@ -84,7 +84,6 @@ export interface Views<D extends Definitions = any> {
   count(queue: NamesOf<D>["queue"], filter?: RowFilter): Promise<number>;
   /**
    * The messages of the queue that are not done: first those in the error queue, then those in the queue, then the delayed ones. Works in `watch`.
-   * In a transaction, it shows the committed state.
    * Errors: QueueNotFound; NotSupported with a custom delayed store that has no `select`.
    */
   pending<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
@@ -175,10 +174,11 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
   /**
    * What a conversation or group has received (status 0) and sent (status 3), in queuing order, as if this transaction had committed at the time of the call.
    * Later calls don't change the result. A row that this transaction has sent gets its final time and numbers in the commit, which also applies the queue's
-   * retention limits. It takes no lock. A conversation that this side has ended has no rows.
+   * retention limits. A conversation that this side has ended has no rows.
+   * It locks the group. If the transaction ends one of these conversations, and others have sent on it since the call, the commit fails with Conflict.
    * It reads all rows at once, except that `tx.retained(filter).first()` stops at the first. Other rows of that list are then read when you ask for them,
    * which needs the open transaction and shows what others have committed meanwhile.
-   * Errors: InvalidArgument if the queue has no `retention`; GroupNotFound if `group` is a conversation that has ended; TransactionClosed.
+   * Errors: InvalidArgument if the queue has no `retention`; GroupNotFound if `group` is a conversation that has ended; GroupLocked; TransactionClosed.
    */
   retained<B = Inferred<D>>(filter: RetainedFilter): Rows<Retained<D, B>>;
   /**
@@ -248,7 +248,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   dropService(name: NamesOf<D>["service"]): Promise<void>;
 
   /**
-   * Commits when `work` resolves, rolls back when it rejects (and rejects with the same reason). `work` may await
+   * Commits when `work` resolves, rolls back when it rejects (and rejects with the same reason). A `Response` that is not ok counts as a rejection. `work` may await
    * anything, fetch included: locks are held meanwhile, no IndexedDB transaction is. An abort of `signal` rolls back
    * and rejects with its reason; once the commit is on its way the call settles with its outcome.
    * Errors of the commit: those of its verbs, TransactionClosed when another reader was faster; when the page was put away or frozen
