@@ -52,10 +52,11 @@ pub struct Receive<T, S = Untyped> {
     queue: Queue<T>,
     conversation: Option<ConversationHandle>,
     timeout: Duration,
-    read: fn(&Release, &Row) -> Result<Event<T, S>, HandlerError>,
+    read: ReadEvent<T, S>,
 }
 
 type Event<T, S> = Message<DialogEvent<T>, S>;
+type ReadEvent<T, S> = fn(&Release, &Row) -> Result<Event<T, S>, HandlerError>;
 
 awaitable!(Receive<T, S> => Option<Event<T, S>>);
 

@@ -143,18 +143,18 @@ async fn an_undelivered_message_is_not_listed_as_sent_and_stays_with_its_archive
 async fn the_copy_of_an_undelivered_message_is_not_listed_whenever_it_was_dropped(shop: &Shop) {
     #[derive(Clone, Copy, Debug, PartialEq)]
     enum Dropped {
-        BeforeEnd,
+        Earlier,
         ByEnd,
-        AfterEnd,
+        Later,
     }
     for retention in [true, false] {
         let options = QueueOptions { retention: Some(retention), archive: Some(!retention), ..Default::default() };
         shop.alter("counter", options).await;
-        for when in [Dropped::BeforeEnd, Dropped::ByEnd, Dropped::AfterEnd] {
+        for when in [Dropped::Earlier, Dropped::ByEnd, Dropped::Later] {
             let dialog = BeginDialog { lifetime: Some(1_000.0), ..dialog_of("Counter", "Elsewhere") };
             let handle = shop.broker.begin_dialog(dialog).await.expect("it begins").handle;
             shop.send(&handle, "Order", "m1").await;
-            if when == Dropped::BeforeEnd {
+            if when == Dropped::Earlier {
                 shop.pass(1_000.0).await;
             }
             let options = if when == Dropped::ByEnd { with_error(7.0, "no") } else { EndOptions::default() };
