@@ -195,10 +195,13 @@ impl<'de> Deserializer<'de> for Shape {
         visitor.visit_map(MapDeserializer::new(entries.into_iter()))
     }
 
-    fn deserialize_enum<V: Visitor<'de>>(self, _: Name, _: &'static [Name], visitor: V) -> Result<V::Value> {
+    fn deserialize_enum<V: Visitor<'de>>(self, _: Name, names: &'static [Name], visitor: V) -> Result<V::Value> {
         let entries = if let Self::Text(_) = self { vec![(self, Self::Undefined)] } else { self.entries(&visitor)? };
         let [(tag, content)] = <[_; 1]>::try_from(entries).map_err(|all| Error::invalid_length(all.len(), &"1"))?;
-        visitor.visit_enum(Variant { tag, content })
+        // `#[serde(other)]` takes any name, but then refuses the variant's content.
+        let is_unknown = matches!(&tag, Self::Text(name) if !names.contains(&&**name));
+        let read = visitor.visit_enum(Variant { tag, content });
+        read.map_err(|error| Error { is_unknown_variant: is_unknown || error.is_unknown_variant, ..error })
     }
 }
 

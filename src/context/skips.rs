@@ -45,15 +45,6 @@ impl Skip {
         self.is_first && side.is_unread(self.row) && !is_taken && !side.waits()
     }
 
-    /// When the message leaves the lane that it shares with the other messages without a key.
-    pub(crate) fn steps_aside_at(&self) -> Instant {
-        self.at + PATIENCE
-    }
-
-    fn is_like(&self, other: &Self) -> bool {
-        self.queue == other.queue && self.reason == other.reason
-    }
-
     fn is_trusted(&self, now: Instant) -> bool {
         let is_due = self.until <= now && !self.skippers.is_empty();
         !is_due && self.checked_at.is_some_and(|at| (0.0..TRUSTED).contains(&(now - at)))
@@ -65,12 +56,16 @@ impl Skip {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Skips(RefCell<Map<EndpointId, Skip>>);
+pub(crate) struct Skips {
+    by_endpoint: RefCell<Map<EndpointId, Skip>>,
+    /// The queue and reason of each kind of message that no release has come for in time.
+    unclaimed: RefCell<Vec<(u32, Rc<str>)>>,
+}
 
 impl Skips {
     pub(crate) fn add(&self, id: EndpointId, mut skip: Skip, is_keyless: bool) {
         let now = skip.at;
-        let mut skips = self.0.borrow_mut();
+        let mut skips = self.by_endpoint.borrow_mut();
         if let Some(mut known) = skips.remove(&id).filter(|known| known.row == skip.row) {
             if known.is_first {
                 (skip.at, skip.number) = (known.at, known.number);
@@ -83,63 +78,74 @@ impl Skips {
                 skip.skippers.extend(known.skippers);
             }
         }
-        // No release has come for an earlier message of this kind, so this one need not wait as long again.
-        if is_keyless && let Some(earlier) = skips.values().find(|other| other.is_like(&skip)) {
-            skip.at = skip.at.min(earlier.at);
-        }
-        if is_keyless && now < skip.steps_aside_at() {
-            skip.until = skip.until.min(skip.steps_aside_at());
+        if is_keyless && now < skip.at + PATIENCE {
+            skip.until = skip.until.min(skip.at + PATIENCE);
         }
         skips.insert(id, skip);
     }
 
+    /// Whether a message without a key has held up its queue long enough. Further ones of its kind then don't wait again.
+    pub(crate) fn is_unclaimed(&self, skip: &Skip, now: Instant) -> bool {
+        let kind = (skip.queue, Rc::clone(&skip.reason));
+        let mut unclaimed = self.unclaimed.borrow_mut();
+        if skip.at + PATIENCE <= now && !unclaimed.contains(&kind) {
+            unclaimed.push(kind.clone());
+        }
+        unclaimed.contains(&kind)
+    }
+
     pub(crate) fn holding_up(&self, id: EndpointId, side: &EndpointRecord) -> Option<Skip> {
-        self.0.borrow().get(&id).filter(|skip| skip.holds_up(side)).cloned()
+        self.by_endpoint.borrow().get(&id).filter(|skip| skip.holds_up(side)).cloned()
     }
 
     /// Those of all queues whose message is first in its endpoint.
     pub(crate) fn all(&self) -> Vec<(EndpointId, Skip)> {
-        self.0.borrow().iter().filter(|(_, skip)| skip.is_first).map(|(id, skip)| (*id, skip.clone())).collect()
+        self.by_endpoint
+            .borrow()
+            .iter()
+            .filter(|(_, skip)| skip.is_first)
+            .map(|(id, skip)| (*id, skip.clone()))
+            .collect()
     }
 
     /// Whether a reader passes over an endpoint.
     pub(crate) fn stops(&self, id: EndpointId, skipper: u64) -> bool {
-        self.0.borrow().get(&id).is_some_and(|skip| skip.stops(skipper))
+        self.by_endpoint.borrow().get(&id).is_some_and(|skip| skip.stops(skipper))
     }
 
     /// Whether any reader does.
     pub(crate) fn stops_any(&self, id: EndpointId) -> bool {
-        self.0.borrow().get(&id).is_some_and(|skip| skip.skippers.iter().any(|(_, rows)| *rows == 0))
+        self.by_endpoint.borrow().get(&id).is_some_and(|skip| skip.skippers.iter().any(|(_, rows)| *rows == 0))
     }
 
     /// How many endpoints a reader passes over.
     pub(crate) fn count(&self, skipper: u64) -> u32 {
-        self.0.borrow().values().filter(|skip| skip.stops(skipper)).count().try_into().unwrap_or(u32::MAX)
+        self.by_endpoint.borrow().values().filter(|skip| skip.stops(skipper)).count().try_into().unwrap_or(u32::MAX)
     }
 
     /// The most rows that a reader takes from an endpoint.
     pub(crate) fn limit(&self, id: EndpointId, skipper: u64) -> u64 {
-        let skips = self.0.borrow();
+        let skips = self.by_endpoint.borrow();
         let own = skips.get(&id).and_then(|skip| skip.skippers.iter().find(|(other, _)| *other == skipper));
         own.map_or(u64::MAX, |(_, rows)| *rows)
     }
 
     /// When the first skip of a reader ends by itself.
     pub(crate) fn next_end(&self, skipper: u64) -> Instant {
-        let skips = self.0.borrow();
+        let skips = self.by_endpoint.borrow();
         skips.values().filter(|skip| skip.stops(skipper)).map(|skip| skip.until).fold(f64::INFINITY, f64::min)
     }
 
     /// The endpoints of a queue that may have changed since their skips were checked.
     pub(crate) fn unchecked(&self, queue: u32, now: Instant) -> Vec<EndpointId> {
-        let skips = self.0.borrow();
+        let skips = self.by_endpoint.borrow();
         skips.iter().filter(|(_, skip)| skip.queue == queue && !skip.is_trusted(now)).map(|(id, _)| *id).collect()
     }
 
     /// Compares a skip with its endpoint. Of the rows that can arrive, a system row may pass the message, and any event
     /// changes what a saga's run does next.
     pub(crate) fn check(&self, id: EndpointId, side: Option<&EndpointRecord>, is_saga: bool, now: Instant) {
-        let mut skips = self.0.borrow_mut();
+        let mut skips = self.by_endpoint.borrow_mut();
         let Some(skip) = skips.get_mut(&id) else { return };
         let Some(arrivals) = side.filter(|side| side.is_unread(skip.row)).map(Arrivals::of) else {
             skips.remove(&id);
@@ -153,7 +159,7 @@ impl Skips {
 
     /// Has the skips that a commit concerns checked again. Returns whether it names one.
     pub(crate) fn note(&self, notification: &Notification) -> bool {
-        let mut skips = self.0.borrow_mut();
+        let mut skips = self.by_endpoint.borrow_mut();
         if skips.is_empty() || notification.queues.is_empty() {
             return false;
         }
@@ -176,7 +182,7 @@ impl Skips {
     /// Makes the readers that are meant look at their skipped messages again. Returns whether they had any.
     pub(crate) fn forget(&self, is_meant: impl Fn(u64) -> bool) -> bool {
         let mut had_any = false;
-        for skip in self.0.borrow_mut().values_mut() {
+        for skip in self.by_endpoint.borrow_mut().values_mut() {
             had_any |= skip.skippers.extract_if(.., |(skipper, _)| is_meant(*skipper)).count() > 0;
         }
         had_any

@@ -35,7 +35,7 @@ pub(crate) fn step_aside(work: &mut Work<'_>, id: EndpointId) -> VerbResult<()> 
     if let Some(Lane { key, .. }) = lane.as_deref().and_then(Lane::of)
         && let Some(side) = lane.as_ref().and_then(|lane| lane.side(id.role))
         && let Some(skip) = work.context.skips.holding_up(id, side)
-        && (key.is_unordered() || (key == LaneKey::DEFAULT && skip.steps_aside_at() <= work.now))
+        && (key.is_unordered() || (key == LaneKey::DEFAULT && work.context.skips.is_unclaimed(&skip, work.now)))
         && side.has_unread(skip.row)
         && !side.is_replaced(skip.row)
     {

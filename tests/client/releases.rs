@@ -184,6 +184,15 @@ async fn a_variant_inside_a_body_is_skipped_and_a_malformed_body_fails(shop: Sho
     enum Job {
         Print { what: Narrow },
     }
+    #[derive(Debug, Deserialize)]
+    enum Lenient {
+        #[serde(other)]
+        Unknown,
+    }
+    shop.client.queue::<Vec<Wide>>("lists").await?.enqueue(&vec![Wide::Order(1)]).await?;
+    let drained = shop.client.queue::<Vec<Lenient>>("lists").await?.activate(async |_| ()).drain().await?;
+    assert_eq!((drained.failed, drained.remaining), (0, 1));
+
     let jobs = shop.client.queue::<serde_json::Value>("jobs").await?;
     for job in [r#"{"type":"Scan"}"#, r#"{"type":"Print","what":"Bill"}"#, r#"{"type":"Print","what":{"Order":"x"}}"#] {
         jobs.enqueue(&serde_json::from_str(job).unwrap()).key(job).await?;
