@@ -66,7 +66,7 @@ function failureHeaders({ queue, name, message, stack, endpoint, at, attempts }:
 export const stuck: WeakSet<Message> = /* @__PURE__ */ new WeakSet();
 
 /** Appends a batch's rows to `rows`. */
-function expandInto(rows: Message[], batch: Batch): void {
+export function expandInto(rows: Message[], batch: Batch): void {
   const failure = batch.failed && failureHeaders(batch.failed);
   const { count, types, validations, times, headers, bodies, packings } = batch;
   for (let index = 0; index < count; index++) {

@@ -6,7 +6,7 @@ import { abortSignal, describe, options } from "../util/check.js";
 import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, fromRaw, invalid, isBrokerError, reading } from "../util/errors.js";
-import { throwIfFailed } from "../util/failed-response.js";
+import { awaited, throwIfFailed } from "../util/failed-response.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { Refusals } from "./refusals.js";
 import { Line } from "./line.js";
@@ -226,7 +226,7 @@ export async function transact<T>(core: Core, open: Set<UnitOfWork>, work: (tx: 
     signal?.addEventListener("abort", abort, { once: true });
     begun?.(unit);
     const value = await Promise.race([unit.stopped, work(unit.facade)]);
-    throwIfFailed(value);
+    throwIfFailed(Array.isArray(value) ? await Promise.race([unit.stopped, awaited(value)]) : value);
     await unit.commit();
     return value;
   } catch (reason) {

@@ -8,9 +8,9 @@ import { invalid, isOwn, refuse } from "../util/errors.js";
 import { cancelFilter, retainedFilter } from "./filters.js";
 import { deleteStagedBodies } from "./placeholders.js";
 import { together, type Line } from "./line.js";
-import { guarded } from "./message-array.js";
+import { receivedMessages } from "./message-array.js";
 import { checkSameInput, type StoredInput } from "./run-input.js";
-import { expand, idText, idTexts } from "../body/messages.js";
+import { idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
 import type { Plan } from "../wasm/generated.js";
 import type { Batch, Page, RawBroker, RawFilter, RawTransaction, RawVerbs } from "../wasm/raw.js";
@@ -263,8 +263,7 @@ export class VerbCalls implements Verbs {
   #receive(queue: string, receiving: Receiving): Promise<Message[]> {
     const { signal } = receiving;
     if (signal?.aborted) return Promise.reject(signal.reason);
-    return this.#batches(queue, receiving).then(expand, (error) => { throw reasonOf(this.#route.core, error, signal); })
-      .then((messages) => guarded(messages, "`receive` gives an array: write `const [message] = await …`."));
+    return this.#batches(queue, receiving).then(receivedMessages, (error) => { throw reasonOf(this.#route.core, error, signal); });
   }
 
   #batches(queue: string, receiving: Receiving): Promise<Batch[]> {

@@ -7,7 +7,7 @@ import type { Core } from "../client/core.js";
 import type { Verdicts } from "../client/verdicts.js";
 import { causesOf, textOfValue } from "../util/causes.js";
 import { describe, isPlain } from "../util/check.js";
-import { resultOf } from "../util/failed-response.js";
+import { awaited, resultOf } from "../util/failed-response.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { PlannedStep, RawTask } from "../wasm/generated.js";
 import type { RawFailure } from "../wasm/raw.js";
@@ -102,7 +102,7 @@ export function workOf(handler: unknown): Work {
 
 /** Calls a function of the application's, and gives `keep` what it resolves with. */
 async function call<M>(handle: (given: M, tx: Transaction) => unknown, given: M, tx: Transaction, keep: ((value: unknown) => void) | undefined): Promise<void> {
-  const value = resultOf(await handle(given, tx));
+  const value = resultOf(await awaited(await handle(given, tx)));
   refuseUncalled(value);
   if (!tx.signal.aborted) keep?.(value);
 }

@@ -8,7 +8,8 @@ import type { Inferred, Received, SystemMessages } from "./receiving.js";
 /**
  * Handles messages within a transaction, which commits when it has resolved. One function for everything, or one for each message type: then EndDialog
  * and Error without one are answered with END, an Error also with a warning, and other types without one fail at once. With `keepOutcomes`, what a
- * function resolves with is the `result` of each message that it was called with. If that is a `Response` that is not ok, or an array with one, the attempt has failed.
+ * function resolves with is the `result` of each message that it was called with. If that is a `Response` that is not ok, the attempt has failed.
+ * That also holds inside an array, whose promises are awaited, and for a rejection in the result of `Promise.allSettled`.
  *
  * The EndDialog of a `request` is always answered with END, and the one function for everything does not get it.
  *

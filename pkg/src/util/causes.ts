@@ -12,14 +12,18 @@ export function textOfValue(value: unknown): string {
   return text === "[object Object]" ? (safely(() => JSON.stringify(value)) ?? text) : text;
 }
 
+/** An AggregateError has its first error in place of a cause. */
+const causeOf = (error: unknown): unknown =>
+  safely(() => (error as Error).cause ?? (error as AggregateError).errors[0]);
+
 /** What to append to `message`: each cause of `error` that it does not quote already, in parentheses. */
 export function causesOf(error: unknown, message: string): string {
   let causes = "";
-  let cause = safely(() => (error as Error).cause);
+  let cause = causeOf(error);
   for (let depth = 0; cause !== undefined && cause !== null && depth < MOST_CAUSES; depth += 1) {
     const text = safely(() => (cause as Error).message ?? textOfValue(cause));
     if (typeof text === "string" && !(message + causes).includes(text)) causes += ` (cause: ${text})`;
-    cause = safely(() => (cause as Error).cause);
+    cause = causeOf(cause);
   }
   return causes;
 }

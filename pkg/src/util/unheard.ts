@@ -26,7 +26,7 @@ export function report(subject: string, error: unknown, advice: string): void {
   reported.push([place, text]);
   // Not every console prints an error's causes.
   const causes = safely(() => causesOf(error, String(message))) ?? "";
-  const line = `pocket-broker: ${subject}${causes}. ${advice} Similar failures are not logged.\n`;
+  const line = `pocket-broker: ${subject}. ${advice} Similar failures are not logged.\n${causes && `${message}${causes}\n`}`;
   // A "%" in a name would be read as a format. A console that throws must not stop the broker.
   safely(() => console.error(line.replaceAll("%", "%%"), error));
 }

@@ -5,7 +5,14 @@ const test = (title, body) => inPage(title, `async (h, pb) => (${body})(h, pb, a
 
 test("a handler that resolves with a Response has failed unless it is ok", async (h, _, t) => {
   const refused = () => new Response(null, { status: 500 });
-  const handlers = [refused, { DEFAULT: async () => refused() }, () => Promise.all([new Response(), refused()])];
+  const handlers = [
+    refused,
+    { DEFAULT: async () => refused() },
+    () => Promise.all([new Response(), refused()]),
+    (messages) => messages.map(async () => refused()),
+    () => Promise.allSettled([refused()]),
+    () => Promise.allSettled([Promise.reject(new Error("500"))]),
+  ];
   for (const handler of handlers) {
     const broker = await t.open();
     await broker.enqueue("notes", "note");
@@ -13,6 +20,15 @@ test("a handler that resolves with a Response has failed unless it is ok", async
     const { state, attempts, lastError } = await broker.pending("notes").first();
     h.equal([state, attempts], ["retrying", 1]);
     h.match(lastError, /500/);
+  }
+});
+
+test("a handler that returns RetryLater, or is a generator, does not finish its message", async (h, pb, t) => {
+  for (const handler of [() => new pb.RetryLater(t.HOUR), async function* () {}]) {
+    const broker = await t.open();
+    await broker.enqueue("notes", "note");
+    await broker.drain("notes", handler, t.RETRY);
+    h.equal(await t.states(broker), ["note retrying"]);
   }
 });
 
@@ -30,6 +46,7 @@ test("a delayed store that resolves with a refusal has not stored the message", 
   const store = { initialize() {}, remove: nothing, incrementFailureCount: nothing, next: nothing };
   const tried = Promise.withResolvers();
   store.fetchNextDueTimeout = nothing;
+  store.select = () => [];
   store.store = () => {
     tried.resolve();
     return new Response(null, { status: 503 });

@@ -5,7 +5,7 @@ import type { Run } from "../../types/saga.js";
 import type { HandlerResult } from "../../util/attempts.js";
 import { describe, member, options, plain, text } from "../../util/check.js";
 import { invalid } from "../../util/errors.js";
-import { resultOf, throwIfFailed } from "../../util/failed-response.js";
+import { awaited, resultOf, throwIfFailed } from "../../util/failed-response.js";
 import { report } from "../../util/unheard.js";
 import type { RawTask } from "../../wasm/generated.js";
 import { timeLimit } from "../activation-settings.js";
@@ -62,10 +62,10 @@ export async function takeStep(
   const context = { id, results, idempotencyKey: key, signal: tx.signal, tx };
   if (isUndo) {
     const result = Object.hasOwn(results, name) ? results[name] : undefined;
-    throwIfFailed(await step.undo(input, { ...context, result, runKey }));
+    throwIfFailed(await awaited(await step.undo(input, { ...context, result, runKey })));
     return { kind: "done" };
   }
-  const result = await takeResult(core, resultOf(await step.run(input, context)));
+  const result = await takeResult(core, resultOf(await awaited(await step.run(input, context))));
   if (!("error" in result)) return { kind: "done", result };
   const problem = `The result of the step "${name}" can't be stored`;
   const consequence = isLast ? "The step counts as done" : "A later step may need it, so the run is undone";
