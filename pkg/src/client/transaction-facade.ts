@@ -5,7 +5,7 @@ import type { Transaction, Views } from "../types/broker.js";
 import type { DelayedMessages } from "../types/delayed.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, Message, QueueInfo, RetainedFilter, RowFilter, PendingRows, Rows } from "../types/messages.js";
 import type { Outcome, OutcomeFilter } from "../types/outcomes.js";
-import type { PendingFilter, Progress } from "../types/pending.js";
+import type { PendingFilter } from "../types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
 import { VERBS, type VerbCalls } from "./verbs.js";
 import type { ViewCalls } from "./views.js";
@@ -38,7 +38,7 @@ export class TransactionFacade implements Transaction {
   }
 
   /** Bound, so that it can be passed as an upload's callback. */
-  get progress(): (progress: Progress) => void { return (progress) => this.#unit.progress(progress); }
+  get progress(): Transaction["progress"] { return (progress) => this.#unit.progress(progress); }
 
   fail(message: unknown, error: unknown): void { this.#unit.failMessage(message, error); }
 

@@ -47,7 +47,7 @@ export function recordOf(queue: unknown, body: unknown, given: unknown): StagedV
       ? cause
       : new BrokerError(
           "NotCloneable",
-          `\`body\` can't be stored: ${cause} For a Request, pass \`await toStoredRequest(request)\`.`,
+          `\`body\` can't be stored (${cause}). For a Request, pass \`await toStoredRequest(request)\`.`,
           { cause },
         );
   }

@@ -198,7 +198,7 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
    * In a saga's step, each call starts the step's `timeout` again.
    * Errors: throws InvalidArgument.
    */
-  progress(progress: Progress): void;
+  progress(progress: Pick<Progress, "loaded"> & Partial<Progress>): void;
   /**
    * In a handler: fails one of its messages, as if a handler of that message alone had thrown `error`. The others are done in the same commit, except
    * the later messages of its key or conversation, which come again after it. If the handler throws afterwards, the call has no effect.

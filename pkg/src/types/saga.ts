@@ -55,7 +55,8 @@ export interface SagaStep<Input = unknown, Result = unknown, Context = StepConte
 }
 
 /** What is stored of a step's result. */
-type Stored<Result> = Result extends Response ? undefined : Result;
+type Stored<Result> = Result extends Response | readonly [Response, ...Response[]] ? undefined : Result;
+type StoredResults<Results> = { [Name in keyof Results]: Stored<Results[Name]> };
 
 /** The result of the step `Name`, if TypeScript has inferred it. */
 type ResultIn<Known, Name> = Name extends keyof Known
@@ -157,13 +158,13 @@ export type Run<Input = unknown, Results = Record<string, unknown>> = {
       /** Where it stands. */
       state: "done";
       /** What each step's `run` resolved with. */
-      results: Results;
+      results: StoredResults<Results>;
     }
   | {
       /** Where it stands. */
       state: Exclude<RunState, "done">;
       /** Those of the steps that were done, even if they are undone since. */
-      results: Partial<Results>;
+      results: Partial<StoredResults<Results>>;
     }
 );
 

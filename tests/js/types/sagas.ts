@@ -121,3 +121,8 @@ closing.start(job.id, job, { timeout: 1 });
 run.results.chrage;
 // @ts-expect-error says '"failed"' is not assignable
 closing.list({ state: "failed" });
+
+const posting = await saga(broker, "posting", {
+  steps: { post: { run: () => fetch("/"), undo: (_, step) => step.tx.progress({ loaded: 1 }) } },
+});
+(await posting.result(1)).results.post satisfies undefined;
