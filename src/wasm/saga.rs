@@ -11,11 +11,10 @@ use super::transaction::RawTransaction;
 use super::{RawBroker, input};
 use crate::activation::Task;
 use crate::base::{Result, Value};
-use crate::features::views::View;
 use crate::model::saga::{Event, EventKind, RunState, SagaRun};
 use crate::verbs::Verb;
 use crate::verbs::saga::{ChangeRun, RunAction};
-use crate::web::convert::{Opaque, read, read_or_default};
+use crate::web::convert::{Opaque, read};
 
 #[wasm_bindgen]
 impl RawBroker {
@@ -23,11 +22,6 @@ impl RawBroker {
     #[wasm_bindgen(js_name = defineSaga)]
     pub fn define_saga(&self, name: &str, plan: JsValue) -> Promise {
         checked(|| Ok(self.verb(Verb::DefineSaga(name.into(), read(&plan, "options")?))))
-    }
-
-    /// A page of a saga's runs.
-    pub fn runs(&self, saga: &str, filter: JsValue, token: JsValue) -> Promise {
-        checked(|| Ok(self.see(View::Runs(saga.into(), read_or_default(&filter, "filter")?), token, false)))
     }
 }
 

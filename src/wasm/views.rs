@@ -59,6 +59,11 @@ macro_rules! shared_views {
                 checked(|| Ok(self.see(View::Outcomes(queue.into(), read_or_default(&filter, "filter")?), token, all)))
             }
 
+            /// A page of a saga's runs.
+            pub fn runs(&self, saga: &str, filter: JsValue, token: JsValue) -> Promise {
+                checked(|| Ok(self.see(View::Runs(saga.into(), read_or_default(&filter, "filter")?), token, false)))
+            }
+
             /// Every queue.
             pub fn queues(&self) -> Promise {
                 self.see(View::Queues, JsValue::NULL, true)

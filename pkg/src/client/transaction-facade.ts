@@ -8,7 +8,7 @@ import type { Outcome, OutcomeFilter } from "../types/outcomes.js";
 import type { PendingFilter } from "../types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
 import { VERBS, type VerbCalls } from "./verbs.js";
-import type { ViewCalls } from "./views.js";
+import { VIEWS, type ViewCalls } from "./views.js";
 
 /** What the facade needs of its unit of work. */
 interface Unit {
@@ -81,6 +81,8 @@ export class TransactionFacade implements Transaction {
   archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#views.archive(filter); }
 
   get [VERBS](): VerbCalls { return this.#verbs; }
+
+  get [VIEWS](): ViewCalls { return this.#views; }
 
   /** For `replay`. */
   get [ATTEMPT](): AttemptContext | undefined { return this.#unit.attempt; }

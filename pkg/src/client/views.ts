@@ -39,6 +39,9 @@ function isMeant(row: FailedMessage, { messageId, failedQueue, failedBefore }: R
     && (failedBefore === undefined || Number(row.timeOfFailure) < failedBefore);
 }
 
+/** The key of a transaction's own views. */
+export const VIEWS: unique symbol = Symbol();
+
 /** The views of a Broker and of its transactions. */
 export class ViewCalls implements Omit<Views, "delayed"> {
   /** What conversations that are looked up here speak through. */
@@ -243,6 +246,11 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   async #decodedBatches(stored: Batch[]): Promise<Batch[]> {
     const batches = await batchesWithStagedBodies(this.#core, stored);
     return this.#core.codec?.batches(batches, (error, { failed, isOnHold }) => { if (failed === undefined && !isOnHold) throw error; }) ?? batches;
+  }
+
+  /** For a saga's `get` and `list`. */
+  runs(...given: Parameters<RawViews["runs"]>): ReturnType<RawViews["runs"]> {
+    return this.#ask((raw) => raw.runs(...given));
   }
 
   #ask<T>(question: (raw: RawViews) => Promise<T>): Promise<T> {

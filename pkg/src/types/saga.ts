@@ -172,9 +172,9 @@ export type Run<Input = unknown, Results = Record<string, unknown>> = {
 export interface SagaRuns<Input = unknown, Results = Record<string, unknown>> {
   /** The saga's name, which is also that of its queue. */
   readonly name: string;
-  /** The run with this id, or undefined. In a `watch`, pass its `views`. */
+  /** The run with this id, or undefined. In a `watch`, pass its `views`, and in a transaction `tx`. */
   get(id: Key, views?: Views): Promise<Run<Input, Results> | undefined>;
-  /** The runs, oldest first. In a `watch`, pass its `views`. */
+  /** The runs, oldest first. In a `watch`, pass its `views`, and in a transaction `tx`. */
   list(
     filter?: {
       /** Only the runs in this state. With "running", "compensating" or "stuck", no ended run is read. Default: all. */

@@ -6,5 +6,4 @@ export type RawRunAction = "cancel" | "retry" | "abandon" | (Rust.Plan & Rust.Ra
 
 export interface RawSagas {
   defineSaga(name: string, plan: Rust.Plan): Promise<void>;
-  runs(saga: string, filter: Rust.RunFilter, token: unknown): Promise<Rust.Page<Rust.RawRun>>;
 }

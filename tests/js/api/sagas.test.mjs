@@ -227,6 +227,7 @@ test("a start is part of its transaction, and of two at once only one starts the
     broker.transaction(async (tx) => {
       if (await saga.start(id, null, { tx })) await tx.enqueue("notes", id);
       h.equal(await saga.start(id, null, { tx }), false);
+      h.equal([(await saga.get(id, tx)).id, await saga.get("lost")], [id, undefined]);
       if (id === "lost") t.fail();
     });
   await Promise.all([order("twice"), order("twice"), order("lost").catch(() => {})]);

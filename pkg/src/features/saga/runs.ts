@@ -3,6 +3,7 @@ import { unpack } from "../../body/blobs.js";
 import { dateOrNull } from "../../body/messages.js";
 import { type Core, openRaw, rethrowOf } from "../../client/core.js";
 import { RowPages } from "../../client/rows.js";
+import { VIEWS, type ViewCalls } from "../../client/views.js";
 import type { Views } from "../../types/broker.js";
 import type { Rows } from "../../types/messages.js";
 import type { Key } from "../../types/pending.js";
@@ -93,7 +94,8 @@ export class Runs implements SagaRuns {
   async #page(filter: RunFilter, token: unknown, views: Views | undefined): Promise<Page<Run>> {
     const core = this.#core;
     if (!follow(views, this.name, filter.id)) noteRead(core.name);
-    const { rows, next } = await openRaw(core).runs(this.name, filter, token).catch(rethrowOf(core));
+    const source = (views as { [VIEWS]?: ViewCalls } | undefined)?.[VIEWS] ?? openRaw(core);
+    const { rows, next } = await source.runs(this.name, filter, token).catch(rethrowOf(core));
     return { rows: await Promise.all(rows.map((run) => runOf(core, run, this.#isLenient))), next };
   }
 
