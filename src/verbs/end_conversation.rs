@@ -124,7 +124,9 @@ impl End {
         if !cleanup {
             work.catalog.check_ordinary(side.service)?;
         }
-        let is_asked = self.options.archive.unwrap_or(queue.archive);
+        // A cleanup may follow an END that has asked for the archive.
+        let asked = self.options.archive.or(side.archive);
+        let is_asked = asked.unwrap_or(queue.archive);
         // Rows may be left from before retention was switched off.
         if is_asked && !queue.archive && !queue.retention && side.kept + side.copies == 0 {
             mistakes::archive_without_retention(work, &queue.name);
@@ -142,7 +144,7 @@ impl End {
             archive::keep_undelivered(work, &conversation.handle(role))?;
         }
         if conversation.lane.is_none() {
-            conversation.require_side_mut(role)?.archive = self.options.archive;
+            conversation.require_side_mut(role)?.archive = asked;
         }
         let is_unhandled = self.options.automatic && side.error.is_some();
         let mut archived = Leftovers { is_asked, is_unhandled, unread }.archive(work, &conversation, role)?;
@@ -156,7 +158,9 @@ impl End {
         archived += if cleanup { 0 } else { side.delayed };
         let discarded = discard_pending(work, &mut conversation, role, &side)?;
         remove_rows(work, &mut conversation, role, &side)?;
-        let Notice { outbound, sent } = self.notify_peer(work, &mut conversation, role, &side, why_unsent)?;
+        // The archive has the copies of what a cleanup discards, and would list them as sent.
+        let why_undelivered = why_unsent.or(is_asked.then_some(ENDED));
+        let Notice { outbound, sent } = self.notify_peer(work, &mut conversation, role, &side, why_undelivered)?;
         if is_asked
             && self.options.error.is_some()
             && let Some(error) = sent

@@ -146,11 +146,13 @@ async fn the_copy_of_an_undelivered_message_is_not_listed_whenever_it_was_droppe
         Earlier,
         ByEnd,
         Later,
+        ByCleanup,
+        ByLaterCleanup,
     }
     for retention in [true, false] {
         let options = QueueOptions { retention: Some(retention), archive: Some(!retention), ..Default::default() };
         shop.alter("counter", options).await;
-        for when in [Dropped::Earlier, Dropped::ByEnd, Dropped::Later] {
+        for when in [Dropped::Earlier, Dropped::ByEnd, Dropped::Later, Dropped::ByCleanup, Dropped::ByLaterCleanup] {
             let dialog = BeginDialog { lifetime: Some(1_000.0), ..dialog_of("Counter", "Elsewhere") };
             let handle = shop.broker.begin_dialog(dialog).await.expect("it begins").handle;
             shop.send(&handle, "Order", "m1").await;
@@ -158,8 +160,13 @@ async fn the_copy_of_an_undelivered_message_is_not_listed_whenever_it_was_droppe
                 shop.pass(1_000.0).await;
             }
             let options = if when == Dropped::ByEnd { with_error(7.0, "no") } else { EndOptions::default() };
-            let options = EndOptions { archive: retention.then_some(true), ..options };
+            let options =
+                EndOptions { archive: retention.then_some(true), cleanup: when == Dropped::ByCleanup, ..options };
             shop.broker.end_conversation(&handle, options).await.expect("it can be ended");
+            if when == Dropped::ByLaterCleanup {
+                let cleanup = EndOptions { cleanup: true, ..EndOptions::default() };
+                shop.broker.end_conversation(&handle, cleanup).await.expect("it can be cleaned up");
+            }
             shop.pass(1_000.0).await;
             shop.pass(31.0 * DAY).await;
             let rows = show_all(&archive(shop).await);
