@@ -38,7 +38,8 @@ pub(super) const RETRY_LATER: &str = "RetryLater";
 ///
 /// In a saga, [only `give_up`](super::SagaBuilder) ends the retries.
 ///
-/// An error is formatted with `{:#}`, so one of anyhow or eyre keeps its causes.
+/// An error is formatted with `{:#}`, so one of anyhow or eyre keeps its causes. Any other shows its `source` only if its
+/// `Display` does.
 ///
 /// It can't implement `Display` itself, because every type that does converts into it. Use [`message`](Self::message).
 #[derive(Clone, Debug, PartialEq)]

@@ -1,7 +1,9 @@
 // A start under a used id is a repeat only if it has the same input. The engine can't tell, because a codec may encode both.
-import { unpack } from "../body/blobs.js";
-import { difference } from "../body/difference.js";
+import { isEqual } from "es-toolkit";
+import { packBlobs, unpack } from "../body/blobs.js";
+import { places, root } from "../body/walk.js";
 import { invalid } from "../util/errors.js";
+import { tagOf } from "../util/tag.js";
 import type { Core } from "./core.js";
 
 /** As the engine holds it. */
@@ -12,13 +14,17 @@ export interface StoredInput {
 
 /** Rejects with InvalidArgument if the two differ. */
 export async function checkSameInput(core: Core, id: string, given: StoredInput, stored: StoredInput): Promise<void> {
-  const decode = async ({ value, packing }: StoredInput): Promise<unknown> => {
-    // `unpack` changes its argument, and a transaction may still have to store it.
-    const row = { body: structuredClone(value), packing, messageId: `of the run "${id}"` };
-    const decoded = (await core.codec?.row(row)) ?? row;
-    return unpack(decoded.body, decoded.packing);
-  };
-  const path = difference(await decode(given), await decode(stored), "input");
-  if (path === undefined) return;
-  throw invalid("input", `differs at \`${path}\` from that of the existing run "${id}". Use a new id for other input`);
+  if (isEqual(await comparable(core, id, given), await comparable(core, id, stored))) return;
+  throw invalid("input", `differs from that of the existing run "${id}". Use a new id for other input`);
+}
+
+/** The decoded input, with bytes in the places of its Blobs. */
+async function comparable(core: Core, id: string, { value, packing }: StoredInput): Promise<unknown> {
+  // A copy, because this changes it, and a transaction may still have to store it.
+  const row = { body: structuredClone(value), packing, messageId: `of the run "${id}"` };
+  const decoded = (await core.codec?.row(row)) ?? row;
+  const input = unpack(decoded.body, decoded.packing);
+  const parts = [...places(root(input, "input"))].map((place) => place.value);
+  const blobs = parts.filter((part): part is Blob => ["Blob", "File"].includes(tagOf(part)));
+  return (await packBlobs(input, blobs, "input")).value;
 }

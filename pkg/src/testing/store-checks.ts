@@ -1,5 +1,5 @@
 // The contract of a delayed message store, check by check.
-import { difference } from "../body/difference.js";
+import { difference } from "./same.js";
 import { bare, expect, say, type Instance, type Trial } from "./store-trial.js";
 import type { DelayedMessage, DelayedMessageStore } from "../types/delayed.js";
 

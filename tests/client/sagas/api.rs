@@ -134,6 +134,17 @@ async fn other_input_under_a_used_id_is_refused(world: &World) -> Result<()> {
 }
 
 #[apply(scenario)]
+async fn the_order_of_an_input_counts_for_a_list_and_not_for_a_set(world: &World) -> Result<()> {
+    let tab = world.tab().await?;
+    let sets = tab.saga::<std::collections::HashSet<u32>>("sets").step("a", async |_, _| Ok(())).await?;
+    assert_eq!([sets.start(1, &(0..20).collect()).await?, sets.start(1, &(0..20).collect()).await?], [true, false]);
+    let lists = tab.saga::<[u32; 2]>("lists").step("a", async |_, _| Ok(())).await?;
+    lists.start(1, &[1, 2]).await?;
+    assert_eq!(lists.start(1, &[2, 1]).await.unwrap_err().argument(), Some("input"));
+    Ok(())
+}
+
+#[apply(scenario)]
 async fn a_run_goes_on_after_all_handles_are_dropped(world: &World) -> Result<()> {
     world.server.answer_after("a", secs(1), Answer::Accept);
     world.saga().await?.start(1, &()).await?;

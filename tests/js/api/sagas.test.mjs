@@ -245,10 +245,11 @@ test("other input under a used id is refused, however it is stored", async (h, p
   const cases = [
     [{ codec }, (cents) => ({ cents })],
     [{}, (cents) => ({ cents, note: "x".repeat(100_000) })],
+    [{}, (cents) => new Set(salt++ % 2 ? [cents, 0] : [0, cents])],
     [{}, (cents) => ({ cents: Uint16Array.of(cents).buffer })],
-    [{}, (cents) => ({ cents: new Blob([String(cents)]) })],
+    [{}, (cents) => ({ cents: new Blob([Uint16Array.of(cents)]) })],
   ];
-  const refusal = { code: "InvalidArgument", message: /`input.cents`.*"cart"/ };
+  const refusal = { code: "InvalidArgument", message: /`input`.*"cart"/ };
   for (const [options, input] of cases) {
     const broker = await t.open(options);
     const saga = await pb.saga(broker, "closing", { steps: { a: { run() {} } } });

@@ -1,4 +1,4 @@
-// Compares two bodies, by what structuredClone keeps. Of a Blob it sees the size, the type and the name.
+// Comparing what came back with what was given, by what structuredClone keeps.
 import { member } from "../util/check.js";
 import { tagOf } from "../util/tag.js";
 
@@ -12,9 +12,7 @@ export function difference(actual: unknown, wanted: unknown, path: string, seen 
   if (tagOf(actual) !== tag) return path;
   if (tag === "Date") return Object.is(Number(actual), Number(wanted)) ? undefined : path;
   if (tag === "Map" || tag === "Set") return difference([...actual as Iterable<unknown>], [...wanted as Iterable<unknown>], path, seen);
-  if (tag === "ArrayBuffer" || ArrayBuffer.isView(wanted)) return isSameBytes(bytesOf(actual), bytesOf(wanted)) ? undefined : path;
-  if (tag === "Blob" || tag === "File") return difference(labelOf(actual as File), labelOf(wanted as File), path, seen) && path;
-  if (tag === "RegExp" || tag === "Error") return String(actual) === String(wanted) ? undefined : path;
+  if (ArrayBuffer.isView(wanted)) return difference(bytesOf(actual as ArrayBufferView), bytesOf(wanted), path, seen);
   const [left, right] = [Object.keys(actual).sort(), Object.keys(wanted).sort()];
   if (left.join("\n") !== right.join("\n") || (Array.isArray(wanted) && wanted.length !== (actual as unknown[]).length)) return path;
   for (const key of right) {
@@ -24,9 +22,4 @@ export function difference(actual: unknown, wanted: unknown, path: string, seen 
   return undefined;
 }
 
-const bytesOf = (value: object): Uint8Array =>
-  (ArrayBuffer.isView(value) ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength) : new Uint8Array(value as ArrayBuffer));
-
-const isSameBytes = (one: Uint8Array, other: Uint8Array): boolean => one.length === other.length && one.every((byte, index) => byte === other[index]);
-
-const labelOf = ({ size, type, name }: File): unknown[] => [size, type, name];
+const bytesOf = (view: ArrayBufferView): number[] => [...new Uint8Array(view.buffer, view.byteOffset, view.byteLength)];
