@@ -1,5 +1,5 @@
 // The text of what an application has thrown, with its chain of causes. Only text is stored, and reaches other tabs.
-import { safely, shown } from "./errors.js";
+import { isBrokerError, safely, shown } from "./errors.js";
 import { isResponse, statusOf } from "./failed-response.js";
 
 /** A chain may be a cycle. */
@@ -12,9 +12,9 @@ export function textOfValue(value: unknown): string {
   return text === "[object Object]" ? (safely(() => JSON.stringify(value)) ?? text) : text;
 }
 
-/** An AggregateError has its first error in place of a cause. */
+/** An AggregateError has its first error in place of a cause. That of a BrokerError stays out: a codec's may quote a decrypted body. */
 const causeOf = (error: unknown): unknown =>
-  safely(() => (error as Error).cause ?? (error as AggregateError).errors[0]);
+  isBrokerError(error) ? undefined : safely(() => (error as Error).cause ?? (error as AggregateError).errors[0]);
 
 /** What to append to `message`: each cause of `error` that it does not quote already, in parentheses. */
 export function causesOf(error: unknown, message: string): string {
