@@ -11,10 +11,13 @@ export function statusOf({ status, statusText, type }: Response): string {
   return `The server answered ${`${status} ${statusText}`.trim()}.`;
 }
 
+/** `Object.values` skips the holes of a sparse array, which may have billions. */
+const itemsOf = (value: unknown): unknown[] => (Array.isArray(value) ? Object.values(value) : [value]);
+
 /** Throws if a function has resolved with its failure. It also looks into an array, as `Promise.all` and `Promise.allSettled` give it. */
 export function throwIfFailed(value: unknown): void {
   if (tagOf(value).endsWith("Generator")) throw new TypeError("The function is a generator, so its body has not run.");
-  for (const each of Array.isArray(value) ? value.flat() : [value]) {
+  for (const each of itemsOf(value).flatMap(itemsOf)) {
     const settled = safely(() => asSettled(each));
     if (settled?.status === "rejected") throw settled.reason;
     const result: unknown = settled ? settled.value : each;
@@ -34,13 +37,13 @@ function asSettled(value: unknown): PromiseSettledResult<unknown> | undefined {
 
 /** What a function has resolved with, once the promises in it have too. `messages.map(send)` is an array of them. */
 export function awaited(value: unknown): unknown {
-  const hasPromise = Array.isArray(value) && value.some((each) => tagOf(each) === "Promise");
+  const hasPromise = Array.isArray(value) && itemsOf(value).some((each) => tagOf(each) === "Promise");
   return hasPromise ? Promise.all(value) : value;
 }
 
 /** The result of a handler or a step. A `Response` is only a verdict: it throws, or counts as no result. */
 export function resultOf(value: unknown): unknown {
   throwIfFailed(value);
-  if (Array.isArray(value) && value.length > 0 && value.every(isResponse)) return undefined;
-  return isResponse(value) ? undefined : value;
+  const items = itemsOf(value);
+  return items.length > 0 && items.every(isResponse) ? undefined : value;
 }
