@@ -80,7 +80,7 @@ export async function takeResult(core: Core, value: unknown, isRepeated = false)
     await core.codec?.sample().catch((): never => {
       throw new BrokerError(
         "StorageUnavailable",
-        "The codec can't encode the handler's result. The message is handled again when the codec has its key.",
+        `The codec "${core.codec?.id}" can't encode the handler's result. The message is handled again when the codec has its key.`,
         { retryable: true, cause: error },
       );
     });

@@ -101,7 +101,7 @@ export interface BrokerEvents {
   };
   /** Something is wrong that is no message's fault. It is tried again after a pause, which grows. A window or worker without a listener logs each cause once on the console. */
   "critical-error": {
-    /** What was being done. "recovery": messages were received, handled or counted. "store", "fetch", "dispatch": delayed messages were stored, read or delivered. "transmission": a route. "relay": staged records were moved. */
+    /** What was being done. "recovery": messages were received, handled or counted, or a step's result was stored. "store", "fetch", "dispatch": delayed messages were stored, read or delivered. "transmission": a route. "relay": staged records were moved. */
     source: "store" | "fetch" | "dispatch" | "recovery" | "transmission" | "relay";
     /** What it failed with: { name, message, code }. */
     error: unknown;

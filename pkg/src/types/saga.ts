@@ -41,7 +41,7 @@ export interface UndoContext<Result = unknown, Results = Record<string, Untyped>
 export interface SagaStep<Input = unknown, Result = unknown, Context = StepContext, Undo = UndoContext<Result>> {
   /**
    * Does the work. A refusal makes the run undo the earlier steps, and this one too if an earlier attempt had no answer. What it resolves with
-   * is stored, as by `structuredClone`, and a `Response` as undefined. Any other result that can't be stored is logged. After the last step the run is
+   * is stored, as by `structuredClone`, and a `Response` as undefined. Any other result that can't be stored is a `critical-error`. After the last step the run is
    * done without it. After an earlier one the run undoes this step too, because the later steps may need the result.
    */
   run: (input: Input, step: Context) => Result | PromiseLike<Result>;

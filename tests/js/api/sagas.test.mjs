@@ -105,10 +105,9 @@ test("a result that can't be stored is logged, and undoes its step unless that i
   const run = await first.result(1);
   h.equal(t.story(run), ["charge unanswered", "charge refused", "charge undone"]);
   h.match(run.lastError, /"charge".*`result`/);
-  h.equal(
-    logged.map(({ error }) => error.code),
-    ["NotCloneable", "MessageTooLarge"],
-  );
+  await h.until(() => logged.length === 2);
+  h.match(logged[0].error, /"charge".*"last" is done/);
+  h.match(logged[1].error, /"charge".*"first" is undone/);
 });
 
 test("a test clock goes on to a step's timeout, which aborts its signal, and to the deadline", async (h, pb, t) => {

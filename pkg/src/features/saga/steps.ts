@@ -6,7 +6,6 @@ import type { HandlerResult } from "../../util/attempts.js";
 import { describe, member, options, plain, text } from "../../util/check.js";
 import { invalid } from "../../util/errors.js";
 import { awaited, resultOf, throwIfFailed } from "../../util/failed-response.js";
-import { report } from "../../util/unheard.js";
 import type { RawTask } from "../../wasm/generated.js";
 import { timeLimit } from "../activation-settings.js";
 import { resultOfThrown, thrown, UnrecoverableError } from "../handlers.js";
@@ -67,10 +66,10 @@ export async function takeStep(
   }
   const result = await takeResult(core, resultOf(await awaited(await step.run(input, context))));
   if (!("error" in result)) return { kind: "done", result };
-  const problem = `The result of the step "${name}" can't be stored`;
-  const consequence = isLast ? "The step counts as done" : "A later step may need it, so the run is undone";
-  const advice = `${consequence}. Return a value that can be cloned.`;
-  report(`${problem} in the saga "${saga}"`, result.error, advice);
+  const [type, cause, code] = thrown(result.error);
+  const problem = `The result of the step "${name}" can't be stored. ${cause}`;
+  const consequence = isLast ? "is done without it" : "is undone, because a later step may need it";
+  core.raw.warn("recovery", type, `${problem} The run "${id}" of the saga "${saga}" ${consequence}.`, code);
   if (isLast) return { kind: "done" };
-  return { kind: "unrecoverable", error: new UnrecoverableError(`${problem}. ${thrown(result.error)[1]}`), applied: 1 };
+  return { kind: "unrecoverable", error: new UnrecoverableError(problem), applied: 1 };
 }
