@@ -19,7 +19,7 @@ function checkLimits(queue: string, { key, dedupeId, dedupeWindow, deliverAt, af
   if (isNearNow((deliverAt ?? 0) * MILLISECONDS_PER_SECOND)) throw invalid("deliverAt", `must be ${INSTANT}`);
   for (const [index, awaited] of after.entries()) {
     check(awaited.queue, `after[${index}].queue`, NAME);
-    check(awaited.key, `after[${index}].key`, KEY);
+    check(awaited.key, "after", KEY);
   }
 }
 

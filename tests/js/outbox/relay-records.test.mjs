@@ -13,13 +13,12 @@ inStagingPage(
       t.stage(store, "male", "unknown queue");
       t.stage(store, "mail", new Date(0), { key: "k", headers: { by: "me" } });
       t.stage(store, "mail", "large".repeat(200));
-      t.stage(store, "mail", "reserved header", { headers: { Retries: "1" } });
-      // An older relay has wrapped a foreign record.
-      t.stage(
-        { add: ({ pocketBroker }) => store.add({ pocketBroker: { ...pocketBroker, queue: "", isForeign: true } }) },
-        "mail",
-        { text: "not staged" },
-      );
+      const changing = (fields) => ({
+        add: ({ pocketBroker }) => store.add({ pocketBroker: { ...pocketBroker, ...fields } }),
+      });
+      // An older `stage` has let a reserved header pass, and an older relay has wrapped a foreign record.
+      t.stage(changing({ options: { headers: { Retries: "1" } } }), "mail", "reserved header");
+      t.stage(changing({ queue: "", isForeign: true }), "mail", { text: "not staged" });
       t.stage(store, "mail", 2);
     });
     const restore = h.patch(
