@@ -276,7 +276,7 @@ withApp("a 404 ends a delete, and fails an edit", async (tab, api) => {
 });
 
 withApp(
-  "signing out with discard asks about expired, delayed and just saved edits, and keeps them and the session if the user declines",
+  "signing out with discard asks about held, delayed and just saved edits, and keeps them and the session if the user declines",
   async (tab, api) => {
     await tab.signIn("ada");
     (await saveAndStall(tab, api, "old"))(422);
@@ -294,7 +294,7 @@ withApp(
       ]);
       return [count, Boolean(isSignedOut), globalThis.questions];
     });
-    assert.deepEqual(seen, [0, false, ["Discard 3 unsent change(s)?"]]);
+    assert.deepEqual(seen, [1, false, ["Discard 3 unsent change(s)?"]]);
     await tab.sees("ada");
     assert.equal(await tab.pending(), "old: failed, delayed: delayed, just saved: delayed");
   },

@@ -78,17 +78,16 @@ withReleasedData(
   0,
 );
 
-withReleasedData("a held message keeps its key waiting until it is retried or expires", async (h, t) => {
-  await t.advanceTo(6, -1);
-  h.equal(await t.handle("held"), []);
-  await t.advanceTo(6);
-  h.equal(await t.handle("held"), ["behind expiring"]);
-  await t.advanceTo(10_000);
-  h.equal(await t.handle("held"), []);
-  h.equal(await t.broker.retryNow("held", { key: "a" }), 1);
-  h.equal(await t.handle("held"), ["held", "behind held"]);
-  h.equal(await t.states("held"), ["held, expiring: failed"]);
-});
+withReleasedData(
+  "a held message keeps its key waiting until it is retried, also beyond its time to live",
+  async (h, t) => {
+    await t.advanceTo(10_000);
+    h.equal(await t.handle("held"), []);
+    h.equal(await t.broker.retryNow("held", { key: "a" }), 1);
+    h.equal(await t.handle("held"), ["held", "behind held"]);
+    h.equal(await t.states("held"), ["behind expiring: ready", "held, expiring: failed"]);
+  },
+);
 
 withReleasedData("messages arrive and expire on time", async (h, t) => {
   await t.expectChange(1, "timed", "expiring", "ready", "failed");
@@ -98,7 +97,7 @@ withReleasedData("messages arrive and expire on time", async (h, t) => {
   await t.expectChange(5, "brief", "expiring with its queue", "ready", "failed");
   await t.expectChange(7, "timed", "at a time", "delayed", "ready");
   h.equal(await t.handle("timed"), ["delayed", "at a time"]);
-  h.equal(await t.expired(), ["delayed, expiring", "expiring", "expiring with its queue", "held, expiring"]);
+  h.equal(await t.expired(), ["delayed, expiring", "expiring", "expiring with its queue"]);
 });
 
 withReleasedData(
@@ -107,9 +106,9 @@ withReleasedData(
     await t.broker.poll();
     h.equal(
       [await t.handle("timed"), await t.handle("brief"), await t.handle("held")],
-      [["delayed", "at a time"], [], ["behind expiring"]],
+      [["delayed", "at a time"], [], []],
     );
-    h.equal(await t.expired(), ["delayed, expiring", "expiring", "expiring with its queue", "held, expiring"]);
+    h.equal(await t.expired(), ["delayed, expiring", "expiring", "expiring with its queue"]);
   },
   1_000,
 );
