@@ -70,7 +70,7 @@ test("a result that is uncloneable or over 1 MiB is logged and undefined, whatev
   const logged = [];
   h.patch(console, "error", () => (text) => logged.push(text));
   const broker = await t.open({ maxMessageBytes: 100 });
-  const values = [new Response(), new Uint8Array(2 ** 20 + 1), new Blob([new Uint8Array(1_000_000)])];
+  const values = [() => {}, new Uint8Array(2 ** 20 + 1), new Blob([new Uint8Array(1_000_000)])];
   await broker.enqueueMany("notes", [0, 1, 2]);
   h.equal(await broker.drain("notes", ([{ body }]) => values[body]), { handled: 3, failed: 0, remaining: 0 });
   h.equal(
