@@ -24,8 +24,8 @@ async function build(t, entry, command) {
   const scripts = await Promise.all(files.filter((file) => file.endsWith(".js")).map((file) => readFile(join(dist, file), "utf8")));
   return {
     url: `${await host(t, dist, { mounts: { "/shop/": dist } })}shop/`,
-    // "H4sI" is how gzip begins in base64.
-    copies: { file: files.filter((file) => file.endsWith(".wasm")).length, embedded: scripts.join().split("H4sI").length - 1 },
+    // That is how gzip begins in base64. Its first four letters alone also occur by chance.
+    copies: { file: files.filter((file) => file.endsWith(".wasm")).length, embedded: scripts.join().split("H4sIAAAAAAAC").length - 1 },
   };
 }
 
