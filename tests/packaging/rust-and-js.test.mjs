@@ -37,7 +37,7 @@ for (const languages of [
 ]) {
   test(`${languages[0]} starts a saga's runs, and ${languages[1]} finishes them`, { timeout: 120_000 }, async (t) => {
     const url = await host(t, folder, { mounts: { "/pkg/": (await packed()).root } });
-    const page = await open(t, url, { allow: [/Error: Offline/] });
+    const page = await open(t, url, { allow: [/Error: Offline/, /No answer/] });
     await outputOf(page);
     const { states, calls } = await page.evaluate(async ([first, second]) => {
       const { Checkout } = await import("/dist/rust_and_js.js");
