@@ -155,6 +155,11 @@ async fn archived_rows_are_filtered_and_paged(shop: &Shop) {
     }
 }
 
+/// In a browser, `==` on the rows would compare an Error's body by identity.
+fn places(rows: &[Message]) -> Vec<(u64, String)> {
+    rows.iter().map(|row| (row.queuing_order, row.message_id.to_string())).collect()
+}
+
 /// Each row, from a page of its own.
 async fn one_by_one(shop: &Shop, filter: RowFilter) -> Vec<Message> {
     let mut rows: Vec<Message> = Vec::new();
@@ -163,7 +168,7 @@ async fn one_by_one(shop: &Shop, filter: RowFilter) -> Vec<Message> {
         let Some(row) = archive(shop, RowFilter { after, limit: Some(1.0), ..filter.clone() }).await.pop() else {
             return rows;
         };
-        assert!(!rows.contains(&row), "{row:?} comes twice");
+        assert!(rows.iter().all(|other| other.queuing_order != row.queuing_order), "{row:?} comes twice");
         rows.push(row);
     }
 }
@@ -180,13 +185,13 @@ async fn paging_with_after_gives_every_row_once_whichever_conversation_ended_fir
     }
     shop.broker.end_conversation(&unsent.handle, archived_error()).await.expect("it can be ended");
     for filter in [RowFilter::default(), RowFilter { queue: Some("counter".into()), ..RowFilter::default() }] {
-        assert_eq!(one_by_one(shop, filter.clone()).await, archive(shop, filter).await);
+        assert_eq!(places(&one_by_one(shop, filter.clone()).await), places(&archive(shop, filter).await));
     }
 
     let all = archive(shop, RowFilter::default()).await;
     let after = RowFilter { after: Some(all[1].queuing_order as f64), ..RowFilter::default() };
     let backward = archive(shop, RowFilter { reverse: true, ..after.clone() }).await;
-    assert!(backward.iter().eq(all[2..].iter().rev()));
+    assert!(places(&backward).iter().eq(places(&all[2..]).iter().rev()));
 
     shop.broker.purge_archive(f64::MAX).await.expect("it can be purged");
     shop.broker.end_conversation(&b.target, archived()).await.expect("it can be ended");
