@@ -46,7 +46,10 @@ async function openApp(t, options) {
   return { page, link, cooked };
 }
 
-const FAILED_POSTS = { allow: [/^(request:|response:|console: Failed to load resource).*\/api\/orders/] };
+// The crate logs each order that fails.
+const FAILED_POSTS = {
+  allow: [/^(request:|response:|console: Failed to load resource).*\/api\/orders/, /of the queue "orders" failed/],
+};
 const OFFLINE = "Will retry: No connection.";
 const answer = (status, body) => (response) => response.writeHead(status).end(body);
 const comeOnline = (page) => page.evaluate(() => dispatchEvent(new Event("online")));
@@ -263,7 +266,7 @@ test("the page says so if the storage can't be opened", async (t) => {
 });
 
 test("the app hears JavaScript in another tab, sends its order and lists the one that it can't read", async (t) => {
-  const { page, cooked } = await openApp(t);
+  const { page, cooked } = await openApp(t, FAILED_POSTS);
   await shows(page, {});
   const js = await openPage(page.browserContext(), `${page.url()}pkg/package.json`, { allow: ["favicon.ico"] });
   await js.evaluate(async () => {
