@@ -266,7 +266,7 @@ test("the page says so if the storage can't be opened", async (t) => {
 });
 
 test("the app hears JavaScript in another tab, sends its order and lists the one that it can't read", async (t) => {
-  const { page, cooked } = await openApp(t, FAILED_POSTS);
+  const { page, cooked } = await openApp(t, { allow: [/The body can't be read/] });
   await shows(page, {});
   const js = await openPage(page.browserContext(), `${page.url()}pkg/package.json`, { allow: ["favicon.ico"] });
   await js.evaluate(async () => {
