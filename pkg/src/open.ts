@@ -9,7 +9,7 @@ import { swapInstanceId } from "./util/eviction.js";
 import { itemsWith, removeItem } from "./util/local-storage.js";
 import { fetchDatabase, journalPrefix } from "./util/fetch-hooks.js";
 import { notesPrefix, receiptDatabase } from "./util/forms-hook.js";
-import { leavingDatabase, outboxDatabase } from "./util/staged.js";
+import { leavingDatabase, leavingPrefix, outboxDatabase } from "./util/staged.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
 import { ERROR_QUEUE } from "./wasm/generated.js";
@@ -93,7 +93,7 @@ export async function deleteBroker(name: string): Promise<void> {
   const glue = await load(undefined);
   // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
   swapInstanceId(name);
-  for (const key of [...itemsWith(journalPrefix(name)), ...itemsWith(notesPrefix(name))]) removeItem(key);
+  for (const key of [journalPrefix, notesPrefix, leavingPrefix].flatMap((prefix) => itemsWith(prefix(name)))) removeItem(key);
   // All requests go out at once: a later `openBroker` must not come between them, and a tab that dies must not leave old messages for the next broker.
   const sources = [outboxDatabase(name), leavingDatabase(name), fetchDatabase(name), receiptDatabase(name)].map((database) => glue.deleteBroker(database));
   for (const deleted of await Promise.allSettled([glue.deleteBroker(name), ...sources])) if (deleted.status === "rejected") rethrow(deleted.reason);

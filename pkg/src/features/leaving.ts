@@ -13,6 +13,7 @@ import { openDatabase } from "../util/opening.js";
 import { CHECKED, leavingDatabase, OUTBOX_STORE, type StagedValue, stagedValue } from "../util/staged.js";
 import { within } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
+import { batchId, LeavingJournal, MARKS, type Mark } from "./leaving-journal.js";
 import { Passes } from "./relay/pass.js";
 import { RunningRelay } from "./relay/relay.js";
 
@@ -21,6 +22,12 @@ const TIMEOUT = 5_000;
 
 /** How long a transaction waits for the next call. A codec that answers at once takes a few microtasks. */
 const MICROTASKS = 32;
+
+/** The version of the database. Older builds open any version, and use only the staged records. */
+const VERSION = 2;
+
+/** Larger batches would not fit into localStorage, so they are not encoded for it. */
+const JOURNAL_BYTES = 4 * 1024 * 1024;
 
 /** The events after which a page may run no further task. */
 const LAST_EVENTS = ["beforeunload", "pagehide", "unload", "freeze"];
@@ -35,10 +42,13 @@ interface Written {
   lastKey: number;
 }
 
-/** A transaction that takes further calls. `ended` resolves with whether it has committed. */
+/** A transaction that takes further calls. `ended` resolves with what has staged its records, if anything. */
 interface Batch {
   store: IDBObjectStore;
-  ended: Promise<boolean>;
+  records: StagedValue[];
+  /** The bytes of its bodies. Infinity if it can't be copied to the journal. */
+  size: number;
+  ended: Promise<Mark | undefined>;
 }
 
 /** `written` resolves with undefined if nothing was staged. */
@@ -50,6 +60,7 @@ export class Leaving implements Enqueuer {
   readonly #core: Core;
   readonly #events: EventTarget;
   readonly #source: RelaySource;
+  readonly #journal: LeavingJournal;
   /** Keeps the writes in order while a codec encodes. */
   readonly #writes = new Line();
   /** The calls that the engine has not got yet, oldest first. */
@@ -71,6 +82,7 @@ export class Leaving implements Enqueuer {
     this.#core = core;
     this.#events = events;
     this.#source = { database: leavingDatabase(core.name), store: OUTBOX_STORE };
+    this.#journal = new LeavingJournal(core.name);
   }
 
   /** Connects at once, and relays what earlier pages have staged after `defining`. Never rejects. */
@@ -132,28 +144,36 @@ export class Leaving implements Enqueuer {
   async #write(call: Call): Promise<Written | undefined> {
     const records = recordsOf(call);
     this.#batch ??= this.#begin();
-    const { store, ended } = this.#batch;
+    const batch = this.#batch;
     this.#idleMicrotasks = 0;
     let last: IDBRequest | undefined;
     try {
-      for (const record of records) last = store.add(record);
+      for (const record of records) {
+        last = batch.store.add(record);
+        batch.records.push(record);
+      }
     } catch (error) {
       // A call is stored whole or not at all.
-      store.transaction.abort();
+      batch.size = Infinity;
+      batch.store.transaction.abort();
       throw error;
     }
-    if (!(await ended)) return undefined;
+    // The page does not wait for the bytes of a Blob.
+    for (const { size, blobSize } of call.bodies) batch.size += blobSize > 0 ? Infinity : size;
+    const stager = await batch.ended;
+    if (stager === undefined) return undefined;
     // A request whose event was dropped has no result.
-    return { ids: idsOf(records), lastKey: last ? Number(last.result ?? Infinity) : 0 };
+    const ownKey = last ? Number(safely(() => last.result) ?? Infinity) : 0;
+    return { ids: idsOf(records), lastKey: stager === "page" ? ownKey : Infinity };
   }
 
   /** The calls of one listener share a transaction, because Chromium drops those that still wait for their turn when the page has gone. */
   #begin(): Batch {
     // Without a flush, the next listener's transaction can start sooner. The relay's commit is as durable as any other.
-    const transaction = (this.#database as IDBDatabase).transaction(OUTBOX_STORE, "readwrite", {
+    const transaction = (this.#database as IDBDatabase).transaction([OUTBOX_STORE, MARKS], "readwrite", {
       durability: "relaxed",
     });
-    const ended = new Promise<boolean>((resolve): void => {
+    const committed = new Promise<boolean>((resolve): void => {
       const settle = (isCommitted: boolean): void => {
         this.#unsettled.delete(settleWithoutEvent);
         resolve(isCommitted);
@@ -166,21 +186,39 @@ export class Leaving implements Enqueuer {
       transaction.oncomplete = (): void => settle(true);
     });
     const store = transaction.objectStore(OUTBOX_STORE);
-    void this.#commitSoon(transaction);
-    return { store, ended };
+    const batch: Batch = { store, records: [], size: 0, ended: this.#pause().then(() => this.#end(batch, committed)) };
+    return batch;
   }
 
-  /** Commits within this task, because there may be no other. */
-  async #commitSoon(transaction: IDBTransaction): Promise<void> {
+  /** Resolves when no further call has come, but within this task, because there may be no other. */
+  async #pause(): Promise<void> {
     for (this.#idleMicrotasks = 0; this.#idleMicrotasks < MICROTASKS; this.#idleMicrotasks += 1) await undefined;
+  }
+
+  async #end({ store: { transaction }, records, size }: Batch, committed: Promise<boolean>): Promise<Mark | undefined> {
     this.#batch = undefined;
-    // It throws if the transaction was aborted.
-    safely(() => transaction.commit());
+    const id = size <= JOURNAL_BYTES ? batchId() : undefined;
+    try {
+      // It fails if another tab has staged the copy first. It is last, because after commit() Firefox aborts for no other request.
+      if (id !== undefined) transaction.objectStore(MARKS).add("page" satisfies Mark, id);
+      transaction.commit();
+    } catch {
+      safely(() => transaction.abort());
+    }
+    if (id !== undefined) await this.#journal.add(id, records, committed);
     this.#core.hints.staged();
+    if (await committed) return "page";
+    if (id === undefined) return undefined;
+    // The engine gets the calls, unless their copy has been staged already.
+    this.#journal.remove(id);
+    return (await this.#read(MARKS, (marks) => marks.get(id))) === "journal" ? "journal" : undefined;
   }
 
   async #pass(lastKey: number): Promise<void> {
-    const isDone = await new Passes(this.#core, this.#source, lastKey).run(false).then(
+    // If that fails, the copies wait for the next pass.
+    const hasRecovered =
+      this.#database && (await within(TIMEOUT, this.#journal.recover(this.#database)).catch(() => false));
+    const isDone = await new Passes(this.#core, this.#source, hasRecovered ? Infinity : lastKey).run(false).then(
       ({ firstLeft }) => firstLeft === Infinity,
       () => false,
     );
@@ -196,31 +234,48 @@ export class Leaving implements Enqueuer {
   async #catchUp(): Promise<void> {
     const earlier = [...this.#unsettled];
     // The count waits for those transactions, so they have ended by then.
-    const count = this.#count().finally((): void => {
+    const count = this.#read(OUTBOX_STORE, (store) => store.count()).finally((): void => {
       for (const settle of earlier) settle();
     });
     // If the database can't be read now, its records wait for the next page.
-    if ((await within(TIMEOUT, count).catch(() => 0)) > 0 && (await this.#isDefined)) await this.relayInTurn();
+    const hasRecords = await within(TIMEOUT, count).then(
+      (staged) => Boolean(staged) || !this.#journal.isEmpty,
+      () => false,
+    );
+    if (hasRecords && (await this.#isDefined)) await this.relayInTurn();
   }
 
-  async #count(): Promise<number> {
-    const { database: name, store } = this.#source;
+  /** undefined: this is a worker, and no page has created the database. */
+  async #read<T>(store: string, request: (store: IDBObjectStore) => IDBRequest<T>): Promise<T | undefined> {
+    const name = this.#source.database;
     const database =
-      this.#database ?? (await (globalThis.document ? openDatabase(name, createStore) : openExisting(name)));
-    if (database === undefined) return 0;
+      this.#database ?? (await (globalThis.document ? openDatabase(name, this.#upgrade, VERSION) : openExisting(name)));
+    if (database === undefined) return undefined;
     try {
       openRaw(this.#core);
       if (globalThis.document)
         this.#database ??= Object.assign(database, { onversionchange: this.#disconnect, onclose: this.#disconnect });
       const transaction = database.transaction(store);
-      const count = resultOf(transaction.objectStore(store).count());
+      const result = resultOf(request(transaction.objectStore(store)));
       // In WebKit, an open transaction of a page in the back/forward cache would block the store.
       transaction.commit();
-      return await count;
+      return await result;
     } finally {
       if (database !== this.#database) safely(() => database.close());
     }
   }
+
+  readonly #upgrade = ({ result, transaction }: IDBOpenDBRequest, oldVersion: number): void => {
+    // These copies are of a broker that was deleted, as by a worker, which has no localStorage.
+    this.#journal.clear();
+    try {
+      if (oldVersion === 0) result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
+      result.createObjectStore(MARKS);
+    } catch {
+      // The request then fails. A throw would also be reported as uncaught.
+      transaction?.abort();
+    }
+  };
 
   readonly #disconnect = (): void => {
     safely(() => this.#database?.close());
@@ -232,7 +287,14 @@ export class Leaving implements Enqueuer {
     // In the capture phase, to come before the application's listeners. One for `unload` would keep the page out of the back/forward cache.
     for (const type of ["beforeunload", "pagehide", "pageshow", "visibilitychange", "freeze", "resume"])
       globalThis[method]?.(type, this.#onEvent, true);
+    globalThis[method]?.("storage", this.#onStorage);
   }
+
+  /** Another page's copy may become visible only after its hint. */
+  readonly #onStorage = (event: Event): void => {
+    const { key, newValue } = event as StorageEvent;
+    if (newValue !== null && key?.startsWith(this.#journal.prefix)) void this.#catchUp();
+  };
 
   readonly #onEvent = (event: Event): void => {
     this.#event = event;
@@ -243,15 +305,6 @@ export class Leaving implements Enqueuer {
     // A page can come back while its tab is hidden.
     else if (type === "pageshow" && this.#unsettled.size > 0) void this.#catchUp();
   };
-}
-
-function createStore({ result, transaction }: IDBOpenDBRequest): void {
-  try {
-    result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
-  } catch {
-    // The request then fails. A throw would also be reported as uncaught.
-    transaction?.abort();
-  }
 }
 
 function recordsOf({ queue, bodies, options }: Enqueue): StagedValue[] {

@@ -22,6 +22,9 @@ export const outboxDatabase = (broker: string): string => `pocket-broker:outbox:
 /** The database for `broker.enqueue` in a page that is being left. Its object store has the same name. */
 export const leavingDatabase = (broker: string): string => `pocket-broker:leaving:${broker}`;
 
+/** The start of the keys in localStorage that hold copies of its records. */
+export const leavingPrefix = (broker: string): string => leavingDatabase(`${JSON.stringify(broker)}:`);
+
 /** A staged message or cancel. */
 export interface Staged {
   format: number;

@@ -8,6 +8,7 @@ inPage("the staging database opens while the definitions are stored, and its rec
       pocketBroker: { format: 1, queue: "rows", messageId: crypto.randomUUID(), stagedAt: Date.now(), body: "staged" },
     }),
   );
+  staging.close();
   const seen = h.spy();
   let commitsBefore;
   h.patch(

@@ -2,10 +2,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
-import { address, browserName, withPages } from "../fixtures/harness.mjs";
+import { address, withPages } from "../fixtures/harness.mjs";
 import { inStagingPage, withStaging } from "../fixtures/staging-tests.mjs";
-
-const survives = { skip: browserName === "webkit" && "it loses every write of a page that is left" };
 
 const WAYS = {
   "a reload": (page) => page.reload(),
@@ -50,35 +48,109 @@ for (const [way, leave] of Object.entries(WAYS)) {
         );
         assert.deepEqual(bodies, [...Array(46).keys()]);
       },
-      survives,
     );
   }
 }
 
-withPages(
-  "an open tab gets what another one enqueues as it leaves",
-  2,
-  async ([staying, leaving]) => {
-    const name = await staying.step(
-      withStaging(async (h, _, t) => {
-        h.state.broker = await t.openWith();
-        return h.state.broker.name;
-      }),
-    );
-    await leaving.step(
-      withStaging(async (_h, _, t, name) => {
-        const broker = await t.openWith(undefined, {}, name);
-        addEventListener("pagehide", () => broker.enqueue("mail", "last words"), { once: true });
-      }),
-      name,
-    );
-    await leaving.reload();
-    await staying.run(async (h) => {
-      h.equal(h.bodies(await h.state.broker.receive("mail", { timeout: 20_000 })), ["last words"]);
-    });
-  },
-  survives,
-);
+withPages("an open tab gets what another one enqueues as it leaves", 2, async ([staying, leaving]) => {
+  const name = await staying.step(
+    withStaging(async (h, _, t) => {
+      h.state.broker = await t.openWith();
+      return h.state.broker.name;
+    }),
+  );
+  await leaving.step(
+    withStaging(async (_h, _, t, name) => {
+      const broker = await t.openWith(undefined, {}, name);
+      addEventListener("pagehide", () => broker.enqueue("mail", "last words"), { once: true });
+    }),
+    name,
+  );
+  await leaving.reload();
+  await staying.run(async (h) => {
+    h.equal(h.bodies(await h.state.broker.receive("mail", { timeout: 20_000 })), ["last words"]);
+  });
+});
+
+withPages("enqueue in pagehide survives although the page's commits never get their turn", 1, async ([page]) => {
+  const name = `leaving-${crypto.randomUUID()}`;
+  await page.step(
+    withStaging(async (h, _, t, name) => {
+      const broker = await t.openWith(undefined, {}, name);
+      const store = (await h.raw(`pocket-broker:leaving:${name}`)).transaction("staged").objectStore("staged");
+      const block = () => store.count().addEventListener("success", block);
+      block();
+      for (let listener = 0; listener < 12; listener += 1)
+        addEventListener("pagehide", () => broker.enqueue("mail", new Map([[listener, new Date(0)]]), { key: 1 }));
+    }),
+    name,
+  );
+  await page.reload();
+  await page.run(
+    withStaging(async (h, pb, t, name) => {
+      h.afterwards(() => pb.deleteBroker(name));
+      h.equal(
+        await t.bodiesIn(await t.openWith(undefined, {}, name)),
+        Array.from({ length: 12 }, (_, listener) => new Map([[listener, new Date(0)]])),
+      );
+      h.equal(t.copiesOf(name), []);
+    }),
+    name,
+  );
+});
+
+inStagingPage("a message whose copy another broker stages first arrives once, with its id", async (h, _, t) => {
+  const broker = await t.openWith();
+  const other = await t.openWith(undefined, {}, broker.name);
+  let second;
+  h.patch(
+    IDBObjectStore.prototype,
+    "getAllKeys",
+    (original) =>
+      function (...given) {
+        if (this.name === "batches") second ??= t.inEvent("beforeunload", () => broker.enqueue("mail", 2));
+        return original.apply(this, given);
+      },
+  );
+  const first = await t.inPagehide(() => other.enqueue("mail", 1));
+  await other.count("mail");
+  const ids = [first, await second];
+  h.equal(
+    (await broker.select("mail").toArray()).map(({ messageId }) => messageId),
+    ids,
+  );
+});
+
+inStagingPage("a copy that a crash brings back is not sent again, also not to the next user", async (h, pb, t) => {
+  const closing = await t.openWith();
+  const { name } = closing;
+  const open = () => t.openWith(undefined, {}, name);
+  await Promise.all(t.inPagehide(() => [closing.enqueue("mail", "once"), closing.close()]));
+  const [copy] = t.copiesOf(name);
+  h.equal(h.bodies(await (await open()).receive("mail")), ["once"]);
+
+  localStorage.setItem(...copy);
+  h.equal([await t.bodiesIn(await open()), t.copiesOf(name)], [[], []]);
+
+  localStorage.setItem(...copy);
+  await pb.deleteBroker(name);
+  h.equal(t.copiesOf(name), []);
+  // A worker's deleteBroker leaves it, too.
+  localStorage.setItem(...copy);
+  h.equal([await t.bodiesIn(await open()), t.copiesOf(name)], [[], []]);
+});
+
+inStagingPage("only the newest marks of batches are kept", async (h, _, t) => {
+  const broker = await t.openWith();
+  const database = await h.raw(`pocket-broker:leaving:${broker.name}`);
+  const marks = (mode) => database.transaction("batches", mode).objectStore("batches");
+  const store = marks("readwrite");
+  for (let index = 100; index < 250; index += 1) store.add("page", `000000000000${index}`);
+  await t.inPagehide(() => broker.enqueue("mail"));
+  await broker.count("mail");
+  const kept = await h.done(marks().getAllKeys());
+  h.equal([kept.length, kept[0]], [101, "000000000000150"]);
+});
 
 inStagingPage(
   "in a page that stays, staged calls keep their ids, options and place among other calls",
@@ -166,4 +238,16 @@ inStagingPage(
     );
   },
   { argument: JSON.parse(gunzipSync(readFileSync(new URL("../fixtures/schemas/staged-4.json.gz", import.meta.url)))) },
+);
+
+inStagingPage(
+  "a saved database of version 2 and its copies give each message once",
+  async (h, pb, t, saved) => {
+    const { name, database, copies } = pb.decodeBody(saved);
+    h.afterwards(() => pb.deleteBroker(name));
+    await (await import("/fixtures/database.mjs")).restore(database, `pocket-broker:leaving:${name}`);
+    for (const copy of copies) localStorage.setItem(...copy);
+    h.equal(await t.bodiesIn(await t.openWith(undefined, {}, name)), ["committed", new Set(["dropped"])]);
+  },
+  { argument: JSON.parse(gunzipSync(readFileSync(new URL("../fixtures/schemas/leaving-2.json.gz", import.meta.url)))) },
 );
