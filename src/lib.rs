@@ -54,6 +54,8 @@ pub mod client;
 mod context;
 mod features;
 mod model;
+#[cfg(target_arch = "wasm32")]
+mod outbox;
 mod rules;
 mod runtime;
 mod store;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 /// Lowest first.
-const LAYERS: [&str; 14] = [
+const LAYERS: [&str; 15] = [
     "base",
     "store",
     "model",
@@ -18,6 +18,7 @@ const LAYERS: [&str; 14] = [
     "broker",
     "activation",
     "web",
+    "outbox",
     "client",
     "wasm",
 ];

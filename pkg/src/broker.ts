@@ -21,22 +21,22 @@ import { FETCH, type FetchHook } from "./util/fetch-hooks.js";
 import { thrown } from "./features/handlers.js";
 import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
-import { cancel } from "./features/cancel.js";
+import { deleteStagedBodies } from "./client/placeholders.js";
 import { Leaving } from "./features/leaving.js";
 import { noteRead } from "./util/direct-reads.js";
 import { brokerStats } from "./body/messages.js";
 import { OutcomeWaits } from "./features/outcome.js";
-import { relayOnce } from "./features/relay/pass.js";
-import { relaySource, RunningRelay } from "./features/relay/relay.js";
+import { relayOnce, relaySource, RunningRelay } from "./features/relay.js";
+import { prepareBodies } from "./features/staged-bodies.js";
 import { INSPECT, inspectorHook, type InspectorHook } from "./features/inspector-hook.js";
 import { Reporter } from "./features/report.js";
 import { Routes, type GivenRoute } from "./features/routes.js";
-import type { CloseReason, Notice, OwnValidation, RawBroker } from "./wasm/raw.js";
+import type { CloseReason, Notice, OwnValidation, PreparedBodies, RawBroker } from "./wasm/raw.js";
 import { release } from "./wasm/release.js";
 import { request } from "./features/request.js";
 import { retryWith } from "./client/retry-with.js";
 import { watched } from "./features/watched.js";
-import { cancelTime } from "./util/staged.js";
+import { cancelTime, type Staged } from "./util/staged.js";
 import { SYNC, type SyncHook } from "./util/sync-hook.js";
 import { WATCH, type WatchHook } from "./util/watch-hook.js";
 import { transact, type UnitOfWork } from "./client/transaction.js";
@@ -76,8 +76,6 @@ export class PocketBroker extends Target implements Broker {
   readonly #reporter: Reporter;
   readonly #stopResuming: () => void;
   readonly #leaving: Leaving | undefined;
-  /** The staging stores that `cancel` searches: that of `openOutbox`, and those that were given to `relay`. */
-  readonly #sources = new Map<string, RelaySource>();
   /** In a microtask, because closing runs the application's listeners. */
   readonly #terminate = (error: unknown): void => queueMicrotask(() => {
     this.closed("closed");
@@ -87,14 +85,13 @@ export class PocketBroker extends Target implements Broker {
   #closing: Promise<void> | undefined;
   #announced = false;
 
-  constructor(name: string, raw: RawBroker, settings: Pick<Core, "limits" | "codec" | "hasOwnClock" | "sleep">, errorQueues: readonly string[], isStored: boolean) {
+  constructor(name: string, raw: RawBroker, settings: Pick<Core, "limits" | "codec" | "sleep">, errorQueues: readonly string[], isStored: boolean) {
     super();
     this.name = name;
     this.#errorQueues = errorQueues;
     this.instanceId = raw.instanceId;
     raw.setNextTask(nextTurn);
     raw.onWarning(logWarning);
-    raw.setStagingClock(cancelTime);
     const core: Core = {
       name, raw, ...settings, line: this.#line, incoming: new Line(),
       hints: new Hints(this, {
@@ -102,15 +99,14 @@ export class PocketBroker extends Target implements Broker {
         progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
         staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
       }),
-      unstored: new Map(), asking: new Set(), relays: new Set(),
+      unstored: new Map(), asking: new Set(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
     this.#owner = { core, open: this.#open, activations: new Set() };
     this.#views = new ViewCalls(core, () => this.#verbs);
-    this.#leaving = isStored ? new Leaving(core, this) : undefined;
-    this.#verbs = new VerbCalls({ core, line: () => this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs, enqueuer: this.#leaving });
-    this.#noteSource(undefined);
+    this.#leaving = isStored ? new Leaving(core) : undefined;
+    this.#verbs = new VerbCalls({ core, line: () => this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs, storer: this.#leaving });
     this.#outcomes = new OutcomeWaits(core, this.#views);
     this.#routes = new Routes(core, (envelopes, context, via) => deliver(core, envelopes, context, via));
     this.#reporter = new Reporter(this.instanceId, async () => ({
@@ -134,8 +130,13 @@ export class PocketBroker extends Target implements Broker {
     };
   }
 
-  /** Relays what pages have enqueued while they were being left, and lets this one do the same. Never rejects. */
-  static async takeOver(broker: PocketBroker, defining: Promise<void>): Promise<void> { await broker.#leaving?.open(defining); }
+  /** Relays what pages have stored while they were being left, and lets this one do the same. Then starts the relay. Never rejects. */
+  static async takeOver(broker: PocketBroker, defining: Promise<void>): Promise<void> {
+    await Promise.all([broker.#leaving?.open(defining), defining.catch(() => {})]);
+    if (broker.#core.closed === undefined) broker.#core.raw.wakeRelay();
+  }
+
+  static prepare(broker: PocketBroker, records: readonly Staged[]): Promise<PreparedBodies> { return prepareBodies(broker.#core, records); }
 
   // A loss predates `openBroker`, so the check waits for the first listener. However late that is added, it cannot miss the event.
   override addEventListener(type: string, listener: any, options?: AddEventListenerOptions | boolean): void {
@@ -202,14 +203,8 @@ export class PocketBroker extends Target implements Broker {
   }
 
   relay(source?: RelaySource): Relay {
-    const names = reading(() => this.#noteSource(source));
+    const names = reading(() => relaySource(source, this.name));
     return outsideAngular(() => new RunningRelay(this.#core, this, names));
-  }
-
-  #noteSource(source: unknown): RelaySource {
-    const names = relaySource(source, this.name);
-    this.#sources.set(JSON.stringify(names), names);
-    return names;
   }
 
   outcome<R>(queue: string, messageId: MessageId, options?: { timeout?: number; signal?: AbortSignal }): Promise<Outcome<R>> {
@@ -218,7 +213,10 @@ export class PocketBroker extends Target implements Broker {
 
   async cancel(queue: string, filter: PendingFilter, given?: { running?: boolean }): Promise<number> {
     const [name, which, { running }] = reading(() => [text(queue, "queue"), cancelFilter(filter), options(given, "options", { running: flag })] as const);
-    return cancel(this.#core, [...this.#sources.values()], name, which, running === true);
+    const at = cancelTime();
+    const count = await this.#inTurn((raw) => raw.cancelPending(name, which, running === true, at));
+    if (count > 0) await deleteStagedBodies(this.#core, name);
+    return count;
   }
 
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
@@ -311,7 +309,7 @@ export class PocketBroker extends Target implements Broker {
       sagas: () => [...this.#owner.activations].filter(({ isSaga }) => isSaga),
       isAllOnHold: (queue) => this.#views.isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
-      relay: async (source) => relayOnce(core, this.#noteSource(source)),
+      relay: async (source) => relayOnce(core, relaySource(source, this.name)).then(() => false),
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
   }

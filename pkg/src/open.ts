@@ -9,7 +9,8 @@ import { swapInstanceId } from "./util/eviction.js";
 import { itemsWith, removeItem } from "./util/local-storage.js";
 import { fetchDatabase, journalPrefix } from "./util/fetch-hooks.js";
 import { notesPrefix, receiptDatabase } from "./util/forms-hook.js";
-import { leavingDatabase, leavingPrefix, outboxDatabase } from "./util/staged.js";
+import { leavingPrefix } from "./util/staged.js";
+import { nextTurn } from "./util/turns.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
 import { ERROR_QUEUE } from "./wasm/generated.js";
@@ -65,7 +66,12 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
 
   let broker: PocketBroker | undefined;
   let closed: CloseReason | undefined;
-  const opening = glue.RawBroker.open(name, { durability, storage, lockTimeout, delayed, fits: fits.bind(undefined, limits), ...(store === undefined ? {} : { store: store.raw }), ...encoding, ...clock?.functions },
+  const prepare: RawOpenOptions["prepare"] = async (records) => {
+    // Validators must run outside the wasm side, and the codec only once it has been verified.
+    await (broker ?? opening.then(nextTurn));
+    return broker && PocketBroker.prepare(broker, records);
+  };
+  const opening: Promise<RawBroker> = glue.RawBroker.open(name, { durability, storage, lockTimeout, delayed, fits: fits.bind(undefined, limits), prepare, ...(store === undefined ? {} : { store: store.raw }), ...encoding, ...clock?.functions },
     (notice: Notice) => broker?.noticed(notice),
     (reason: CloseReason) => {
       closed = reason;
@@ -73,7 +79,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
     }).then((raw) => verified(raw, codec, signal), rethrow);
   store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
-  broker = new PocketBroker(name, raw, { limits, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep }, [ERROR_QUEUE, delayed.errorQueue], storage !== "memory");
+  broker = new PocketBroker(name, raw, { limits, codec, sleep: clock?.functions.sleep }, [ERROR_QUEUE, delayed.errorQueue], storage !== "memory");
   if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
   clock?.hook?.watch(broker.watched());
@@ -87,16 +93,14 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   }
 }
 
-/** Deletes the database, if there, with those of `openOutbox` and `createOfflineFetch`. Other contexts' brokers close themselves first (event "close"), and it waits for a tab that hangs with one open. Errors: LoadFailed, StorageUnavailable. */
+/** Deletes the database, if there, with those of `openOutbox` and `createOfflineFetch`, and the staged messages in each store that was given to `relay`. Other contexts' brokers close themselves first (event "close"), and it waits for a tab that hangs with one open. Errors: LoadFailed, StorageUnavailable. */
 export async function deleteBroker(name: string): Promise<void> {
   reading(() => checkName(name));
   const glue = await load(undefined);
   // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
   swapInstanceId(name);
   for (const key of [journalPrefix, notesPrefix, leavingPrefix].flatMap((prefix) => itemsWith(prefix(name)))) removeItem(key);
-  // All requests go out at once: a later `openBroker` must not come between them, and a tab that dies must not leave old messages for the next broker.
-  const sources = [outboxDatabase(name), leavingDatabase(name), fetchDatabase(name), receiptDatabase(name)].map((database) => glue.deleteBroker(database));
-  for (const deleted of await Promise.allSettled([glue.deleteBroker(name), ...sources])) if (deleted.status === "rejected") rethrow(deleted.reason);
+  await glue.deleteBroker(name, [fetchDatabase(name), receiptDatabase(name)]).catch(rethrow);
 }
 
 /** A wrong key is refused before anything is written with it. */

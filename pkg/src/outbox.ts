@@ -1,6 +1,6 @@
 /**
- * The transactional outbox: stores messages without WebAssembly, in the same transaction as the application's own data. `broker.relay` moves them into
- * their queues.
+ * The transactional outbox: stores messages without WebAssembly, in the same transaction as the application's own data. The broker finds them as
+ * if they had been enqueued.
  *
  * To keep the engine out of the first load, import your definitions with `import type`, and load the engine later with `import()`. Or leave it to a
  * service worker that opens the broker with your definitions, and passes `relay` to `handleSync`. After staging, then call
@@ -12,6 +12,6 @@
  */
 export { toStoredRequest } from "./http/to-stored-request.js";
 export { openOutbox } from "./outbox/open.js";
-export { stage, stageCancel } from "./outbox/stage.js";
+export { stage, stageCancel, stageSend } from "./outbox/stage.js";
 export type { StoredRequest } from "./types/http.js";
 export type { Outbox, OutboxOptions, StageArguments, StagingStore } from "./types/outbox.js";

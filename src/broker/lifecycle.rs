@@ -42,6 +42,7 @@ impl Broker {
         core.transmit_by();
         keep_transmitting(core);
         core.ask_for_roles();
+        core.sources.changed.notify();
         core.publish_locally(&core.anything_changed());
     }
 

@@ -41,6 +41,7 @@ use crate::model::{Definitions, Tally, Validation};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, unexpected, with_groups};
 use crate::runtime::core::{Core, Listener};
+use crate::runtime::staged::Staged;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::wait_for::wait_for;
 use crate::verbs::redrive::SizeLimit;
@@ -59,6 +60,7 @@ pub struct Broker {
     lock_timeout: f64,
     max_inbound: u64,
     pub(crate) size_limit: SizeLimit,
+    pub(crate) staged: Rc<Staged>,
     tally: Rc<Tally>,
     closed: Cell<bool>,
     listeners: RefCell<Vec<u64>>,
@@ -90,6 +92,7 @@ impl Broker {
             lock_timeout: LOCK_TIMEOUT,
             max_inbound: MAX_INBOUND_CONVERSATIONS,
             size_limit: SizeLimit::default(),
+            staged: Rc::default(),
             closed: Cell::new(false),
             listeners: RefCell::default(),
             routes: RefCell::default(),
@@ -192,6 +195,7 @@ impl Broker {
     /// # Errors
     /// Storage errors. `StorageCorrupt` and `QuotaExceeded` are reported after the other due work is done.
     pub async fn poll(&self) -> Result<u64> {
+        self.staged.catch_up().await;
         let (mut moved, problem) = self.poll_due().await?;
         if let Some(problem) = problem {
             return Err(problem);
@@ -221,7 +225,8 @@ impl Broker {
     /// `Closed`.
     pub fn begin(&self) -> Result<Rc<Transaction>> {
         self.check_open()?;
-        let transaction = Rc::new(Transaction::new(Rc::clone(&self.core), self.lock_timeout, Rc::clone(&self.tally)));
+        let (tally, staged) = (Rc::clone(&self.tally), Rc::clone(&self.staged));
+        let transaction = Rc::new(Transaction::new(Rc::clone(&self.core), self.lock_timeout, tally, staged));
         self.core.add(&transaction);
         Ok(transaction)
     }
@@ -230,7 +235,9 @@ impl Broker {
     ///
     /// Like verbs and commits, it resolves only after the leases are released, so an immediate reload leaves none behind.
     pub async fn close(&self) {
+        self.staged.finish().await;
         if !self.closed.replace(true) {
+            self.staged.close();
             self.core.brokers.set(self.core.brokers.get().saturating_sub(1));
             self.core.poller.wake.notify();
         }
@@ -270,6 +277,10 @@ impl Broker {
     pub(crate) async fn call(&self, call: Call, cancelled: Option<Cancelled>) -> Result<Answer> {
         self.check_open()?;
         let verb = Rc::new(call.verb(&self.core).await?);
+        // Staged messages may need the definitions.
+        if !matches!(*verb, Verb::Relay(_) | Verb::Define(_)) {
+            self.staged.before(&verb).await?;
+        }
         let locking = self.core.locking();
         let call = locking.call;
         let attempt = async || {

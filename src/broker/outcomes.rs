@@ -1,10 +1,13 @@
 //! Outcomes: storing and listing them.
 
+use std::rc::Rc;
+
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::{Error, Result};
+use crate::base::{Error, Result, sort};
 use crate::features::views::outcomes::OutcomeChanges;
+use crate::features::views::pending::PendingQuery;
 use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::{MessageOutcome, MessageRef, OutcomeState, PendingFilter};
 use crate::runtime::call::Call;
@@ -42,6 +45,22 @@ impl Broker {
     ) -> Result<Page<MessageOutcome>> {
         let view = View::Outcomes(queue.into(), filter.clone());
         extract!(self.see(&view, position, extent).await?, QueryResult::Outcomes(page) => page)
+    }
+
+    /// Those of `ids` whose messages are neither staged nor pending. If such an id has no outcome after this call, it will
+    /// get none. The call scans the queue up to the last of the others.
+    pub(crate) async fn not_pending(&self, queue: &str, ids: Vec<Rc<str>>) -> Result<Vec<Rc<str>>> {
+        if self.staged.catch_up().await.iter().any(|(name, _)| name.is_empty() || **name == *queue) {
+            return Ok(Vec::new());
+        }
+        let mut ids = sort::distinct(ids);
+        let query =
+            PendingQuery { ids: Some(ids.clone()), ..PendingQuery::new(queue, &PendingFilter::default(), None) };
+        let found = self.see(&View::ListPending(query), None, Extent::All).await?;
+        let found = extract!(found, QueryResult::Pending(page) => page.rows)?;
+        let found = sort::distinct(found.into_iter().map(|message| message.message_id).collect());
+        ids.retain(|id| found.binary_search(id).is_err());
+        Ok(ids)
     }
 
     /// What has changed among the [`outcomes`](Self::outcomes) of a queue, or of one of its keys. `since` is the version

@@ -100,7 +100,7 @@ impl Broker {
     }
 
     /// [`cancel_pending`](Self::cancel_pending). Relays then drop the matching messages that were staged before `at`, a time
-    /// of the staging clock. Those have no state yet, and are not counted.
+    /// of the staging clock, in a store that the broker does not know or can't read. Those are not counted.
     pub(crate) async fn cancel_as_of(
         &self,
         queue: &str,
@@ -138,8 +138,11 @@ impl Broker {
         at: Instant,
     ) -> Result<u64> {
         filter.check()?;
-        // An id is looked for after its note, because a relay may bring the message until then.
+        // An id needs a note only if its message is not found. A relay may bring that until the note has committed.
         let is_by_id = filter.message_id.is_some();
+        if is_by_id && self.change_pending(queue, filter, None, action).await? > 0 {
+            return Ok(1);
+        }
         let target = if is_by_id { Target::Staged } else { Target::WithStaged };
         match self.commit_change(queue, None, action, target(filter.clone(), at)).await {
             // `cancel` must work when the storage has no room for the note.
@@ -147,7 +150,11 @@ impl Broker {
             Ok(_) if is_by_id => {}
             result => return result,
         }
-        self.change_pending(queue, filter, None, action).await
+        match self.change_pending(queue, filter, None, action).await {
+            // The first look may have made a running message's attempt its last, and an error would say that nothing has changed.
+            Err(error) if is_by_id && error.code() == ErrorCode::QuotaExceeded => Ok(0),
+            count => count,
+        }
     }
 
     /// Cancels the matching messages that the custom store lists.

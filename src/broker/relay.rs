@@ -16,8 +16,8 @@ impl Broker {
     /// 2. Read the oldest records.
     /// 3. Call this with the checkpoint's `revision`, and keep the checkpoint that it returns.
     ///
-    /// A record that can't be enqueued goes to the error queue. The records of a full queue stay staged, and the
-    /// relay must then also leave later ones whose `after` names that queue.
+    /// A record that can't be enqueued fails. If the answer leaves a queue, the relay must also leave its later records, and
+    /// those whose `after` names it.
     /// A batch blocks the page while it is written, so give it about a hundred keys at most.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use crate::rules::resume::Resume;
 use crate::runtime::call::Call;
 use crate::runtime::wait_for::wait_for;
 use crate::verbs::receive::check_timeout;
-use crate::verbs::relay::{Relay, Relayed, Staged, StagedRecord, Step};
+use crate::verbs::relay::{Origin, Relay, Relayed, Staged, StagedRecord, Step};
 use crate::verbs::{FailedFilter, MaybeNothing, Verb, Wait};
 
 impl Broker {
@@ -77,7 +77,7 @@ impl Broker {
             records,
             polled_at: 0.0,
             validated_by: None,
-            heeds_cancels: false,
+            origin: Origin::Asked,
         };
         Ok(self.commit_relay(relay).await?.relayed)
     }

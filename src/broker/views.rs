@@ -115,6 +115,7 @@ impl Broker {
     pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
         self.check_open()?;
         view.check(self.core.host.clock.now())?;
+        self.staged.catch_up().await;
         let mut result = loop {
             let closings = self.core.gate.closings();
             match query(Viewpoint::committed(&self.core), view, position, extent).await {

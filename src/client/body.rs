@@ -72,7 +72,7 @@ fn unpack(value: &Value, packing: u32) -> Result<Cow<'_, Value>, String> {
     match packing {
         AS_IS => Ok(Cow::Borrowed(value)),
         WITH_BYTES => Ok(Cow::Owned(value.field("value"))),
-        _ => Err("it is still in the staging store of a JavaScript outbox".into()),
+        _ => Err("it is still in the staging store of an outbox".into()),
     }
 }
 

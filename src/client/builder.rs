@@ -131,7 +131,14 @@ impl ClientBuilder {
         let test_clock = clock.clone();
         let open = async move {
             let broker = platform::open(settings, &signals).await?;
-            Ok(Connection { broker, signals, test_clock, refusals, caught_up: Default::default() })
+            Ok(Connection {
+                #[cfg(target_arch = "wasm32")]
+                relay: super::outbox::start_relay(&broker),
+                broker,
+                signals,
+                test_clock,
+                refusals,
+            })
         };
         let client = Client { connection: Rc::new(in_task(open).await?) };
         if has_dispatch_time {

@@ -1,13 +1,12 @@
 //! The open broker that all handles of a client share.
 
-use std::cell::RefCell;
 use std::fmt;
 use std::ops::Deref;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
-use futures_util::future::{LocalBoxFuture, OptionFuture, Shared};
+use futures_util::future::{LocalBoxFuture, Shared};
 
 use super::error::Result;
 use super::message::Row;
@@ -28,8 +27,8 @@ pub(super) struct Connection {
     pub(super) signals: Rc<Signals>,
     pub(super) test_clock: Option<TestClock>,
     pub(super) refusals: Refusals,
-    /// Ends when its outboxes have made a pass over what they have staged so far.
-    pub(super) caught_up: RefCell<Option<SharedTask<()>>>,
+    #[cfg(target_arch = "wasm32")]
+    pub(super) relay: Rc<crate::outbox::Relay>,
 }
 
 impl Connection {
@@ -40,19 +39,6 @@ impl Connection {
     ) -> Result<T> {
         let this = Rc::clone(self);
         in_task(async move { call(&this).await }).await
-    }
-
-    /// [`Self::run`] for a call that must not overtake or miss a message that was staged before it.
-    pub(super) async fn run_after_staged<T: 'static>(
-        self: &Rc<Self>,
-        call: impl AsyncFnOnce(&Broker) -> Result<T, Error> + 'static,
-    ) -> Result<T> {
-        let caught_up = OptionFuture::from(self.caught_up.borrow().clone());
-        let after = async |broker: &Broker| {
-            caught_up.await;
-            call(broker).await
-        };
-        self.run(after).await
     }
 
     /// Sleeps in real time, whatever clock the client has.

@@ -254,12 +254,17 @@ impl SendMessage {
         Self { time_to_live: Some(millis(time)), ..self }
     }
 
-    async fn run(self) -> Result<MessageId> {
+    pub(super) fn finish(self) -> Result<(Scope, MessageId, verbs::Send)> {
         let message = self.draft.finish(&*self.scope.connection.core.host.ids)?;
         let (id, to) = (MessageId(message.id), vec![self.handle.text()]);
         let send =
             verbs::Send { delay: self.delay, time_to_live: self.time_to_live, ..verbs::Send::new(to, vec![message]) };
-        self.scope.store(id, Verb::Send(send)).await
+        Ok((self.scope, id, send))
+    }
+
+    async fn run(self) -> Result<MessageId> {
+        let (scope, id, send) = self.finish()?;
+        scope.store(id, Verb::Send(send)).await
     }
 }
 

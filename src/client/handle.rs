@@ -79,12 +79,12 @@ impl Client {
 
     /// Moves a delayed message to another time. Returns false if it is no longer waiting.
     pub async fn reschedule(&self, id: MessageId, to: SystemTime) -> Result<bool> {
-        self.connection.run_after_staged(async move |broker| broker.reschedule(&id.text(), instant(to)).await).await
+        self.connection.run(async move |broker| broker.reschedule(&id.text(), instant(to)).await).await
     }
 
     /// Cancels a delayed message. Returns false if it is no longer waiting.
     pub async fn cancel_delayed(&self, id: MessageId) -> Result<bool> {
-        self.connection.run_after_staged(async move |broker| broker.cancel(&id.text()).await).await
+        self.connection.run(async move |broker| broker.cancel(&id.text()).await).await
     }
 
     /// Stops the workers and streams, rolls back open transactions and waits for running commits. Later calls on this

@@ -3,7 +3,8 @@
 use std::rc::Rc;
 use std::time::SystemTime;
 
-use futures_util::future::select;
+use futures_util::FutureExt;
+use futures_util::future::{Either, select};
 use serde::de::DeserializeOwned;
 
 use super::body::decode_named;
@@ -17,6 +18,9 @@ use super::time::system_time;
 use crate::base::Error;
 use crate::features::views::Page;
 use crate::model::{self, MessageOutcome};
+
+/// After so many milliseconds without an outcome, a call checks that its message exists. That scans the queue.
+const GRACE: f64 = 1_000.0;
 
 /// How a message has ended. See [`Queue::outcome`](super::Queue::outcome).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,12 +74,22 @@ pub(super) async fn wait<R: DeserializeOwned + 'static>(
     queue: &Rc<str>,
     id: MessageId,
 ) -> Result<Outcome<R>> {
+    let (mut grace, mut is_unknown) = (connection.sleep(GRACE).fuse(), false);
     loop {
         let changed = connection.signals.changes.listen(queue, Some(id.to_string().into()), None);
         if let Some(outcome) = list(connection, queue, id.into()).await?.pop() {
             return Ok(outcome);
+        } else if is_unknown {
+            let problem =
+                "names no message that is staged or pending in this queue, and no outcome that it still keeps";
+            return Err(Error::invalid_argument("messageId", problem).into());
         }
-        platform::drive(select(changed, connection.sleep(RECHECK))).await;
+        if let Either::Left(_) = platform::drive(select(&mut grace, select(changed, connection.sleep(RECHECK)))).await {
+            let queue = Rc::clone(queue);
+            let unknown = connection.run(async move |broker| broker.not_pending(&queue, vec![id.text()]).await).await;
+            // If the queue can't be listed, the message may be in it.
+            is_unknown = unknown.is_ok_and(|ids| !ids.is_empty());
+        }
     }
 }
 

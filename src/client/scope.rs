@@ -30,12 +30,11 @@ impl Scope {
                 "The queue or service belongs to another broker than the transaction. Get both from one `Client`.",
             ));
         }
-        let is_enqueue = matches!(call, Call::Verb(Verb::Enqueue(_)));
         let run = async move |broker: &Broker| match transaction {
             Some(transaction) => transaction.call(call, None).await,
             None => broker.call(call, None).await,
         };
-        if is_enqueue { self.connection.run_after_staged(run).await } else { self.connection.run(run).await }
+        self.connection.run(run).await
     }
 
     /// [`Self::call`], which also runs `committed` after the commit, even if this future is dropped.

@@ -83,13 +83,13 @@ impl Transaction {
     /// [`Client::reschedule`](super::Client::reschedule) in this transaction.
     pub async fn reschedule(&self, id: MessageId, to: SystemTime) -> Result<bool> {
         let engine = Rc::clone(&self.engine);
-        self.connection.run_after_staged(async move |_| engine.reschedule(&id.text(), instant(to)).await).await
+        self.connection.run(async move |_| engine.reschedule(&id.text(), instant(to)).await).await
     }
 
     /// [`Client::cancel_delayed`](super::Client::cancel_delayed) in this transaction.
     pub async fn cancel_delayed(&self, id: MessageId) -> Result<bool> {
         let engine = Rc::clone(&self.engine);
-        self.connection.run_after_staged(async move |_| engine.cancel(&id.text()).await).await
+        self.connection.run(async move |_| engine.cancel(&id.text()).await).await
     }
 
     /// In a handler: fails one of its messages, as if a handler of that message alone had returned `error`. The others

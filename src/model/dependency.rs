@@ -16,8 +16,9 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, Instant, Value};
+use crate::base::{EndpointId, ErrorCode, Instant, Value};
 use crate::model::expiry::NEVER;
+use crate::model::failure::Thrown;
 use crate::model::message::Class;
 use crate::model::record::{self, Fields, Read, float};
 use crate::model::rows::RowAddress;
@@ -150,6 +151,8 @@ pub(crate) struct Node {
     pub(crate) replaces_running: bool,
     /// It is a placeholder: its body is still in a staging store.
     pub(crate) lacks_body: bool,
+    /// The code of the error, if it is on hold because a relay has found it invalid.
+    pub(crate) invalid: Option<Rc<str>>,
 }
 
 impl Node {
@@ -164,7 +167,18 @@ impl Node {
             waited_until: None,
             replaces_running: false,
             lacks_body: false,
+            invalid: None,
         }
+    }
+
+    pub(crate) fn hold_as_invalid(&mut self, Thrown { name, message, code }: &Thrown) {
+        let code = code.as_ref().unwrap_or(name);
+        (self.hold, self.invalid) = (Some(format!("{code}: {message}").into()), Some(Rc::clone(code)));
+    }
+
+    /// Whether a retry may end its hold. An invalid message needs another body.
+    pub(crate) fn may_retry(&self) -> bool {
+        self.hold.is_some() && self.invalid.as_deref().is_none_or(|code| code == ErrorCode::MessageTooLarge.name())
     }
 
     pub(crate) fn unmet(&self) -> impl Iterator<Item = &Wait> {
@@ -217,6 +231,7 @@ impl Node {
         let waited_until = self.waited_until.filter(|_| self.location == Location::Delayed);
         record.push(waited_until.map_or_else(Value::null, Value::from));
         record.extend([self.replaces_running, self.lacks_body].map(Value::from));
+        record.extend(self.invalid.as_deref().map(Value::from));
         Value::list(record)
     }
 
@@ -243,6 +258,7 @@ impl Node {
             waited_until: fields.any().number(),
             replaces_running: fields.flag()?,
             lacks_body: fields.flag()?,
+            invalid: fields.any().text().map(Rc::from),
         })
     }
 }

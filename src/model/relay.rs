@@ -1,14 +1,17 @@
 //! The checkpoint of a relay: which records of an application's staging store the last batch has taken.
 //!
 //! It is one record of `meta` per staging store, under `["relay", source]`: the revision, 24 bytes per receipt, and
-//! the placeholders. It is never deleted and has no expiry, so it holds however long a relay is away.
+//! the placeholders. It is never deleted and has no expiry, so it holds however long a relay is away. Its key is also how
+//! the broker remembers the store.
+
+use std::rc::Rc;
 
 use uuid::Uuid;
 
 use crate::base::Value;
 use crate::model::MessageRef;
 use crate::model::record::{self, Fields, Read, Unreadable};
-use crate::store::Key;
+use crate::store::{Key, Range};
 
 /// A staged record that the broker has taken. The relay deletes the record under `key` if it still has `id`.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -31,6 +34,17 @@ pub struct RelayCheckpoint {
 impl RelayCheckpoint {
     pub(crate) fn key(source: &str) -> Key {
         Key::list(["relay".into(), source.into()])
+    }
+
+    pub(crate) fn all() -> Range {
+        Range::prefix(vec!["relay".into()])
+    }
+
+    /// The source of a checkpoint's key. `None` for any other key.
+    pub(crate) fn source(key: &Key) -> Option<Rc<str>> {
+        let Key::List(parts) = key else { return None };
+        let [Key::Text(tag), Key::Text(source)] = parts.as_slice() else { return None };
+        (&**tag == "relay").then(|| Rc::clone(source))
     }
 }
 

@@ -4,6 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
+use futures_util::future::join;
+
 use crate::base::{Error, ErrorCode, Instant, Notifier, Result, Value};
 use crate::context::Context;
 use crate::context::gate::{Gate, gated};
@@ -17,6 +19,7 @@ use crate::runtime::poller::{Poller, first_due};
 use crate::runtime::reserve::Reserve;
 use crate::runtime::right_of_way::Ways;
 use crate::runtime::speculation::Speculation;
+use crate::runtime::staged::Sources;
 use crate::runtime::store_poller::StorePoller;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::unrouted::Unrouted;
@@ -58,6 +61,7 @@ pub(crate) struct Core {
     pub(crate) speculation: Speculation,
     pub(crate) poller: Poller,
     pub(crate) unrouted: Unrouted,
+    pub(crate) sources: Sources,
     /// The poller of a custom delayed message store.
     pub(crate) store_poller: StorePoller,
     /// How many brokers are open.
@@ -89,12 +93,14 @@ impl Core {
         let host = gated(host, &gate);
         let scope = [StoreName::Meta, StoreName::Definitions, StoreName::Queues, StoreName::Due, StoreName::Delayed];
         let ids = Rc::clone(&host.ids);
-        let ((instance_id, birth, catalog), (due, stamp)) =
+        let sources = Sources::default();
+        let ((instance_id, birth, catalog, is_new), (due, stamp)) =
             transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
-                let birth = load::birth(tx, &*ids, &codec).await?;
-                Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
+                let (birth, read) = join(load::birth(tx, &*ids, &codec), sources.read(tx)).await;
+                Ok::<_, Error>((read.and(birth)?, first_due(tx, host.clock.now()).await?))
             })
             .await?;
+        sources.is_new.set(is_new && !matches!(host.sharing, Sharing::Alone));
         let (host, upgrade) = Upgrade::around(host, &birth);
         let core = Self {
             context: Context::new(host, gate, instance_id, catalog),
@@ -112,6 +118,7 @@ impl Core {
             speculation: Speculation::default(),
             poller: Poller::default(),
             unrouted: Unrouted::default(),
+            sources,
             store_poller: StorePoller::default(),
             brokers: Cell::new(0),
             closed: Cell::new(false),

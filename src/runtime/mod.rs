@@ -35,6 +35,7 @@ mod rest;
 mod right_of_way;
 pub(crate) mod skipper;
 mod speculation;
+pub(crate) mod staged;
 pub(crate) mod store_poller;
 pub(crate) mod suspend;
 pub(crate) mod sweeper;

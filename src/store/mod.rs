@@ -19,9 +19,9 @@ pub use fault::{Fault, FaultStore, Faults, Operation};
 #[cfg(all(target_arch = "wasm32", feature = "engine"))]
 pub use indexed_db::delete_database;
 #[cfg(target_arch = "wasm32")]
-pub(crate) use indexed_db::delete_when_free;
-#[cfg(target_arch = "wasm32")]
 pub use indexed_db::{CloseReason, IndexedDbOptions, IndexedDbStore};
+#[cfg(target_arch = "wasm32")]
+pub(crate) use indexed_db::{Database, ReadFailure, delete_when_free, open_existing, read_failure};
 pub use memory::MemoryStore;
 pub(crate) use memory::overlay::{Overlay, OverlaySession};
 pub use schema::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};

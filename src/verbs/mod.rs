@@ -331,6 +331,16 @@ impl Verb {
         }
     }
 
+    /// Whether it adds a message to this queue, or sends one on the conversation with this handle.
+    pub(crate) fn sends_to(&self, name: &Rc<str>) -> bool {
+        match self {
+            Self::Enqueue(enqueue) => enqueue.queue == *name,
+            Self::Send(send) => send.to.contains(name),
+            Self::All(verbs, _) => verbs.iter().any(|verb| verb.sends_to(name)),
+            _ => false,
+        }
+    }
+
     /// Whether it is a RECEIVE from one given conversation or group.
     pub(crate) fn names_a_group(&self) -> bool {
         matches!(self, Self::Receive(_, options, _) if options.conversation.is_some() || options.group.is_some())

@@ -6,13 +6,12 @@
 //! that was taken before, and a relay that was killed, frozen or overtaken is refused and gets the current checkpoint.
 
 mod cancelled;
+mod send;
 
 use std::rc::Rc;
 
-use serde::Deserialize;
-
 use self::cancelled::Cancelled;
-use crate::base::{ErrorCode, Instant, sort};
+use crate::base::{Error, ErrorCode, Instant};
 use crate::model::dependency::Node;
 use crate::model::relay::{Receipt, RelayCheckpoint, SourceRecord};
 use crate::model::{
@@ -44,8 +43,8 @@ pub struct StagedRecord {
     pub message: OutgoingMessage,
     /// As for an `enqueue`.
     pub options: EnqueueOptions,
-    /// Why the relay has found it invalid. It goes to the error queue, and can't be redriven from there
-    /// unless the code is `MessageTooLarge`.
+    /// Why the relay has found it invalid. It goes on hold in its key, or without a key to the error queue. It can't be
+    /// retried unless the code is `MessageTooLarge`.
     pub problem: Option<Thrown>,
 }
 
@@ -55,40 +54,50 @@ pub struct StagedRecord {
 pub enum Relayed {
     /// Another batch was committed since the given revision. Nothing has changed.
     Stale(RelayCheckpoint),
-    /// The records are in their queues or in the error queue, except those without a receipt.
-    Committed {
-        /// The new checkpoint, or the old one if no record was taken.
-        checkpoint: RelayCheckpoint,
-        /// The queues that were full, or have a record that names such a queue in `after`.
-        /// No later record for them may be relayed before those that were left.
-        full: Vec<Rc<str>>,
-    },
+    /// The records that have a receipt in this checkpoint are taken. It is the old one if none was.
+    Committed(RelayCheckpoint),
 }
 
 #[derive(Debug)]
+#[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "only a browser has a relay"))]
 pub(crate) struct RelayAnswer {
     pub(crate) relayed: Relayed,
     /// The placeholders of the source, each with whether it was cancelled or replaced.
-    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
     pub(crate) placeholders: Vec<(MessageRef, bool)>,
+    /// The queues and conversations whose records stay staged, with the cause. No later record for them may be relayed.
+    pub(crate) left: Vec<(Rc<str>, Error)>,
 }
 
+/// Where a batch comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A source for which the application has started a relay.
+    Asked,
+    /// A source that the broker remembers. The application may not have defined its queues yet, so their records wait.
+    Remembered,
+    /// The fetch entry, which cancels its own requests and keeps their order.
+    Fetch,
+}
+
+/// The catalog that bodies were validated against, if they were validated.
+pub(crate) type ValidatedBy = Option<Rc<Catalog>>;
+
 /// What to do with a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "only a browser has a relay"))]
 pub(crate) enum Step {
     Enqueue,
+    /// Sends it on the conversation whose handle is in place of the queue.
+    Send,
     /// Enqueues it as a [`placeholder`]. It gets no receipt yet.
     Placeholder,
     /// Gives its placeholder the body, or fails it with the problem. The record must be alone in its batch.
     Fill,
     /// Cancels the messages of its key.
     Cancel,
-    /// Ends it as cancelled. The next `Cancel` of the batch has overtaken it.
-    Drop,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Staged {
     pub(crate) record: StagedRecord,
     pub(crate) step: Step,
@@ -113,65 +122,69 @@ pub(crate) struct Relay {
     pub(crate) records: Vec<Staged>,
     /// Set just before the commit. The delayed messages that were due by then have been dispatched.
     pub(crate) polled_at: Instant,
-    /// The catalog that the bodies were validated against, if they were validated.
-    pub(crate) validated_by: Option<Rc<Catalog>>,
-    /// Whether it drops the messages that a `cancel` has named since they were staged.
-    pub(crate) heeds_cancels: bool,
+    pub(crate) validated_by: ValidatedBy,
+    pub(crate) origin: Origin,
 }
+
+/// Why a record stays staged, if it does.
+pub(super) type Stays = Option<Error>;
 
 impl Relay {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<RelayAnswer> {
         work.after_others()?;
         Cancelled::prefetch(work, self);
-        let mut source = self.source(work)?;
-        let relayed = if source.checkpoint.revision == self.revision {
-            let full = self.take_all(work, &mut source)?;
-            Relayed::Committed { checkpoint: source.checkpoint, full }
-        } else {
-            Relayed::Stale(source.checkpoint)
-        };
+        let stored = self.source(work)?;
+        let is_new = stored.is_none() && self.origin != Origin::Fetch;
+        let (mut source, mut left) = (stored.unwrap_or_default(), Vec::new());
+        let is_current = source.checkpoint.revision == self.revision;
+        if (is_current && self.take_all(work, &mut source, &mut left)?) || is_new {
+            work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), source.record()));
+        }
         let mut placeholders = Vec::new();
         for_all(source.placeholders.into_iter(), &mut |message| {
             placeholder::node(work, &message).map(|node| placeholders.push((message, node.is_none())))
         })?;
-        Ok(RelayAnswer { relayed, placeholders })
+        let relayed = if is_current { Relayed::Committed } else { Relayed::Stale }(source.checkpoint);
+        Ok(RelayAnswer { relayed, placeholders, left })
     }
 
-    /// Takes the records and stores the next checkpoint. Returns the queues whose records stay staged.
-    fn take_all(&self, work: &mut Work<'_>, source: &mut SourceRecord) -> VerbResult<Vec<Rc<str>>> {
+    /// Takes the records, and returns whether that has made a new checkpoint.
+    fn take_all(
+        &self,
+        work: &mut Work<'_>,
+        source: &mut SourceRecord,
+        left: &mut Vec<(Rc<str>, Error)>,
+    ) -> VerbResult<bool> {
         work.purpose = Purpose::Relay;
         self.read_ahead(work)?;
-        let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
-        let mut is_changed = false;
+        let (catalog, mut receipts, mut is_changed) = (Rc::clone(&work.catalog), Vec::new(), false);
         let cancelled = Cancelled::find(work, self)?;
         let is_plain = |staged: &Staged| staged.is_plain() && cancelled.at(staged).is_none();
         let together = |a: &Staged, b: &Staged| is_plain(a) && is_plain(b) && a.record.goes_with(&b.record, &catalog);
         work.for_all_verbs(self.records.chunk_by(together), &mut |work, chunk| {
-            let Some(first) = chunk.first().filter(|first| !full.contains(&first.record.queue)) else { return Ok(()) };
-            let record = &first.record;
+            let Some(first @ Staged { record, .. }) = chunk.first() else { return Ok(()) };
+            let awaited = || record.options.after.iter().map(|key| &key.queue).chain([&record.queue]);
+            let earlier = left.iter().find(|(queue, _)| awaited().any(|own| own == queue));
             let cancelled_at = cancelled.at(first);
-            let step = if cancelled_at.is_some() { Step::Drop } else { first.step };
             let messages = chunk.iter().map(|staged| staged.record.message.clone()).collect();
             let enqueue = Enqueue::new(Rc::clone(&record.queue), messages, record.options.clone());
             let message = enqueue.message(record.message.id);
-            let is_taken = match step {
-                _ if record.options.after.iter().any(|key| full.contains(&key.queue)) => false,
-                Step::Enqueue | Step::Placeholder => self.take(work, first, enqueue)?,
-                Step::Fill => self.fill(work, record, enqueue, &mut source.placeholders)?,
-                Step::Cancel => cancel_key(work, first, &enqueue)?,
-                Step::Drop => {
+            let stays = match first.step {
+                _ if earlier.is_some() => earlier.map(|(_, error)| error.clone()),
+                _ if cancelled_at.is_some() => {
                     finish::unsent(work, message.clone());
                     // A dependent that was staged after the cancel does not wait for this message.
-                    if cancelled_at.is_some() {
-                        finish::settle_as_of(work, cancelled_at)?;
-                    }
-                    true
+                    finish::settle_as_of(work, cancelled_at).map(|()| None)?
                 }
+                Step::Enqueue | Step::Placeholder => self.take(work, first, enqueue)?,
+                Step::Send => self.send(work, record, enqueue)?,
+                Step::Fill => self.fill(work, record, enqueue, &mut source.placeholders)?,
+                Step::Cancel => self.cancel_key(work, first, &enqueue)?,
             };
-            is_changed |= is_taken;
-            if !is_taken {
-                full.push(message.queue);
-            } else if step == Step::Placeholder {
+            is_changed |= stays.is_none();
+            if let Some(error) = stays {
+                left.extend((!left.iter().any(|(queue, _)| *queue == record.queue)).then_some((message.queue, error)));
+            } else if first.step == Step::Placeholder && cancelled_at.is_none() {
                 source.placeholders.push(message);
             } else {
                 receipts.extend(
@@ -180,16 +193,10 @@ impl Relay {
             }
             Ok(())
         })?;
-        cancelled.count(work, &receipts)?;
         if is_changed {
-            // Dropped records come out of staging order.
-            if self.records.iter().any(|staged| staged.step == Step::Drop) {
-                sort::by(&mut receipts, |one: &Receipt, other| one.key.total_cmp(&other.key));
-            }
             source.checkpoint = RelayCheckpoint { revision: self.revision + 1, receipts };
-            work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), source.record()));
         }
-        Ok(full)
+        Ok(is_changed)
     }
 
     /// Reads what many keys share. Otherwise each would ask for its own lookups, and for each read phase every record
@@ -215,87 +222,113 @@ impl Relay {
         work.need([], [])
     }
 
-    fn source(&self, work: &mut Work<'_>) -> VerbResult<SourceRecord> {
+    fn source(&self, work: &mut Work<'_>) -> VerbResult<Option<SourceRecord>> {
         let key = RelayCheckpoint::key(&self.source);
         match work.get(StoreName::Meta, key.clone())?.as_ref().map(SourceRecord::read) {
             Some(Err(newer @ Unreadable::Format(_))) => Err(newer.at(StoreName::Meta, &key).into()),
             // A damaged checkpoint can repeat one batch. Refusing it would stop the relay for good.
-            read => Ok(read.and_then(Result::ok).unwrap_or_default()),
+            read => Ok(read.and_then(Result::ok)),
         }
     }
 
-    /// Enqueues or dead-letters records that go together. False: they stay staged.
-    fn take(&self, work: &mut Work<'_>, staged: &Staged, mut enqueue: Enqueue) -> VerbResult<bool> {
+    /// Enqueues or fails records that go together.
+    fn take(&self, work: &mut Work<'_>, staged: &Staged, mut enqueue: Enqueue) -> VerbResult<Stays> {
         let first = &staged.record;
-        enqueue.from_relay = FromRelay { staged_at: Some(staged.at), lacks_body: staged.step == Step::Placeholder };
+        let lacks_body = staged.step == Step::Placeholder;
+        enqueue.from_relay = FromRelay { staged_at: Some(staged.at), lacks_body, problem: None };
         let queue = match work.look_up(|catalog| catalog.queue(&first.queue)) {
             Ok(queue) => self.check_validation(work, &queue).map(|()| Ok(queue))?,
             Err(Interrupt::Failed(error)) if error.code() == ErrorCode::QueueNotFound => Err(error),
             Err(interrupt) => return Err(interrupt),
         };
-        // Invalid options come first: a message that is too large may be redriven, so nothing else may be wrong with it.
-        let invalid = || enqueue.check().err().as_ref().map(Thrown::from);
-        let problem = first.problem.clone().filter(|problem| !problem.is_too_large()).or_else(invalid);
-        if let Some(problem) = problem.or_else(|| first.problem.clone()) {
-            return dead_letter(
-                work,
-                &enqueue,
-                &problem,
-                staged.reason.as_ref().map_or(Cause::Invalid, Cause::Attempt),
-            );
+        // Invalid options come first: a message that is too large may be retried, so nothing else may be wrong with it.
+        let invalid = enqueue.check().and_then(|()| enqueue.check_units(work.now)).err();
+        let own = first.problem.clone().filter(|problem| !problem.is_too_large());
+        let problem = own.or_else(|| invalid.as_ref().map(Thrown::from)).or_else(|| first.problem.clone());
+        if let Some(problem) = &problem {
+            let EnqueueOptions { key, priority, after, .. } = first.options.clone();
+            let place = EnqueueOptions { key, ..EnqueueOptions::default() };
+            let place = if invalid.is_none() { EnqueueOptions { priority, after, ..place } } else { place };
+            // It waits in its key, so that no later message overtakes it. It replaces nothing.
+            let mut waiting = Enqueue::new(Rc::clone(&first.queue), enqueue.messages.clone(), place);
+            let has_place = lacks_body || (waiting.options.key.is_some() && self.origin != Origin::Fetch);
+            if queue.is_err() || !has_place || waiting.check().is_err() {
+                let cause = staged.reason.as_ref().map_or(Cause::Invalid, Cause::Attempt);
+                return dead_letter(work, &enqueue, problem, cause);
+            }
+            waiting.from_relay = FromRelay { problem: (!lacks_body).then(|| problem.clone()), ..enqueue.from_relay };
+            enqueue = waiting;
         }
         let start = work.changes.savepoint();
         let outcome = queue.map_err(Interrupt::from).and_then(|_| {
-            enqueue.check_units(work.now)?;
-            first.count_from_staging(&mut enqueue, work.now, self.polled_at);
+            self.count_from_staging(first, &mut enqueue, work.now);
             enqueue.run(work)
         });
         let error = match outcome {
             Err(Interrupt::Failed(error)) if is_refusal(&error) => error,
-            outcome => return outcome.map(|_| true),
+            outcome => return outcome.map(|_| None),
         };
         work.changes.back_to(&start);
-        if error.code() == ErrorCode::QueueFull {
-            Ok(false)
-        } else {
-            dead_letter(work, &enqueue, &Thrown::from(&error), Cause::Refused)
+        match problem {
+            Some(problem) => dead_letter(work, &enqueue, &problem, Cause::Invalid),
+            None if self.awaits_definition(&error) => Ok(Some(error)),
+            None => dead_letter(work, &enqueue, &Thrown::from(&error), Cause::Refused),
         }
     }
 
-    /// Ends a placeholder's wait for its body. False: that is not possible where the placeholder is now.
+    fn awaits_definition(&self, error: &Error) -> bool {
+        use ErrorCode::{MessageTypeNotFound, NotInContract, QueueNotFound};
+        self.origin == Origin::Remembered && matches!(error.code(), QueueNotFound | MessageTypeNotFound | NotInContract)
+    }
+
+    /// Ends a placeholder's wait for its body.
     fn fill(
         &self,
         work: &mut Work<'_>,
         record: &StagedRecord,
         mut enqueue: Enqueue,
         placeholders: &mut Vec<MessageRef>,
-    ) -> VerbResult<bool> {
+    ) -> VerbResult<Stays> {
+        let stays = || {
+            Some(Error::new(ErrorCode::InvalidState, "A failed message's body is still staged. Retry or cancel it."))
+        };
         let Some(message) = placeholders.iter().find(|message| message.id == record.message.id) else {
-            return Ok(false);
+            return Ok(stays());
         };
         let is_over = match (placeholder::node(work, message)?, &record.problem) {
             (None, _) => true,
-            (Some(node), None) => {
-                record.count_from_staging(&mut enqueue, work.now, self.polled_at);
-                placeholder::fill(work, node, &record.message.body, enqueue.lived)?
-            }
-            (Some(node), Some(problem)) => {
-                let Some((lane, number)) = node.row() else { return Ok(false) };
+            (Some(node), Some(problem)) if message.key.is_none() => {
+                let Some((lane, number)) = node.row() else { return Ok(stays()) };
                 removal::remove(work, lane, Class::Received, number, number + 1)?;
-                // The notice of a lost record has no options.
-                enqueue.options.key.clone_from(&message.key);
-                fail(
-                    work,
-                    (&enqueue, &record.message),
-                    Some(Node { lacks_body: false, ..node }),
-                    problem,
-                    Cause::Invalid,
-                )?;
-                true
+                let node = Some(Node { lacks_body: false, ..node });
+                fail(work, (&enqueue, &record.message), node, problem, Cause::Invalid).map(|()| true)?
+            }
+            (Some(mut node), problem) => {
+                problem.iter().for_each(|problem| node.hold_as_invalid(problem));
+                self.count_from_staging(record, &mut enqueue, work.now);
+                placeholder::fill(work, node, &record.message.body, enqueue.lived)?
             }
         };
         placeholders.retain(|message| !is_over || message.id != record.message.id);
-        Ok(is_over)
+        Ok(if is_over { None } else { stays() })
+    }
+
+    /// Runs a staged cancel. One that `cancel` would refuse goes to the error queue.
+    fn cancel_key(&self, work: &mut Work<'_>, staged: &Staged, enqueue: &Enqueue) -> VerbResult<Stays> {
+        let problem = match cancel::check_store(work).and_then(|()| Scope::of(work, &enqueue.queue)) {
+            Ok(scope) => {
+                if let Some(key) = &enqueue.options.key {
+                    cancel::key(work, &scope, key)?;
+                }
+                None
+            }
+            Err(Interrupt::Failed(error)) if self.awaits_definition(&error) => return Ok(Some(error)),
+            Err(Interrupt::Failed(error)) if is_refusal(&error) => Some(Thrown::from(&error)),
+            Err(interrupt) => return Err(interrupt),
+        };
+        finish::settle_as_of(work, Some(staged.at))?;
+        let Some(problem) = problem else { return Ok(None) };
+        dead_letter(work, enqueue, &problem, Cause::Invalid)
     }
 
     /// Refuses the batch if its bodies were validated by other definitions of the queue, or by none.
@@ -308,31 +341,15 @@ impl Relay {
             work.reject(errors::altered_since_validation(&queue.name))
         }
     }
-}
-
-impl StagedRecord {
-    /// Whether one `enqueue` of two plain records has the result of one each.
-    fn goes_with(&self, next: &Self, catalog: &Catalog) -> bool {
-        let is_simple = |record: &Self| {
-            let has_own_limit = record.options.time_to_live.is_some() || record.options.dedupe_id.is_some();
-            !has_own_limit && record.problem.is_none()
-        };
-        let has_no_limit = |queue: &QueueDefinition| queue.max_length == f64::INFINITY && queue.time_to_live == NEVER;
-        (&self.queue, &self.options) == (&next.queue, &next.options)
-            && is_simple(self)
-            && is_simple(next)
-            && catalog.queues.get(&self.queue).is_some_and(has_no_limit)
-    }
 
     /// Subtracts the time that the record was staged from its delay, then from its time to live. A delay that was over
     /// at `polled_at` is dropped, so that later records can't overtake this one.
-    fn count_from_staging(&self, enqueue: &mut Enqueue, now: Instant, polled_at: Instant) {
+    fn count_from_staging(&self, record: &StagedRecord, enqueue: &mut Enqueue, now: Instant) {
         // The clock may have been set back.
-        let staged_at = self.staged_at.min(now);
-        let ready_at = self.options.delay.map_or(staged_at, |delay| delay.due(staged_at).max(staged_at));
-        let is_delayed =
-            self.options.delay.is_some_and(|delay| !delay.is_over(staged_at)) && ready_at > polled_at.min(now);
-        enqueue.options.delay = is_delayed.then_some(match self.options.delay {
+        let (staged_at, delay) = (record.staged_at.min(now), enqueue.options.delay);
+        let ready_at = delay.map_or(staged_at, |delay| delay.due(staged_at).max(staged_at));
+        let is_delayed = delay.is_some_and(|delay| !delay.is_over(staged_at)) && ready_at > self.polled_at.min(now);
+        enqueue.options.delay = is_delayed.then_some(match delay {
             // It stays relative, so that it does not grow if the clock is set back later.
             Some(Delay::After(_)) if ready_at >= now => Delay::After(ready_at - now),
             _ => Delay::At(ready_at),
@@ -342,19 +359,17 @@ impl StagedRecord {
     }
 }
 
-/// Runs a staged cancel. One that `cancel` would refuse goes to the error queue.
-fn cancel_key(work: &mut Work<'_>, staged: &Staged, enqueue: &Enqueue) -> VerbResult<bool> {
-    let problem = match cancel::check_store(work).and_then(|()| Scope::of(work, &enqueue.queue)) {
-        Ok(scope) => {
-            if let Some(key) = &enqueue.options.key {
-                cancel::key(work, &scope, key)?;
-            }
-            None
-        }
-        Err(Interrupt::Failed(error)) if is_refusal(&error) => Some(Thrown::from(&error)),
-        Err(interrupt) => return Err(interrupt),
-    };
-    finish::settle_as_of(work, Some(staged.at))?;
-    let Some(problem) = problem else { return Ok(true) };
-    dead_letter(work, enqueue, &problem, Cause::Invalid)
+impl StagedRecord {
+    /// Whether one `enqueue` of two plain records has the result of one each.
+    fn goes_with(&self, next: &Self, catalog: &Catalog) -> bool {
+        let is_simple = |record: &Self| {
+            let has_own_limit = record.options.time_to_live.is_some() || record.options.dedupe_id.is_some();
+            !has_own_limit && record.problem.is_none()
+        };
+        let has_no_limit = |queue: &QueueDefinition| queue.time_to_live == NEVER;
+        (&self.queue, &self.options) == (&next.queue, &next.options)
+            && is_simple(self)
+            && is_simple(next)
+            && catalog.queues.get(&self.queue).is_some_and(has_no_limit)
+    }
 }

@@ -5,10 +5,11 @@ use std::rc::Rc;
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode};
 use crate::model::dependency::Node;
-use crate::model::{DEFAULT, FailedAt, OutgoingMessage, Reason, Thrown};
+use crate::model::{FailedAt, OutgoingMessage, Reason, Thrown};
 use crate::rules::dependencies::link;
 use crate::rules::error_queue;
 use crate::verbs::Enqueue;
+use crate::verbs::relay::Stays;
 use crate::verbs::send::row;
 use crate::work::{Interrupt, VerbResult, Work};
 
@@ -25,10 +26,7 @@ pub(super) enum Cause<'a> {
 
 /// Whether `enqueue` has refused the message itself.
 pub(super) fn is_refusal(error: &Error) -> bool {
-    matches!(
-        error.code(),
-        ErrorCode::QueueFull | ErrorCode::QueueNotFound | ErrorCode::InvalidArgument | ErrorCode::NotSupported
-    )
+    matches!(error.code(), ErrorCode::QueueNotFound | ErrorCode::InvalidArgument | ErrorCode::NotSupported)
 }
 
 /// Moves the messages to the error queue.
@@ -37,10 +35,10 @@ pub(super) fn dead_letter(
     enqueue: &Enqueue,
     error: &Thrown,
     cause: Cause<'_>,
-) -> VerbResult<bool> {
+) -> VerbResult<Stays> {
     // A reader of the error queue would get no body.
     if enqueue.from_relay.lacks_body {
-        return Ok(false);
+        return Ok(Some(Error::new(ErrorCode::NotSupported, &*error.message)));
     }
     for message in &enqueue.messages {
         // It keeps its dependencies for a redrive. If it can't, it is quarantined too.
@@ -51,7 +49,16 @@ pub(super) fn dead_letter(
         };
         fail(work, (enqueue, message), node, error, cause)?;
     }
-    Ok(true)
+    Ok(None)
+}
+
+/// Moves a message that can't be sent to the error queue. `enqueue` has its conversation's handle in place of the queue.
+pub(super) fn fail_send(work: &mut Work<'_>, enqueue: &Enqueue, error: &Thrown, cause: Cause<'_>) -> VerbResult<Stays> {
+    for message in &enqueue.messages {
+        let failed = FailedAt { handle: Rc::clone(&enqueue.queue), ..failure(work, enqueue, error, cause) };
+        put(work, failed, message, None)?;
+    }
+    Ok(None)
 }
 
 pub(super) fn fail(
@@ -61,15 +68,20 @@ pub(super) fn fail(
     error: &Thrown,
     cause: Cause<'_>,
 ) -> VerbResult<()> {
+    let lane = Some((enqueue.lane_key(message), enqueue.priority()));
+    put(work, FailedAt { lane, ..failure(work, enqueue, error, cause) }, message, node)
+}
+
+fn failure(work: &Work<'_>, enqueue: &Enqueue, error: &Thrown, cause: Cause<'_>) -> FailedAt {
     let (attempts, reason) = match cause {
         Cause::Invalid => (0, None),
         Cause::Refused => (1, None),
         Cause::Attempt(reason) => (1, Some(reason.clone())),
     };
-    let failed = FailedAt {
+    FailedAt {
         queue: Rc::clone(&enqueue.queue),
         handle: "".into(),
-        lane: Some((enqueue.lane_key(message), enqueue.priority())),
+        lane: None,
         sequence: 0,
         attempts,
         error: error.clone(),
@@ -79,7 +91,10 @@ pub(super) fn fail(
         was_delayed: !matches!(cause, Cause::Attempt(_)),
         reason,
         may_be_applied: false,
-    };
+    }
+}
+
+fn put(work: &mut Work<'_>, failed: FailedAt, message: &OutgoingMessage, node: Option<Node>) -> VerbResult<()> {
     work.changes.notification.failed.push(failed.notification(text(message.id)));
-    error_queue::put_with(work, failed, row(work.now, DEFAULT.into(), message), node)
+    error_queue::put_with(work, failed, row(work.now, Rc::clone(&message.message_type), message), node)
 }

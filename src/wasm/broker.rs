@@ -14,16 +14,17 @@ use super::{input, output};
 use crate::base::Value;
 use crate::features::views::{QueryResult, View};
 use crate::model::{OutcomeState, OwnContracts, Thrown};
+use crate::outbox::{self, Relay};
 use crate::verbs::Verb;
 use crate::web::convert::{read, read_or_default, write};
 use crate::web::registry::{self, Member};
 use crate::web::settings::{Callbacks, Settings};
 
-/// Deletes a database. Its brokers close first, in every context.
+/// Deletes a broker with what is staged for it, and the databases in `others`. Its brokers close first, in every context.
 #[wasm_bindgen(js_name = deleteBroker)]
-pub fn delete_broker(name: String) -> Promise {
+pub fn delete_broker(name: String, others: JsValue) -> Promise {
     promise(async move {
-        registry::delete(&name).await?;
+        outbox::delete_broker(&name, Value(others).items().iter().filter_map(Value::text).collect()).await?;
         Ok(JsValue::UNDEFINED)
     })
 }
@@ -34,6 +35,7 @@ pub fn delete_broker(name: String) -> Promise {
 pub struct RawBroker {
     pub(super) member: Rc<Member>,
     pub(super) contracts: Rc<OwnContracts>,
+    pub(super) relay: Rc<Relay>,
 }
 
 /// Reads a page token: the `next` of the previous page.
@@ -49,10 +51,12 @@ impl RawBroker {
             let (settings, given) = (read_or_default::<Settings>(&options, "options")?, given(&options)?);
             let callbacks = Callbacks { on_notification, on_close, size_limit: size_limit(&options) };
             let member = registry::join(&name, &settings, given, callbacks).await?;
+            member.core.staging_clock.get_or_init(|| Box::new(outbox::record::cancel_time));
+            let relay = Relay::start(&member, super::relay::hook(Value(options.clone()).field("prepare").0.into()));
             if !Value(options).field("delayed").field("timeToTriggerDispatchCircuitBreaker").is_undefined() {
                 member.core.poller.has_dispatch_time.set(true);
             }
-            Ok(Self { member, contracts: Rc::default() }.into())
+            Ok(Self { member, contracts: Rc::default(), relay }.into())
         })
     }
 
@@ -147,20 +151,27 @@ impl RawBroker {
         )
     }
 
+    /// Resolves to those of the ids whose messages are neither staged nor pending.
+    #[wasm_bindgen(js_name = notPending)]
+    pub fn not_pending(&self, queue: String, ids: JsValue) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move { write(&member.not_pending(&queue, read(&ids, "ids")?).await?) })
+    }
+
     /// Whether a queue has `keepOutcomes`, by the cached definitions.
     #[wasm_bindgen(js_name = keepsOutcomes)]
     pub fn keeps_outcomes(&self, queue: &str) -> bool {
         self.member.core.catalog().keeps_outcomes(queue)
     }
 
-    /// Cancels pending messages, with `running` also those that a handler has. Resolves to how many. With `at`, it also
-    /// does what `cancelStaged` does.
+    /// Cancels pending messages, with `running` also those that a handler has. Resolves to how many. `at` is the time of
+    /// the call by the staging clock.
     #[wasm_bindgen(js_name = cancelPending)]
-    pub fn cancel_pending(&self, queue: String, filter: JsValue, running: bool, at: Option<f64>) -> Promise {
+    pub fn cancel_pending(&self, queue: String, filter: JsValue, running: bool, at: f64) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
             let (filter, state) = input::pending_filter(&filter)?;
-            write(&member.cancel_as_of(&queue, (&filter, state), running, at).await?)
+            write(&member.cancel_as_of(&queue, (&filter, state), running, Some(at)).await?)
         })
     }
 

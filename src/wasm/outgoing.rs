@@ -120,7 +120,7 @@ struct RawEnqueue {
     after: Option<Vec<Dependency>>,
 }
 
-pub(super) fn enqueue_options(given: &JsValue) -> Result<EnqueueOptions> {
+fn enqueue_options(given: &JsValue) -> Result<EnqueueOptions> {
     let raw: RawEnqueue = read_or_default(given, "options")?;
     let when: RawWhen = read_or_default(given, "options")?;
     let usual = EnqueueOptions::default();

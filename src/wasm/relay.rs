@@ -1,154 +1,119 @@
-//! `RawBroker::relay`: reads a batch of staged records and returns the checkpoint.
+//! The package's side of the relay: its hook for bodies, `broker.relay`, and the batches of the fetch entry.
 
 use std::rc::Rc;
 
+use futures_util::FutureExt;
 use js_sys::{Array, Function, Promise};
 use num_traits::ToPrimitive;
-use serde::{Deserialize, Serialize};
-use uuid::Uuid;
+use serde::Serialize;
 use wasm_bindgen::prelude::*;
+use wasm_bindgen_futures::JsFuture;
 
 use super::broker::RawBroker;
-use super::error::{checked, promise};
-use super::outgoing::{Columns, enqueue_options};
+use super::error::promise;
 use super::output;
-use crate::base::Result;
-use crate::base::ids::text;
+use crate::base::{Body, Error, ErrorCode, Part, Value};
+use crate::model::Thrown;
 use crate::model::record::float;
-use crate::model::{OutgoingMessage, PendingFilter, Reason, Thrown};
-use crate::runtime::call::Call;
-use crate::verbs::pending::{Action, ChangePending, Target};
-use crate::verbs::redrive::SizeLimit;
-use crate::verbs::relay::{Relay, RelayAnswer, Relayed, Staged, StagedRecord, Step};
-use crate::verbs::{Answer, Verb};
+use crate::outbox::record::{self, Record, Stored};
+use crate::outbox::{Prepare, Prepared, Source};
+use crate::verbs::relay::{Origin, Relay, Relayed};
 use crate::web::convert::{Opaque, read, write};
+
+/// The package's `prepare`: see `PreparedBodies` in `pkg/src/wasm/raw.ts`.
+pub(super) fn hook(prepare: Function) -> Prepare {
+    Box::new(move |records: &[Record]| {
+        let all = Value::list(records.iter().map(|record| record.fields.clone()).collect());
+        let called = Promise::resolve(&prepare.call1(&JsValue::UNDEFINED, &all.0).unwrap_or_default());
+        let (answer, count) = (JsFuture::from(called), records.len());
+        answer.map(move |answer| prepared(&Value(answer.unwrap_or_default()), count)).boxed_local()
+    })
+}
+
+fn prepared(answer: &Value, count: usize) -> Vec<Prepared> {
+    let bodies = Rc::new(answer.field("bodies"));
+    let [packings, sizes, problems, refusals] =
+        ["packings", "sizes", "problems", "refusals"].map(|name| answer.field(name));
+    let one = |index| {
+        let (packing, size) =
+            (packings.item(index).number().and_then(|packing| packing.to_u32()), sizes.item(index).number());
+        let body = match (error_of(refusals.item(index)), packing.zip(size)) {
+            (Some(refusal), _) => Err(refusal),
+            (None, Some((packing, size))) => Ok(Body { value: Part::item(&bodies, index), packing, size }),
+            (None, None) => Err(Error::internal("the package prepares each staged body")),
+        };
+        Prepared { body, problem: error_of(problems.item(index)).as_ref().map(Thrown::from) }
+    };
+    (0..count).map(one).collect()
+}
+
+/// A `BrokerError` of the package, which becomes the cause.
+fn error_of(error: Value) -> Option<Error> {
+    let code = ErrorCode::named(&Some(&error).filter(|error| !error.is_nothing())?.field("code").text()?)?;
+    let mut own = Error::new(code, error.field("message").text()?);
+    for flag in ["codec", "mayBeFile"].into_iter().filter(|flag| !error.field("details").field(flag).is_nothing()) {
+        own = own.with(flag, true);
+    }
+    Some(own.caused_by(error))
+}
 
 #[wasm_bindgen]
 impl RawBroker {
-    /// Sets the clock that dates staged records. All brokers of a context give the same.
-    #[wasm_bindgen(js_name = setStagingClock)]
-    pub fn set_staging_clock(&self, clock: Function) {
-        let now = move || clock.call0(&JsValue::UNDEFINED).ok().and_then(|now| now.as_f64()).unwrap_or_default();
-        self.member.core.staging_clock.get_or_init(|| Box::new(now));
+    /// Tells the broker of a source, and adds `change` to the number of the application's relays for it.
+    #[wasm_bindgen(js_name = countRelays)]
+    pub fn count_relays(&self, database: &str, store: &str, change: i32) {
+        let source = self.relay.source(Source::new(database, store));
+        source.relays.set(Some(source.relays.get().unwrap_or_default().saturating_add_signed(change)));
     }
 
-    /// Makes relays drop the matching messages that were staged before `at`, a time of the staging clock. A second call
-    /// with the same arguments resolves to how many they have dropped.
-    #[wasm_bindgen(js_name = cancelStaged)]
-    pub fn cancel_staged(&self, queue: String, key: Option<String>, message_id: Option<String>, at: f64) -> Promise {
-        let filter = PendingFilter { key: key.map(Rc::from), message_id: message_id.map(Rc::from) };
-        let member = Rc::clone(&self.member);
-        let change = ChangePending {
-            queue: queue.into(),
-            state: None,
-            action: Action::Cancel,
-            target: Target::Staged(filter, at),
-            size_limit: SizeLimit::default(),
-            count: 0,
-        };
+    /// Relays the records of a source up to a key. Rejects with the cause if one stays staged.
+    pub fn relay(&self, database: &str, store: &str, last_key: f64) -> Promise {
+        let idle = self.relay.idle(self.relay.source(Source::new(database, store)), last_key);
+        promise(idle.map(|idle| idle.map(|()| JsValue::UNDEFINED)))
+    }
+
+    /// Starts to relay the sources that the broker remembers.
+    #[wasm_bindgen(js_name = wakeRelay)]
+    pub fn wake_relay(&self) {
+        self.relay.wake();
+    }
+
+    /// Commits a batch of the fetch entry, unless another has come since `revision`. Resolves to the last batch.
+    #[wasm_bindgen(js_name = relayRequests)]
+    pub fn relay_requests(&self, source: String, revision: f64, offers: Array) -> Promise {
+        let relay = Rc::clone(&self.relay);
         promise(async move {
-            let answer = member.call(Call::Verb(Verb::Pending(change)), None).await?;
-            Ok(if let Answer::Count(count) = answer { float(count) } else { 0.0 }.into())
+            let (offers, mut records, mut staged) = (Value(offers.into()).items(), Vec::new(), Vec::new());
+            for offer in &offers {
+                let Stored::Record(record) = record::read(&offer.field("key"), offer) else {
+                    return Err(Error::internal("the fetch entry offers staged records"));
+                };
+                records.push(*record);
+            }
+            let validated_by = Some(relay.broker.core.catalog());
+            for ((mut one, refusal), offer) in relay.prepare(&records).await.into_iter().zip(&offers) {
+                refusal.map_or(Ok(()), Err)?;
+                // A problem of the record itself comes first, because it rules out a retry.
+                let failure = offer.field("failure");
+                if let Some(message) = failure.field("message").text().filter(|_| one.record.problem.is_none()) {
+                    one.record.problem =
+                        Some(Thrown { name: "UnrecoverableError".into(), message: message.into(), code: None });
+                    one.reason = Some(read(&failure.field("reason").0, "reason")?);
+                }
+                staged.push(one);
+            }
+            let (source, revision) = (source.into(), revision.to_u64().unwrap_or_default());
+            let batch =
+                Relay { source, revision, records: staged, polled_at: 0.0, validated_by, origin: Origin::Fetch };
+            let (Relayed::Stale(last) | Relayed::Committed(last)) = relay.broker.commit_relay(batch).await?.relayed;
+            let ids = Opaque(output::ids(last.receipts.iter().map(|receipt| receipt.id)));
+            write(&RawRelayed { revision: float(last.revision), ids })
         })
     }
-
-    /// Relays a batch, given as columns. `ids` has the text of each id, without a separator. `numbers` has each record's
-    /// key and staging time, and may end with each time by the staging clock. A target has the queue, the options, the
-    /// step and the problem; undefined repeats the previous one.
-    #[expect(clippy::too_many_arguments, reason = "columns cross the boundary faster than objects")]
-    pub fn relay(
-        &self,
-        source: String,
-        revision: f64,
-        ids: &str,
-        numbers: &[f64],
-        targets: &Array,
-        bodies: Array,
-        packings: Option<Vec<u32>>,
-        sizes: Vec<f64>,
-        headers: Option<Array>,
-        heeds_cancels: bool,
-    ) -> Promise {
-        let mut ids = ids.as_bytes().as_chunks::<36>().0.iter().map(|id| Uuid::try_parse_ascii(id).unwrap_or_default());
-        let columns = Columns { types: "DEFAULT".into(), bodies, packings, sizes, headers };
-        checked(|| {
-            let messages = columns.messages(&mut || ids.next().unwrap_or_default())?;
-            let member = Rc::clone(&self.member);
-            let relay = Relay {
-                source: source.into(),
-                revision: revision.to_u64().unwrap_or_default(),
-                records: records(messages, numbers, targets)?,
-                polled_at: 0.0,
-                validated_by: Some(member.core.catalog()),
-                heeds_cancels,
-            };
-            Ok(promise(async move { write(&RawRelayed::from(member.commit_relay(relay).await?)) }))
-        })
-    }
-}
-
-#[derive(Deserialize)]
-struct RawTarget {
-    queue: Rc<str>,
-    step: Option<Step>,
-    problem: Option<Problem>,
-    reason: Option<Reason>,
-}
-
-/// The error that sends a record to the error queue.
-#[derive(Deserialize)]
-struct Problem {
-    name: Rc<str>,
-    message: Rc<str>,
-    code: Option<Rc<str>>,
-}
-
-fn records(messages: Vec<OutgoingMessage>, numbers: &[f64], targets: &Array) -> Result<Vec<Staged>> {
-    let mut records: Vec<Staged> = Vec::new();
-    let mut staging_times = numbers.iter().skip(2 * messages.len()).copied();
-    for ((message, &[key, staged_at]), target) in messages.into_iter().zip(numbers.as_chunks().0).zip(targets.iter()) {
-        let at = staging_times.next().unwrap_or(staged_at);
-        records.push(match records.last().filter(|_| target.is_undefined()) {
-            Some(previous) => {
-                let record = StagedRecord { key, staged_at, message, ..previous.record.clone() };
-                Staged { record, step: previous.step, at, reason: previous.reason.clone() }
-            }
-            None => {
-                let RawTarget { queue, step, problem, reason } = read(&target, "target")?;
-                let problem = problem.map(|Problem { name, message, code }| Thrown { name, message, code });
-                let options = enqueue_options(&target)?;
-                let record = StagedRecord { key, staged_at, queue, message, options, problem };
-                Staged { record, step: step.unwrap_or(Step::Enqueue), at, reason }
-            }
-        });
-    }
-    Ok(records)
 }
 
 #[derive(Serialize)]
 struct RawRelayed {
     revision: f64,
-    keys: Vec<f64>,
     ids: Opaque,
-    full: Option<Vec<Rc<str>>>,
-    placeholders: Vec<(Rc<str>, Rc<str>, bool)>,
-}
-
-impl From<RelayAnswer> for RawRelayed {
-    fn from(RelayAnswer { relayed, placeholders }: RelayAnswer) -> Self {
-        let (checkpoint, full) = match relayed {
-            Relayed::Stale(checkpoint) => (checkpoint, None),
-            Relayed::Committed { checkpoint, full } => (checkpoint, Some(full)),
-        };
-        Self {
-            revision: float(checkpoint.revision),
-            keys: checkpoint.receipts.iter().map(|receipt| receipt.key).collect(),
-            ids: Opaque(output::ids(checkpoint.receipts.iter().map(|receipt| receipt.id))),
-            full,
-            placeholders: placeholders
-                .into_iter()
-                .map(|(message, is_gone)| (text(message.id), message.queue, is_gone))
-                .collect(),
-        }
-    }
 }

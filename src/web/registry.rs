@@ -146,10 +146,12 @@ pub(crate) fn close_all(name: &str, reason: &str) {
     }
 }
 
-/// Deletes a database, if it exists. Brokers that have it open close first, in every tab. It waits for a frozen one.
-pub(crate) async fn delete(name: &str) -> Result<()> {
-    close_all(name, "deleted");
-    crate::store::delete_when_free(name).await
+/// Closes this context's brokers on a database that is to be deleted. Returns its sources, if any was open.
+pub(crate) fn close_for_deletion(name: &str) -> Option<Vec<Rc<str>>> {
+    let connection = open_connection(name)?;
+    let sources = connection.root.core.sources.names().clone();
+    connection.close_from_outside(reason_name(CloseReason::Deleted));
+    Some(sources)
 }
 
 impl Connection {

@@ -202,25 +202,31 @@ async fn a_running_relay_outlasts_the_deletion_of_its_database(shop: Shop) -> Re
 }
 
 #[apply(mount)]
-async fn a_full_queue_holds_up_only_its_own_messages_and_no_cancel(shop: Shop) -> Result {
-    let (database, outbox) = open(&shop).await?;
-    let small = shop.client.queue::<u32>("small").max_length(1).await?;
-    write(&database, |transaction| {
-        for order in 1..=70 {
-            outbox.stage(transaction, small.enqueue(&order).key(if order == 2 { "gone" } else { "kept" }))?;
-        }
-        outbox.stage_cancel(transaction, &small, "gone")?;
-        Ok(outbox.stage(transaction, shop.orders.enqueue(&0))?)
-    })
-    .await?;
-    let mut lists = shop.orders.watch();
-    while lists.next().await.unwrap()?.is_empty() {}
-    while values(&database, "outbox").await?.len() > 68 {}
-    assert_eq!(bodies(&small).await?, [1]);
+async fn a_later_client_finds_what_is_staged_and_deleting_the_broker_removes_it(_: Shop) -> Result {
+    let (name, database) = (random_name(), database(&random_name()).await?);
+    let open = async || Client::builder(&*name).open().await;
+    let first = open().await?;
+    first.queue::<u32>("orders").max_length(1).await?;
+    first.outbox(&database, "outbox")?.idle().await?;
+    first.close().await;
+    add(&database, [staged(1, ""), staged(2, "")]).await?;
+    let second = open().await?;
+    assert_eq!(bodies(&second.queue("orders").await?).await?, [1, 2]);
+    second.close().await;
+    add(&database, [staged(3, "")]).await?;
+    Client::delete(&*name).await?;
+    assert!(values(&database, "outbox").await?.is_empty());
+    Ok(())
+}
 
-    let _worker = small.activate(shop.handler(drop));
-    outbox.idle().await?;
-    assert_eq!(shop.handled_after(0).await, Vec::from_iter((1..=70).filter(|order| *order != 2)));
+#[apply(mount)]
+async fn a_staged_send_keeps_its_place_in_its_dialog(shop: Shop) -> Result {
+    let (database, outbox) = open(&shop).await?;
+    let (till, kitchen) = (shop.client.service::<u32>("till").await?, shop.client.service::<u32>("kitchen").await?);
+    let dialog = till.begin_dialog("kitchen").await?;
+    write(&database, |transaction| Ok(outbox.stage_send(transaction, dialog.send(&1))?)).await?;
+    dialog.send(&2).await?;
+    assert_eq!(bodies(kitchen.queue()).await?, [1, 2]);
     Ok(())
 }
 
@@ -261,7 +267,7 @@ async fn a_refused_record_moves_to_the_error_queue_and_a_foreign_value_stays(sho
 async fn what_rust_cannot_relay_stays_staged_with_what_must_follow_it(shop: Shop) -> Result {
     let other = shop.client.queue::<u32>("other").await?;
     for (changes, code, left) in [
-        ("format: 5", ErrorCode::VersionTooNew, 3),
+        ("format: 6", ErrorCode::VersionTooNew, 3),
         ("format: 4, packed: { packing: 2, size: 8 }", ErrorCode::NotSupported, 2),
     ] {
         let (database, outbox) = open(&shop).await?;
@@ -293,9 +299,9 @@ async fn a_body_without_room_stays_staged_and_holds_up_no_other_queue(_: Shop) -
     js_sys::eval(NO_ROOM).unwrap();
     let outbox = client.outbox(&database, "outbox")?;
     let while_full = outbox.idle().await;
-    let relayed = (bodies(&orders).await?, bodies(&other).await?);
+    let relayed = (orders.pending().await?.len(), bodies(&other).await?);
     js_sys::eval("restore()").unwrap();
-    assert_eq!((while_full.unwrap_err().code(), relayed), (ErrorCode::QuotaExceeded, (vec![1], vec![4])));
+    assert_eq!((while_full.unwrap_err().code(), relayed), (ErrorCode::QuotaExceeded, (3, vec![4])));
     outbox.idle().await?;
     assert_eq!(bodies(&orders).await?, [1, 424_242, 3]);
     Ok(())

@@ -77,11 +77,6 @@ fn a_delete_that_ignores_ids_is_noticed() {
 }
 
 #[test]
-fn a_relay_that_ignores_a_full_queue_is_noticed() {
-    assert!(is_found(Sabotage::IgnoreFull, Kind::OutOfOrder));
-}
-
-#[test]
 fn a_record_relayed_from_an_aborted_transaction_is_noticed() {
     assert!(is_found(Sabotage::NoRollback, Kind::Revived));
 }

@@ -82,8 +82,6 @@ pub(crate) enum Sabotage {
     Resend,
     /// A relay deletes records by their keys, without comparing their ids.
     DeleteByKey,
-    /// A relay goes on with later records of a queue that was full.
-    IgnoreFull,
     /// The staging store keeps the records of an aborted transaction.
     NoRollback,
     /// A key of `after` is ignored.

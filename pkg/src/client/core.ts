@@ -13,9 +13,7 @@ export interface Core {
   readonly raw: RawBroker;
   readonly limits: Limits;
   readonly codec: Codec | undefined;
-  /** Whether the application gave a `clock`, whose time may differ from `Date.now()`. */
-  readonly hasOwnClock: boolean;
-  /** The `sleep` of that clock, if it has one. */
+  /** The `sleep` of the application's `clock`, if it has one. */
   readonly sleep: RawOpenOptions["sleep"];
   /** Keeps the calls outside of transactions in order. */
   readonly line: Line;
@@ -34,8 +32,6 @@ export interface Core {
   activations: number;
   /** Calls of `request` that have not begun to wait for their answer yet. */
   readonly asking: Set<object>;
-  /** Its running relays. */
-  readonly relays: Set<{ caughtUp(): Promise<void> | undefined }>;
   /** Why it is closed; undefined while it is open. */
   closed: CloseReason | undefined;
   /** How many readers of a queue its activations run now. */

@@ -51,9 +51,9 @@ export function validate(core: Core, rule: Rule, names: readonly string[], bodie
   return { ready, check: () => { checkAll(core, rule, names, copies, name); } };
 }
 
-/** Throws ValidationFailed unless a body is what the queue wants, by the definitions that this context has now. */
-export function queueCheck(core: Core, queue: string): (body: unknown) => void {
-  const check = checkOf(core, { queue }, core.raw.bodyOf(queue));
+/** Throws ValidationFailed unless a body is what a message type or queue wants, by the definitions that this context has now. */
+export function bodyCheck(core: Core, rule: Rule, name: string): (body: unknown) => void {
+  const check = checkOf(core, { [rule]: name }, rule === "queue" ? core.raw.bodyOf(name) : core.raw.validationOf(name));
   return (body) => check?.(body, "body");
 }
 

@@ -5,6 +5,7 @@ import { receiveAlone, receiveIn } from "./codec-receive.js";
 import { BegunConversation } from "./conversation.js";
 import { reasonOf, rethrowOf, type Core } from "./core.js";
 import { invalid, isOwn, refuse } from "../util/errors.js";
+import { stagedSend, stagedValue, type StagedValue } from "../util/staged.js";
 import { cancelFilter, retainedFilter } from "./filters.js";
 import { deleteStagedBodies } from "./placeholders.js";
 import { together, type Line } from "./line.js";
@@ -23,12 +24,12 @@ import type { ViewCalls } from "./views.js";
 /** Whom the verbs go to: the broker, or a transaction that is open; a promise while that is being settled. Throws when there is nobody any more. */
 export type Target = () => RawVerbs | Promise<RawVerbs>;
 
-/** A call of `enqueue` or `enqueueMany` whose arguments have been checked. */
-export interface Enqueue {
-  readonly queue: string;
+/** A call of `enqueue`, `enqueueMany`, `send` or `sendMany` whose arguments have been checked. */
+export interface Storing {
+  /** One for each message. */
   readonly bodies: readonly Body[];
-  /** As the application could have given them, without `signal`. */
-  readonly options: { after?: unknown; replace?: boolean | undefined; headers?: unknown };
+  /** The staged record of a message. */
+  record(body: unknown, index: number): StagedValue;
   readonly signal: AbortSignal | undefined;
   /** What `issue` has to wait for. */
   readonly ready: Promise<unknown> | undefined;
@@ -37,7 +38,7 @@ export interface Enqueue {
 }
 
 /** Issues a call in its turn, or stores its messages in another way. Resolves with their ids. */
-export interface Enqueuer { enqueue(call: Enqueue): Promise<Uint8Array> }
+export interface Storer { store(call: Storing): Promise<Uint8Array> }
 
 /** What a Broker's or a Transaction's verbs need. */
 export interface Route {
@@ -48,7 +49,7 @@ export interface Route {
   readonly views: ViewCalls;
   /** What a conversation that is begun here speaks through. */
   readonly speaker: () => VerbCalls;
-  readonly enqueuer?: Enqueuer | undefined;
+  readonly storer?: Storer | undefined;
   /** In a transaction: gives the promise that the application gets for a call. */
   readonly watch?: <T>(call: Promise<T>) => Promise<T>;
 }
@@ -98,7 +99,10 @@ export class VerbCalls implements Verbs {
         late?.check();
         return raw.send(handles, messageType, taken.value, taken.packing, taken.size, headers, when, signal);
       };
-      return this.#route.line().run(target, task, together([late?.ready, taken.ready]))
+      const record = (value: unknown, index: number): StagedValue => stagedSend(handles[index] as string, messageType, value, { ...when, headers });
+      // The engine refuses a list that is empty or has a handle twice.
+      const mayStage = late === undefined && new Set(handles).size === Math.max(1, handles.length);
+      return this.#store(target, task, mayStage, { bodies: handles.map(() => taken), record, signal, ready: together([late?.ready, taken.ready]) })
         .then<MessageId | MessageId[], never>(several ? idTexts : first, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), [taken], () => "body"));
     });
   }
@@ -122,7 +126,8 @@ export class VerbCalls implements Verbs {
         late?.check();
         return raw.sendMany(handle, columns, ...columnsOf(bodies), headers, when, signal);
       };
-      return this.#route.line().run(target, task, together([late?.ready, ...bodies.map(({ ready }) => ready)]))
+      const record = (value: unknown, index: number): StagedValue => stagedSend(handle, types[index] as string, value, { ...when, headers: headers?.[index] });
+      return this.#store(target, task, late === undefined, { bodies, record, signal, ready: together([late?.ready, ...bodies.map(({ ready }) => ready)]) })
         .then(idTexts, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
     });
   }
@@ -150,12 +155,17 @@ export class VerbCalls implements Verbs {
       const hasOwnValidation = this.#route.core.validators.has(bodyKey(queue));
       return raw.enqueue(queue, ...columnsOf(bodies), headers, { ...options, hasOwnValidation }, signal);
     };
-    const { enqueuer } = this.#route;
-    const ready = together([late?.ready, this.#staged(), ...bodies.map(({ ready }) => ready)]);
-    // Only the engine can tell whether a queue that is unknown here exists.
-    const issued = enqueuer === undefined || late !== undefined || target instanceof Promise ? this.#route.line().run(target, task, ready)
-      : enqueuer.enqueue({ queue, bodies, options: { ...options, headers }, signal, ready, issue: () => task(target) });
-    return issued.then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
+    // The messages of one call do not replace each other.
+    const record = (value: unknown, index: number): StagedValue => stagedValue(queue, value, { ...options, headers, ...(index > 0 && { replace: false }) });
+    return this.#store(target, task, late === undefined, { bodies, record, signal, ready: together([late?.ready, ...bodies.map(({ ready }) => ready)]) })
+      .then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
+  }
+
+  /** `mayStage` is false if only the engine can check the call, as for a queue that is unknown here. */
+  #store(target: ReturnType<Target>, task: (raw: RawVerbs) => Promise<Uint8Array>, mayStage: boolean, call: Omit<Storing, "issue">): Promise<Uint8Array> {
+    const { storer } = this.#route;
+    if (storer === undefined || !mayStage || target instanceof Promise) return this.#route.line().run(target, task, call.ready);
+    return storer.store({ ...call, issue: () => task(target) });
   }
 
   receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]> {
@@ -219,7 +229,7 @@ export class VerbCalls implements Verbs {
 
   /** Of a delayed message; gives whether it waited. `read` reads the arguments, and gives the call. */
   change(read: () => (raw: RawVerbs) => Promise<boolean>): Promise<boolean> {
-    return this.#call(() => this.#issue(read(), this.#staged()).then((was) => was, rethrowOf(this.#route.core)));
+    return this.#call(() => this.#issue(read()).then((was) => was, rethrowOf(this.#route.core)));
   }
 
   /** In a transaction only. `afterCommit` takes what `broker.cancel` does after its own commit. */
@@ -275,14 +285,8 @@ export class VerbCalls implements Verbs {
     return line.run(target, (raw) => receiveIn(codec, raw, queue, receiving));
   }
 
-  #issue<T>(task: (raw: RawVerbs) => Promise<T>, ready?: Promise<unknown>): Promise<T> {
-    return this.#route.line().run(this.#route.target(), task, ready);
-  }
-
-  /** What a call waits for, so that it does not overtake or miss a message that was staged before it. */
-  #staged(): Promise<unknown> | undefined {
-    const { relays } = this.#route.core;
-    return relays.size === 0 ? undefined : together([...relays].map((relay) => relay.caughtUp()));
+  #issue<T>(task: (raw: RawVerbs) => Promise<T>): Promise<T> {
+    return this.#route.line().run(this.#route.target(), task);
   }
 
   /** What is wrong at the call itself rejects as well. */

@@ -4,24 +4,44 @@ import { type Core, openRaw, rethrowOf } from "../client/core.js";
 import { type ListReader, listReaders } from "../client/rows.js";
 import type { Views } from "../types/broker.js";
 import type { PendingMessage } from "../types/pending.js";
-import { BrokerError } from "../util/errors.js";
-import { fetchDatabase, type FetchHook, type LastBatch } from "../util/fetch-hooks.js";
-import { type Blocked, type Checkpoint, NO_CHECKPOINT, readCheckpoint, relayBatch } from "./relay/batch.js";
+import { fromRaw } from "../util/errors.js";
+import { type EarlyOutcome, fetchDatabase, type FetchHook, type LastBatch } from "../util/fetch-hooks.js";
+import { resultOf } from "../util/indexed-db.js";
+import { openExisting } from "../util/open-existing.js";
+import { rethrowRelayed } from "./relay.js";
 
-const batchOf = ({ revision, ids }: Checkpoint): LastBatch => ({ revision, ids: idTexts(ids) });
+/** Those of the ids for which the entry's database has neither a request nor an outcome. */
+export async function notInFetchEntry(broker: string, queue: string, ids: string[]): Promise<string[]> {
+  const database = queue === "requests" ? await openExisting(fetchDatabase(broker)) : undefined;
+  if (database === undefined) return ids;
+  try {
+    const transaction = database.transaction(["requests", "done"]);
+    const requests = transaction.objectStore("requests").index("id");
+    const counts = Promise.all(ids.map((id) => resultOf(requests.count(id))));
+    const [found, done] = await Promise.all([
+      counts,
+      resultOf<EarlyOutcome[]>(transaction.objectStore("done").getAll()),
+    ]);
+    return ids.filter((id, index) => found[index] === 0 && !done.some((outcome) => outcome.id === id));
+  } finally {
+    database.close();
+  }
+}
 
 export function fetchHook(core: Core, views: Pick<Views, "pending">): FetchHook {
-  const source = fetchDatabase(core.name);
-  const lastBatch = (): Promise<LastBatch> => readCheckpoint(core, source).then(batchOf, rethrowOf(core));
+  const relay: FetchHook["relay"] = (revision, entries): Promise<LastBatch> => {
+    const offers = entries.map(({ staged, ...offer }) => ({ ...offer, pocketBroker: staged }));
+    return openRaw(core)
+      .relayRequests(fetchDatabase(core.name), revision, offers)
+      .then(
+        (last) => ({ revision: last.revision, ids: idTexts(last.ids) }),
+        // Another context has changed the definitions, so the entry offers the batch again.
+        (error: unknown) => (fromRaw(error).code === "Conflict" ? relay(0, []) : rethrowRelayed(core, error)),
+      );
+  };
   return {
-    lastBatch,
-    async relay(revision, entries): Promise<LastBatch> {
-      const blocked: Blocked = new Map();
-      const relayed = await relayBatch(core, source, { ...NO_CHECKPOINT, revision }, entries, blocked);
-      if (relayed === undefined) return lastBatch();
-      if (relayed.checkpoint.revision !== revision) return batchOf(relayed.checkpoint);
-      throw [...blocked.values()][0] ?? new BrokerError("QueueFull", "The queue has reached its `maxLength`.");
-    },
+    lastBatch: async () => relay(0, []),
+    relay,
     pause: (queue, origin, until): Promise<void> =>
       openRaw(core).pauseDestination(queue, origin, until).catch(rethrowOf(core)),
     recordOutcome: (queue, { id, key, result, mayBeApplied = true }): Promise<void> =>

@@ -1,21 +1,20 @@
-// `enqueue` while the page is being left. The engine reads before it writes, and such a page does not wait for that. So the call writes a staged
-// record instead, as `openOutbox` does, and whichever broker of this name runs next relays it. The records have a database of their own, because
-// the application decides when those of `openOutbox` are relayed.
+// `enqueue` and `send` while the page is being left. The engine reads before it writes, and such a page does not wait for that. So the call writes a staged
+// record instead, as `openOutbox` does, and whichever broker of this name runs next relays it. The records have a database of their own, so that
+// other calls need not look for them.
 import { AS_IS } from "../body/blobs.js";
 import { type Core, openRaw } from "../client/core.js";
 import { Line, together } from "../client/line.js";
-import type { Enqueue, Enqueuer } from "../client/verbs.js";
+import type { Storer, Storing } from "../client/verbs.js";
 import type { RelaySource } from "../types/outbox.js";
 import { safely } from "../util/errors.js";
 import { resultOf } from "../util/indexed-db.js";
 import { openExisting } from "../util/open-existing.js";
 import { openDatabase } from "../util/opening.js";
-import { CHECKED, leavingDatabase, OUTBOX_STORE, type StagedValue, stagedValue } from "../util/staged.js";
+import { CHECKED, leavingDatabase, OUTBOX_STORE, type StagedValue } from "../util/staged.js";
 import { within } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
 import { batchId, LeavingJournal, MARKS, type Mark } from "./leaving-journal.js";
-import { Passes } from "./relay/pass.js";
-import { RunningRelay } from "./relay/relay.js";
+import { relayOnce } from "./relay.js";
 
 /** Milliseconds to wait for the database. The broker works without it. */
 const TIMEOUT = 5_000;
@@ -52,13 +51,12 @@ interface Batch {
 }
 
 /** `written` resolves with undefined if nothing was staged. */
-interface Call extends Enqueue {
+interface Call extends Storing {
   written?: Promise<Written | undefined>;
 }
 
-export class Leaving implements Enqueuer {
+export class Leaving implements Storer {
   readonly #core: Core;
-  readonly #events: EventTarget;
   readonly #source: RelaySource;
   readonly #journal: LeavingJournal;
   /** Keeps the writes in order while a codec encodes. */
@@ -75,12 +73,9 @@ export class Leaving implements Enqueuer {
   #event: Event | undefined;
   /** Whether `openBroker` has stored its definitions, which staged messages may need. */
   #isDefined: Promise<boolean> | undefined;
-  /** Runs while records are left, as for a full queue. */
-  #relay: RunningRelay | undefined;
 
-  constructor(core: Core, events: EventTarget) {
+  constructor(core: Core) {
     this.#core = core;
-    this.#events = events;
     this.#source = { database: leavingDatabase(core.name), store: OUTBOX_STORE };
     this.#journal = new LeavingJournal(core.name);
   }
@@ -103,12 +98,10 @@ export class Leaving implements Enqueuer {
     this.#writes.idle().then(disconnect, disconnect);
   }
 
-  enqueue(call: Call): Promise<Uint8Array> {
+  store(call: Call): Promise<Uint8Array> {
     const { line } = this.#core;
     this.#waiting.add(call);
     if (this.#database !== undefined && (isLast(this.#event) || isLast(globalThis.event))) this.#stageWaiting();
-    // What is still staged goes first.
-    else if (this.#relay !== undefined) void this.relayInTurn();
     const issue = (): Promise<Uint8Array> => {
       this.#waiting.delete(call);
       return call.written?.then((written) => written?.ids ?? call.issue()) ?? call.issue();
@@ -218,16 +211,8 @@ export class Leaving implements Enqueuer {
     // If that fails, the copies wait for the next pass.
     const hasRecovered =
       this.#database && (await within(TIMEOUT, this.#journal.recover(this.#database)).catch(() => false));
-    const isDone = await new Passes(this.#core, this.#source, hasRecovered ? Infinity : lastKey).run(false).then(
-      ({ firstLeft }) => firstLeft === Infinity,
-      () => false,
-    );
-    if (isDone || this.#relay !== undefined || this.#core.closed !== undefined) return;
-    // A relay waits for room, tries again and reports failures.
-    this.#relay = outsideAngular(() => new RunningRelay(this.#core, this.#events, this.#source));
-    void this.#relay.stopWhenIdle().then((): void => {
-      this.#relay = undefined;
-    });
+    // After a failure, the engine reports it, tries again, and makes later calls wait.
+    await relayOnce(this.#core, this.#source, hasRecovered ? Infinity : lastKey).catch((): void => {});
   }
 
   /** Connects, because a page that is being left has no time for that, and relays what is there. */
@@ -307,11 +292,11 @@ export class Leaving implements Enqueuer {
   };
 }
 
-function recordsOf({ queue, bodies, options }: Enqueue): StagedValue[] {
-  return bodies.map(({ value, packing, size }, index): StagedValue => {
-    // The messages of one call do not replace each other.
-    const record = stagedValue(queue, value, index === 0 ? options : { ...options, replace: false });
-    Object.assign(record.pocketBroker, { format: CHECKED }, packing !== AS_IS && { packed: { packing, size } });
+function recordsOf(call: Storing): StagedValue[] {
+  return call.bodies.map(({ value, packing, size }, index): StagedValue => {
+    const record = call.record(value, index);
+    const checked = record.pocketBroker.action === "send" ? { isChecked: true } : { format: CHECKED };
+    Object.assign(record.pocketBroker, checked, packing !== AS_IS && { packed: { packing, size } });
     return record;
   });
 }

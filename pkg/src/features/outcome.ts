@@ -6,16 +6,23 @@ import type { Outcome } from "../types/outcomes.js";
 import { text } from "../util/check.js";
 import { BrokerError, invalid, reading } from "../util/errors.js";
 import { sleep } from "../util/waiting.js";
+import { outsideAngular } from "../util/zones.js";
 import type { Token } from "../wasm/raw.js";
+import { notInFetchEntry } from "./fetch-hook.js";
 import { POLL, type Waiter, waitFor } from "./wait-for.js";
 
 /** So many calls are all woken by each change. For more, the watcher reads the newest outcomes and wakes only their calls. */
 const FEW = 4;
 /** Milliseconds between two such reads, which would otherwise follow every commit of a busy queue. */
 const PACE = 50;
+/** Within so many milliseconds, the watcher checks that the messages of new calls exist. That scans the queue. */
+const GRACE = 1_000;
 
 interface Call extends Waiter {
   readonly messageId: string;
+  isChecked?: boolean;
+  /** Its message is neither staged nor pending. */
+  isUnknown?: boolean;
 }
 
 /** The calls that wait on one queue. `news` aborts when the queue changes, and `over` when the last call ends. */
@@ -23,6 +30,7 @@ interface Watcher {
   readonly calls: Set<Call>;
   news: AbortController;
   readonly over: AbortController;
+  isChecking?: boolean;
 }
 
 export class OutcomeWaits {
@@ -42,15 +50,22 @@ export class OutcomeWaits {
     );
     const call: Call = { messageId: messageId.toLowerCase() };
     const leave = this.#join(queue, call);
-    const read = (): Promise<Outcome<R> | undefined> => this.#views.outcomes<R>(queue, { messageId }).first();
+    const read = async (): Promise<Outcome<R> | undefined> => {
+      const { isUnknown } = call;
+      const found = await this.#views.outcomes<R>(queue, { messageId }).first();
+      if (found !== undefined || !isUnknown) return found;
+      throw invalid(
+        "messageId",
+        "names no message that is staged or pending in this queue, and no outcome that it still keeps",
+      );
+    };
     const outcome = await waitFor(this.#core, call, read, limits).finally(leave);
     if (outcome !== undefined) return outcome;
     const { timeout } = limits;
-    throw new BrokerError(
-      "Timeout",
-      `The message ${JSON.stringify(messageId)} has no outcome after ${timeout} ms. It is pending, staged or unknown, or its outcome has expired.`,
-      { retryable: true, details: { queue, messageId, timeout } },
-    );
+    throw new BrokerError("Timeout", `The message ${JSON.stringify(messageId)} has no outcome after ${timeout} ms.`, {
+      retryable: true,
+      details: { queue, messageId, timeout },
+    });
   }
 
   changed(queues: readonly string[]): void {
@@ -71,6 +86,7 @@ export class OutcomeWaits {
     };
     this.#watchers.set(queue, watcher);
     if (watcher.calls.add(call).size === 1) void this.#watch(queue, watcher);
+    if (!watcher.isChecking) void this.#check(queue, watcher);
     return (): void => {
       watcher.calls.delete(call);
       if (watcher.calls.size > 0) return;
@@ -78,6 +94,29 @@ export class OutcomeWaits {
       watcher.over.abort();
       watcher.news.abort();
     };
+  }
+
+  /** Finds the calls that would wait for ever. */
+  async #check(queue: string, watcher: Watcher): Promise<void> {
+    const unchecked = (): Call[] => [...watcher.calls].filter(({ isChecked }) => !isChecked);
+    for (watcher.isChecking = true; unchecked().length > 0;) {
+      const calls = unchecked();
+      await outsideAngular(() => sleep(GRACE, watcher.over.signal));
+      const ids = calls.filter((call) => watcher.calls.has(call)).map(({ messageId }) => messageId);
+      // If the queue can't be listed, the messages may be in it.
+      const unknown = new Set(ids.length > 0 ? await this.#notPending(queue, ids).catch(() => []) : []);
+      for (const call of calls) {
+        Object.assign(call, { isChecked: true, isUnknown: unknown.has(call.messageId) });
+        if (call.isUnknown) call.wake?.();
+      }
+    }
+    watcher.isChecking = false;
+  }
+
+  async #notPending(queue: string, ids: string[]): Promise<string[]> {
+    // Requests move from there into the broker, so that is read first.
+    const others = await notInFetchEntry(this.#core.name, queue, ids);
+    return openRaw(this.#core).notPending(queue, others);
   }
 
   async #watch(queue: string, watcher: Watcher): Promise<void> {

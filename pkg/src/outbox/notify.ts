@@ -1,12 +1,39 @@
+// Tells brokers of staged records and of new sources. `src/outbox/wakes.rs` is the other end.
 import { safely } from "../util/errors.js";
-import { CHANNEL } from "../util/staged.js";
+import { openDatabase } from "../util/opening.js";
+import { CHANNEL, OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { outsideAngular } from "../util/zones.js";
 
 /** The least milliseconds between two notifications. Opening a channel costs about as much as a write. */
 const INTERVAL = 100;
 
+/** The key of a global with a function for each open broker of this context. */
+const RELAYS = /* @__PURE__ */ Symbol.for("pocket-broker:relays");
+type Relays = Record<symbol, Set<(messageId: string, broker?: string) => void> | undefined>;
+
 let postedAt = 0;
 let timer: ReturnType<typeof setTimeout> | undefined;
+
+/** Keeps a record from overtaking the calls that this context has made before it. `broker`: it is for the store of `openOutbox`. */
+export function takePlace({ pocketBroker }: StagedValue, broker?: string): void {
+  for (const relay of (globalThis as Relays)[RELAYS] ?? []) safely(() => relay(pocketBroker.messageId, broker));
+}
+
+/** Makes the store of `openOutbox` a source of its broker. A broker that is created later looks for the store itself. */
+export async function register(broker: string): Promise<void> {
+  const source = JSON.stringify([outboxDatabase(broker), OUTBOX_STORE]);
+  // `released` makes older builds pass the message to no listener.
+  postOnce(`pocket-broker:${broker}`, { source, released: true });
+  const database = await openDatabase(broker, ({ transaction }): void => transaction?.abort());
+  try {
+    const meta = database.transaction("meta", "readwrite").objectStore("meta");
+    // An empty checkpoint, as `src/model/relay.rs` defines it. The request fails if there is one.
+    meta.add([1, 0, new Uint8Array(), []], ["relay", source]).onerror = (event): void => event.preventDefault();
+    meta.transaction.commit();
+  } finally {
+    database.close();
+  }
+}
 
 /** Tells the relays of all tabs and workers to read. It may come before the commit, because IndexedDB makes their reads wait for the writing transaction. */
 export function notify(): void {
@@ -16,14 +43,18 @@ export function notify(): void {
   else post();
 }
 
-/** The channel is closed at once: an open one would keep Node running, and a message on it would evict the page from the back/forward cache. */
 function post(): void {
   postedAt = Date.now();
+  safely(() => clearTimeout(timer));
+  timer = undefined;
+  postOnce(CHANNEL, 0);
+}
+
+/** The channel is closed at once: an open one would keep Node running, and a message on it would evict the page from the back/forward cache. */
+function postOnce(name: string, message: unknown): void {
   safely((): void => {
-    clearTimeout(timer);
-    timer = undefined;
-    const channel = new BroadcastChannel(CHANNEL);
-    channel.postMessage(0);
+    const channel = new BroadcastChannel(name);
+    channel.postMessage(message);
     channel.close();
   });
 }

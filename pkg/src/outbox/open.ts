@@ -9,7 +9,8 @@ import { openDatabase } from "../util/opening.js";
 import { recount } from "../util/recount.js";
 import { check, NAME } from "../util/rules.js";
 import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
-import { notify } from "./notify.js";
+import { uuid } from "../util/uuid.js";
+import { notify, register, takePlace } from "./notify.js";
 import { recordOf } from "./record.js";
 
 /** The database's version. */
@@ -23,6 +24,8 @@ const CODES: Record<string, BrokerErrorCode> = {
 
 function createStore({ result }: IDBOpenDBRequest): void {
   result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
+  // Its name tells this database from one that is created after a deletion.
+  result.createObjectStore(uuid());
 }
 
 function refuse(cause: unknown): never {
@@ -32,8 +35,8 @@ function refuse(cause: unknown): never {
 }
 
 /**
- * Opens the staging store of the broker `name`, for pages without a database of their own. `broker.relay()` moves its messages into their queues, and
- * `deleteBroker(name)` closes and deletes it.
+ * Opens the staging store of the broker `name`, for pages without a database of their own. Once a message is stored, every call of that broker finds it
+ * as if it had been enqueued. `deleteBroker(name)` closes and deletes the store.
  *
  * Errors: InvalidArgument, StorageUnavailable, VersionTooNew.
  * @typeParam D The broker's definitions, as in `openOutbox<typeof shop>("shop")`.
@@ -50,23 +53,59 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
   let database: IDBDatabase;
   let isClosed = false;
   let opening: Promise<void> | undefined;
+  /** The names of the stores when the page was frozen, until it has connected again. */
+  let frozenStores: string | undefined;
+  const stores = (): string => [...database.objectStoreNames].join();
+  const listen = (method: "addEventListener" | "removeEventListener"): void => {
+    for (const type of ["freeze", "resume"]) globalThis[method]?.(type, onLifecycle, true);
+  };
   const close = (): void => {
     isClosed = true;
+    listen("removeEventListener");
     database.close();
   };
   const open = async (): Promise<void> => {
-    database = await openDatabase(outboxDatabase(name), createStore, FORMAT).finally(
+    // A frozen page gets no event when the database is deleted.
+    const upgrade = (request: IDBOpenDBRequest): void => {
+      if (frozenStores === undefined) createStore(request);
+      else {
+        close();
+        request.transaction?.abort();
+      }
+    };
+    database = await openDatabase(outboxDatabase(name), upgrade, FORMAT).finally(
       (): undefined => (opening = undefined),
     );
     database.onversionchange = close;
-    if (isClosed) close();
+    if (isClosed || (frozenStores ?? stores()) !== stores()) close();
+    frozenStores = undefined;
+  };
+  const disconnect = (): void => {
+    frozenStores = stores();
+    database.close();
+  };
+  // A frozen page could not give way to `deleteBroker`. It disconnects after the application's own listeners.
+  const onLifecycle = ({ type }: Event): void => {
+    if (type === "freeze") document.addEventListener(type, disconnect, { once: true });
+    else if (frozenStores !== undefined) {
+      opening ??= open();
+      opening.catch((): void => {});
+    }
   };
   await open().catch(refuse);
+  listen("addEventListener");
+  // It fails if the broker does not exist yet.
+  register(name).catch((): void => {});
   persistSilently();
+
+  const checkOpen = (): void => {
+    if (isClosed) throw new BrokerError("Closed", "The outbox was closed or deleted.");
+  };
 
   /** Issues one request and its commit at once: `add` if there is a record, else `count`. */
   const commit = (record?: StagedValue): Promise<unknown> => {
-    if (isClosed) throw new BrokerError("Closed", "The outbox was closed or deleted.");
+    checkOpen();
+    let hasReconnected = false;
     return new Promise((resolve, reject): void => {
       const issue = (): void => {
         const transaction = database.transaction(OUTBOX_STORE, record && "readwrite", { durability });
@@ -82,10 +121,12 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
       } catch {
         // The connection may be lost. Closing it makes later calls wait behind this one.
         database.close();
+        hasReconnected = true;
         opening ??= open();
         opening.then(issue).catch(reject);
       }
     }).catch(async (cause: unknown): Promise<never> => {
+      if (hasReconnected) checkOpen();
       // The write is not repeated, because the caller may have changed the body or stored a later message.
       await recount(database, cause);
       refuse(cause);
@@ -96,6 +137,7 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
     async enqueue(queue: unknown, body?: unknown, given?: unknown): Promise<MessageId> {
       const record = recordOf(queue, body, given);
       const committed = commit(record);
+      takePlace(record, name);
       notify();
       await committed;
       return record.pocketBroker.messageId;

@@ -1,14 +1,21 @@
-// Checks the arguments of `stage`, `stageCancel` and `outbox.enqueue`, and makes the record.
-import { enqueueOptions } from "../client/outgoing.js";
+// Checks the arguments of `stage`, `stageSend`, `stageCancel` and `outbox.enqueue`, and makes the record.
+import { enqueueOptions, sendOptions } from "../client/outgoing.js";
+import { conversationHandle } from "../client/refs.js";
 import { finiteMilliseconds, keyText, options, text } from "../util/check.js";
 import { BrokerError, invalid, reading } from "../util/errors.js";
 import { INSTANT, isNearNow } from "../util/instant.js";
 import { check, KEY, NAME } from "../util/rules.js";
 import { snapshot } from "../util/snapshot.js";
-import { CANCEL, cancelTime, type StagedValue, stagedValue } from "../util/staged.js";
+import { CANCEL, cancelTime, type StagedValue, stagedSend, stagedValue } from "../util/staged.js";
 import type { RawEnqueue } from "../wasm/raw.js";
 
 const MILLISECONDS_PER_SECOND = 1_000;
+
+const HANDLE = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
+
+function checkUnit(deliverAt = 0): void {
+  if (isNearNow(deliverAt * MILLISECONDS_PER_SECOND)) throw invalid("deliverAt", `must be ${INSTANT}`);
+}
 
 /** The limits that `broker.enqueue` leaves to the engine. The relay would find them only after the application's commit. */
 function checkLimits(queue: string, { key, dedupeId, dedupeWindow, deliverAt, after = [] }: RawEnqueue): void {
@@ -16,7 +23,7 @@ function checkLimits(queue: string, { key, dedupeId, dedupeWindow, deliverAt, af
   check(key ?? "", "key", KEY);
   check(dedupeId ?? "", "dedupeId", KEY);
   finiteMilliseconds(dedupeWindow ?? 0, "dedupeWindow");
-  if (isNearNow((deliverAt ?? 0) * MILLISECONDS_PER_SECOND)) throw invalid("deliverAt", `must be ${INSTANT}`);
+  checkUnit(deliverAt);
   for (const [index, awaited] of after.entries()) {
     check(awaited.queue, `after[${index}].queue`, NAME);
     check(awaited.key, "after", KEY);
@@ -38,10 +45,23 @@ export function recordOf(queue: unknown, body: unknown, given: unknown): StagedV
   const { after = [], ...others } = raw;
   // An older relay would refuse even an empty list.
   const stored = { ...others, ...(headers && { headers }), ...(after.length > 0 && { after }) };
+  return stagedValue(name, cloned(body), given ? stored : undefined);
+}
+
+export function sendRecordOf(to: unknown, messageType: unknown, body: unknown, given: unknown): StagedValue {
+  const [handle, { when, headers, signal }] = reading(() => [conversationHandle(to), sendOptions(given)] as const);
+  if (!HANDLE.test(handle)) throw invalid("conversation", "is not the handle of a conversation, which is a UUID");
+  check(text(messageType, "messageType"), "messageType", NAME);
+  checkUnit(when?.deliverAt);
+  signal?.throwIfAborted();
+  return stagedSend(handle.toLowerCase(), messageType as string, cloned(body), { ...when, headers });
+}
+
+/** Dexie, or an outbox that reconnects, writes the record after the caller may have changed the body. */
+function cloned(body: unknown): unknown {
   try {
-    // Dexie, or an outbox that reconnects, writes the record after the caller may have changed the body.
     // The array makes it throw where Chromium gives null for a clone that it could not build.
-    return stagedValue(name, structuredClone([snapshot(body, "body")])[0], given ? stored : undefined);
+    return structuredClone([snapshot(body, "body")])[0];
   } catch (cause) {
     throw cause instanceof BrokerError
       ? cause

@@ -1,10 +1,14 @@
 import type { Definitions } from "../types/definitions.js";
 import type { StageArguments, StagingStore } from "../types/outbox.js";
-import type { MessageId } from "../types/verbs.js";
+import type { Sendable, SendArguments, SendsOn } from "../types/sending.js";
+import type { ConversationRef, MessageId } from "../types/verbs.js";
 import { invalid, safely } from "../util/errors.js";
 import type { StagedValue } from "../util/staged.js";
-import { notify } from "./notify.js";
-import { cancelRecordOf, recordOf } from "./record.js";
+import { notify, takePlace } from "./notify.js";
+import { cancelRecordOf, recordOf, sendRecordOf } from "./record.js";
+
+// biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
+type Untyped = any;
 
 /** The fields that `stage` reads if they exist: those of an IndexedDB or `idb` store, and of a Dexie table. */
 interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncrement" | "transaction">> {
@@ -18,7 +22,8 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
 }
 
 /**
- * Adds a message to the application's own object store, inside the application's own transaction. `broker.relay` moves it into its queue after the commit.
+ * Adds a message to the application's own object store, inside the application's own transaction. After the commit, every call in every tab
+ * finds it as if it had been enqueued, even beyond the queue's `maxLength`. That needs the store to have been given to `broker.relay` once.
  * The write is issued before the call returns, and awaiting the result keeps the transaction alive. `delay`, `timeToLive` and `dedupeWindow` count from this call.
  *
  * If it fails, it aborts the transaction, so that the change does not commit without its message.
@@ -26,33 +31,29 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  * Errors: InvalidArgument, NotCloneable, and the store's own errors as they are. If `store` is neither a store nor a transaction, the call fails without aborting your transaction.
  *
  * @remarks
- * The relay may be unable to move the message at once:
+ * What `enqueue` would have refused is found only after your commit:
  *
  * | Cause | The staged message |
  * |---|---|
- * | The relay's database does not exist | Is relayed once it does. `idle()` resolves |
- * | That database has no store of the relay's name | Is relayed once it has. `critical-error` fires, and `idle()` rejects with InvalidArgument |
- * | `broker.cancel` has named it since `stage` | Is dropped. Its outcome is `"cancelled"` |
- * | The queue is full | Stays staged, and `idle()` waits. The relay still moves other queues' messages, staged cancels, and replacements for failed messages |
- * | Its `after` names a queue whose earlier messages have to stay staged | Stays staged, with the later messages of its queue |
- * | Storage fails or is blocked for 30 s, the codec's key or the validator is missing, or a newer version staged it | Stays staged, and is retried within 5 s. `critical-error` fires, and `idle()` rejects |
- * | The queue is not defined | Moves to the error queue. Define the queue, then call `returnToSource` |
- * | It is too large | Moves to the error queue. Retry it on a broker with a higher `maxMessageBytes` |
- * | Its body or an option is invalid | Moves to the error queue, and can't be retried |
- * | A message that it waits for with `after` was cancelled since `stage` | Goes on hold with `DependencyCancelled`. That also happens if more than 1 024 other keys of the awaited queue were cancelled since `stage`, because a queue remembers no more than that |
+ * | Its body or an option is invalid | Goes on hold in its key, or without a key moves to the error queue. Give it a valid body with `retryWith`, or replace or cancel it |
+ * | It is too large | The same, but it can also be retried as it is. From the error queue, that needs a higher `maxMessageBytes` |
+ * | The queue is not defined | Stays staged until it is, or until `relay` is called. It then moves to the error queue. Define the queue, then call `returnToSource` |
  * | It is a duplicate by `dedupeId` | Is dropped. Its outcome is `"replaced"`, with the original's id in `by` |
+ * | The codec's key or the validator is missing | Stays staged, and later messages for its queue are refused with the cause |
+ * | Its store fails, or a newer version staged it | Stays staged with all later ones, and calls go on without them |
  * | The browser has lost its file | Is lost, and a notice goes to the error queue |
  *
- * The relay skips records that `stage` did not write, and reports the first with `critical-error`.
+ * For a message that stays staged, `critical-error` fires, `relay.idle()` rejects, and the relay tries again every 5 s. It skips records that `stage` did not
+ * write, and reports the first in the same way.
  *
- * If the storage is too full for the relay to copy a body, the message enters its queue and the body stays staged. The relay tries again every 5 s. Meanwhile:
+ * If the storage is too full for a copy of the body, the message enters its queue and only the body stays staged. Meanwhile:
  *
  * - No handler gets the message, later messages of its key, or those that wait for it with `after`.
  * - `pending` lists it with `QuotaExceeded` in `lastError`, and you can cancel or replace it.
- * - `critical-error` fires once. After handling everything else, `idle()` rejects with QuotaExceeded, and `handleSync` fails its event.
- * - If you delete the staged record, the message moves to the error queue without a body.
+ * - After handling everything else, `handleSync` fails its event.
+ * - If you delete the staged record, the message fails without a body.
  *
- * If such a message is for an undefined queue or a custom delayed store, the whole message stays staged, and so do the later messages of its queue.
+ * If such a message is for a conversation or a custom delayed store, all of it stays staged, and later messages for it are refused.
  *
  * @typeParam D The broker's definitions, as in `stage<typeof shop>(…)`.
  * @param store A store with auto-increment keys that holds nothing else.
@@ -73,8 +74,39 @@ export function stage(store: StagingStore, queue: unknown, body?: unknown, optio
 }
 
 /**
+ * Adds a message of a conversation to the application's own object store, as `stage` adds one for a queue. After the commit, every call finds it as if
+ * `send` had stored it. If `send` would have refused it, as on a conversation that has ended, it moves to the error queue and `message-failed` fires.
+ *
+ * If it fails, it aborts the transaction.
+ *
+ * Errors: InvalidArgument, NotCloneable, and the store's own errors as they are.
+ * @param store The store that `stage` writes to.
+ * @param conversation Your end of it. Begin it before the transaction, or keep its `handle` with your data.
+ * @returns The id that the message will have.
+ */
+export function stageSend<To extends ConversationRef, N extends Sendable<SendsOn<Untyped, To>>>(
+  store: StagingStore,
+  conversation: To,
+  messageType: N,
+  ...message: SendArguments<SendsOn<Untyped, To>, N>
+): Promise<MessageId>;
+export function stageSend(
+  store: StagingStore,
+  conversation: unknown,
+  messageType: unknown,
+  body?: unknown,
+  options?: unknown,
+): Promise<MessageId> {
+  return add(
+    store,
+    () => sendRecordOf(conversation, messageType, body, options),
+    (id) => id,
+  );
+}
+
+/**
  * Adds a cancel to the application's own object store, as `stage` adds a message. The relay runs it as `broker.cancel(queue, { key })`: it removes
- * the key's messages that were staged before it, but not those that are staged after it. It needs no room in the queue.
+ * the key's messages that were staged before it, but not those that are staged after it.
  *
  * If it fails, it aborts the transaction.
  *
@@ -114,6 +146,7 @@ function add<T>(
     if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false)
       throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
     const record = make();
+    takePlace(record);
     const result = resultOf(record.pocketBroker.messageId);
     const added = store.add(record) as Partial<Promise<unknown> & IDBRequest> | undefined;
     // Dexie's own `then` keeps the caller inside Dexie's transaction.

@@ -184,7 +184,7 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
   /**
    * `broker.cancel` in this transaction. It also finds what the transaction has enqueued so far, but not what it has received or enqueues later.
    * The commit removes what matches then, and fails with Conflict if that is less than this call has counted. Later receives of this transaction
-   * pass over the keys that it has changed. Staged messages are cancelled, but not counted. Errors: as `broker.cancel`; TransactionClosed.
+   * pass over the keys that it has changed. Errors: as `broker.cancel`; TransactionClosed.
    */
   cancel(queue: NamesOf<D>["queue"], filter: PendingFilter, options?: {
     /** Also removes a message whose handler is running, in any tab. */
@@ -302,19 +302,19 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   }, messageType: N, ...message: SendArguments<Sends<D, C, "initiator">, N>): Promise<Reply<D, C>>;
 
   /**
-   * Moves the records that `stage` has committed into their queues, now and as they come: each exactly once and in staging order, however many tabs and
-   * workers relay. A record that can't be enqueued goes to the error queue. Those of a full queue stay staged until it has room. If the database does not
-   * exist, the relay waits for it. Failures, such as a database without that store, are retried, and reported by `critical-error`.
+   * Tells the broker of a staging store. It remembers the store until `deleteBroker`, which empties it. From now on, every tab and worker that has the broker
+   * open moves the records that `stage` commits there into their queues, each exactly once and in order, and each call first waits for that.
+   * If the store gives no answer for 5 seconds, as while one of your transactions holds it, calls go on without what it holds.
    *
-   * While it runs, this broker's `enqueue`, `delayed.cancel` and `delayed.reschedule` wait up to 2 seconds for the records that it found at its start
-   * or that this page or worker has staged since. They do not wait for room in a full queue. Errors: InvalidArgument; of `done`: Closed.
+   * If the database does not exist, the relay waits for it and logs a warning. Failures, such as a database without that store, are retried, and
+   * reported by `critical-error`. Errors: InvalidArgument; of `done`: Closed.
    * @param source Default: the store of `openOutbox(broker.name)`.
    */
   relay(source?: RelaySource): Relay;
 
   /**
-   * Resolves when the message has an outcome, whichever tab ends it. It also waits for an unknown id, because the message may still be staged.
-   * Errors: Timeout, Closed, and those of `outcomes`. An abort of `signal` rejects with its reason.
+   * Resolves when the message has an outcome, whichever tab ends it.
+   * Errors: InvalidArgument, after about a second, if the message is neither staged nor pending and has no outcome any more; Timeout, Closed, and those of `outcomes`. An abort of `signal` rejects with its reason.
    */
   outcome<R = unknown>(queue: NamesOf<D>["queue"], messageId: MessageId, options?: {
     /** How long to wait, in milliseconds. Default Infinity. */
@@ -326,8 +326,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * Removes matching enqueued messages in any state, in one commit; {} means all. Without `running`, a message whose handler is running is not
    * counted: its attempt may commit, but there is no other. The call never waits for a handler. Resolves with the number removed.
    * By `messageId`, it also removes a timer whose handler has failed, and for such an EndDialog or Error it ends this side of the conversation.
-   * Without `state`, it also cancels messages that are staged. Those count if their store is that of `openOutbox` or was given to this broker's `relay`.
-   * If the storage is full, a staged message may be left out of the count.
+   * Without `state`, it also cancels, but does not count, what is staged in a store that has never been given to `relay`.
    * Errors: as `pending`; InvalidArgument for a field without a value.
    */
   cancel(queue: NamesOf<D>["queue"], filter: PendingFilter, options?: {

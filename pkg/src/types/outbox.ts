@@ -50,16 +50,15 @@ export interface RelaySource {
   store: string;
 }
 
-/** Moves staged records into their queues until it is stopped. The application can upgrade or delete its database meanwhile. */
+/** Moves staged records into their queues as soon as they are committed. The application can upgrade or delete its database meanwhile. */
 export interface Relay extends AsyncDisposable {
   /**
-   * Resolves once everything staged before the call is in its queue and gone from the store. It waits for room in a full queue.
-   * Rejects if the relay's next attempt fails, or if the relay stops first. InvalidArgument: the database has no such store. While storage has no room for a body, it rejects with
-   * QuotaExceeded, after the other records are in their queues.
+   * Resolves once everything staged before the call is gone from the store. No call of the broker needs that.
+   * Rejects with the cause if a message or its body has to stay staged, or with Closed. InvalidArgument: the database has no such store with auto-increment keys.
    */
   idle(): Promise<void>;
-  /** Relays nothing more. Resolves when the running batch has finished. */
+  /** From now on, this broker moves the store's records only when one of its calls needs them. */
   stop(): Promise<void>;
-  /** Resolves when stopped. Rejects when it can't go on: Closed, or InvalidArgument for a store without auto-increment keys. */
+  /** Resolves when stopped. Rejects with Closed when the broker closes first. */
   readonly done: Promise<void>;
 }

@@ -56,6 +56,7 @@ export interface Verbs<D extends Definitions = any> {
   /**
    * SEND ON CONVERSATION. The body is cloned at the call: later changes are not seen. Sends are stored in the order of the calls, awaited or not;
    * un-awaited ones share storage transactions. An array of distinct conversations sends to all or none, and gives one id for each.
+   * While the page is being left, the broker stages the message, as for `enqueue`. One that the conversation then refuses moves to the error queue.
    * Errors: ConversationNotFound, InvalidState, MessageTypeNotFound, NotInContract, WrongDirection, ValidationFailed, NotCloneable,
    * MessageTooLarge, QueueDisabled (own queue off and retention on).
    */
@@ -75,8 +76,8 @@ export interface Verbs<D extends Definitions = any> {
    * with `cleanup` it takes that as well. Nothing can be sent on a lane, and an empty one goes by itself, unless it has a group state.
    * If another message holds its `dedupeId`, nothing is stored, and the result is that message's id. A transaction checks again at its commit, which decides.
    * What the body has to be says the queue's option `body`.
-   * While the page is being left, as in `pagehide` or as it is hidden, the broker stages the message, and the next broker of this name takes it. It then waits
-   * for room in a full queue, and a duplicate gets an id of its own. A codec must answer before the page has gone.
+   * While the page is being left, as in `pagehide` or as it is hidden, the broker stages the message, and the next broker of this name takes it. It then passes
+   * `maxLength`, and a duplicate gets an id of its own. A codec must answer before the page has gone.
    * Errors: QueueNotFound, QueueFull, NotSupported (`replace` with a custom delayed store that has no `select`; `after` from or to a message in such a store), ValidationFailed, NotCloneable,
    * MessageTooLarge, Conflict (another tab has altered what the queue takes: enqueue it again).
    */

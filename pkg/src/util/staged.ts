@@ -4,8 +4,10 @@ import { uuid } from "./uuid.js";
 // A relay leaves a record of a format that it does not know in its store. Only a record with `after` has format 2, so that older relays take all others.
 /** The format of a cancel. */
 export const CANCEL = 3;
-/** The newest format: a message of `broker.enqueue`, whose body is validated already and may be packed. */
+/** A message of `broker.enqueue`, whose body is validated already and may be packed. */
 export const CHECKED = 4;
+/** The newest format: a message of a conversation. */
+const SEND = 5;
 
 /** The most keys in one `after`. */
 export const MOST_DEPENDENCIES = 64;
@@ -31,12 +33,18 @@ export interface Staged {
   messageId: string;
   /** By `stagingTime`. */
   stagedAt: number;
-  queue: string;
+  /** Absent in format 5. */
+  queue?: string;
   body: unknown;
   options: unknown;
-  /** In format 3. `options` has the key. */
-  action?: "cancel";
-  /** In format 4, unless the body is stored as it is: how it was packed, as by a codec, and its size before that. */
+  /** "cancel" in format 3, where `options` has the key. "send" in format 5. */
+  action?: "cancel" | "send";
+  /** In format 5: the handle of the sending endpoint. */
+  conversation?: string;
+  messageType?: string;
+  /** In format 5: the body is validated already. */
+  isChecked?: true;
+  /** In formats 4 and 5, unless the body is stored as it is: how it was packed, as by a codec, and its size before that. */
   packed?: { packing: number; size: number };
   /** A relay wrote it for the error queue. The body is the notice of a lost record or, from an older build, a value that was no staged record. */
   isForeign?: true;
@@ -55,17 +63,23 @@ function stagingTime(step = 0): number {
   return shared[name];
 }
 
-/** Changes when this context stages a record. NaN while a record of the same millisecond may still follow. */
-export function stagingMark(): number {
-  const last = (globalThis as Record<symbol, number>)[Symbol.for(CHANNEL)] ?? 0;
-  return Math.floor(last) === Date.now() ? Number.NaN : last;
-}
-
 /** The time of a cancel: later than that of every record so far, and not later than that of the next. */
 export const cancelTime = (): number => stagingTime(1 / 2_048);
 
-export function stagedValue(queue: string, body: unknown, options: { after?: unknown } | undefined): StagedValue {
+export function stagedValue(queue: string, body: unknown, options: Record<string, unknown> | undefined): StagedValue {
   return {
-    pocketBroker: { format: options?.after ? 2 : 1, messageId: uuid(), stagedAt: stagingTime(), queue, body, options },
+    pocketBroker: {
+      format: options?.["after"] ? 2 : 1,
+      messageId: uuid(),
+      stagedAt: stagingTime(),
+      queue,
+      body,
+      options,
+    },
   };
+}
+
+export function stagedSend(conversation: string, messageType: string, body: unknown, options: unknown): StagedValue {
+  const own = { action: "send", conversation, messageType, body, options } as const;
+  return { pocketBroker: { format: SEND, messageId: uuid(), stagedAt: stagingTime(), ...own } };
 }

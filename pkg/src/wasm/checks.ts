@@ -57,7 +57,6 @@ none<Passed<Recoverability, Rust.RawRecoverability>>();
 none<Passed<Omit<DelayedDeliverySettings, "store">, Rust.DelayedSettings>>();
 none<Passed<Pick<OpenOptions, "durability" | "storage" | "lockTimeout">, Omit<Rust.Settings, "delayed">>>();
 none<Passed<FailureHeaders, Rust.FailureHeaders>>();
-none<Passed<Pick<BrokerError, "name" | "message" | "code">, Rust.Problem>>();
 none<Passed<Raw.RawSendResult, Rust.RawSendResult>>();
 none<Passed<Raw.RawGivenEnvelope, Rust.RawGivenEnvelope & Partial<Omit<Rust.RawBody, "size">>>>();
 none<Passed<Omit<Extract<Raw.RawFetched, { problem: string }>, keyof Rust.RawBody>, Rust.RawFetched>>();
@@ -70,7 +69,7 @@ none<
   Different<keyof Rust.Assessment, "applied" | "isServerFailure" | "hasTimedOut" | "isDeferral" | "outage" | "reason">
 >();
 none<Different<keyof Rust.RawReport, "sent" | "refusedSince" | "isFirm" | "jitter" | "headers">>();
-none<Exclude<"after", keyof Rust.RawFailure> | Exclude<"step", keyof Rust.RawTarget>>();
+none<Exclude<"after", keyof Rust.RawFailure>>();
 none<Exclude<"problem", keyof Rust.RawReply>>();
 
 // Results that reach the application unchanged.

@@ -70,7 +70,6 @@ export type Precedents = { applied: number[]; serverFailures: number; hasTimedOu
   attemptsLeft: number | null; outages: string[] };
 export type PriorityRule = { contract?: string | undefined; localService?: string | undefined;
   remoteService?: string | undefined; level: number };
-export type Problem = { name: string; message: string; code?: string | undefined };
 export type QueueInfo = { name: string; isReceiveEnabled: boolean; isEnqueueEnabled: boolean;
   isRetentionEnabled: boolean; isPoisonMessageHandlingEnabled: boolean; isActivationEnabled: boolean; isSaga: boolean;
   ready: number; retained: number; consecutiveRollbacks: number };
@@ -134,8 +133,7 @@ export type RawPending = { messageId: string; conversationHandle?: string; messa
 export type RawReason = { kind: string; status?: number; isPage?: boolean };
 export type RawRecoverability = { immediateRetries?: number | undefined; delayedRetries?: number | undefined;
   timeIncrease?: number | undefined; finally?: RawFinally | undefined };
-export type RawRelayed = { revision: number; keys: number[]; ids: Opaque; full: string[] | null;
-  placeholders: [string, string, boolean][] };
+export type RawRelayed = { revision: number; ids: Opaque };
 export type RawReply = { messageType: string; problem?: string | undefined };
 export type RawReport = { sent?: number | undefined; refusedSince?: number | undefined; isFirm?: boolean | undefined;
   jitter?: number | undefined; headers?: FailureHeaders | undefined };
@@ -147,8 +145,6 @@ export type RawSendResult = { status: SendStatus; upTo?: number | undefined; fro
   description?: string; ends?: boolean; headers?: FailureHeaders | undefined };
 export type RawStats = Counts & { openConversations: unknown; transmissionQueued: number; delayed: number;
   failed: number; breakers: [string, string, string]; oldestReady: number | null; oldestTransmission: number | null };
-export type RawTarget = { queue: string; step?: Step | undefined; problem?: Problem | undefined;
-  reason?: Reason | undefined };
 export type RawTask = { run: RawRun; step: string; isUndo: boolean; isLast: boolean; key: string; runKey: string };
 export type RawTransmissionRow = { id: Opaque; headers: Opaque; conversationHandle: string; toService: string;
   toBroker: string | null; fromService: string; contract: string; enqueueTime: number; messageSequenceNumber: number;
@@ -178,7 +174,6 @@ export type ServiceOptions = { queue?: string | undefined; contracts?: string[] 
 export type Settings = { durability?: Durability; storage?: Storage; lockTimeout?: number; delayed?: DelayedSettings };
 export type State = "SO" | "SI" | "CO" | "DI" | "DO" | "ER" | "CD";
 export type Status = "on" | "off";
-export type Step = "enqueue" | "placeholder" | "fill" | "cancel" | "drop";
 export type Storage = "indexeddb" | "memory";
 export type Thrown = { name: string; message: string; code: string | null };
 export type TransactionMode = "none" | "receive-only" | "sends-atomic-with-receive" | "transaction-scope";

@@ -1,5 +1,7 @@
 // The lower side: the one class that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
 // The fields come from generated.ts. checks.ts compares it with the types that are written by hand.
+import type { Offer } from "../util/fetch-hooks.js";
+import type { Staged, StagedValue } from "../util/staged.js";
 import type { Reason } from "../types/pending.js";
 import type { BrokerError } from "../util/errors.js";
 import type { BrokerEvents } from "../types/events.js";
@@ -67,11 +69,10 @@ export interface RawDelayedStore {
   count?(signal: AbortSignal): Promise<number>;
 }
 export type RawEnqueue = Rust.RawEnqueue & Rust.RawWhen;
-/** Where a staged record goes. With a `problem` it goes to the error queue instead. */
-export type RawTarget = RawEnqueue & Narrow<Rust.RawTarget, { problem: BrokerError }>;
-export type RawFailedTarget = RawEnqueue & Rust.RawTarget;
-/** The checkpoint of a relay's source, with a key and 16 bytes of `ids` per receipt. `full` names queues; it is null if the batch was stale. */
-export type RawRelayed = Narrow<Rust.RawRelayed, { ids: Uint8Array; placeholders: [messageId: string, queue: string, isGone: boolean][] }>;
+/** The bodies of staged records, as columns. With a problem, a message is invalid. With a refusal, its body stays staged. */
+export interface PreparedBodies { bodies: unknown[]; packings: number[]; sizes: number[]; problems: (BrokerError | undefined)[]; refusals: (BrokerError | undefined)[] }
+/** The last batch of the fetch entry, with 16 bytes of `ids` for each request. */
+export type RawRelayed = Narrow<Rust.RawRelayed, { ids: Uint8Array }>;
 /** `after`: milliseconds, of what is put off. */
 export type RawFailure = Narrow<Rust.RawFailure, { code: Rust.ErrorCode }> & Rust.RawReport;
 export type RawPrecedents = Omit<Rust.Precedents, "hasTimedOut"> & Partial<Pick<Rust.Precedents, "hasTimedOut">>;
@@ -272,16 +273,16 @@ export interface RawBroker extends RawVerbs, RawViews, RawSagas {
   /** An enqueued message has no type. */
   findFailed(queue: string, filter: RawPendingFilter): Promise<[key: string | null, messageType: string | null] | null>;
   retryWith(queue: string, filter: RawPendingFilter, body: unknown, packing: number, size: number): Promise<boolean>;
-  /** With `at`, it also does what `cancelStaged` does. */
-  cancelPending(queue: string, filter: RawPendingFilter, running: boolean, at?: number): Promise<number>;
-  /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */
-  relay(
-    source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | RawFailedTarget | undefined)[],
-    bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: (Headers | undefined)[] | undefined, heedsCancels: boolean,
-  ): Promise<RawRelayed>;
-  /** Relays then drop the matching messages that were staged before `at`. A second call resolves to how many they have dropped. */
-  cancelStaged(queue: string, key: string | undefined, messageId: string | undefined, at: number): Promise<number>;
-  setStagingClock(now: () => number): void;
+  /** `at`: the time of the call by the staging clock. */
+  cancelPending(queue: string, filter: RawPendingFilter, running: boolean, at: number): Promise<number>;
+  /** Those of the ids whose messages are neither staged nor pending. */
+  notPending(queue: string, ids: string[]): Promise<string[]>;
+  /** Tells the broker of a source, and adds `change` to the number of the application's relays for it. */
+  countRelays(database: string, store: string, change: number): void;
+  /** Relays a source's records up to a key. */
+  relay(database: string, store: string, lastKey: number): Promise<void>;
+  wakeRelay(): void;
+  relayRequests(source: string, revision: number, offers: (StagedValue & Omit<Offer, "staged">)[]): Promise<RawRelayed>;
   purgeArchive(before: number): Promise<number>;
   /** When something is due next, of whatever kind. */
   nextDue(): Promise<number | null>;
@@ -330,6 +331,7 @@ export interface RawBroker extends RawVerbs, RawViews, RawSagas {
 }
 /** `fits`: whether a staged message that was too large may be retried. */
 export interface RawOpenOptions extends Required<Rust.Settings>, Narrow<Rust.Objects, { store: RawDelayedStore; codec: [id: string, sample: Uint8Array] }> {
+  prepare(records: Staged[]): Promise<PreparedBodies | undefined>;
   fits(body: unknown, packing: number, size: number, headers: Headers | undefined): boolean;
   now?: () => number;
   sleep?: (ms: number, signal: AbortSignal, isLimit?: boolean) => Promise<void>;
@@ -337,7 +339,7 @@ export interface RawOpenOptions extends Required<Rust.Settings>, Narrow<Rust.Obj
 /** The generated module. */
 export interface Glue {
   default(source: { module_or_path: unknown }): Promise<unknown>;
-  deleteBroker(name: string): Promise<void>;
+  deleteBroker(name: string, others: string[]): Promise<void>;
   /** `report` gets the location and message of a panic, just before the trap. */
   onPanic(report: (text: string) => void): void;
   RawBroker: { open(name: string, options: RawOpenOptions, onNotice: (notice: Notice) => void, onClose: (reason: CloseReason) => void): Promise<RawBroker> };

@@ -91,7 +91,7 @@ fn on_close(signals: &Signals, reason: &Value) {
 }
 
 pub(super) async fn delete(name: String) -> Result<()> {
-    registry::delete(&name).await
+    crate::outbox::delete_broker(&name, Vec::new()).await
 }
 
 /// The event loop runs the tasks by itself.

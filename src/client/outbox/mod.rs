@@ -1,69 +1,87 @@
 //! The transactional outbox, which exists only in a browser. Its records and its checkpoint are those of the npm
 //! package, so either language relays what the other has staged.
 
-mod pass;
 mod record;
-mod relay;
-mod source;
 
 use std::fmt::{self, Display};
+use std::future::ready;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
 
-use self::relay::Relay;
 use super::connection::Connection;
+use super::conversation::SendMessage;
 use super::enqueue::Enqueue;
 use super::error::{ClientError, Result};
 use super::handle::Client;
 use super::id::MessageId;
-use super::platform;
+use super::platform::OpenBroker;
 use super::queue::Queue;
 use crate::base::{ErrorCode, Value};
+use crate::outbox::record::cancel_time;
+use crate::outbox::{Relay, Source, announce_staged};
+
+/// Every client has one, because the broker may remember a source.
+pub(super) fn start_relay(broker: &Rc<OpenBroker>) -> Rc<Relay> {
+    let core = Rc::clone(&broker.core);
+    let prepare = move |records: &[_]| {
+        let catalog = core.catalog();
+        ready(records.iter().map(|one| record::prepare(&catalog, one)).collect()).boxed_local()
+    };
+    let relay = Relay::start(broker, Box::new(prepare));
+    relay.wake();
+    relay
+}
 
 impl Client {
-    /// The outbox in the object store `store` of your own database. This starts its relay, which first moves what
-    /// earlier visits have left. The store must have auto-increment keys, and hold nothing else.
+    /// The outbox in the object store `store` of your own database. The store must have auto-increment keys, and hold
+    /// nothing else. The broker remembers it: from now on, every client of this broker relays it, also at later visits.
     ///
     /// # Errors
     /// `InvalidArgument` if the database has no such store; `StorageUnavailable` if it is closed.
     pub fn outbox(&self, database: &idb::Database, store: impl Into<String>) -> Result<Outbox> {
         let store = store.into();
         if !database.store_names().contains(&store) {
-            return Err(source::missing_store(&database.name(), &store));
+            let text = format!(
+                "The database {:?} has no store {store:?}. Create it with auto-increment keys.",
+                database.name()
+            );
+            return Err(invalid(text));
         }
         let transaction = database.transaction(&[&store], idb::TransactionMode::ReadOnly).map_err(unavailable)?;
         staging_store(&transaction, &store)?;
-        self.connection.core.staging_clock.get_or_init(|| Box::new(record::cancel_time));
-        let relay = Rc::new(Relay::new(Rc::clone(&self.connection), database.name(), store));
-        relay.catch_up();
-        platform::spawn(Rc::clone(&relay).run().boxed_local());
-        Ok(Outbox(Rc::new(FinishOnDrop(relay))))
+        let connection = Rc::clone(&self.connection);
+        connection.core.staging_clock.get_or_init(|| Box::new(cancel_time));
+        let source = connection.relay.source(Source::new(&database.name(), &store));
+        source.relays.set(Some(1));
+        connection.relay.wake();
+        Ok(Outbox { connection, source })
     }
 }
 
 /// Stages messages in a transaction of your own database, so that they commit or abort with your writes. After the commit,
-/// its relay moves them into their queues, exactly once and in order. See [`Client::outbox`].
+/// every call in every tab finds them as if they had been enqueued or sent, even beyond a queue's `max_length`. A *relay*
+/// in each open client moves them, exactly once and in order. See [`Client::outbox`].
 ///
-/// Every tab may have an outbox for the same store, in Rust or JavaScript, if all relay into the same broker. The relay has
-/// its own connection, which gives way when you upgrade or delete the database. When the outbox and its clones are dropped,
-/// the relay moves what is staged once more, and stops.
+/// Every tab may have an outbox for the same store, in Rust or JavaScript, if all give it to the same broker. The relay has
+/// its own connection, which gives way when you upgrade or delete the database. [`Client::delete`] empties the store.
 ///
 /// | If | The message |
 /// |---|---|
-/// | Its queue is full | Stays staged until there is room, with the later ones of its queue and those that wait for them |
-/// | Its queue is not defined, or its body or an option is invalid | Moves to the error queue |
-/// | The storage is full, or only JavaScript can check or read its body | Stays staged, as for a full queue. The cause goes to [`on_critical_error`](super::ClientBuilder::on_critical_error) |
-/// | It can't be read from the store, or a newer version has staged it | Stays staged with all later ones. The cause goes to `on_critical_error` |
+/// | Its body or an option is invalid | Goes on hold in its key. Without a key, it moves to the error queue |
+/// | Its queue is not defined, or its conversation refuses it | Moves to the error queue |
+/// | The storage has no room for a copy of its body | Waits in its key, and its body stays staged |
+/// | Only JavaScript can check or read its body | Stays staged, and later messages for its queue are refused |
+/// | It can't be read from the store, or a newer version has staged it | Stays staged with all later ones |
 ///
-/// A message whose file the browser has lost can't be read, so it stays until a JavaScript relay runs or you delete it.
-///
-/// The relay tries again every 5 seconds. It skips values that are no staged messages, and reports that once.
-/// [`Queue::cancel`] also stops staged messages, but does not count them. [`Queue::enqueue`], [`Client::cancel_delayed`] and
-/// [`Client::reschedule`] wait up to 2 seconds for the relay, so they come after what this outbox has staged or found at its start.
+/// In the last three cases, the cause goes to [`on_critical_error`](super::ClientBuilder::on_critical_error), and the relay
+/// tries again every 5 seconds. It skips values that are no staged messages, and reports that once. If the store gives no
+/// answer for 5 seconds, calls go on without what it holds.
 #[derive(Clone)]
-#[must_use = "dropping an outbox stops its relay"]
-pub struct Outbox(Rc<FinishOnDrop>);
+pub struct Outbox {
+    connection: Rc<Connection>,
+    source: Rc<Source>,
+}
 
 impl Outbox {
     /// Adds a message to `transaction`. Pass the result of [`Queue::enqueue`] with its options, without awaiting it. A
@@ -76,39 +94,55 @@ impl Outbox {
     /// broker's. `StorageUnavailable` if the transaction is read-only or has ended.
     pub fn stage(&self, transaction: &idb::Transaction, message: Enqueue) -> Result<MessageId> {
         self.add(transaction, || {
-            let (scope, _, enqueue) = message.finish()?;
+            let (scope, id, enqueue) = message.finish()?;
             self.check_broker(&scope.connection)?;
             enqueue.check()?;
-            record::of_message(&enqueue)
+            Ok((id, record::of_enqueue(&enqueue)?))
+        })
+    }
+
+    /// Adds a message of a conversation to `transaction`. Pass the result of [`Conversation::send`](super::Conversation::send)
+    /// without awaiting it. If the conversation has ended or its contract refuses the message, that moves to the error queue.
+    ///
+    /// # Errors
+    /// As [`stage`](Self::stage).
+    pub fn stage_send(&self, transaction: &idb::Transaction, message: SendMessage) -> Result<MessageId> {
+        self.add(transaction, || {
+            let (scope, id, send) = message.finish()?;
+            self.check_broker(&scope.connection)?;
+            send.check()?;
+            Ok((id, record::of_send(&send)?))
         })
     }
 
     /// Adds a cancel to `transaction`. The relay removes the messages of `key` that were staged or enqueued before it.
-    /// That needs no room in the queue.
     ///
     /// # Errors
     /// As [`stage`](Self::stage).
     pub fn stage_cancel<T>(&self, transaction: &idb::Transaction, queue: &Queue<T>, key: impl Display) -> Result<()> {
         let cancel = || {
             self.check_broker(&queue.connection)?;
-            record::of_cancel(queue.connection.core.host.ids.uuid(), &queue.name, key.to_string())
+            let id = queue.connection.core.host.ids.uuid();
+            Ok((MessageId(id), record::of_cancel(id, &queue.name, &key.to_string())))
         };
         self.add(transaction, cancel).map(drop)
     }
 
-    /// Waits until nothing is staged, also for room in a full queue. Await it before you list or count a queue's messages.
+    /// Waits until what is staged has left the store. No other call needs that.
     ///
     /// # Errors
-    /// The cause that keeps a message staged, unless that is a full queue.
+    /// The cause that keeps a message or its body staged.
     pub async fn idle(&self) -> Result<()> {
-        self.0.0.idle().await
+        Ok(self.connection.relay.idle(Rc::clone(&self.source), f64::INFINITY).await?)
     }
 
     fn check_broker(&self, connection: &Connection) -> Result<()> {
-        if connection.core.instance_id == self.0.0.connection.core.instance_id {
+        if connection.core.instance_id == self.connection.core.instance_id {
             return Ok(());
         }
-        Err(invalid("The queue belongs to another broker than the outbox. Get both from one `Client`.".into()))
+        Err(invalid(
+            "The queue or conversation belongs to another broker than the outbox. Get both from one `Client`.".into(),
+        ))
     }
 
     fn add(
@@ -116,21 +150,21 @@ impl Outbox {
         transaction: &idb::Transaction,
         make: impl FnOnce() -> Result<(MessageId, Value)>,
     ) -> Result<MessageId> {
-        let FinishOnDrop(relay) = &*self.0;
         let added = make().and_then(|(id, record)| {
             let given = transaction.database().name();
-            let own = &relay.database;
+            let own = &self.source.database;
             if given != *own {
                 return Err(invalid(format!(
                     "The transaction is of the database {given:?}, and the outbox of {own:?}."
                 )));
             }
-            staging_store(transaction, &relay.store)?.add(&record.0, None).map_err(unavailable)?;
+            staging_store(transaction, &self.source.store)?.add(&record.0, None).map_err(unavailable)?;
             Ok(id)
         });
-        if added.is_ok() {
+        if let Ok(MessageId(id)) = added {
+            announce_staged(id);
             // IndexedDB makes the relay's read wait for this transaction.
-            relay.catch_up();
+            self.connection.relay.wake();
         } else {
             abort(transaction);
         }
@@ -140,7 +174,7 @@ impl Outbox {
 
 impl PartialEq for Outbox {
     fn eq(&self, other: &Self) -> bool {
-        Rc::ptr_eq(&self.0, &other.0)
+        Rc::ptr_eq(&self.source, &other.source)
     }
 }
 
@@ -148,15 +182,7 @@ impl Eq for Outbox {}
 
 impl fmt::Debug for Outbox {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Outbox").field(&self.0.0.database).field(&self.0.0.store).finish()
-    }
-}
-
-struct FinishOnDrop(Rc<Relay>);
-
-impl Drop for FinishOnDrop {
-    fn drop(&mut self) {
-        self.0.finish();
+        f.debug_tuple("Outbox").field(&self.source.database).field(&self.source.store).finish()
     }
 }
 

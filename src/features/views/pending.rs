@@ -36,6 +36,8 @@ pub(crate) struct PendingQuery {
     pub(crate) is_of_conversation: bool,
     /// The caller has no use for a message that has never failed.
     pub(crate) wants_failures: bool,
+    /// Only the messages with these ids, which are in ascending order.
+    pub(crate) ids: Option<Vec<Rc<str>>>,
 }
 
 impl PendingQuery {
@@ -48,6 +50,7 @@ impl PendingQuery {
             only: None,
             is_of_conversation: false,
             wants_failures: false,
+            ids: None,
         }
     }
 
@@ -58,7 +61,11 @@ impl PendingQuery {
 
     pub(super) fn has(&self, message: &PendingMessage) -> bool {
         let is_changed = |only: &Vec<Changed>| only.iter().any(|changed| message.place.is_at(*changed));
-        self.filter.has(message) && message.state.matches(self.state) && self.only.as_ref().is_none_or(is_changed)
+        let is_named = |ids: &Vec<Rc<str>>| ids.binary_search(&message.message_id).is_ok();
+        self.filter.has(message)
+            && self.ids.as_ref().is_none_or(is_named)
+            && message.state.matches(self.state)
+            && self.only.as_ref().is_none_or(is_changed)
     }
 
     fn needs(&self, part: u32) -> bool {
@@ -106,7 +113,9 @@ pub(crate) async fn pending(
             }
         };
         rows.extend(page.rows.into_iter().filter(|message| query.has(message)));
-        if filter.message_id.is_some() && !rows.is_empty() {
+        if (filter.message_id.is_some() && !rows.is_empty())
+            || query.ids.as_ref().is_some_and(|ids| ids.len() == rows.len())
+        {
             return Ok(Page { rows, next: None });
         }
         match page.next {

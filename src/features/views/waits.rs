@@ -56,7 +56,11 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
         if let Some((node, after)) = dependency {
             if node.hold.is_some() {
                 (message.state, message.last_error) = (PendingState::Failed, node.hold);
-                message.reason = Some(Reason::new(Reason::DEPENDENCY_CANCELLED));
+                message.reason = Some(Reason::new(if node.invalid.is_some() {
+                    Reason::ERROR
+                } else {
+                    Reason::DEPENDENCY_CANCELLED
+                }));
             } else if let Some(first) = after.first().and_then(|awaited| awaited.message_ids.first()) {
                 message.blocked_by = Some(Rc::clone(first));
             }

@@ -25,6 +25,10 @@ pub(crate) const MAX_DESCRIPTION: usize = 3_000;
 const RESERVED: [&str; 4] = ["FailedQ", "TimeOfFailure", "ProcessingEndpoint", "Retries"];
 const RESERVED_PREFIX: &str = "ExceptionInfo.";
 
+pub(crate) fn is_reserved_header(name: &str) -> bool {
+    RESERVED.contains(&name) || name.starts_with(RESERVED_PREFIX)
+}
+
 /// An envelope as it came from outside.
 #[derive(Clone, Debug)]
 pub struct GivenEnvelope {
@@ -264,7 +268,7 @@ fn headers(fields: &Value) -> Read<(Option<Part>, f64)> {
     let mut bytes = 0;
     for (name, value) in &entries {
         let Some(value) = value.text() else { return Err(malformed("headers", "must be an object of texts")) };
-        if RESERVED.contains(&&**name) || name.starts_with(RESERVED_PREFIX) {
+        if is_reserved_header(name) {
             return Err(refusal("reserved header", format_args!("the error queue writes \"{name}\" itself")));
         }
         bytes += count(name.len() + value.len());

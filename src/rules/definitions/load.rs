@@ -25,7 +25,8 @@ pub(crate) fn check_codec(stored: &Value, given: &Value) -> Result<()> {
 }
 
 /// Returns the instance id, the birth record and the definitions. Stores them first if the database is new.
-pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<str>, Value, Catalog)> {
+/// The flag says whether the database is new.
+pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<str>, Value, Catalog, bool)> {
     let key = Key::from("birth");
     if let Some(record) = tx.get(StoreName::Meta, &key).await? {
         let id = record
@@ -33,7 +34,7 @@ pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<s
             .text()
             .ok_or_else(|| Error::corrupt(StoreName::Meta.name(), &key, "the instance id is missing"))?;
         check_codec(&record.item(2), codec)?;
-        return Ok((id.into(), record, load(tx).await?));
+        return Ok((id.into(), record, load(tx).await?, false));
     }
     let id = text(ids.uuid());
     let record = Value::list(vec![Value::from(1u32), Value::from(&*id), codec.clone(), Value::from(VERSION)]);
@@ -47,7 +48,7 @@ pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<s
     tx.put(StoreName::Definitions, Kind::Queue.key(ERROR_QUEUE), queue.record());
     tx.put(StoreName::Definitions, Kind::Service.key(ERROR_QUEUE), service.record());
     tx.put(StoreName::Queues, Key::from(queue.number), Queue::new(queue.number, stamp).record());
-    Ok((id, record, load(tx).await?))
+    Ok((id, record, load(tx).await?, true))
 }
 
 pub(crate) async fn load(tx: &Tx) -> Result<Catalog> {

@@ -1,4 +1,4 @@
-//! Remembers the calls of `cancel`, for messages that were still staged then.
+//! Remembers the calls of `cancel`, for messages that were then in a store that the broker did not know or could not read.
 //!
 //! A relay drops the messages that match a call's filter and were staged before it. Each queue keeps its last [`LENGTH`]
 //! calls in one record of `meta`, without an expiry. A message whose call has been forgotten is delivered.
@@ -14,16 +14,16 @@ use crate::work::{VerbResult, Work};
 
 const LENGTH: usize = 1_024;
 
-/// For so many milliseconds, a call may still ask for its count. After that, the next one with its filter replaces it.
-const COUNTING: f64 = 60_000.0;
+/// A call replaces those with its filter that are older than this, in milliseconds. Dependents need the time of the first.
+const RECENT: f64 = 60_000.0;
 
-/// This bit of a count says that its call cancels no more messages. The call stays, because it may still ask for its count.
+/// This bit of a call's flags says that it cancels no more messages.
 const ENDED: u64 = 1 << 63;
 
 /// The hash of a filter, and the time of its call by the staging clock.
 pub(crate) type Call = (u64, Instant);
 
-/// A queue's calls, oldest first, each with how many messages relays have dropped for it.
+/// A queue's calls, oldest first, each with its flags.
 pub(crate) struct Calls(Vec<(Call, u64)>);
 
 impl Calls {
@@ -32,8 +32,8 @@ impl Calls {
         let record = current(work, key(queue))?;
         // A damaged record must not refuse every `cancel`.
         let bytes = record.and_then(|record| Fields::open(&record).ok()?.any().bytes()).unwrap_or_default();
-        let call = |[hash, at, count]: &[[u8; 8]; 3]| {
-            ((u64::from_be_bytes(*hash), f64::from_be_bytes(*at)), u64::from_be_bytes(*count))
+        let call = |[hash, at, flags]: &[[u8; 8]; 3]| {
+            ((u64::from_be_bytes(*hash), f64::from_be_bytes(*at)), u64::from_be_bytes(*flags))
         };
         let calls = bytes.as_chunks::<8>().0.as_chunks::<3>().0.iter().map(call);
         Ok(Self(calls.filter(|((_, at), _)| *at > since).collect()))
@@ -57,8 +57,8 @@ impl Calls {
         if self.in_force().any(|(_, at)| is_future(work, at)) {
             let mut calls = Self::since(work, queue, f64::NEG_INFINITY)?;
             let mut future = work.context.future_cancels.borrow_mut();
-            for (call, count) in calls.0.iter_mut().filter(|((_, at), _)| is_future(work, *at)) {
-                *count |= ENDED;
+            for (call, flags) in calls.0.iter_mut().filter(|((_, at), _)| is_future(work, *at)) {
+                *flags |= ENDED;
                 // On a full disk, this commit fails.
                 future.retain(|(known, _)| known != call);
                 future.push((*call, now(work)));
@@ -70,40 +70,25 @@ impl Calls {
     }
 
     fn in_force(&self) -> impl Iterator<Item = Call> {
-        self.0.iter().filter(|(_, count)| count & ENDED == 0).map(|(call, _)| *call)
+        self.0.iter().filter(|(_, flags)| flags & ENDED == 0).map(|(call, _)| *call)
     }
 
     fn write(&self, work: &mut Work<'_>, queue: &str) {
         let mut bytes = Vec::new();
-        for ((hash, at), count) in self.0.iter().skip(self.0.len().saturating_sub(LENGTH)) {
-            bytes.extend_from_slice([hash.to_be_bytes(), at.to_be_bytes(), count.to_be_bytes()].as_flattened());
+        for ((hash, at), flags) in self.0.iter().skip(self.0.len().saturating_sub(LENGTH)) {
+            bytes.extend_from_slice([hash.to_be_bytes(), at.to_be_bytes(), flags.to_be_bytes()].as_flattened());
         }
         let record = Value::list(vec![Value::from(1u32), Value::from_bytes(&bytes)]);
         work.write(Change::Put(StoreName::Meta, key(queue), record));
     }
 }
 
-/// Notes a call. If it is noted already, this only returns how many messages relays have dropped for it.
-pub(crate) fn note(work: &mut Work<'_>, queue: &str, filter: &PendingFilter, at: Instant) -> VerbResult<u64> {
+/// Notes a call.
+pub(crate) fn note(work: &mut Work<'_>, queue: &str, filter: &PendingFilter, at: Instant) -> VerbResult<()> {
     let call = (filter_hash(filter.key.as_deref(), filter.message_id.as_deref()), at);
     let mut calls = Calls::since(work, queue, f64::NEG_INFINITY)?;
-    if let Some((_, count)) = calls.0.iter().find(|(known, _)| *known == call) {
-        return Ok(count & !ENDED);
-    }
-    calls.0.retain(|((hash, then), _)| *hash != call.0 || *then > at - COUNTING);
+    calls.0.retain(|((hash, then), _)| *hash != call.0 || *then > at - RECENT);
     calls.0.push((call, 0));
-    calls.write(work, queue);
-    Ok(0)
-}
-
-/// Counts a message for each of these calls.
-pub(crate) fn count(work: &mut Work<'_>, queue: &str, dropped: &[Call]) -> VerbResult<()> {
-    let mut calls = Calls::since(work, queue, f64::NEG_INFINITY)?;
-    for call in dropped {
-        if let Some((_, count)) = calls.0.iter_mut().find(|(known, _)| known == call) {
-            *count = count.saturating_add(1);
-        }
-    }
     calls.write(work, queue);
     Ok(())
 }

@@ -107,16 +107,17 @@ pub(crate) fn hold_reason(Dependency { queue, key }: &Dependency) -> Rc<str> {
     format!("{CANCELLED}: This message waited for one with the key \"{key}\" in the queue \"{queue}\", which was cancelled or discarded. Retry it to run it anyway, or cancel it.").into()
 }
 
-/// Ends the holds of these rows of the lanes, for `retryNow`. Returns how many.
-pub(crate) fn end_holds(work: &mut Work<'_>, lanes: &[Conversation], rows: &Range<u64>) -> VerbResult<u64> {
-    let mut changed = Vec::new();
+/// Ends the holds of these rows of the lanes, for `retryNow`. Returns how many, and whether an invalid one stays.
+pub(crate) fn end_holds(work: &mut Work<'_>, lanes: &[Conversation], rows: &Range<u64>) -> VerbResult<(u64, bool)> {
+    let (mut changed, mut has_invalid) = (Vec::new(), false);
     for_all(lanes.iter(), &mut |lane| {
         let spans = || lane.side(ROLE).into_iter().flat_map(|side| side.spans_on_hold());
         let Some((first, last)) = spans().next().zip(spans().last()) else { return Ok(()) };
         let numbers = first.from.max(rows.start)..last.to.min(rows.end);
         for_all(lane_rows::messages(work, lane, Class::Received, numbers)?.iter(), &mut |(_, message)| {
             let node = nodes::get(work, message)?.filter(|node| node.hold.is_some());
-            changed.extend(node.map(|node| Node { hold: None, ..node }));
+            has_invalid |= node.as_ref().is_some_and(|node| !node.may_retry());
+            changed.extend(node.filter(Node::may_retry).map(|node| Node { hold: None, invalid: None, ..node }));
             Ok(())
         })
     })?;
@@ -124,7 +125,7 @@ pub(crate) fn end_holds(work: &mut Work<'_>, lanes: &[Conversation], rows: &Rang
         nodes::save(work, node);
     }
     let ended = count(changed.len());
-    update_rows(work, changed).map(|()| ended)
+    update_rows(work, changed).map(|()| (ended, has_invalid))
 }
 
 pub(super) fn update_rows(work: &mut Work<'_>, mut changed: Vec<Node>) -> VerbResult<()> {
@@ -166,11 +167,12 @@ pub(super) fn update_row(work: &mut Work<'_>, lane: &mut Conversation, node: &No
         (None, true) => outcomes::set(work, &node.message, None),
         (Some(error), false) => {
             outcomes::set(work, &node.message, Some(OutcomeState::Failed { error: Rc::clone(error) }));
+            let name = if node.invalid.is_some() { "BrokerError" } else { CANCELLED }.into();
             work.changes.notification.failed.push(Failed {
                 message_id: text(node.message.id),
                 queue: Rc::clone(&node.message.queue),
                 handle: lane.handle(ROLE),
-                error: Thrown { name: CANCELLED.into(), message: Rc::clone(error), code: None },
+                error: Thrown { name, message: Rc::clone(error), code: node.invalid.clone() },
                 recovered: Recovered { attempts: 0, next: Next::Delayed, retry_at: None, handle: lane.handle(ROLE) },
                 call: None,
             });

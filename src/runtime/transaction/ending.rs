@@ -34,8 +34,11 @@ impl Transaction {
             Ok(())
         } else {
             let checks = state.states_read.iter().cloned().map(|read| Rc::new(Verb::CheckGroupState(read)));
-            let stored =
-                self.store_repaired(Rc::new(Verb::All(checks.chain(verbs).collect(), self.core.gate.closings()))).await;
+            let all = Rc::new(Verb::All(checks.chain(verbs).collect(), self.core.gate.closings()));
+            let stored = match self.staged.before(&all).await {
+                Ok(()) => self.store_repaired(all).await,
+                refused => refused,
+            };
             stored.inspect(|()| self.core.locks.given_back(self.number))
         };
         if self.reopen_after(&outcome) {

@@ -44,6 +44,7 @@ use crate::runtime::attempts::{Attempts, lock_next_ready};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, with_groups};
 use crate::runtime::core::Core;
+use crate::runtime::staged::Staged;
 use crate::runtime::wait_for::wait_for;
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
@@ -76,6 +77,7 @@ pub struct Transaction {
     pub(crate) core: Rc<Core>,
     lock_timeout: f64,
     pub(crate) tally: Rc<Tally>,
+    staged: Rc<Staged>,
     number: u64,
     phase: Cell<Phase>,
     /// Taken by the running call. Later calls queue in `waiting`.
@@ -144,13 +146,14 @@ impl Drop for Transaction {
 }
 
 impl Transaction {
-    pub(crate) fn new(core: Rc<Core>, lock_timeout: f64, tally: Rc<Tally>) -> Self {
+    pub(crate) fn new(core: Rc<Core>, lock_timeout: f64, tally: Rc<Tally>, staged: Rc<Staged>) -> Self {
         let number = core.unique();
         Self {
             attempts: Attempts::new(core.salt + number),
             core,
             lock_timeout,
             tally,
+            staged,
             number,
             phase: Cell::new(Phase::Open),
             state: RefCell::new(Some(State::default())),
@@ -263,6 +266,10 @@ impl Transaction {
         self.check_open()?;
         let verb = Rc::new(call.verb(&self.core).await?);
         let mut state = self.borrow_state().await?;
+        // These take their place at the commit, which catches up too.
+        if !matches!(*verb, Verb::Enqueue(_) | Verb::Send(_)) {
+            self.staged.catch_up().await;
+        }
         state.changes.is_of_handler = self.attempts.start.get() == Attempt::Activated;
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);

@@ -23,7 +23,7 @@ const BLOB_NOT_WRITTEN: [&str; 3] =
 
 /// Why the browser could not read a value that it keeps in a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ReadFailure {
+pub(crate) enum ReadFailure {
     /// The file is gone.
     Lost,
     /// The cause may pass.
@@ -31,7 +31,7 @@ pub(super) enum ReadFailure {
 }
 
 /// A missing file is a `NotReadableError` from Chromium 132 on, and a `NotFoundError` in 130 and 131. Older versions don't tell.
-pub(super) fn read_failure(error: &Error) -> Option<ReadFailure> {
+pub(crate) fn read_failure(error: &Error) -> Option<ReadFailure> {
     let Value(exception) = error.cause()?;
     match (&*string(exception, "name"), string(exception, "message").contains(LARGE_VALUE)) {
         ("NotReadableError", _) | ("NotFoundError", true) => Some(ReadFailure::Lost),

@@ -49,9 +49,10 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use self::connection::{Connection, Fate};
+pub(crate) use self::error::{ReadFailure, read_failure};
 #[cfg(feature = "engine")]
 pub use self::open::delete_database;
-pub(crate) use self::open::delete_when_free;
+pub(crate) use self::open::{Database, delete_when_free, open_existing};
 use self::session::IndexedDbSession;
 use super::{Durability, Key, Mode, Session, Store, StoreName};
 use crate::base::error::{Error, ErrorCode, Result};

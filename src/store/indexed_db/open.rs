@@ -29,11 +29,11 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An open database. Dropping it closes it, also if the caller of `open` has given up.
 #[derive(Debug)]
-pub(super) struct Database(IdbDatabase);
+pub(crate) struct Database(IdbDatabase);
 
 impl Database {
     /// The same database, for an event handler.
-    pub(super) fn handle(&self) -> IdbDatabase {
+    pub(crate) fn handle(&self) -> IdbDatabase {
         self.0.clone()
     }
 }
@@ -56,24 +56,35 @@ impl Drop for Database {
 
 /// Opens a database and creates missing object stores. With `is_known`, a missing database gives `Closed` instead.
 pub(super) async fn open(name: &str, is_known: bool) -> Result<Database> {
-    open_at(name, Some(VERSION), is_known).await
+    open_at(name, Some(VERSION), is_known, ours).await
 }
 
 /// Opens a database at the version that it has. A missing one gives `Closed`.
 pub(super) async fn open_as_it_is(name: &str) -> Result<Database> {
-    open_at(name, None, true).await
+    open_at(name, None, true, ours).await
 }
 
-async fn open_at(name: &str, version: Option<u32>, is_known: bool) -> Result<Database> {
+/// Opens any database at the version that it has. `None`: it is missing, and is not created.
+pub(crate) async fn open_existing(name: &str) -> Result<Option<Database>> {
+    match open_at(name, None, true, |database| Ok(Database(database.into()))).await {
+        Err(error) if error.code() == ErrorCode::Closed => Ok(None),
+        opened => opened.map(Some),
+    }
+}
+
+/// Checks a database that was opened.
+type Accept = fn(idb::Database) -> Result<Database>;
+
+async fn open_at(name: &str, version: Option<u32>, is_known: bool, accept: Accept) -> Result<Database> {
     loop {
-        if let Some(database) = try_open(name, version, is_known).await? {
+        if let Some(database) = try_open(name, version, is_known, accept).await? {
             return Ok(database);
         }
     }
 }
 
 /// `None` if the back/forward cache has interrupted it.
-async fn try_open(name: &str, version: Option<u32>, is_known: bool) -> Result<Option<Database>> {
+async fn try_open(name: &str, version: Option<u32>, is_known: bool, accept: Accept) -> Result<Option<Database>> {
     let mut request = factory()?.open(name, version).map_err(|error| unopened(name, error))?;
     let upgrade = Rc::new(RefCell::new(Upgrade { is_known, ..Upgrade::default() }));
     request.on_upgrade_needed({
@@ -82,7 +93,7 @@ async fn try_open(name: &str, version: Option<u32>, is_known: bool) -> Result<Op
     });
     let database = name.to_owned();
     let conclude = move |request: &OpenDatabaseRequest| match request.error() {
-        Ok(None) => request.database().map_err(from_idb).and_then(ours),
+        Ok(None) => request.database().map_err(from_idb).and_then(accept),
         Ok(Some(exception)) if is_loss(&exception) => Err(upgrade.take().cause(&database, exception.into())),
         Ok(Some(exception)) => Err(from_opening(&database, exception.into())),
         Err(error) => Err(unopened(&database, error)),

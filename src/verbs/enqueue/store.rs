@@ -106,7 +106,10 @@ impl Enqueue {
             let scope = Scope::of(work, &self.queue)?;
             removed = cancel::remove_key(work, &scope, key)?;
         }
-        self.check_length(work, queue, &removed)?;
+        // `stage` has accepted a relayed message, so no limit refuses it.
+        if self.from_relay.staged_at.is_none() {
+            self.check_length(work, queue, &removed)?;
+        }
         Ok(removed.left)
     }
 

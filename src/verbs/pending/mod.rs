@@ -48,7 +48,7 @@ pub(crate) enum Target {
     Rows(Vec<RowAddress>),
     /// Messages that a custom store has listed.
     Listed(Vec<Uuid>),
-    /// Those that were staged before this time of the staging clock. A relay drops them, and only a repeat of the verb counts those.
+    /// Those that were staged before this time of the staging clock. A relay drops them, and they are not counted.
     Staged(PendingFilter, Instant),
     /// `Staged` together with `Key` or `All`, so that no relay comes between them, and neither commits alone.
     WithStaged(PendingFilter, Instant),
@@ -172,11 +172,11 @@ impl ChangePending {
                 count
             }
             Target::Listed(ids) => cancel::listed(work, ids)?,
-            Target::Staged(filter, at) => cancel_calls::note(work, &self.queue, filter, *at)?,
+            Target::Staged(filter, at) => cancel_calls::note(work, &self.queue, filter, *at).map(|()| 0)?,
             Target::WithStaged(filter, at) => {
                 cancel_calls::prefetch(work, &self.queue);
                 let answer = Self { target: Target::of(filter), ..self.clone() }.run(work)?;
-                return cancel_calls::note(work, &self.queue, filter, *at).map(|_| answer);
+                return cancel_calls::note(work, &self.queue, filter, *at).map(|()| answer);
             }
         };
         if !is_cancel {

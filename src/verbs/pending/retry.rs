@@ -67,17 +67,19 @@ fn dependents(
     lanes: &[Conversation],
     rows: std::ops::Range<u64>,
 ) -> VerbResult<u64> {
-    if scope.has(PendingState::Failed) { release::end_holds(work, lanes, &rows) } else { Ok(0) }
+    if scope.has(PendingState::Failed) { Ok(release::end_holds(work, lanes, &rows)?.0) } else { Ok(0) }
 }
 
 fn all_dependents(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {
     let queue = work.queue_of(scope.service)?.number;
-    if !scope.has(PendingState::Failed) || !work.queue(queue)?.has_dependents_on_hold {
+    if !scope.has(PendingState::Failed) || (after.is_none() && !work.queue(queue)?.has_dependents_on_hold) {
         return Ok((0, None));
     }
     let (lanes, last) = scope.lanes(work, after)?;
-    work.change_queue(queue, |queue| queue.has_dependents_on_hold = last.is_some());
-    Ok((release::end_holds(work, &lanes, &lane_rows::ALL)?, last))
+    let (ended, has_invalid) = release::end_holds(work, &lanes, &lane_rows::ALL)?;
+    let had_invalid = after.is_some() && work.queue(queue)?.has_dependents_on_hold;
+    work.change_queue(queue, |queue| queue.has_dependents_on_hold = had_invalid || has_invalid);
+    Ok((ended, last))
 }
 
 fn all_failed(work: &mut Work<'_>, scope: &Scope<'_>, after: Option<&Key>) -> VerbResult<(u64, Option<Key>)> {

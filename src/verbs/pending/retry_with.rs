@@ -78,7 +78,7 @@ impl RetryWith {
         if class == Class::Received && conversation.lane.is_some() {
             return arrival::rewrite(work, (id, number), &|row, node| {
                 *row = Row { expires: row.expires, ..first.row.clone() };
-                *node = node.take().map(|node| Node { hold: None, lacks_body: false, ..node });
+                *node = node.take().map(|node| Node { hold: None, lacks_body: false, invalid: None, ..node });
             });
         }
         // The rows of a dialog keep their numbers, so it returns as from the error queue. Redriven rows that were

@@ -2,9 +2,8 @@
 
 use std::rc::Rc;
 
-use super::{Relay, Staged, Step};
+use super::{Origin, Relay, Staged, Step};
 use crate::base::Instant;
-use crate::model::relay::Receipt;
 use crate::rules::dependencies::cancel_calls::{self, Call, Calls};
 use crate::work::{VerbResult, Work};
 
@@ -13,16 +12,17 @@ pub(super) struct Cancelled<'a>(Vec<(&'a Staged, Call)>);
 impl<'a> Cancelled<'a> {
     pub(super) fn prefetch(work: &mut Work<'_>, relay: &Relay) {
         for same in relay.records.chunk_by(|a, b| a.record.queue == b.record.queue) {
-            if let Some(Staged { record, .. }) = same.first().filter(|_| relay.heeds_cancels) {
+            if let Some(Staged { record, .. }) = same.first().filter(|_| relay.origin != Origin::Fetch) {
                 cancel_calls::prefetch(work, &record.queue);
             }
         }
     }
 
-    /// In the order of their queues.
     pub(super) fn find(work: &mut Work<'_>, relay: &'a Relay) -> VerbResult<Self> {
         let mut found = Vec::new();
-        let is_new = |staged: &&Staged| relay.heeds_cancels && matches!(staged.step, Step::Enqueue | Step::Placeholder);
+        let is_new = |staged: &&Staged| {
+            relay.origin != Origin::Fetch && matches!(staged.step, Step::Enqueue | Step::Placeholder)
+        };
         let since = relay.records.iter().map(|staged| staged.at).fold(f64::INFINITY, f64::min);
         for queue in Rc::clone(&work.catalog).queues.keys() {
             let mut own = relay.records.iter().filter(is_new).filter(|staged| staged.record.queue == *queue).peekable();
@@ -42,17 +42,5 @@ impl<'a> Cancelled<'a> {
     /// When a record was cancelled, by the staging clock.
     pub(super) fn at(&self, staged: &Staged) -> Option<Instant> {
         self.0.iter().find(|(own, _)| std::ptr::eq(*own, staged)).map(|(_, (_, at))| *at)
-    }
-
-    /// Counts those that have got a receipt for their calls, which may still be running in another tab.
-    pub(super) fn count(mut self, work: &mut Work<'_>, receipts: &[Receipt]) -> VerbResult<()> {
-        self.0.retain(|(staged, _)| receipts.iter().any(|receipt| receipt.id == staged.record.message.id));
-        for same in self.0.chunk_by(|(a, _), (b, _)| a.record.queue == b.record.queue) {
-            if let Some((staged, _)) = same.first() {
-                let calls: Vec<_> = same.iter().map(|(_, call)| *call).collect();
-                cancel_calls::count(work, &staged.record.queue, &calls)?;
-            }
-        }
-        Ok(())
     }
 }

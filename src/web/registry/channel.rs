@@ -3,6 +3,7 @@
 use wasm_bindgen::JsValue;
 
 use super::{invoke, open_connection};
+use crate::base::Value;
 use crate::web::notification;
 use crate::web::wake::Wake;
 
@@ -15,6 +16,10 @@ pub(super) fn open_channel(name: &str) -> Wake {
 /// Handles a notification from another context.
 fn on_message(name: &str, message: &JsValue) {
     let (Some(connection), Some(received)) = (open_connection(name), notification::from_js(message)) else { return };
+    if let Some(source) = Value(message.clone()).field("source").text() {
+        connection.root.core.sources.add(&source.into());
+        return;
+    }
     connection.root.on_notification(&received);
     if !received.is_of_commit() {
         return;

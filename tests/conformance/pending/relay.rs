@@ -34,13 +34,9 @@ fn batch(shop: &Shop, bodies: &[&str]) -> Vec<StagedRecord> {
     numbered(bodies.iter().map(|body| staged(shop, body, EnqueueOptions::default())))
 }
 
-pub(super) async fn commit(
-    broker: &Broker,
-    revision: u64,
-    records: &[StagedRecord],
-) -> (RelayCheckpoint, Vec<Rc<str>>) {
+pub(super) async fn commit(broker: &Broker, revision: u64, records: &[StagedRecord]) -> RelayCheckpoint {
     match broker.relay(SOURCE, revision, records.to_vec()).await.expect("it can be stored") {
-        Relayed::Committed { checkpoint, full } => (checkpoint, full),
+        Relayed::Committed(checkpoint) => checkpoint,
         Relayed::Stale(checkpoint) => panic!("the revision is {}", checkpoint.revision),
     }
 }
@@ -58,7 +54,7 @@ async fn a_batch_is_one_commit_that_keeps_ids_and_order(shop: &Shop) {
     let mut records = batch(shop, &["1", "2", "3"]);
     records.push(StagedRecord { key: 7.0, ..staged(shop, "later", delayed("a", 5.0)) });
     shop.faults.reset_counts();
-    let (checkpoint, _) = commit(&shop.broker, 0, &records).await;
+    let checkpoint = commit(&shop.broker, 0, &records).await;
     assert_eq!(shop.faults.calls(Operation::Commit), 1);
     assert_eq!((checkpoint.revision, keys(&checkpoint)), (1, vec![1.0, 2.0, 3.0, 7.0]));
     let ids: Vec<_> = list(&shop.broker, &all()).await.iter().map(|message| message.message_id.to_string()).collect();
@@ -70,15 +66,15 @@ async fn a_batch_is_one_commit_that_keeps_ids_and_order(shop: &Shop) {
 #[apply(mount)]
 async fn a_batch_of_an_old_revision_is_refused_however_late_it_comes(shop: &Shop) {
     let old = batch(shop, &["1", "2"]);
-    let (first, _) = commit(&shop.broker, 0, &old).await;
+    let first = commit(&shop.broker, 0, &old).await;
     assert_eq!(drain(&shop.broker).await, ["1", "2"]);
     shop.pass(400.0 * 86_400_000.0).await;
     let tab = shop.another_tab().await;
     assert_eq!(tab.relay(SOURCE, 0, old.clone()).await.ok(), Some(Relayed::Stale(first)));
-    let (second, _) = commit(&tab, 1, &batch(shop, &["3"])).await;
+    let second = commit(&tab, 1, &batch(shop, &["3"])).await;
     assert_eq!(shop.broker.relay(SOURCE, 0, old).await.ok(), Some(Relayed::Stale(second)));
     let other = tab.relay("another store", 0, batch(shop, &["4"])).await;
-    assert!(matches!(other, Ok(Relayed::Committed { .. })), "each source has its own checkpoint");
+    assert!(matches!(other, Ok(Relayed::Committed(_))), "each source has its own checkpoint");
     assert_eq!(drain(&shop.broker).await, ["3", "4"]);
     tab.close().await;
 }
@@ -88,7 +84,7 @@ async fn of_two_relays_in_one_group_commit_only_the_first_succeeds(shop: &Shop) 
     let records = batch(shop, &["once"]);
     let relay = || shop.broker.relay(SOURCE, 0, records.clone());
     let both = futures_util::future::join(relay(), relay()).await;
-    assert!(matches!(both, (Ok(Relayed::Committed { .. }), Ok(Relayed::Stale(_)))), "{both:?}");
+    assert!(matches!(both, (Ok(Relayed::Committed(_)), Ok(Relayed::Stale(_)))), "{both:?}");
     assert_eq!(drain(&shop.broker).await, ["once"]);
 }
 
@@ -119,55 +115,20 @@ async fn records_keep_their_order_across_keys(shop: &Shop) {
 }
 
 #[apply(mount)]
-async fn a_full_queue_leaves_only_its_own_records_staged(shop: &Shop) {
-    let limits = QueueOptions { max_length: Some(2.0), ..QueueOptions::default() };
-    shop.broker.alter_queue(QUEUE, limits).await.expect("it can be set");
-    let plain = |body| staged(shop, body, keyed("a"));
-    // The replacement would fit, but must not pass the record that was left.
-    let replacement = staged(shop, "5", replacing(keyed("a")));
-    let records = numbered([plain("1"), plain("2"), plain("3"), to("counter", plain("4")), replacement]);
-    let (checkpoint, full) = commit(&shop.broker, 0, &records).await;
-    assert_eq!((keys(&checkpoint), full), (vec![1.0, 2.0, 4.0], vec![QUEUE.into()]));
-    shop.faults.reset_counts();
-    assert_eq!(commit(&shop.broker, 1, &records[2..3]).await.0, checkpoint);
-    assert_eq!(shop.faults.writes(), 0);
-    assert_eq!((drain(&shop.broker).await, errors(shop).await), (vec!["1".into(), "2".into()], vec![]));
-    assert_eq!(keys(&commit(&shop.broker, 1, &records[2..3]).await.0), [3.0]);
-}
-
-#[apply(mount)]
-async fn a_replace_that_finds_the_queue_full_removes_nothing(shop: &Shop) {
+async fn a_full_queue_takes_staged_records_and_then_refuses_an_enqueue(shop: &Shop) {
     let limits = QueueOptions { max_length: Some(1.0), ..QueueOptions::default() };
     shop.broker.alter_queue(QUEUE, limits).await.expect("it can be set");
-    enqueue(shop, "stored", delayed("k", 5.0)).await;
-    let records = numbered([
-        staged(shop, "same batch", delayed("k", 6.0)),
-        invalid(staged(shop, "invalid", keyed("b"))),
-        staged(shop, "other", keyed("a")),
-        staged(shop, "new", replacing(EnqueueOptions { dedupe_id: Some("x".into()), ..keyed("k") })),
-        to("counter", staged(shop, "passes", keyed("k"))),
-    ]);
-    let kept = ["stored delayed", "same batch delayed"];
-    let (checkpoint, full) = commit(&shop.broker, 0, &records).await;
-    assert_eq!((keys(&checkpoint), full), (vec![1.0, 2.0, 3.0, 5.0], vec![QUEUE.into()]));
-    assert_eq!(states(&shop.broker, &key("k")).await, kept);
-
-    shop.faults.reset_counts();
-    commit(&shop.broker, 1, &records[3..4]).await;
-    let StagedRecord { message, options, .. } = records[3].clone();
-    refused(shop.broker.enqueue(QUEUE, vec![message], options).await, ErrorCode::QueueFull);
-    assert_eq!(shop.faults.writes(), 0);
-
-    assert_eq!(drain(&shop.broker).await, ["other"]);
-    commit(&shop.broker, 1, &records[3..4]).await;
-    assert_eq!(states(&shop.broker, &key("k")).await, ["new ready"]);
+    commit(&shop.broker, 0, &batch(shop, &["1", "2", "3"])).await;
+    let late = shop.broker.enqueue(QUEUE, vec![shop.message("DEFAULT", "4")], EnqueueOptions::default());
+    refused(late.await, ErrorCode::QueueFull);
+    assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
 }
 
 #[apply(mount)]
 async fn a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven(shop: &Shop) {
     let records = numbered([to("new", staged(shop, "early", keyed("a"))), staged(shop, "fine", keyed("a"))]);
     shop.notices();
-    assert_eq!(keys(&commit(&shop.broker, 0, &records).await.0), [1.0, 2.0]);
+    assert_eq!(keys(&commit(&shop.broker, 0, &records).await), [1.0, 2.0]);
     let failed: Vec<_> = shop.notices().into_iter().flat_map(|notice| notice.failed).collect();
     assert_eq!((&*failed[0].queue, failed[0].error.code.as_deref()), ("new", Some("QueueNotFound")));
     assert_eq!(drain(&shop.broker).await, ["fine"]);
@@ -184,14 +145,25 @@ fn invalid(record: StagedRecord) -> StagedRecord {
 }
 
 #[apply(mount)]
-async fn an_invalid_record_fails_alone_and_is_never_redriven(shop: &Shop) {
-    let urgent = EnqueueOptions { priority: 11.0, ..keyed("a") };
-    let record = |body| staged(shop, body, keyed("a"));
-    commit(&shop.broker, 0, &numbered([invalid(record("1")), record("2"), staged(shop, "3", urgent)])).await;
+async fn an_invalid_record_holds_up_its_key_until_it_gets_another_body_or_is_cancelled(shop: &Shop) {
+    let record = |body, key| staged(shop, body, keyed(key));
+    let urgent = staged(shop, "b1", EnqueueOptions { priority: 11.0, ..keyed("b") });
+    let keyless = invalid(staged(shop, "no key", EnqueueOptions::default()));
+    let records = numbered([record("a1", "a"), invalid(record("a2", "a")), record("a3", "a"), urgent, keyless]);
+    commit(&shop.broker, 0, &records).await;
+    enqueue(shop, "b2", keyed("b")).await;
     assert_eq!(shop.broker.return_to_source(&FailedFilter::default()).await.ok(), Some(0));
-    assert_eq!(retry_now(&shop.broker, &key("a")).await, 0);
-    assert_eq!(states(&shop.broker, &key("a")).await, ["1 failed", "3 failed", "2 ready"]);
-    assert_eq!(cancel(&shop.broker, &key("a")).await, 3);
+    assert_eq!(retry_now(&shop.broker, &all()).await, 0);
+    assert_eq!((drain(&shop.broker).await, errors(shop).await), (vec!["a1".into()], vec!["no key".into()]));
+    assert_eq!(states(&shop.broker, &key("a")).await, ["a2 failed", "a3 ready"]);
+
+    let (id, body) = (records[1].message.id.to_string(), shop.message("DEFAULT", "valid").body);
+    assert_eq!(shop.broker.retry_with(QUEUE, &id, body).await.ok(), Some(true));
+    let first = PendingFilter { key: None, message_id: Some(records[3].message.id.to_string().into()) };
+    assert_eq!(cancel(&shop.broker, &first).await, 1);
+    let mut handled = drain(&shop.broker).await;
+    handled.sort_by_key(|body| body == "b2");
+    assert_eq!(handled, ["valid", "a3", "b2"]);
 }
 
 #[apply(mount)]
@@ -201,7 +173,7 @@ async fn a_record_that_was_only_too_large_can_be_retried(shop: &Shop) {
     let invalid = EnqueueOptions { priority: 11.0, ..keyed("a") };
     commit(&shop.broker, 0, &numbered([large("1", keyed("a")), large("2", invalid)])).await;
     assert_eq!(retry_now(&shop.broker, &key("a")).await, 1);
-    assert_eq!(states(&shop.broker, &key("a")).await, ["2 failed", "1 ready"]);
+    assert_eq!(states(&shop.broker, &key("a")).await, ["1 ready", "2 failed"]);
 }
 
 #[apply(mount)]
@@ -216,7 +188,7 @@ async fn replace_and_dedupe_see_the_earlier_records_of_their_batch(shop: &Shop) 
         staged(shop, "a8", replacing(delayed("a", 5.0))),
         staged(shop, "b2", once()),
     ]);
-    assert_eq!(commit(&shop.broker, 0, &records).await.0.receipts.len(), 6);
+    assert_eq!(commit(&shop.broker, 0, &records).await.receipts.len(), 6);
     assert_eq!(states(&shop.broker, &all()).await, ["b1 ready", "a8 delayed"]);
 }
 
@@ -276,7 +248,7 @@ async fn a_record_with_a_time_in_the_wrong_unit_fails_and_one_without_a_wait_kee
     shop.clock().advance(0.5);
     let records = [staged(shop, "1", delayed("a", 0.0)), staged(shop, "2", keyed("a")), staged(shop, "3", seconds)];
     commit(&shop.broker, 0, &numbered(records)).await;
-    assert_eq!(states(&shop.broker, &all()).await, ["3 failed", "1 ready", "2 ready"]);
+    assert_eq!(states(&shop.broker, &all()).await, ["1 ready", "2 ready", "3 failed"]);
 }
 
 #[apply(mount)]
@@ -342,29 +314,17 @@ async fn l19_a_staged_delay_does_not_grow_when_the_clock_is_set_back(shop: &Shop
 }
 
 /// Relays records that each wait for some keys of [`QUEUE`].
-async fn relay_after(shop: &Shop, records: &[(StagedRecord, &[&str])]) -> Relayed {
+async fn relay_after(shop: &Shop, records: &[(StagedRecord, &[&str])]) {
     let records = records
         .iter()
         .map(|(record, keys)| StagedRecord { options: after(keys, record.options.clone()), ..record.clone() });
-    shop.broker.relay(SOURCE, 0, records.collect()).await.expect("it can be stored")
-}
-
-#[apply(mount)]
-async fn a_dependent_stays_staged_while_an_earlier_record_of_the_awaited_queue_does(shop: &Shop) {
-    shop.broker
-        .alter_queue(QUEUE, QueueOptions { max_length: Some(0.0), ..QueueOptions::default() })
-        .await
-        .expect("it is valid");
-    let other = |body| to("counter", staged(shop, body, keyed(body)));
-    let records =
-        [(other("first"), &["a"][..]), (staged(shop, "a", keyed("a")), &[]), (other("b"), &["a"]), (other("c"), &[])];
-    let Relayed::Committed { checkpoint, full } = relay_after(shop, &records).await else { panic!("it is stale") };
-    assert_eq!((checkpoint.receipts.len(), full), (1, vec![QUEUE.into(), "counter".into()]));
+    commit(&shop.broker, 0, &records.collect::<Vec<_>>()).await;
 }
 
 #[apply(mount)]
 async fn a_relayed_dependent_does_not_expire_while_blocked_and_still_waits_after_a_retry(shop: &Shop) {
-    let problem = Some(Thrown { name: "Error".into(), message: "too large".into(), code: None });
+    let problem =
+        Some(Thrown { name: "BrokerError".into(), message: "no".into(), code: Some("MessageTooLarge".into()) });
     let records = [
         (staged(shop, "a", delayed("a", 1_000.0)), &[][..]),
         (StagedRecord { problem, ..staged(shop, "b", keyed("b")) }, &["a"]),

@@ -197,13 +197,25 @@ inStagingPage("a staged body is encoded, and nothing is staged before the codec 
   h.equal(await t.bodiesIn(broker), ["secret", "next"]);
 });
 
-inStagingPage("a staged message waits for room in a full queue, and no later one overtakes it", async (h, _, t) => {
-  const broker = await t.openWith({ mail: { maxLength: 1 } });
-  await broker.enqueue("mail", 1);
-  await t.inPagehide(() => broker.enqueue("mail", 2));
-  h.equal(h.bodies(await broker.receive("mail")), [1]);
-  await h.rejects(broker.enqueue("mail", 3), { code: "QueueFull" });
-  h.equal(await t.bodiesIn(broker), [2]);
+withPages("a dialog's sends in pagehide survive a reload, once and in order", 1, async ([page]) => {
+  const name = `leaving-${crypto.randomUUID()}`;
+  await page.step(
+    withStaging(async (_h, _, t, name) => {
+      const { dialog } = await t.openDialog({}, name);
+      await dialog.send("DEFAULT", 0);
+      addEventListener("pagehide", () => {
+        dialog.send("DEFAULT", 1, { headers: { by: "me" } });
+        dialog.sendMany([{ body: 2 }, { body: 3 }]);
+      });
+    }),
+    name,
+  );
+  await page.reload();
+  await page.run(async (h, pb, name) => {
+    h.afterwards(() => pb.deleteBroker(name));
+    const rows = await (await h.open({}, name)).select("server").toArray();
+    h.equal([h.bodies(rows), rows[1].headers], [[0, 1, 2, 3], { by: "me" }]);
+  }, name);
 });
 
 inStagingPage("if staging fails, the engine stores the message", async (h, _, t) => {

@@ -158,7 +158,7 @@ check("a body that the browser can't copy waits alone too, and fails if its reco
   await app.stage(["note"]);
   h.equal([await relay(), await handle()], ["StorageUnavailable", ["note"]]);
   await app.alter();
-  h.equal([await relay(), await handle()], ["idle", ["next"]]);
+  h.equal([await relay(), await handle()], ["idle", []]);
   h.match((await broker.pending("mail", { key: 1 }).first()).lastError, /no longer there/);
 });
 

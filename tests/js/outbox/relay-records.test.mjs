@@ -4,83 +4,68 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { inPageAndWorkers, withPages } from "../fixtures/harness.mjs";
 import { inStagingPage, withStaging } from "../fixtures/staging-tests.mjs";
 
-inStagingPage(
-  "a record that can't be enqueued reaches the error queue once, with its cause, and holds up no other",
-  async (h, _, t) => {
-    const [broker, app] = [await t.openWith({ mail: { body: "json" } }, { maxMessageBytes: 1_000 }), new t.App()];
-    await app.write((store) => {
-      t.stage(store, "mail", 1);
-      t.stage(store, "male", "unknown queue");
-      t.stage(store, "mail", new Date(0), { key: "k", headers: { by: "me" } });
-      t.stage(store, "mail", "large".repeat(200));
-      const changing = (fields) => ({
-        add: ({ pocketBroker }) => store.add({ pocketBroker: { ...pocketBroker, ...fields } }),
-      });
-      // An older `stage` has let a reserved header pass, and an older relay has wrapped a foreign record.
-      t.stage(changing({ options: { headers: { Retries: "1" } } }), "mail", "reserved header");
-      t.stage(changing({ queue: "", isForeign: true }), "mail", { text: "not staged" });
-      t.stage(store, "mail", 2);
+inStagingPage("a record that can't be enqueued fails once, with its cause, and holds up no other", async (h, _, t) => {
+  const [broker, app] = [await t.openWith({ mail: { body: "json" } }, { maxMessageBytes: 1_000 }), new t.App()];
+  await app.write((store) => {
+    t.stage(store, "mail", 1);
+    t.stage(store, "male", "unknown queue");
+    t.stage(store, "mail", new Date(0), { key: "k", headers: { by: "me" } });
+    t.stage(store, "mail", "large".repeat(200));
+    const changing = (fields) => ({
+      add: ({ pocketBroker }) => store.add({ pocketBroker: { ...pocketBroker, ...fields } }),
     });
-    const restore = h.patch(
-      IDBObjectStore.prototype,
-      "get",
-      (original) =>
-        function (key) {
-          if (this.name === "outbox") throw new DOMException("The tab died before it deleted.", "UnknownError");
-          return original.call(this, key);
-        },
-    );
-    await h.rejects(t.relayOnce(broker, app.source), { code: "StorageUnavailable" });
-    restore();
-    await t.relayOnce(broker, app.source);
-    h.equal([await t.bodiesIn(broker), await app.keys()], [[1, 2], []]);
-    const failed = await broker.failed().toArray();
-    h.equal(
-      failed.map(({ body }) => body),
-      ["unknown queue", new Date(0), "large".repeat(200), "reserved header", { text: "not staged" }],
-    );
-    for (const [index, cause] of [
-      /"male"/,
-      /is "json"/,
-      /maxMessageBytes/,
-      /Retries/,
-      /`stage` did not write/,
-    ].entries())
-      h.match(failed[index].exceptionMessage, cause);
-    h.equal([failed[1].failedQueue, failed[1].key, failed[1].headers.by], ["mail", "k", "me"]);
-  },
-);
+    // An older `stage` has let a reserved header pass, and an older relay has wrapped a foreign record.
+    t.stage(changing({ options: { headers: { Retries: "1" } } }), "mail", "reserved header");
+    t.stage(changing({ queue: "", isForeign: true }), "mail", { text: "not staged" });
+    t.stage(store, "mail", 2);
+  });
+  const restore = h.patch(
+    IDBObjectStore.prototype,
+    "get",
+    (original) =>
+      function (key) {
+        if (this.name === "outbox") throw new DOMException("The tab died before it deleted.", "UnknownError");
+        return original.call(this, key);
+      },
+  );
+  await h.rejects(t.relayOnce(broker, app.source), { code: "StorageUnavailable" });
+  restore();
+  await t.relayOnce(broker, app.source);
+  h.equal([await t.bodiesIn(broker), await app.keys()], [[1, new Date(0), 2], []]);
+  const failed = await broker.failed().toArray();
+  h.equal(
+    failed.map(({ body }) => body),
+    ["unknown queue", "large".repeat(200), "reserved header", { text: "not staged" }],
+  );
+  for (const [index, cause] of [/"male"/, /maxMessageBytes/, /Retries/, /`stage` did not write/].entries())
+    h.match(failed[index].exceptionMessage, cause);
+  const held = await broker.pending("mail", { key: "k" }).first();
+  h.equal([held.state, held.headers.by], ["failed", "me"]);
+  h.match(held.lastError, /^ValidationFailed.*is "json"/);
+});
 
 inStagingPage(
   "records that are not staged messages stay as they are, hold up nothing, and are reported once",
   async (h, _, t) => {
     h.stopTimers();
     h.patch(BroadcastChannel.prototype, "postMessage", () => () => {});
-    const [broker, app] = [await t.openWith({ mail: {}, full: { maxLength: 0 } }), new t.App()];
+    const [broker, app] = [await t.openWith({ mail: {} }), new t.App()];
     const errors = h.collect(broker, "critical-error");
     const values = () => app.write((store) => h.done(store.getAll()));
     const notes = Array.from({ length: 200 }, (_, id) => ({ id }));
     await app.write((store) => [notes.map((note) => store.add(note)), store.add(null, "a text key")]);
     const [relay, reads] = [broker.relay(app.source), t.countReads()];
     await relay.idle();
-    h.equal(reads, [16, 128, 57]);
+    h.equal(reads, [16, 128, 56]);
 
     await app.stage([1, 2]);
     await app.write((store) => [
       store.add("between", 201.5),
       store.add({ pocketBroker: {} }),
-      t.stage(store, "full", "waits"),
       notes.map((note) => store.add(note)),
     ]);
     await app.stage([3]);
-    const idle = relay.idle();
-    await h.until(async () => (await broker.count("mail")) === 3);
-    await broker.alterQueue("full", { maxLength: 1 });
-    await idle;
-    h.equal(
-      [await t.bodiesIn(broker), await t.bodiesIn(broker, "full"), await t.bodiesIn(broker, "error")],
-      [[1, 2, 3], ["waits"], []],
-    );
+    h.equal([await t.bodiesIn(broker), await t.bodiesIn(broker, "error")], [[1, 2, 3], []]);
     h.equal(await values(), [...notes, "between", { pocketBroker: {} }, ...notes, null]);
 
     await app.alter();
@@ -135,56 +120,20 @@ inPageAndWorkers(
   }),
 );
 
-inStagingPage(
-  "a full queue keeps its records staged and in order, lets other queues pass, and is not read again in full",
-  async (h, _, t) => {
-    h.stopTimers();
-    const [broker, app] = [await t.openWith({ mail: { maxLength: 2 }, other: {} }), new t.App()];
-    const numbers = [...Array(600).keys()];
-    await app.stage(numbers);
-    await app.stage(["passes"], "other");
-    const relay = broker.relay(app.source);
-    let isIdle = false;
-    const idle = relay.idle().then(() => {
-      isIdle = true;
+inStagingPage("a call inside a transaction that holds the store goes on without it", async (h, _, t) => {
+  const [broker, app] = [await t.openWith(), new t.App()];
+  await app.stage([1]);
+  await t.relayOnce(broker, app.source);
+  let count;
+  await app.write(async (store) => {
+    t.stage(store, "mail", 2);
+    broker.count("mail").then((result) => {
+      count = result;
     });
-    h.equal(h.bodies(await broker.receive("other", { top: Infinity, timeout: 20_000 })), ["passes"]);
-    await h.until(async () => (await app.keys()).length === 598);
-    const [reads, received] = [t.countReads(), []];
-    while (received.length < 6)
-      received.push(...h.bodies(await broker.receive("mail", { top: Infinity, timeout: 20_000 })));
-    h.ok(reads.reduce((sum, count) => sum + count) < 300, `read ${reads}`);
-    h.equal(isIdle, false);
-    await broker.alterQueue("mail", { maxLength: Infinity });
-    await idle;
-    h.equal([[...received, ...(await t.bodiesIn(broker))], await broker.failed().toArray()], [numbers, []]);
-  },
-);
-
-inStagingPage("a database that is recreated while a queue is full is read from its start", async (h, _, t) => {
-  const [broker, app] = [await t.openWith({ mail: { maxLength: 0 }, other: {} }), new t.App()];
-  await app.stage([...Array(40).keys()]);
-  await app.stage(["old"], "other");
-  broker.relay(app.source);
-  h.equal(h.bodies(await broker.receive("other", { top: Infinity, timeout: 20_000 })), ["old"]);
-  await h.until(async () => (await app.keys()).length === 40);
-  await app.alter();
-  await app.write((store) => {
-    for (let n = 0; n < 50; n += 1) t.stage(store, n === 20 || n === 45 ? "other" : "mail", n);
+    while (count === undefined) await h.done(store.count());
   });
-  await h.until(async () => (await broker.count("other")) === 2);
-  h.equal(await t.bodiesIn(broker, "other"), [20, 45]);
-});
-
-inStagingPage("idle does not wait for a later record that finds its queue full", async (h, _, t) => {
-  const [broker, app] = [await t.openWith({ mail: { maxLength: 1 } }), new t.App()];
-  await app.stage([1, 2]);
-  const idle = broker.relay(app.source).idle();
-  await h.until(async () => (await app.keys()).length === 1);
-  await app.stage([3]);
-  await broker.receive("mail");
-  await idle;
-  h.equal([await t.bodiesIn(broker), await app.keys()], [[2], [3]]);
+  await t.relayOnce(broker, app.source);
+  h.equal([count, await broker.count("mail")], [1, 2]);
 });
 
 inStagingPage("pages are bounded in records and in bytes, and a backlog takes few commits", async (h, _, t) => {
@@ -240,9 +189,10 @@ withPages(
           },
         };
         Object.assign(h.state, {
-          broker: await t.openWith({ even: { body: even } }, {}, name),
+          open: () => t.openWith({ even: { body: even } }, {}, name),
           app: new t.App(database),
         });
+        await (await h.state.open()).close();
         await h.state.app.stage([1, 2], "even");
         await h.state.app.stage(["passes"]);
       }),
@@ -253,12 +203,12 @@ withPages(
         const { broker, app } = h.state;
         await h.rejects(t.relayOnce(broker, app.source), { code: "ValidationFailed", details: { missing: true } });
         h.equal([await t.bodiesIn(broker), await app.keys()], [["passes"], [1, 2]]);
+        await broker.close();
       }),
     );
     await current.run(
       withStaging(async (h, _, t) => {
-        const { broker, app } = h.state;
-        await t.relayOnce(broker, app.source);
+        const broker = await h.state.open();
         h.equal([await t.bodiesIn(broker, "even"), await t.bodiesIn(broker, "error")], [[2], [1]]);
       }),
     );
@@ -309,7 +259,7 @@ inStagingPage(
     const errors = h.collect(broker, "critical-error");
     await app.write((store) => [
       t.stage(store, "mail", 1),
-      store.add({ pocketBroker: { format: 5 } }),
+      store.add({ pocketBroker: { format: 6 } }),
       t.stage(store, "mail", 3),
     ]);
     const relay = broker.relay(app.source);
@@ -331,7 +281,7 @@ inStagingPage("the poll finds a record without a notification, and retries after
   const restore = t.failDeletes();
   const errors = h.collect(broker, "critical-error");
   await timers.advance(0);
-  h.equal([errors, await t.bodiesIn(broker)], [[], []], "nothing happens before the poll");
+  h.equal(errors, [], "nothing happens before the poll");
   await timers.advanceUntil(() => errors.length > 0, "the failure");
   restore();
   const pause = await timers.advanceUntil(async () => (await app.keys()).length === 0, "the retry");
@@ -340,9 +290,10 @@ inStagingPage("the poll finds a record without a notification, and retries after
 });
 
 inStagingPage(
-  "a relay ends with stop, with its broker, or at a store without auto-increment keys, which it leaves alone",
+  "a relay ends with stop or with its broker, and leaves a store without auto-increment keys alone",
   async (h, _, t) => {
-    const [broker, app] = [await t.openWith({ mail: { maxLength: 0 } }), new t.App()];
+    const [broker, app] = [await t.openWith(), new t.App()];
+    h.collect(broker, "critical-error");
     for (const [source, argument] of [
       ["app", "source"],
       [{ database: "app" }, "source.store"],
@@ -353,32 +304,31 @@ inStagingPage(
     }
     await app.stage([1]);
     await app.alter(2, (db) => db.createObjectStore("notes").put("mine", 1));
-    await h.rejects(broker.relay({ ...app.source, store: "notes" }).done, {
+    await h.rejects(t.relayOnce(broker, { ...app.source, store: "notes" }), {
       code: "InvalidArgument",
       details: { argument: "source.store" },
     });
     h.equal(await broker.failed().toArray(), []);
 
     const [stopped, closed] = [broker.relay(app.source), broker.relay(app.source)];
-    const waiting = [stopped, closed].map((relay) => h.rejects(relay.idle(), { code: "Closed" }));
+    const waiting = h.rejects(stopped.idle(), { code: "Closed" });
     await stopped[Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")]();
     h.equal(await stopped.done, undefined);
     await h.rejects(stopped.idle(), { code: "Closed" });
     await broker.close();
     await Promise.all([
-      ...waiting,
+      waiting,
       h.rejects(closed.done, { code: "Closed" }),
       h.rejects(broker.relay().done, { code: "Closed" }),
     ]);
-    h.equal(await app.keys(), [1]);
   },
 );
 
 inStagingPage(
-  "handleSync relays before it drains, goes on when that makes room, and fails while records are left",
+  "handleSync drains what is staged in the broker's own store, and in one that it is given",
   async (h, pb, t) => {
     const { handleSync } = await import("pocket-broker/service-worker");
-    const [broker, app] = [await t.openWith({ mail: { maxLength: 2 }, other: { maxLength: 0 } }), new t.App()];
+    const [broker, app] = [await t.openWith(), new t.App()];
     h.afterwards(() => pb.deleteBroker(broker.name));
     const handled = [];
     const sync = (relay) => {
@@ -404,10 +354,8 @@ inStagingPage(
     await app.stage([1, 2, 3, 4, 5]);
     h.equal(
       [await sync(false), handled.length, await sync(true), await sync(app.source), handled],
-      ["sent", 0, "sent", "sent", [0, 1, 2, 3, 4, 5]],
+      ["sent", 1, "sent", "sent", [0, 1, 2, 3, 4, 5]],
     );
-    await app.stage([6], "other");
-    h.match(await sync(app.source), /staged records for a full queue/);
     await h.rejects((async () => sync({ database: "app" }))(), {
       code: "InvalidArgument",
       details: { argument: "relay.store" },
@@ -463,9 +411,9 @@ withPages("staged records and a checkpoint of format 1 are relayed, each once", 
       h.afterwards(() => pb.deleteBroker("saved"));
       await Promise.all([restore(brokers, "saved"), restore(outboxes, "pocket-broker:outbox:saved")]);
       h.stopClock(at + 1_000);
-      const [broker, outbox] = [await h.open({}, "saved"), await t.openOutbox("saved")];
+      const outbox = await t.openOutbox("saved");
       h.equal(await outbox.count(), 5);
-      await t.relayOnce(broker);
+      const broker = await h.open({}, "saved");
       h.equal(
         (await broker.pending("mail").toArray()).map(({ body, key, dueAt, headers }) => [
           body,

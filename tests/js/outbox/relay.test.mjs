@@ -10,7 +10,6 @@ inStagingPage(
     await app.stage([1, 2]);
     const restore = t.failDeletes();
     await h.rejects(t.relayOnce(broker, app.source), { code: "StorageUnavailable" });
-    restore();
     h.equal(
       [h.bodies(await broker.receive("mail", { top: Infinity })), await app.keys()],
       [
@@ -20,39 +19,14 @@ inStagingPage(
     );
     await app.stage([3]);
     h.stopClock(Date.now() + 200 * 86_400_000);
-    const later = await h.reopen(broker);
+    await broker.close();
+    restore();
+    const later = await t.openWith(undefined, {}, broker.name);
     await later.poll();
     await t.relayOnce(later, app.source);
     h.equal([await t.bodiesIn(later), await app.keys()], [[3], []]);
   },
 );
-
-inStagingPage(
-  "while a relay runs, a call of its broker does not overtake what the page has staged",
-  async (h, _, t) => {
-    const [broker, app] = [await t.openWith(), new t.App()];
-    await app.stage([1]);
-    const relay = broker.relay(app.source);
-    await broker.enqueue("mail", 2);
-    await app.stage(["old"], "mail", { key: "a", replace: true });
-    await broker.enqueue("mail", 3, { key: "a", replace: true });
-    await app.cancel("b");
-    await broker.transaction((tx) => tx.enqueue("mail", 4, { key: "b" }));
-    const [id] = await app.stage(["reminder"], "mail", { delay: 60_000 });
-    h.equal(await broker.delayed.cancel(id), true);
-    await relay.idle();
-    h.equal(h.bodies(await broker.pending("mail").toArray()), [1, 2, 3, 4]);
-  },
-);
-
-inStagingPage("a call does not wait for staged messages that a full queue keeps back", async (h, _, t) => {
-  const [broker, app] = [await t.openWith({ mail: { maxLength: 1 }, other: {} }), new t.App()];
-  await app.stage([1, 2]);
-  h.stopTimers();
-  broker.relay(app.source);
-  await broker.enqueue("other", 3);
-  h.equal([await t.bodiesIn(broker), await app.keys()], [[1], [2]]);
-});
 
 withPages("two tabs stage and relay at once", 2, async (pages) => {
   const names = await pages[0].step(
@@ -91,9 +65,11 @@ inStagingPage(
     await app.stage(["old 1", "old 2"]);
     const sleeper = broker.relay(app.source);
     await frozen;
-    await t.relayOnce(broker, app.source);
+    const other = await t.openWith(undefined, { codec }, broker.name);
+    await t.relayOnce(other, app.source);
     await app.stage(["old 3"]);
-    await t.relayOnce(broker, app.source);
+    await t.relayOnce(other, app.source);
+    await other.close();
     await app.alter();
     await app.stage(["new 1", "new 2", "new 3"]);
     h.equal(await app.keys(), [1, 2, 3]);
@@ -130,9 +106,9 @@ inStagingPage("a batch is not repeated after a migration has copied its records 
       },
   );
   await h.rejects(t.relayOnce(broker, app.source), { code: "StorageUnavailable" });
-  restore();
   const records = await app.write((store) => h.done(store.getAll()));
   h.equal([records.length, await broker.count("mail")], [44, 60]);
+  restore();
   await app.alter();
   h.collect(broker, "critical-error");
   await app.write((store) => ["foreign", ...records].map((record) => store.add(record)));
@@ -166,8 +142,14 @@ inStagingPage(
   "a relay waits for a missing database, refuses a missing store until it exists, and creates neither",
   async (h, _, t) => {
     const [broker, app] = [await t.openWith(), new t.App()];
+    const warnings = [];
+    h.patch(console, "warn", () => (text) => warnings.push(text));
     const relay = broker.relay(app.source);
     await Promise.all([relay.idle(), t.relayOnce(broker)]);
+    h.equal(
+      warnings.map((text) => text.includes(app.source.database)),
+      [true],
+    );
     h.equal(
       (await indexedDB.databases())
         .map(({ name }) => name)

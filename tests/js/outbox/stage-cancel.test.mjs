@@ -74,54 +74,6 @@ inStagingPage("a staged cancel runs once, although the relay dies before its del
   );
 });
 
-inStagingPage(
-  "a staged cancel passes the records that wait for a full queue, and removes those of its key",
-  async (h, _, t) => {
-    const [broker, app] = [await t.openWith({ mail: { maxLength: 1, keepOutcomes: 60_000 } }), new t.App()];
-    h.collect(broker, "message-failed");
-    await app.stage(["in the queue"], "mail", { key: 1 });
-    await app.stage(["child"], "mail", { key: 2, after: 1 });
-    const ids = await app.stage(Array(40).fill("staged"), "mail", { key: 1 });
-    const relay = broker.relay(app.source);
-    await h.until(async () => (await app.keys()).length === 41);
-    await app.cancel(1);
-    await app.stage(["later"], "mail", { key: 1 });
-    await h.until(async () => (await app.keys()).length === 1);
-    h.equal(
-      [(await broker.pending("mail").first()).state, (await broker.outcome("mail", ids[39])).state],
-      ["failed", "cancelled"],
-    );
-    await app.cancel(2);
-    await relay.idle();
-    h.equal(await t.bodiesIn(broker), ["later"]);
-  },
-);
-
-inStagingPage(
-  "the staged replacement of a failed parent passes its children that wait for a full queue",
-  async (h, pb, t) => {
-    const [broker, app] = [await t.openWith({ mail: { maxLength: 2 } }), new t.App()];
-    h.collect(broker, "message-failed");
-    await app.stage(["wrong"], "mail", { key: "parent" });
-    await app.stage(Array(20).fill("child"), "mail", { key: "child", after: "parent" });
-    const handled = [];
-    const activation = broker.activate(
-      "mail",
-      ([{ body }]) => {
-        if (body === "wrong") throw new pb.UnrecoverableError(body);
-        handled.push(body);
-      },
-      { recoverability: { finally: "error-queue" } },
-    );
-    const relay = broker.relay(app.source);
-    await h.until(async () => (await app.keys()).length === 18);
-    await app.stage(["right"], "mail", { key: "parent", replace: true });
-    await relay.idle();
-    await activation.idle();
-    h.equal([handled, await broker.failed().toArray()], [["right", ...Array(20).fill("child")], []]);
-  },
-);
-
 inStagingPage("stageCancel refuses anything but a store, a queue and a key", async (h, _, t) => {
   const store = {
     add() {
@@ -202,7 +154,7 @@ withPages(
   { skip: sources.status !== 0 && "needs the git history" },
 );
 
-inStagingPage("cancel counts and deletes the staged messages of the stores that the broker knows", async (h, pb, t) => {
+inStagingPage("cancel counts what was staged before it, and leaves what is staged while it runs", async (h, pb, t) => {
   const [broker, app] = [await t.openWith({ mail: { keepOutcomes: 60_000 }, other: {} }), new t.App()];
   const outbox = await t.openOutbox(broker.name);
   h.afterwards(() => pb.deleteBroker(broker.name));
@@ -213,14 +165,11 @@ inStagingPage("cancel counts and deletes the staged messages of the stores that 
   const [single] = await app.stage(["single", "kept"], "mail", { key: 2 });
   await app.stage(["of another queue"], "other", { key: 1 });
   h.equal(await broker.cancel("mail", { key: 1, state: "failed" }), 0);
+  await app.stage(["latest"], "mail", { key: 1 });
   const cancelled = broker.cancel("mail", { key: 1 });
   await outbox.enqueue("mail", "later", { key: 1 });
-  h.equal([await cancelled, await broker.cancel("mail", { messageId: single })], [102, 1]);
-  h.equal(
-    [await outbox.count(), (await app.keys()).length, (await broker.outcome("mail", id)).state],
-    [1, 2, "cancelled"],
-  );
-  for (const source of [app.source, undefined]) await t.relayOnce(broker, source);
+  h.equal([await cancelled, await broker.cancel("mail", { messageId: single })], [103, 1]);
+  h.equal((await broker.outcome("mail", id)).state, "cancelled");
   h.equal([await t.bodiesIn(broker), await t.bodiesIn(broker, "other")], [["kept", "later"], ["of another queue"]]);
 });
 
@@ -244,24 +193,4 @@ inStagingPage("a relay that starts later drops what was staged before a cancel, 
     h.equal([await t.bodiesIn(next), await app.keys()], [left, []], String(filterOf));
     h.equal((await next.pending("children").first()).state, left.includes("other") ? "ready" : "failed");
   }
-});
-
-inStagingPage("cancel also counts the staged messages that another broker's relay drops first", async (h, _, t) => {
-  const [broker, app] = [await t.openWith(), new t.App()];
-  const other = await t.openWith(undefined, {}, broker.name);
-  await broker.relay(app.source).stop();
-  await app.stage([1, 2], "mail", { key: 1 });
-  // The search of `cancel` begins with this call.
-  const restore = h.patch(
-    IDBFactory.prototype,
-    "databases",
-    (original) =>
-      async function () {
-        restore();
-        await t.relayOnce(other, app.source);
-        return original.call(this);
-      },
-  );
-  h.stopTimers();
-  h.equal([await broker.cancel("mail", { key: 1 }), await broker.count("mail"), await app.keys()], [2, 0, []]);
 });

@@ -292,21 +292,11 @@ withFiles(
 );
 
 const stageDoubtful = async (h, _, t) => {
-  let now = performance.now();
-  h.patch(performance, "now", () => () => now);
-  const timers = h.stopTimers();
-  // The queue is full, so the record stays staged when it can be read.
-  const [broker, app] = [await t.openWith({ mail: { maxLength: 1 }, other: {} }), new t.App()];
-  await broker.enqueue("mail", "first");
+  const pass = h.stopClock();
+  h.stopTimers();
+  const [broker, app] = [await t.openWith(), new t.App()];
   await app.stage([h.state.doomed()]);
-  Object.assign(h.state, {
-    broker,
-    app,
-    timers,
-    pass: () => {
-      now += 5_000;
-    },
-  });
+  Object.assign(h.state, { broker, app, pass: () => pass(5_000) });
 };
 
 withFiles(
@@ -321,7 +311,7 @@ withFiles(
         "put",
         (put) =>
           function (value, key) {
-            return value instanceof Float64Array ? this.transaction.abort() : put.call(this, value, key);
+            return key === "probe" ? this.transaction.abort() : put.call(this, value, key);
           },
       );
       const relay = h.state.broker.relay(h.state.app.source);
@@ -335,29 +325,16 @@ withFiles(
   },
 );
 
-withFiles(
-  "a relay has the same patience",
-  1,
-  stageDoubtful,
-  emptiedTwice(
-    async (h) => {
-      h.state.relay ??= h.state.broker.relay(h.state.app.source);
-      for (let count = 0; count < 12; count += 1) {
-        await h.rejects(h.state.relay.idle(), { code: "StorageUnavailable" });
-        h.state.pass();
-      }
-    },
-    async (h) => {
-      await h.state.app.stage(["passes"], "other");
-      await h.state.timers.advanceUntil(() => h.state.broker.count("other"), "the record behind it");
-      h.equal(h.bodies(await h.state.broker.receive("other", { top: Infinity })), ["passes"]);
-      await h.until(async () => (await h.state.app.keys()).length === 1, "the end of the pass");
-      h.equal(await h.state.broker.count("error"), 0);
-    },
-    async (h) => {
-      await h.state.relay.idle();
-      await h.state.relay.stop();
-      h.equal([await h.state.broker.count("error"), await h.state.app.keys()], [1, []]);
-    },
-  ),
-);
+withFiles("a relay has the same patience", 1, stageDoubtful, async (page, [file]) => {
+  writeFileSync(file, "");
+  await page.step(async (h) => {
+    const relay = h.state.broker.relay(h.state.app.source);
+    for (let count = 0; count < 12; count += 1) {
+      await h.rejects(relay.idle(), { code: "StorageUnavailable" });
+      h.state.pass();
+    }
+    await relay.idle();
+    await relay.stop();
+    h.equal([await h.state.broker.count("error"), await h.state.app.keys()], [1, []]);
+  });
+});

@@ -1,12 +1,12 @@
-// A run of the relay alone. Messages and cancels are staged while tabs die and the broker has no room for large bodies.
-// After each round, the queue must be as if every call had gone straight to the broker, and all that waits for no large body must run.
+// A run of the outbox alone. Tabs stage in two stores, enqueue and cancel, while other tabs die and the broker has no room for large bodies.
+// The model knows no staging. Right after each commit, any tab must see its queue, and all that waits for no large body must run.
 import { QUEUE, SOURCE } from "./app.mjs";
 import { BaseWorld } from "./base-world.mjs";
 import { IDB_CLASSES, resultOf } from "./browser/storage.mjs";
 import { Tab, WASM } from "./browser/tab.mjs";
 import { Chance } from "./chance.mjs";
 
-/** @typedef {{name: string, key: string, lacksBody: boolean, parents: Expected[], isHeld: boolean}} Expected */
+/** @typedef {{name: string, key: string, way: string, lacksBody: boolean, parents: Expected[], isHeld: boolean}} Expected */
 
 /** Each key with the one that its messages name in `after`. */
 const PARENTS = { a: undefined, b: "a", c: "b", d: undefined };
@@ -45,6 +45,10 @@ export class StagingWorld extends BaseWorld {
     opening.onupgradeneeded = () => opening.result.createObjectStore(SOURCE.store, { autoIncrement: true });
     this.database = await resultOf(opening);
     const user = await this.#open("the user's tab");
+    // The other tabs learn of the store from the broker.
+    await this.#relayOnce(user.broker, SOURCE);
+    const users = [user, await this.#open("a second tab")];
+    const outbox = await user.tab.api.openOutbox("field");
     for (let round = 1; round <= ROUNDS; round += 1) {
       this.#hasRoom = chance.odds(round === ROUNDS ? 1 : 0.2);
       this.log(`round ${round}, ${this.#hasRoom ? "with" : "without"} room`);
@@ -53,8 +57,14 @@ export class StagingWorld extends BaseWorld {
         broker.relay(SOURCE);
         this.later(chance.next() * 400 * settings.storageStep, () => tab.close());
       }
-      const stagedKeys = new Set();
-      for (let calls = chance.between(2, 8); calls > 0; calls -= 1) await this.#act(user, stagedKeys);
+      for (let calls = chance.between(2, 8); calls > 0; calls -= 1) {
+        await this.#act(chance.pick(users), outbox);
+        if (chance.odds(0.2)) {
+          users[1].tab.close();
+          users[1] = await this.#open("a later visit");
+        }
+        if (chance.odds(0.4)) await this.#look(chance.pick(users).broker);
+      }
       while (this.isBusy) await clock.sleep(100);
       await this.#check(user.broker);
       if (round === ROUNDS || chance.odds(0.5)) await this.#drain(user.broker);
@@ -70,36 +80,46 @@ export class StagingWorld extends BaseWorld {
   /** @type {(mode: IDBTransactionMode) => IDBObjectStore} */
   #store = (mode) => this.database.transaction(SOURCE.store, mode).objectStore(SOURCE.store);
 
-  /** @type {(user: {tab: Tab, broker: object}, stagedKeys: Set<string>) => Promise<unknown>} */
-  #act = ({ tab: { api }, broker }, stagedKeys) => {
+  /** @type {(stage: (store: IDBObjectStore) => unknown) => Promise<unknown>} Resolves after the commit. */
+  #commit = (stage) => {
+    const store = this.#store("readwrite");
+    stage(store);
+    return new Promise((resolve) => store.transaction.addEventListener("complete", resolve));
+  };
+
+  /** @type {(user: {tab: Tab, broker: object}, outbox: object) => Promise<unknown>} */
+  #act = async ({ tab: { api }, broker }, outbox) => {
     const { chance, log } = this;
     const key = chance.pick(Object.keys(PARENTS));
     if (chance.odds(0.3)) {
-      // `cancel` does not see staged messages.
-      const isStaged = stagedKeys.has(key) || chance.odds(0.3);
-      if (isStaged) stagedKeys.add(key);
+      const isStaged = chance.odds(0.5);
+      const expected = this.#model.filter((message) => message.key === key).length;
       log(`${isStaged ? "stageCancel" : "cancel"} of ${key}`);
       for (const child of this.#remove(key)) child.isHeld = true;
-      return isStaged ? api.stageCancel(this.#store("readwrite"), QUEUE, { key }) : broker.cancel(QUEUE, { key });
+      if (isStaged) return this.#commit((store) => api.stageCancel(store, QUEUE, { key }));
+      return this.#compare("cancelled", [String(await broker.cancel(QUEUE, { key }))], [String(expected)]);
     }
+    const way = chance.pick(["stage", "stage", "outbox", "enqueue"]);
     const [name, isLarge, replace, after] = [
       `${key}${++this.#count}`,
-      chance.odds(0.35),
+      way !== "enqueue" && chance.odds(0.35),
       chance.odds(0.2),
       PARENTS[key],
     ];
-    log(`stage of ${JSON.stringify({ name, isLarge, replace })}`);
+    log(`${way} of ${JSON.stringify({ name, isLarge, replace })}`);
     const message = {
       name,
       key,
+      way,
       lacksBody: isLarge,
       parents: this.#model.filter((other) => other.key === after),
       isHeld: false,
     };
     if (replace) for (const child of this.#remove(key)) child.parents = [message];
     this.#model.push(message);
-    stagedKeys.add(key);
-    return api.stage(this.#store("readwrite"), QUEUE, name.padEnd(isLarge ? 70_000 : 0), { key, replace, after });
+    const call = [QUEUE, name.padEnd(isLarge ? 70_000 : 0), { key, replace, after }];
+    if (way === "stage") return this.#commit((store) => api.stage(store, ...call));
+    return (way === "outbox" ? outbox : broker).enqueue(...call);
   };
 
   /** @type {(key: string) => Expected[]} Returns the messages that waited for a removed one. */
@@ -117,21 +137,38 @@ export class StagingWorld extends BaseWorld {
     if (found !== expected) this.violate(rule, `${found} instead of ${expected}`);
   };
 
-  /** @param {object} broker */
-  async #check(broker) {
-    const relay = broker.relay(SOURCE);
-    const result = await relay.idle().then(
+  /** @type {(broker: object, source?: object) => Promise<string>} */
+  #relayOnce = (broker, source) => {
+    const relay = broker.relay(source);
+    const result = relay.idle().then(
       () => "idle",
       ({ code }) => code,
     );
-    await relay.stop();
+    return result.finally(() => relay.stop());
+  };
+
+  /** @param {object} broker */
+  async #look(broker) {
+    const rows = await broker.pending(QUEUE).toArray();
+    this.#compare(
+      "listed",
+      rows.map(({ body, state }) => `${body.trim()} ${state}`),
+      this.#model.map(({ name, isHeld }) => `${name} ${isHeld ? "failed" : "ready"}`),
+    );
+    this.#compare("counted", [String(await broker.count(QUEUE))], [String(this.#model.length)]);
+  }
+
+  /** @param {object} broker */
+  async #check(broker) {
+    const results = [await this.#relayOnce(broker, SOURCE), await this.#relayOnce(broker)];
+    const result = results.find((code) => code !== "idle") ?? "idle";
     for (const message of this.#model) message.lacksBody &&= !this.#hasRoom;
     const waiting = this.#model.filter(({ lacksBody }) => lacksBody).map(({ name }) => name);
     this.#compare("idle", [result], [waiting.length > 0 ? "QuotaExceeded" : "idle"]);
     this.#compare(
       "still staged",
       (await resultOf(this.#store("readonly").getAll())).map(({ pocketBroker }) => String(pocketBroker.body).trim()),
-      waiting,
+      this.#model.filter(({ lacksBody, way }) => lacksBody && way === "stage").map(({ name }) => name),
     );
     const reasonOf = ({ isHeld, lacksBody }) =>
       (isHeld && "DependencyCancelled") || (lacksBody && "QuotaExceeded") || "ready";

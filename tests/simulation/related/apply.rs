@@ -6,7 +6,7 @@ use pocket_broker::engine::PendingState;
 use pocket_broker::engine::error::ErrorCode;
 
 use super::calls::{Answer, Call, Enqueue, Filter, Id, Step, Verdict};
-use super::model::{Case, EXPIRED, Fate, Message, Model, Place, REFUSED};
+use super::model::{Caller, Case, EXPIRED, Fate, Message, Model, Place, REFUSED};
 
 /// Every state that the steps can lead to, in any order in which each gets its answer.
 pub(super) fn explain(before: &[Model], steps: &[Step]) -> Vec<Model> {
@@ -62,7 +62,7 @@ impl Model {
         let mut answer = Answer::Done;
         match call {
             Call::Enqueue(call) => {
-                let ids = self.enqueue(call, step.in_transaction);
+                let ids = self.enqueue(call, if step.in_transaction { Caller::Transaction } else { Caller::Broker });
                 answer = ids.map_or(Answer::Refused(ErrorCode::QueueFull), Answer::Ids);
             }
             Call::Relay(records) => answer = Answer::Ids(self.relay(records)),
@@ -182,23 +182,22 @@ impl Model {
         Answer::Count(ids.len())
     }
 
-    /// Returns the records that do not stay staged.
+    /// Returns the records that get receipts, which are all.
     fn relay(&mut self, records: &[Enqueue]) -> Vec<Id> {
-        let (mut taken, mut is_full) = (Vec::new(), [false; 3]);
         for record in records {
-            let queue = record.lane.queue;
-            if is_full[queue] || record.after.iter().any(|(queue, _)| is_full[*queue]) {
-                self.reach(Case::StagedBehindFullQueue, !is_full[queue]);
-                is_full[queue] = true;
-            } else if record.is_invalid {
-                self.add(record, Place::Rejected);
-                self.record(record.ids[0], record.lane, Fate::Failed(REFUSED));
-            } else {
-                is_full[queue] = self.enqueue(record, true).is_none();
+            if !record.is_invalid {
+                self.enqueue(record, Caller::Relay);
+                continue;
             }
-            taken.extend(record.ids.iter().filter(|_| !is_full[queue]));
+            let is_held = record.lane.key.is_some();
+            self.add(record, if is_held { Place::Queued } else { Place::Rejected });
+            if let Some(message) = self.messages.last_mut().filter(|_| is_held) {
+                (message.is_orphan, message.is_invalid, message.time_to_live) = (true, true, None);
+            }
+            self.reach(Case::InvalidHeld, is_held);
+            self.record(record.ids[0], record.lane, Fate::Failed(REFUSED));
         }
-        taken
+        records.iter().flat_map(|record| record.ids.clone()).collect()
     }
 
     fn receive(&mut self, ids: &[Id], starts_handler: bool) -> Option<Answer> {
@@ -281,6 +280,7 @@ impl Model {
     fn retry(&mut self, ids: &[Id]) -> Answer {
         // The error queue comes first, while the others are still on hold.
         let mut ids = ids.to_vec();
+        ids.retain(|id| self.find(*id).is_some_and(|message| !message.is_invalid));
         ids.sort_by_key(|id| self.find(*id).is_some_and(|message| message.place == Place::OnHold));
         for id in &ids {
             self.keep_hold_ahead(*id);

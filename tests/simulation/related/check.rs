@@ -97,7 +97,9 @@ fn compare_row(model: &Model, message: &Message, row: &PendingMessage, compares_
     let is_running = message.place == Place::Running;
     require(row.is_running() == is_running || message.is_abandoned, || format!("has running: {}", !is_running))?;
     let says_cancelled = row.last_error.as_ref().is_some_and(|error| error.starts_with(DEPENDENCY_CANCELLED));
-    require(says_cancelled == (message.is_orphan && message.is_in_lane()), || format!("says {:?}", row.last_error))?;
+    require(says_cancelled == (message.is_orphan && !message.is_invalid && message.is_in_lane()), || {
+        format!("says {:?}", row.last_error)
+    })?;
     let is_returned = message.is_returned && message.is_in_lane();
     require(row.is_returned() == is_returned, || format!("has returned: {}", !is_returned))?;
     let awaited = row.after().iter().flat_map(|awaited| &awaited.message_ids);

@@ -43,7 +43,7 @@ fn text(key: char) -> Rc<str> {
 }
 
 fn refusal() -> Thrown {
-    Thrown { name: "Error".into(), message: REFUSED.into(), code: None }
+    Thrown { name: REFUSED.into(), message: REFUSED.into(), code: None }
 }
 
 fn received(rows: &[Rows]) -> Answer {
@@ -110,7 +110,7 @@ impl Client {
             }
             Call::Relay(calls) => {
                 let (source, records) = (calls[0].ids[0].to_string(), calls.iter().map(|call| self.record(call)));
-                let (Relayed::Committed { checkpoint, .. } | Relayed::Stale(checkpoint)) =
+                let (Relayed::Committed(checkpoint) | Relayed::Stale(checkpoint)) =
                     broker.relay(&source, 0, records.collect()).await?;
                 return Ok(Answer::Ids(checkpoint.receipts.iter().map(|receipt| receipt.key as Id).collect()));
             }

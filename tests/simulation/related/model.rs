@@ -22,7 +22,7 @@ pub(super) enum Case {
     DependencyCancelled,
     HeldWhenDue,
     ExpiredAfterRelease,
-    StagedBehindFullQueue,
+    InvalidHeld,
     DuplicateDropped,
     OutcomeProtected,
     CancelledWhileRunning,
@@ -56,6 +56,14 @@ pub(super) enum Place {
     Rejected,
 }
 
+/// Who enqueues. A transaction and a relay have given out the id already.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Caller {
+    Broker,
+    Transaction,
+    Relay,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Message {
     pub(super) id: Id,
@@ -64,8 +72,10 @@ pub(super) struct Message {
     pub(super) waits_for: BTreeSet<Id>,
     /// The keys whose outcomes it protects, besides its own.
     pub(super) after: BTreeSet<Name>,
-    /// A message that it waited for was cancelled.
+    /// A message that it waited for was cancelled, or it is invalid.
     pub(super) is_orphan: bool,
+    /// A relay has put it on hold, and no retry ends that.
+    pub(super) is_invalid: bool,
     /// It came back from the error queue, so it goes before the rest of its lane.
     pub(super) is_returned: bool,
     /// If it has expired: the messages that were before it.
@@ -283,12 +293,12 @@ impl Model {
         self.messages.insert(index.unwrap_or(self.messages.len()), message);
     }
 
-    /// Returns the ids that the caller gets, or `None` if the queue is full. `is_promised`: the caller has the id already.
-    pub(super) fn enqueue(&mut self, call: &Enqueue, is_promised: bool) -> Option<Vec<Id>> {
+    /// Returns the ids that the caller gets, or `None` if the queue is full.
+    pub(super) fn enqueue(&mut self, call: &Enqueue, caller: Caller) -> Option<Vec<Id>> {
         let queue = call.lane.queue;
         let dedupe = call.dedupe.map(|id| (queue, id));
         if let Some(first) = dedupe.and_then(|id| self.dedupe.get(&id).copied()) {
-            if is_promised {
+            if caller != Caller::Broker {
                 self.record(call.ids[0], call.lane, Fate::Replaced(first));
                 self.cases.insert(Case::DuplicateDropped);
             }
@@ -296,7 +306,7 @@ impl Model {
         }
         let place = call.delay.map_or(Place::Queued, |delay| Place::Delayed(self.now + delay));
         let replaced = call.replace.then(|| self.replaced(call, place)).flatten();
-        let is_exempt = replaced.as_ref().is_some_and(|next| self.needs_no_room(call, next));
+        let is_exempt = caller == Caller::Relay || replaced.as_ref().is_some_and(|next| self.needs_no_room(call, next));
         let mut next = replaced.unwrap_or_else(|| {
             let mut next = self.clone();
             next.add(call, place);
@@ -320,6 +330,7 @@ impl Model {
             waits_for: waits_for.iter().copied().collect(),
             after: call.after.iter().copied().collect(),
             is_orphan: false,
+            is_invalid: false,
             is_returned: false,
             behind: Vec::new(),
             was_started: false,

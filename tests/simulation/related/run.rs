@@ -261,7 +261,7 @@ impl Run {
         }
     }
 
-    /// Retrying and handling must empty the queues, without a cancel.
+    /// Retrying and handling must empty the queues. Only invalid messages need a cancel.
     fn drain(&mut self) -> Checked {
         while let Some(handler) = self.handlers.pop() {
             self.round(&[handler.commit()], None)?;
@@ -273,6 +273,8 @@ impl Run {
             let is_next = |it: &&Message| it.is_free() && model.ahead_of(it).is_empty();
             let call = if model.messages.is_empty() {
                 return Ok(());
+            } else if let Some(message) = model.messages.iter().find(|it| it.is_invalid) {
+                Call::Cancel(Filter { queue: message.lane.queue, id: Some(message.id), ..Filter::default() })
             } else if let Some(message) = model.messages.iter().find(has_failed) {
                 Call::RetryNow(Filter { queue: message.lane.queue, ..Filter::default() })
             } else if let Some(message) = model.messages.iter().find(is_next) {

@@ -72,7 +72,7 @@ impl Actor {
         }
     }
 
-    /// Makes room in the limited queue. The queue retains the rows, so the answers do not matter.
+    /// Reads the limited queue. The queue retains the rows, so the answers do not matter.
     pub(super) async fn receive(self, broker: Rc<Broker>) {
         loop {
             self.pause(600).await;
@@ -91,15 +91,15 @@ impl Actor {
         self.progress.is_finished.set(true);
     }
 
-    /// Repeats the steps of [`Broker::relay`] until only the records of full queues are left.
+    /// Repeats the steps of [`Broker::relay`] until the store is empty.
     async fn pass(&self, broker: &Broker, checkpoint: &mut RelayCheckpoint) -> Result<()> {
         let world = &self.world;
-        // The queues that were full, each with the last key to skip.
-        let mut skipped: Vec<(Rc<str>, f64)> = Vec::new();
         loop {
             self.delete(checkpoint).await?;
-            let batch = self.read(&skipped).await?;
-            let Some(last) = batch.last().map(|record| record.key) else { return Ok(()) };
+            let batch = self.read().await?;
+            if batch.is_empty() {
+                return Ok(());
+            }
             let mut relayed = self.commit(broker, checkpoint.revision, &batch).await?;
             if let Relayed::Stale(current) = &relayed
                 && world.breaks(Sabotage::Resend)
@@ -113,11 +113,7 @@ impl Actor {
                         checkpoint.receipts.clear();
                     }
                 }
-                Relayed::Committed { checkpoint: current, full } => {
-                    *checkpoint = current;
-                    let until = if world.breaks(Sabotage::IgnoreFull) { last } else { f64::INFINITY };
-                    skipped.extend(full.into_iter().map(|queue| (queue, until)));
-                }
+                Relayed::Committed(current) => *checkpoint = current,
             }
         }
     }
@@ -148,13 +144,10 @@ impl Actor {
         self.wait_for_staging().await
     }
 
-    /// Step 2: reads the oldest records, except those of full queues.
-    async fn read(&self, skipped: &[(Rc<str>, f64)]) -> Result<Vec<StagedRecord>> {
+    /// Step 2: reads the oldest records.
+    async fn read(&self) -> Result<Vec<StagedRecord>> {
         let limit = [1, 3, 8, 100][self.world.below(4)];
-        let is_skipped =
-            |record: &StagedRecord| skipped.iter().any(|(queue, until)| *queue == record.queue && record.key <= *until);
-        let batch: Vec<_> =
-            self.world.staging.borrow().records().filter(|record| !is_skipped(record)).take(limit).cloned().collect();
+        let batch: Vec<_> = self.world.staging.borrow().records().take(limit).cloned().collect();
         self.wait_for_staging().await.map(|()| batch)
     }
 
@@ -171,13 +164,12 @@ impl Actor {
                     world.reach(Case::OldBatch);
                 }
             }
-            Ok(Relayed::Committed { checkpoint, full }) => {
-                self.trace(|| format!("has committed revision {}; full: {full:?}", checkpoint.revision));
+            Ok(Relayed::Committed(checkpoint)) => {
+                self.trace(|| format!("has committed revision {}", checkpoint.revision));
                 if checkpoint.revision > revision {
                     self.progress.owes_delete.set(true);
                     world.committed_at.set(world.now());
                 }
-                full.iter().for_each(|_| world.reach(Case::QueueFull));
             }
             Err(error) if error.code() == ErrorCode::StorageLost => world.reach(Case::OutcomeUnknown),
             Err(_) => {}

@@ -33,9 +33,7 @@ pub(super) fn compare(seed: u64, alter: fn(&mut StagedRecord), is_traced: bool) 
             altered.iter_mut().for_each(alter);
             whole.relay(altered).await;
             for record in batch {
-                if !single.full.contains(&record.queue) {
-                    single.relay(vec![record]).await;
-                }
+                single.relay(vec![record]).await;
             }
             same(&whole, &single).await?;
             whole.wait(pause).await;
@@ -80,7 +78,6 @@ struct Subject {
     revision: u64,
     /// The keys that have receipts.
     taken: Vec<f64>,
-    full: Vec<Rc<str>>,
 }
 
 impl Subject {
@@ -89,18 +86,17 @@ impl Subject {
         let host = host(Rc::new(store.clone()), 1);
         let broker = Broker::open(host.host).await.expect("the broker opens");
         define(&broker).await;
-        Self { store, broker, clock: host.clock, revision: 0, taken: Vec::new(), full: Vec::new() }
+        Self { store, broker, clock: host.clock, revision: 0, taken: Vec::new() }
     }
 
     async fn relay(&mut self, records: Vec<StagedRecord>) {
         let relayed = self.broker.relay(SOURCE, self.revision, records).await;
-        let Ok(Relayed::Committed { checkpoint: RelayCheckpoint { revision, receipts }, full }) = relayed else {
+        let Ok(Relayed::Committed(RelayCheckpoint { revision, receipts })) = relayed else {
             panic!("the only relay was refused: {relayed:?}");
         };
         if std::mem::replace(&mut self.revision, revision) != revision {
             self.taken.extend(receipts.iter().map(|receipt| receipt.key));
         }
-        self.full.extend(full);
     }
 
     /// Lets time pass, and empties the limited queue.
@@ -109,12 +105,11 @@ impl Subject {
         self.broker.poll().await.expect("the poll succeeds");
         let receive = || self.broker.receive(LIMITED, ReceiveOptions::default(), None);
         while !receive().await.expect("the queue is readable").is_empty() {}
-        self.full.clear();
     }
 
     /// What an application can observe, one line per subject.
     async fn describe(&self) -> Vec<String> {
-        let mut lines = vec![format!("taken {:?}, full {:?}", self.taken, self.full)];
+        let mut lines = vec![format!("taken {:?}", self.taken)];
         for (queue, mut rows) in Rows::read(&self.broker).await.0 {
             // The poller expires the lanes of one instant in any order.
             if queue == "error" {

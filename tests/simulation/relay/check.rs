@@ -58,12 +58,12 @@ pub(super) fn check(history: &[(StagedRecord, Fate)], rows: &Rows) -> Result<(),
         if !found.insert(number) {
             return violation(Kind::Twice, number, "has entered a queue twice");
         }
-        let place = if is_refused(record) { (ERROR, Some(&*record.queue)) } else { (&*record.queue, None) };
+        let place = if is_in_error_queue(record) { (ERROR, Some(&*record.queue)) } else { (&*record.queue, None) };
         let is_intact = message.message_id == text(record.message.id) && message.key == record.options.key;
         if !is_intact || (queue, message.failed_queue.as_deref()) != place {
             return violation(Kind::Unexplained, number, &format!("is in {queue} as {message:?}"));
         }
-        if queue != ERROR && due(record).is_some_and(|due| message.message_enqueue_time < due) {
+        if !is_refused(record) && due(record).is_some_and(|due| message.message_enqueue_time < due) {
             return violation(Kind::Early, number, "has entered its queue before its time");
         }
     }
@@ -89,6 +89,11 @@ pub(super) fn check(history: &[(StagedRecord, Fate)], rows: &Rows) -> Result<(),
 
 fn is_refused(record: &StagedRecord) -> bool {
     record.problem.is_some() || *record.queue == *UNKNOWN
+}
+
+/// An invalid record with a key is on hold in that.
+fn is_in_error_queue(record: &StagedRecord) -> bool {
+    *record.queue == *UNKNOWN || (is_refused(record) && record.options.key.is_none())
 }
 
 /// The records that remain when the committed ones are enqueued in staging order. A wiped record counts if it was found.
@@ -120,6 +125,6 @@ fn keeps_order(first: &StagedRecord, second: &StagedRecord) -> bool {
     first.queue == second.queue
         && match due(first).filter(|_| !is_refused(first)) {
             None => true,
-            Some(at) => is_same_key && due(second).is_some_and(|next| at <= next),
+            Some(at) => is_same_key && due(second).filter(|_| !is_refused(second)).is_some_and(|next| at <= next),
         }
 }

@@ -13,7 +13,7 @@ pub(super) const SOURCE: &str = "outbox";
 pub(super) const PLAIN: &str = "plain";
 /// Its records may replace others.
 pub(super) const DRAFTS: &str = "drafts";
-/// It has a `max_length`, and retains what its readers receive.
+/// It has a `max_length`, which holds back no staged record, and retains what its readers receive.
 pub(super) const LIMITED: &str = "limited";
 /// It does not exist.
 pub(super) const UNKNOWN: &str = "unknown";

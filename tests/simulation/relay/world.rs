@@ -27,7 +27,6 @@ pub(super) enum Case {
     ReusedKey,
     /// A batch failed, possibly after its commit.
     OutcomeUnknown,
-    QueueFull,
     Aborted,
 }
 

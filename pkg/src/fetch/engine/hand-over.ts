@@ -1,7 +1,6 @@
 // Moves queued requests into the broker, exactly once, by the checkpoint that `src/verbs/relay.rs` explains.
 // A batch is offered here, committed there, then confirmed here. Nothing sends its requests in between, so a tab without the engine can cancel them.
 // If the broker has no room for a request, the offer is withdrawn, and early attempts send it.
-import { LOST, readFailure } from "../../features/relay/lost.js";
 import type { Broker } from "../../types/broker.js";
 import { coalesced } from "../../util/coalesce.js";
 import { isBrokerError, shown } from "../../util/errors.js";
@@ -16,6 +15,15 @@ import { moveOutcomes } from "./outcomes.js";
 const BATCH = 64;
 /** Milliseconds until a request that the broker could not take is offered again. */
 const RETRY = 5_000;
+
+/** The body of the message that takes the place of a lost request. */
+const LOST = "The browser has lost the file that held a queued request. Make the request again if it has not arrived.";
+
+/** `src/store/indexed_db/lost.rs` describes the fault. */
+function isLost(error: unknown): boolean {
+  const { name, message } = shown((error as Error | undefined)?.cause);
+  return name === "NotReadableError" || (name === "NotFoundError" && message.includes("read large IndexedDB value"));
+}
 
 export class HandOver {
   /** By id. `until` is by `performance.now()`. */
@@ -108,7 +116,7 @@ export class HandOver {
     try {
       return { ...staged, body: await this.#host.store.requestOf(record) };
     } catch (error) {
-      if (readFailure(error) !== "lost") throw error;
+      if (!isLost(error)) throw error;
       return { ...staged, body: LOST, isForeign: true };
     }
   }
