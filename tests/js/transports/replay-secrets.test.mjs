@@ -55,8 +55,62 @@ forReplay("toStoredRequest refuses a password field, but not text that mentions 
     h.equal((await store(body)).body, body);
 });
 
-forReplay("toStoredRequest of the outbox refuses a password too, unless it is told to store it", async (h) => {
+forReplay("toStoredRequest finds a password in a patch, and in a field that has fields of its own", async (h, _, t) => {
+  const isRefused = (body) =>
+    t.toStoredRequest(new Request("/x", { method: "PATCH", body })).then(
+      () => false,
+      ({ code }) => code === "InvalidArgument",
+    );
+  const json = JSON.stringify;
+  const formOf = (value) => {
+    const form = new FormData();
+    form.set("data", value);
+    return form;
+  };
+  const places = {
+    body: (text) => text,
+    "JSON string": (data) => json({ id: 1, data }),
+    "URL-encoded field": (data) => new URLSearchParams({ id: 1, data }),
+    "multipart field": formOf,
+    "JSON string in a field": (data) => new URLSearchParams({ batch: json([data]) }),
+  };
+  const secret = [
+    json({ user: { password: "hunter2" } }, null, 2),
+    json({ password: ["hunter2"] }),
+    json([{ op: "replace", path: "/password", value: "hunter2" }]),
+    json([{ value: 'a}"{b', op: "add", path: "/users/0/newPassword" }], null, 2),
+    json([{ name: "user[password]", value: "hunter2" }]),
+    json({ query: 'mutation { signIn(name: "ann", password: "hunter2") { id } }' }),
+    '<user><name>ann</name><a:Password type="text">hunter2</a:Password></user>',
+    "name=ann&password=hunter2",
+    json({ notes: Array(90_000).fill('a "b" & c'), password: "hunter2" }),
+  ];
+  const harmless = [
+    json([{ op: "replace", path: "/password_hint", value: "pet" }]),
+    json([{ op: "replace", path: "/password", value: "" }]),
+    json([
+      { op: "remove", path: "/password" },
+      { op: "add", value: "password", path: "/topic" },
+    ]),
+    json({ query: "mutation ($password: String) { signIn(password: $password) { id } }" }),
+    "<user><password></password></user>",
+    json({ notes: Array(90_000).fill('a "b" & c'), text: 'Set "password": "1"' }),
+  ];
+  for (const [place, put] of Object.entries(places))
+    for (const text of [...secret, ...harmless])
+      h.equal(await isRefused(put(text)), secret.includes(text), `${place}: ${text.slice(-80)}`);
+  // WebKitGTK can't read such a form, which is refused too.
+  h.ok(await isRefused(formOf(new Blob([secret[0]], { type: "application/json" }))));
+});
+
+forReplay("toStoredRequest of the outbox notes the page's user, and refuses a password", async (h, _, t) => {
   const { toStoredRequest } = await import("/pkg/dist/outbox.js");
+  const tag = Object.assign(document.createElement("meta"), { name: "pocket-broker-user", content: "ann" });
+  document.head.append(tag);
+  h.afterwards(() => tag.remove());
+  const note = new Request("/x", { method: "POST", body: "milk" });
+  const stored = await toStoredRequest(note);
+  h.equal([stored.user, stored], ["ann", await t.toStoredRequest(note)]);
   const signUp = () => new Request("/x", { method: "POST", body: '{"password":"hunter2"}' });
   h.equal(await toStoredRequest(signUp()).catch(({ code }) => code), "InvalidArgument");
   h.equal((await toStoredRequest(signUp(), { storePasswords: true })).body, '{"password":"hunter2"}');
