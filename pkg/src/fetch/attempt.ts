@@ -1,5 +1,5 @@
 // One attempt without the engine, direct or early. `http/` builds it and judges its answer.
-import { authorize } from "../http/authorize.js";
+import { authorize, checkPresumed } from "../http/authorize.js";
 import { type Exchange, mayBeBlocked, unlessBlocked } from "../http/blocked.js";
 import { forBridge, goesNative } from "../http/capacitor.js";
 import { credentialsIn } from "../http/credentials.js";
@@ -31,6 +31,8 @@ export interface Outgoing {
   readonly left: AbortSignal;
   /** The idempotency key after a refusal. */
   readonly retryKey?: string | undefined;
+  /** What is known of its user beyond the request itself. */
+  readonly owner?: Pick<StoredRequest, "subject" | "user">;
   /** Ends the attempt. */
   readonly abort: AbortController;
   form?: FormCall | undefined;
@@ -78,7 +80,10 @@ async function withCall<T>(
   const fixed = !settings.checkUser && settings.fixedHeaders;
   const given = fixed ? new Headers([...fixed]) : await (write.asked ?? headersToSend(settings, url, request));
   const own = credentialsIn(init.headers).filter((name) => !stored?.headers[name]);
-  const hint = authorize(given, stored ?? withoutBody(request), settings, own);
+  const known = { ...(stored ?? withoutBody(request)), ...write.owner };
+  // A token from the moment of the call is the caller's own.
+  if (!fixed && !write.asked && own.length === 0) await checkPresumed(given, known, id, settings.presume);
+  const hint = authorize(given, known, settings, own);
   addHeaders(init, given, settings, id, write.retryKey);
   let call: Call = { input: stored ? url : request, init };
   if (stored && write.form?.renew) call = await write.form.renew(stored, init);

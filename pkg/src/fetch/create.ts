@@ -78,7 +78,12 @@ function apiOf(
       return loader.error;
     },
     unsent: host.unsent.live,
-    retry: (given): Promise<number> => whileOpen(() => retry(host, readFilter(given ?? {})).finally(host.refresh)),
+    retry: (given): Promise<number> =>
+      whileOpen(async (): Promise<number> => {
+        const filter = readFilter(given ?? {});
+        if (filter.messageId !== undefined) await store.users.release(filter.messageId);
+        return retry(host, filter).finally(host.refresh);
+      }),
     cancel: (given): Promise<number> => whileOpen(() => cancel(host, readFilter(given)).finally(host.refresh)),
     flush: (given): Promise<number> => whileOpen(() => flush(host, checkOptions(given, { timeout: MILLISECONDS }))),
     broker: (): Promise<Broker> => whileOpen(async () => (await loader.load()).broker),

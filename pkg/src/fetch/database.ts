@@ -28,7 +28,7 @@ export interface Stores {
    * So each step of a hand-over is a delete, which needs no room. The value under the id is a large body, or null.
    */
   unrelayed: IDBObjectStore;
-  /** It has the key "closed" from a page's `close` until a page uses the name again. */
+  /** It has the key "closed" from a page's `close` until a page uses the name again, and the last user of each origin. */
   state: IDBObjectStore;
   /** Each `Done`, oldest first. */
   done: IDBObjectStore;

@@ -159,7 +159,7 @@ export class EarlyAttempts {
       id: seen.id,
       request,
       init: {},
-      settings: { ...settings, checkUser },
+      settings: { ...settings, checkUser, presume: store.users.presume },
       left,
       abort,
       retryKey: past.failure?.["HttpRetryKey"],

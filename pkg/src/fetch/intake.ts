@@ -1,5 +1,4 @@
 // The first half of a call: the request is read and stored, in call order within its key.
-import { ownerOf } from "../http/authorize.js";
 import { credentialsIn } from "../http/credentials.js";
 import { KEY_HEADER } from "../http/key.js";
 import { isAnnounced, isServiceWorker, mayBeAnnounced } from "../http/own-attempts.js";
@@ -144,7 +143,7 @@ export class Intake {
     }
     this.#unsettled.set(id, write);
     write.form = settings.forms?.begin(write, over);
-    incoming.learning = learnOwner(write);
+    incoming.learning = learnOwner(this.#host, write);
   }
 
   async #storeAndSend(incoming: Incoming, respond: Respond): Promise<void> {
@@ -207,13 +206,15 @@ export class Intake {
     });
     if (write.storedIn === "journal") store.journal.remove(id);
     write.storedIn = "database";
-    void learning?.then(() => this.#addOwner(write, stored));
+    void learning?.then(() => this.#addOwner(write, added.record));
     return { state: "stored", added: { ...added, stored, leasedAt, waited: wait.waited } };
   }
 
-  /** For an owner who became known after the request was stored as `stored`. */
-  async #addOwner({ id, owner }: Write, stored: StoredRequest): Promise<void> {
-    if (ownerOf({ ...stored, ...owner }) === ownerOf(stored)) return;
+  /** For an owner who became known after the request was stored. */
+  async #addOwner({ id, owner }: Write, record: RequestRecord): Promise<void> {
+    const { subject, user } = record.request;
+    record.request = { ...record.request, ...owner };
+    if (record.request.subject === subject && record.request.user === user) return;
     await this.#host.store
       .amend("relaxed", [id], ({ request }) => ({ request: { ...request, ...owner } }))
       // It is then sent like a request whose user can't be known.
@@ -310,7 +311,9 @@ export class Intake {
   }
 }
 
-function newWrite({ settings, left }: Host, request: Request, init: RequestInit | undefined): Write {
+function newWrite(host: Host, request: Request, init: RequestInit | undefined): Write {
+  const { left, store } = host;
+  const settings = { ...host.settings, presume: store.users.presume };
   const id = uuid();
   const key = keyOf(settings, request);
   const { signal } = settings.keepAborted ? new AbortController() : request;

@@ -22,12 +22,14 @@ import {
   type RequestRecord,
   sizeOf,
 } from "./record.js";
+import { lastUser, Users } from "./users.js";
 
 export class RequestStore {
   readonly database: Database;
   readonly journal: Journal;
   readonly cache: RecordCache;
   readonly leases: Leases = new Leases();
+  readonly users: Users = new Users(this);
   /** Resolves when every `add` so far has ended. */
   added: Promise<unknown> = Promise.resolve();
   /** The batch that still takes requests. */
@@ -57,8 +59,10 @@ export class RequestStore {
         expire(done);
         if (isClosed) state.put(true, "closed");
         else state.delete("closed");
+        const recalled = isClosed || this.users.recall(stores);
         // A sign-out usually leaves the page next.
         commit(stores);
+        await recalled;
       })
       .catch(() => {});
   }
@@ -309,7 +313,8 @@ async function insert(
   const lease = leaseFor(false);
   const draft = { mayBeApplied: lease !== undefined, ...given, ...listable(given.request), lease, lastError: null };
   // The lane is usually empty, so the writes do not wait for the read.
-  const [first, order] = await Promise.all([
+  const [presumedSubject, first, order] = await Promise.all([
+    given.request.subject === undefined ? lastUser(stores, new URL(given.request.url).origin) : undefined,
     lease && resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
     resultOf(requests.add(draft)),
     unrelayed.put(null, queuedMark(given.id)),
@@ -320,7 +325,8 @@ async function insert(
   if (first !== undefined) {
     record.lease = isCallerWaiting(first) ? leaseFor(true) : undefined;
     record.mayBeApplied = record.lease !== undefined;
-    requests.put(record);
   }
+  if (presumedSubject !== undefined) record.request = { ...record.request, presumedSubject };
+  if (first !== undefined || presumedSubject !== undefined) requests.put(record);
   return { record, isFirst: lease !== undefined && first === undefined };
 }

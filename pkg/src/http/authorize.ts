@@ -1,5 +1,6 @@
 // Decides whether a stored request may go with the credentials that the option `headers` has given.
 import type { StoredRequest } from "../types/http.js";
+import type { Presume } from "../util/attempts.js";
 import { SIGNED_OUT } from "../util/forms-hook.js";
 import { notYet } from "../util/reasons.js";
 import { report } from "../util/unheard.js";
@@ -10,11 +11,28 @@ import { isCrossOrigin } from "./target.js";
 
 /** Milliseconds between the checks of a request that waits for its user. With a wait of its own, it slows no other user's requests. */
 const RECHECK = 5_000;
+const OF_EARLIER_USER =
+  "it does not name its user, and another one has signed in since. To send it as this user, retry it by its `messageId`";
 /** The option may have a secret under a name that `credentialsIn` does not know. */
 const MAY_BE_SECRET = /token|key|session|[cx]srf/;
 
-/** Whose request it is, if that is known. */
-export const ownerOf = ({ subject, user }: StoredRequest): string | undefined => subject ?? user;
+/** Whose request it is, if that is known or presumed. */
+export const ownerOf = ({ subject, user, presumedSubject }: StoredRequest): string | undefined =>
+  subject ?? user ?? presumedSubject;
+
+/** Tells the storage who is signed in, and throws if a request of unknown user was made under another one. */
+export async function checkPresumed(
+  given: Headers,
+  { url, subject, user }: StoredRequest,
+  messageId: string,
+  presume: Presume | undefined,
+): Promise<void> {
+  const current = subjectOf(given);
+  if (current === undefined || presume === undefined) return;
+  const presuming = presume(messageId, new URL(url).origin, current);
+  if (subject !== undefined || (user !== undefined && user === taggedUser())) await presuming.catch(() => {});
+  else if ((await presuming) !== current) throw notYet("signIn", OF_EARLIER_USER, RECHECK);
+}
 
 /** Deletes the secrets from `given` unless the application has named the URL's origin. If it has deleted any, it returns what to do about that. */
 export function withhold(given: Headers, url: string, { origins }: ReplaySettings): string | undefined {

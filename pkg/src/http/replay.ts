@@ -1,15 +1,16 @@
 // An outbox without services: the handler that sends stored requests.
 import { AUTOMATIC_END } from "../util/automatic-end.js";
-import { contextOf, destinationOf, NOWHERE, SENDER, wasAttempted, type AttemptContext, type AttemptResult, type HandlerResult, type Sender } from "../util/attempts.js";
+import { ASK_USER, contextOf, destinationOf, NOWHERE, SENDER, wasAttempted, type AskUser, type AttemptContext, type AttemptResult, type HandlerResult, type Sender } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { isUnsure, thrownReason } from "../util/reasons.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { copyOf } from "./answer.js";
-import { authorize } from "./authorize.js";
+import { authorize, checkPresumed } from "./authorize.js";
 import { attempt, deferral, standaloneContext, type Job } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
 import { blocked } from "./conclusion.js";
+import { subjectOf } from "./credentials.js";
 import { addHeaders, initOf } from "./send.js";
 import { forCapacitor } from "./capacitor-limits.js";
 import { keyForRetry } from "./key.js";
@@ -51,7 +52,9 @@ export interface Kept { readonly copy: Response | undefined; readonly result?: R
 export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   const settings = replayOptions(options);
   const { isSuperseded, onReplace } = supersedingInQueue();
-  return replayWith(() => settings, async (message) => isSuperseded(message) ? { known: { superseded: true } } : {}, onReplace);
+  const handler = replayWith(() => settings, async (message) => isSuperseded(message) ? { known: { superseded: true } } : {}, onReplace);
+  const askUser: AskUser = async ({ url, method, headers }) => settings.hasHeaders ? subjectOf(await settings.headers(url, { method, headers })) : undefined;
+  return Object.defineProperty(handler, ASK_USER, { value: askUser });
 }
 
 /** What attempts without the engine have left. @internal */
@@ -184,7 +187,9 @@ async function make(settings: ReplaySettings, message: Message<StoredRequest>, t
   const { url, init } = fromStoredRequest(message.body);
   if (init.body) init.body = await sendable(init.body);
   const given = await headersToSend(settings, url, init);
-  noted.hint = authorize(given, { ...message.body, ...noted.known }, settings);
+  const stored = { ...message.body, ...noted.known };
+  await checkPresumed(given, stored, message.messageId, settings.presume ?? contextOf(tx)?.presume);
+  noted.hint = authorize(given, stored, settings);
   addHeaders(init, given, settings, message.messageId, message.headers["HttpRetryKey"]);
   if (settings.request === undefined) return { input: url, init };
 

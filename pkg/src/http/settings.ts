@@ -1,5 +1,6 @@
 // The settings of a sender, from its checked options. `pocket-broker/fetch` has them too, so this must not import the main entry.
 import type { HttpOptions, ReplayOptions } from "../types/http.js";
+import type { Presume } from "../util/attempts.js";
 import { safely, shown } from "../util/errors.js";
 import type { Rule } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
@@ -38,6 +39,8 @@ export interface RequestSettings {
   readonly idempotencyKey: HttpOptions["idempotencyKey"];
   /** Rejects if the request must not be sent now. */
   readonly checkUser?: () => Promise<void>;
+  /** The fetch entry remembers users in its own storage. Default: the broker does. */
+  readonly presume?: Presume;
   /** Calls `send`, and may give its request up before the time limit. */
   readonly supervise?: (
     call: Call,

@@ -95,7 +95,7 @@ export interface OfflineFetch {
   unsent: Live<PendingMessage<StoredRequest>[]>;
   /**
    * Sends failed and retrying requests now, and resolves with their number. A failed one goes before the waiting requests of its key.
-   * One that is superseded is not sent or counted.
+   * One that is superseded is not sent or counted. With `messageId`, a write whose user is only presumed is sent as the last user that was seen.
    *
    * Errors: InvalidArgument, LoadFailed, Closed, storage errors.
    */

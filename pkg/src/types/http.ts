@@ -10,6 +10,7 @@ export interface HttpOptions {
   /**
    * Headers of every request, such as a token, or a function that returns them before each attempt. The function gets the request without its body,
    * and may return `undefined` as the value of a header to leave out. If it throws, the request is retried. Throw `SignInRequired` to make it wait for its user.
+   * A running `replay` also calls it when its broker enqueues a request without a `subject`, to learn whose that is.
    */
   headers?: HeadersInit | ((request: Request) => HeadersInit | Record<string, string | undefined> | Promise<HeadersInit | Record<string, string | undefined>>);
   /**
@@ -119,6 +120,8 @@ export interface StoredRequest {
   omitted?: string[];
   /** The user whom the request's JWT named. The request waits while the option `headers` gives another user's JWT, or no credential. */
   subject?: string;
+  /** Of `offline.fetch`, for a request without a `subject`: the last user that its storage had seen. It waits while `headers` gives another user's JWT. */
+  presumedSubject?: string;
   /** The user whom the page named in `<meta name="pocket-broker-user">`. With `forms`, the request waits while the site names another. Otherwise only a page that names another does not send it. */
   user?: string;
   /** A later PUT or DELETE to its URL has succeeded, so it is never sent. */

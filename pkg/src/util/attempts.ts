@@ -1,5 +1,6 @@
 // The values that pass between an activation or a route and the HTTP entry, which is bundled apart.
 import type { Transaction } from "../types/broker.js";
+import type { StoredRequest } from "../types/http.js";
 import type { Message } from "../types/messages.js";
 import type { Reason } from "../types/pending.js";
 
@@ -82,6 +83,9 @@ export interface Fail extends Evidence {
 /** How the attempt to send one message has ended. */
 export type AttemptResult<T = unknown> = Done<T> | Retry | Fail;
 
+/** Notes that the user `current` is signed in to `origin`. Resolves with the user whom the message belongs to if it names none. */
+export type Presume = (messageId: string, origin: string, current: string) => Promise<string>;
+
 /** One call of a handler or a transport. */
 export interface AttemptContext {
   /** The time by the broker's clock. */
@@ -113,6 +117,8 @@ export interface AttemptContext {
     list(): Promise<Message[]>;
     retryWith(messageId: string, body: unknown): Promise<boolean>;
   };
+  /** Only in an activation. */
+  presume?: Presume;
   /** The call may take so many milliseconds from now. */
   extend?(ms: number): void;
 }
@@ -126,6 +132,14 @@ export const SENDER: unique symbol = Symbol.for("pocket-broker.sender");
 export function senderOf(handler: unknown): Sender | undefined {
   return typeof handler === "function" ? (handler as { [SENDER]?: Sender })[SENDER] : undefined;
 }
+
+/** Resolves with the user whose JWT the option `headers` gives for a request now. */
+export type AskUser = (request: StoredRequest) => Promise<string | undefined>;
+
+/** The key of `AskUser` on the handler that `replay` returns. */
+export const ASK_USER: unique symbol = Symbol.for("pocket-broker.ask-user");
+
+export const askUserOf = (handler: unknown): AskUser | undefined => (handler as { [ASK_USER]?: AskUser })[ASK_USER];
 
 /** The key of the context on a transaction and on the argument of `Transport.send`. Code that wraps `replay` or a transport passes on only those. */
 export const ATTEMPT: unique symbol = Symbol.for("pocket-broker.attempt-context");

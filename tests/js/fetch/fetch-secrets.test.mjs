@@ -108,3 +108,67 @@ check("a write is stored before a slow option headers has named its user, and th
   await shows(([row]) => row.reason?.kind === "signIn");
   h.equal(requests.length, 1);
 });
+
+for (const hasEngine of [false, true])
+  check(
+    `a write of unknown user belongs to the last one, until a retry names it${hasEngine ? ", with the engine" : ""}`,
+    async (h, f, _, hasEngine) => {
+      f.logs();
+      let user;
+      const sent = [];
+      const headers = async () => ({
+        Authorization: user ? f.jwt({ sub: user }) : await Promise.reject(Error("none")),
+      });
+      const fetch = async (_, { body, headers }) => {
+        sent.push(`${body} as ${["ann", "bob"].find((sub) => headers.get("Authorization") === f.jwt({ sub }))}`);
+        return new Response(null, { status: 201 });
+      };
+      const visit = async (name) => {
+        const app = f.open({ name, headers, fetch, ...(!hasEngine && f.NO_ENGINE) });
+        if (hasEngine) await app.offline.broker();
+        return app;
+      };
+      const first = await visit();
+      await first.post("a");
+      user = "ann";
+      h.equal([await first.offline.flush(), sent.splice(0)], [0, ["a as ann"]], "nobody was seen before");
+      await first.offline.close();
+
+      user = undefined;
+      const second = await visit(first.name);
+      const [b] = [f.idOf(await second.post("b")), await second.post("c")];
+      await second.offline.close();
+
+      user = "bob";
+      const { offline, post, shows } = await visit(first.name);
+      h.equal([await offline.flush(), sent], [2, []]);
+      await shows(([row]) => row.reason?.kind === "signIn");
+      h.equal((await post("d")).status, 201);
+      await offline.retry();
+      h.equal([await offline.flush(), sent.splice(0)], [2, ["d as bob"]]);
+      await offline.retry({ messageId: b });
+      h.equal([await offline.flush(), sent.splice(0)], [1, ["b as bob"]]);
+
+      user = undefined;
+      await post("e");
+      user = "ann";
+      h.equal([await offline.flush(), sent], [1, ["c as ann"]]);
+    },
+    hasEngine,
+  );
+
+check("a write from before the first user stays with the user of its first attempt", async (h, f) => {
+  let token;
+  const statuses = [429];
+  const fetch = async () => new Response(null, { status: statuses.shift() ?? 201 });
+  const { offline, post } = f.open({ ...f.NO_ENGINE, fetch, headers: () => ({ Authorization: token.value }) });
+  await post("a");
+  for (const [sub, left] of [
+    ["ann", 1],
+    ["bob", 1],
+    ["ann", 0],
+  ]) {
+    token = { value: f.jwt({ sub }) };
+    h.equal(await offline.flush(), left, sub);
+  }
+});

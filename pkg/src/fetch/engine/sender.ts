@@ -71,5 +71,5 @@ export function sender(
   const onReplace = ({ messageId, key, body }: Message<StoredRequest>): Promise<void> =>
     supersede(host, store.cache.get(messageId) ?? { order: Infinity, key, request: body });
 
-  return replayWith(() => ({ ...host.settings, checkUser }), beforeAttempt, onReplace);
+  return replayWith(() => ({ ...host.settings, checkUser, presume: store.users.presume }), beforeAttempt, onReplace);
 }
