@@ -6,55 +6,161 @@
  */
 "use client";
 
-import { useEffect, useInsertionEffect, useMemo, useState, useSyncExternalStore } from "react";
-import { SENDER, senderOf } from "./util/attempts.js";
+import { useEffect, useInsertionEffect, useMemo, useRef, useState, useSyncExternalStore } from "react";
+import { asksForOther, callOpen, isSame, keyOf, type Open, opensOther, queriesOther, type Read } from "./react/closures.js";
+import { ASK_USER, askUserOf, SENDER, senderOf } from "./util/attempts.js";
 import { isPlain } from "./util/check.js";
+import { coalesced } from "./util/coalesce.js";
 import { onResume } from "./util/resume.js";
 import { doubled, sleep } from "./util/waiting.js";
+import { REREAD, type Reread } from "./util/watch-hook.js";
 import { BrokerError, isBrokerError, watch } from "./index.js";
 import type {
-  Activation, ActivationOptions, Broker, BrokerStats, Definitions, Handler, HandlerOf, NamesOf, RowFilter, Selected, Views,
+  Activation, ActivationOptions, Broker, BrokerStats, Definitions, Handler, HandlerOf, Live, NamesOf, RowFilter, Selected, Views,
 } from "./index.js";
 
 /** Milliseconds between attempts to download the wasm. The wait doubles from the first to the longest. */
 const FIRST_WAIT = 1_000;
 const LONGEST_WAIT = 30_000;
+/** So many renders in a row may change the result of a query before its reads are spaced, up to `LONGEST_REST` milliseconds. */
+const QUICK_REREADS = 5;
+const LONGEST_REST = 1_000;
 
 /**
  * Opens a broker when the component mounts and closes it when it unmounts. While the wasm can't be downloaded because the network or
  * the server is down, it returns undefined and keeps trying.
  *
  * Errors: whatever else `open` throws; Closed, with `details.reason`, if the database is deleted, upgraded or lost.
- * @param open Called once per mount, in StrictMode too, and again after such a failed download.
- * It may be an inline function, and must open a new Broker each time.
+ * @param open May be inline, and must open a new Broker each time. When a render's function asks for another broker, the hook returns undefined,
+ * closes the old broker and opens that one. To find out, it calls each new function while rendering, with an `openBroker` that opens nothing.
+ * If the function awaits something before `openBroker`, wrap it in `useCallback`. Otherwise it runs in full after each render, and the old broker stays until it has.
  */
 export function useBroker<D extends Definitions = any>(open: () => Promise<Broker<D>>): Broker<D> | undefined {
+  const opening = useOpening(open as Open);
   return useResource(async (fail, unmounted) => {
-    const broker = await openWhenReachable(open, unmounted);
+    const broker = await openWhenReachable(opening.run, unmounted);
     broker?.addEventListener("close", ({ detail: { reason } }) => {
       if (reason === "closed") return;
       const message = `The broker ${JSON.stringify(broker.name)} was closed (${reason}). Remount the component or reload the page.`;
       fail(new BrokerError("Closed", message, { details: { reason } }));
     });
-    return broker;
-  }, (broker) => broker?.close(), []);
+    return broker as Broker<D> | undefined;
+  }, (broker) => broker?.close(), [opening]);
+}
+
+/** The functions of successive renders that open the same broker. */
+interface Opening {
+  /** That of the last render. */
+  open: Open;
+  /** What it has asked `openBroker` for before it first waited, and the name of the broker that it has opened. */
+  target?: string;
+  name?: string;
+  /** A later render has had the same function, so a new one means a change. */
+  isMemoized?: boolean;
+  /** `verify` has found that it opens another broker now. */
+  isOutdated?: boolean;
+  run: Open;
+  verify(): Promise<void>;
+}
+
+/** Returns a new object from the render on in which `open` means another broker. */
+function useOpening(open: Open): Opening {
+  const [renders, render] = useState(0);
+  const committed = useRef<Opening>(undefined);
+  const opening = useMemo((): Opening => {
+    const last = committed.current;
+    const isChanged = last && last.open !== open && (last.target === undefined ? last.isMemoized : asksForOther(open, last.target));
+    return last && !last.isOutdated && !isChanged ? last : newOpening(open, () => render((count) => count + 1));
+  }, [open, renders]);
+  useInsertionEffect(() => {
+    if (committed.current === opening && opening.open === open && opening.name !== undefined) opening.isMemoized = true;
+    opening.open = open;
+    committed.current = opening;
+  });
+  useEffect(() => { void opening.verify(); }, [opening, open]);
+  return opening;
+}
+
+function newOpening(open: Open, onOutdated: () => void): Opening {
+  /** The last function that is known to open the broker. */
+  let verified = open;
+  const opening: Opening = {
+    open,
+    async run(): Promise<Broker> {
+      verified = opening.open;
+      const broker = await callOpen(verified, (target) => { opening.target ??= target; });
+      opening.name = broker.name;
+      // A render during the wait may have brought the next user's function.
+      await opening.verify();
+      return broker;
+    },
+    verify: coalesced(async (): Promise<void> => {
+      const { open: latest, name, target } = opening;
+      if (target !== undefined || name === undefined || latest === verified || opening.isOutdated) return;
+      verified = latest;
+      // If it fails, the new opening reports that.
+      opening.isOutdated = await opensOther(latest, name).catch(() => true);
+      if (opening.isOutdated) onOutdated();
+    }),
+  };
+  return opening;
 }
 
 /**
  * The result of `read`, read again after each commit in any tab that touches what it read. For a list, end the view with `toArray()`.
  *
  * Errors: whatever `read` rejects with, except Closed.
- * @param deps The props and state that `read` uses. When one changes, the result is undefined until read again. Default: [].
+ * @param deps The props and state that `read` uses. When one changes, the result is undefined until read again. Without `deps`, the same happens when a render's
+ * `read` calls its views with other arguments. Any other new `read` is run after its render, and its result replaces the old one if they differ by value.
  */
 export function useWatch<T, D extends Definitions = any>(
-  broker: Broker<D> | undefined, read: (views: Views<D>) => Promise<T>, deps: readonly unknown[] = [],
+  broker: Broker<D> | undefined, read: (views: Views<D>) => Promise<T>, deps?: readonly unknown[],
 ): T | undefined {
-  const live = useMemo(() => broker && watch(broker, read), [broker, ...deps]);
+  const committed = useRef<Query<T>>(undefined);
+  const query = useMemo(() => {
+    const last = committed.current;
+    const isKept = deps === undefined && last !== undefined && last.broker === broker && !queriesOther(last.read, read as Read<T>);
+    return isKept ? last : broker && newQuery(broker as Broker, read as Read<T>);
+  }, [broker, ...(deps ?? [read])]);
+  useInsertionEffect(() => {
+    if (query) query.read = read as Read<T>;
+    committed.current = query;
+  });
+  useEffect(() => { if (deps === undefined) void query?.catchUp(); }, [query, read]);
+  const live = query?.live;
   const subscribe = live?.subscribe ?? subscribeToNothing;
   const value = useSyncExternalStore(subscribe, live?.getSnapshot ?? nothing, nothing);
   const error = useSyncExternalStore(subscribe, () => live?.error, nothing);
   if (error !== undefined && !isBrokerError(error, "Closed")) throw error;
   return value;
+}
+
+/** A live value that calls the `read` of the last render. */
+interface Query<T> {
+  readonly broker: Broker;
+  readonly live: Live<T>;
+  read: Read<T>;
+  /** Reads again, unless the last read has used `read`. */
+  catchUp(): Promise<void>;
+}
+
+function newQuery<T>(broker: Broker, read: Read<T>): Query<T> {
+  let used: Read<T> | undefined;
+  let changes = 0;
+  // Anything else is left for `watch` to report.
+  const live = watch(broker, typeof read !== "function" ? read : (views) => {
+    used = query.read;
+    return used(views);
+  });
+  const query: Query<T> = {
+    broker, live, read,
+    catchUp: coalesced(async (): Promise<void> => {
+      // A result that never repeats, as one with a function in it, causes a render after each read.
+      if (changes > QUICK_REREADS) await sleep(doubled(1, changes, LONGEST_REST), new AbortController().signal);
+      if (used && used !== query.read) changes = await (Reflect.get(live, REREAD) as Reread)(isSame) ? 0 : changes + 1;
+    }),
+  };
+  return query;
 }
 
 /**
@@ -67,14 +173,12 @@ export function useQueue<D extends Definitions = any, Q extends NamesOf<D>["queu
   broker: Broker<D> | undefined, queue: Q, filter?: RowFilter,
 ): Selected<D, Q>[] | undefined;
 export function useQueue(broker: Broker | undefined, queue: string, filter?: RowFilter): unknown[] | undefined {
-  // Only the handle of a Conversation or a message counts: a body need not be JSON.
-  const filterKey = JSON.stringify(filter, (_, value) => value?.handle ?? value?.conversationHandle ?? value);
-  return useWatch(broker, (views) => views.select(queue, filter).toArray(), [queue, filterKey]);
+  return useWatch(broker, (views) => views.select(queue, filter).toArray(), [queue, keyOf(filter)]);
 }
 
 /** The result of `broker.stats()`, read again after each commit in any tab. */
 export function useBrokerStats(broker: Broker | undefined): BrokerStats | undefined {
-  return useWatch(broker, (views) => views.stats());
+  return useWatch(broker, (views) => views.stats(), []);
 }
 
 /**
@@ -137,7 +241,7 @@ async function openWhenReachable<T>(open: () => Promise<T>, unmounted: AbortSign
 function forwardTo(latest: { handler: any }): Handler {
   const forward = (current: () => any) => (typeof current() === "function" ? (...call: unknown[]) => current()(...call) : current());
   // An activation treats `replay` differently from a handler that calls it.
-  if (senderOf(latest.handler)) return Object.assign(forward(() => latest.handler), { [SENDER]: forward(() => senderOf(latest.handler)) });
+  if (senderOf(latest.handler)) return Object.assign(forward(() => latest.handler), { [SENDER]: forward(() => senderOf(latest.handler)), [ASK_USER]: forward(() => askUserOf(latest.handler)) });
   if (!isByType(latest.handler)) return forward(() => latest.handler);
   return Object.fromEntries(Object.keys(latest.handler).map((type) => [type, forward(() => latest.handler[type])]));
 }

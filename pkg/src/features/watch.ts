@@ -4,7 +4,7 @@ import { directReads } from "../util/direct-reads.js";
 import { invalid, isBrokerError, reading, safely } from "../util/errors.js";
 import { waitsForChange } from "../util/listener.js";
 import { report } from "../util/unheard.js";
-import { WATCH, type WatchHook } from "../util/watch-hook.js";
+import { REREAD, WATCH, type Reread, type WatchHook } from "../util/watch-hook.js";
 import { keepZone, outsideAngular } from "../util/zones.js";
 import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
@@ -76,6 +76,8 @@ class Watch<T> implements Live<T> {
   #isChecked = false;
   /** Running `for await` loops, which get a failure thrown. */
   #loops = 0;
+  /** Set while a `Reread` waits for its read to begin. */
+  #isSame: Parameters<Reread>[0] | undefined;
 
   constructor(broker: Broker, read: (views: Views) => Promise<T>) {
     this.#broker = broker;
@@ -109,6 +111,16 @@ class Watch<T> implements Live<T> {
       this.#subscribers.delete(subscriber);
       if (this.#subscribers.size === 0) this.#stopListening();
     };
+  };
+
+  readonly [REREAD]: Reread = async (isSame) => {
+    await this.#reading;
+    const before = this.#snapshot;
+    if (this.#subscribers.size === 0 || this.#heard.isClosed) return true;
+    this.#isSame = isSame;
+    this.#catchUp();
+    await this.#reading;
+    return this.#snapshot === before;
   };
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
@@ -177,7 +189,7 @@ class Watch<T> implements Live<T> {
 
   readonly #catchUp = (): void => {
     const { commits, reported } = this.#heard;
-    if (this.#reading !== undefined || (this.#asOf === commits && !this.#footprint.hasProgressed(reported))) return;
+    if (this.#reading !== undefined || (this.#asOf === commits && !this.#isSame && !this.#footprint.hasProgressed(reported))) return;
     // In a microtask: `read` is the application's, and must not run inside of its render.
     this.#reading = Promise.resolve(this.#rest).then(async () => {
       const began = Date.now();
@@ -194,6 +206,9 @@ class Watch<T> implements Live<T> {
   async #readOnce(): Promise<boolean> {
     const answers = new Answers();
     const views = remembering(this.#broker, answers, this.#answers, this.#asOf === this.#heard.commits);
+    // After a commit, values that only look the same may differ, as two Blobs do.
+    const isSame = (this.#asOf === this.#heard.commits && this.#isSame) || Object.is;
+    this.#isSame = undefined;
     this.#asOf = this.#heard.commits;
     this.#footprint = new Footprint();
     this.#answers = new Answers();
@@ -207,7 +222,7 @@ class Watch<T> implements Live<T> {
       if (this.#footprint.running.length === 0) answers.values.clear();
       this.#answers = answers;
       this.#failure = undefined;
-      if (this.#snapshot !== undefined && Object.is(this.#snapshot.value, value)) return hadFailed;
+      if (this.#snapshot !== undefined && isSame(this.#snapshot.value, value)) return hadFailed;
       this.#snapshot = { value };
     } catch (error) {
       // As from `views.pending(queue).map(…)`. Any other error may have come before the rows were needed.

@@ -16,3 +16,8 @@ export interface WatchHook {
 }
 
 export const WATCH: unique symbol = Symbol.for("pocket-broker/watch");
+
+/** Makes a watch read again, because its query may have changed. It keeps a value for which `isSame` holds, and resolves with whether it did. */
+export type Reread = (isSame: (one: unknown, other: unknown) => boolean) => Promise<boolean>;
+
+export const REREAD: unique symbol = Symbol.for("pocket-broker/reread");

@@ -33,7 +33,8 @@ function withReact(title, body, majors = Object.keys(ALIASES)) {
 
 withReact("useBroker opens once, and closes on unmount", async (h, _, { mount, useBroker }) => {
   let opened = 0;
-  const view = mount(h, () => useBroker(() => { opened += 1; return h.openShop(); }));
+  const open = () => { opened += 1; return h.openShop(); };
+  const view = mount(h, () => useBroker(open));
   h.equal(view.value, undefined);
   const broker = await view.ready();
   view.render({});
@@ -41,6 +42,46 @@ withReact("useBroker opens once, and closes on unmount", async (h, _, { mount, u
   h.equal([opened, view.value === broker], [1, true]);
   view.unmount();
   h.equal(await h.next(broker, "close"), { reason: "closed" });
+});
+
+withReact("useBroker follows a function that waits before it opens", async (h, _, { mount, useBroker }) => {
+  const [ann, bob] = [await h.open(), await h.open()].map(({ name }) => name);
+  const memoized = { [ann]: () => h.open({}, ann), [bob]: () => h.open({}, bob) };
+  for (const isInline of [false, true]) {
+    const view = mount(h, ({ name }) => useBroker(isInline ? () => h.open({}, name) : memoized[name]), { name: ann });
+    const closed = h.next(await view.ready(), "close");
+    view.render({ name: bob });
+    if (!isInline) h.equal(view.value, undefined);
+    await closed;
+    await h.until(() => view.value?.name === bob, "the next user's broker");
+  }
+});
+
+withReact("useWatch without deps follows the props that its query uses", async (h, _, { mount, useWatch }) => {
+  const broker = await h.open({ definitions: { queues: { notes: {} } } });
+  for (const key of ["ann", "bob"]) await broker.enqueue("notes", { by: key, file: new Uint8Array(1) }, { key });
+  const byKey = mount(h, ({ user }) => (
+    useWatch(broker, async (views) => (await views.pending("notes", { key: user }).first()).body.by)
+  ), { user: "ann" });
+  await byKey.shows("ann");
+  byKey.render({ user: "bob" });
+  await byKey.shows("bob");
+  h.equal(byKey.history.filter(([{ user }, value]) => value && value !== user), []);
+
+  const reads = [];
+  const filtered = mount(h, ({ user, turn }) => useWatch(broker, async (views) => {
+    const rows = await views.select("notes").toArray();
+    reads.push(turn);
+    return rows.filter(({ key }) => key === user);
+  }), { user: "ann" });
+  const rows = await filtered.ready();
+  for (const turn of [1, 2]) {
+    filtered.render({ user: "ann", turn });
+    await h.until(() => reads.includes(turn), "the read after the render");
+  }
+  h.ok(filtered.history.every(([, value]) => !value || value === rows), "an equal result is kept");
+  filtered.render({ user: "bob" });
+  await h.until(() => filtered.value[0].key === "bob", "the next user's rows");
 });
 
 withReact("useBroker closes a broker that opens after the unmount", async (h, _, { mount, useBroker }) => {
