@@ -53,6 +53,7 @@ import type { Relay, RelaySource } from "./types/outbox.js";
 import type { Outcome, OutcomeFilter } from "./types/outcomes.js";
 import type { PendingFilter } from "./types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
+import { Users } from "./client/users.js";
 import { bodyKey } from "./client/validation.js";
 import { VerbCalls, VERBS } from "./client/verbs.js";
 import { ViewCalls } from "./client/views.js";
@@ -99,7 +100,7 @@ export class PocketBroker extends Target implements Broker {
         progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
         staged: () => queueMicrotask(() => this.#leaving?.relayInTurn()),
       }),
-      unstored: new Map(), asking: new Set(),
+      users: new Users(name, isStored, () => openRaw(core) && this.#views), unstored: new Map(), asking: new Set(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
@@ -221,6 +222,7 @@ export class PocketBroker extends Target implements Broker {
 
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
     const [name, which] = reading(() => [text(queue, "queue"), retryFilter(filter)] as const);
+    if (which.messageId) this.#core.users.release(which.messageId);
     return this.#inTurn((raw) => raw.retryNow(name, which));
   }
 

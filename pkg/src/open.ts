@@ -10,6 +10,8 @@ import { itemsWith, removeItem } from "./util/local-storage.js";
 import { fetchDatabase, journalPrefix } from "./util/fetch-hooks.js";
 import { notesPrefix, receiptDatabase } from "./util/forms-hook.js";
 import { leavingPrefix } from "./util/staged.js";
+import { isOnlyAsked } from "./util/opening-spy.js";
+import { usersDatabase } from "./util/users-database.js";
 import { nextTurn } from "./util/turns.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
@@ -52,6 +54,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
       delayedDelivery,
     });
   });
+  if (isOnlyAsked(name, openOptions)) return new Promise(() => {});
   signal?.throwIfAborted();
   const { store: custom, ...settings } = given;
   const store = custom === undefined ? undefined : reading(() => functionsFor(custom, name));
@@ -100,7 +103,7 @@ export async function deleteBroker(name: string): Promise<void> {
   // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
   swapInstanceId(name);
   for (const key of [journalPrefix, notesPrefix, leavingPrefix].flatMap((prefix) => itemsWith(prefix(name)))) removeItem(key);
-  await glue.deleteBroker(name, [fetchDatabase(name), receiptDatabase(name)]).catch(rethrow);
+  await glue.deleteBroker(name, [fetchDatabase(name), receiptDatabase(name), usersDatabase(name)]).catch(rethrow);
 }
 
 /** A wrong key is refused before anything is written with it. */

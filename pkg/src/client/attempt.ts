@@ -43,6 +43,7 @@ export class Attempt implements AttemptContext {
   readonly destinations: Map<string, string> = new Map();
   mayRewrite = false;
   openBatches = 0;
+  declare presume: NonNullable<AttemptContext["presume"]>;
   declare failures: NonNullable<AttemptContext["failures"]>;
   /** Only in an activation. */
   turn: TurnWait | undefined;

@@ -4,6 +4,7 @@ import { BrokerError, fromRaw } from "../util/errors.js";
 import type { AttemptResult } from "../util/attempts.js";
 import type { Hints } from "./hints.js";
 import type { Line } from "./line.js";
+import type { Users } from "./users.js";
 import type { CloseReason, OwnValidation, RawBroker, RawOpenOptions } from "../wasm/raw.js";
 import { terminated } from "../wasm/trap.js";
 
@@ -22,6 +23,7 @@ export interface Core {
   /** The validations that this context was given while the database is open in it, by message type, and of queues (`bodyKey`). */
   readonly validators: Map<string, OwnValidation>;
   readonly hints: Hints;
+  readonly users: Users;
   /** By message id, the results of requests that could not be stored. The next attempt stores them instead of sending again. */
   readonly unstored: Map<string, AttemptResult>;
   /** Whether the store takes Blobs; undefined until a body has one. */

@@ -157,8 +157,9 @@ export class VerbCalls implements Verbs {
     };
     // The messages of one call do not replace each other.
     const record = (value: unknown, index: number): StagedValue => stagedValue(queue, value, { ...options, headers, ...(index > 0 && { replace: false }) });
-    return this.#store(target, task, late === undefined, { bodies, record, signal, ready: together([late?.ready, ...bodies.map(({ ready }) => ready)]) })
-      .then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
+    const issued = this.#store(target, task, late === undefined, { bodies, record, signal, ready: together([late?.ready, ...bodies.map(({ ready }) => ready)]) });
+    this.#route.core.users.enqueuing(queue, given, () => issued.then(idTexts));
+    return issued.then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
   }
 
   /** `mayStage` is false if only the engine can check the call, as for a queue that is unknown here. */

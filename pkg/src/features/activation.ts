@@ -67,12 +67,15 @@ export class ReaderPool implements Activation {
     this.#raw = raw;
     this.#handling.backoffs = raw.backoffs();
     activations.add(this);
+    const asker = work.askUser && { queue, ask: work.askUser };
+    if (asker) core.users.askers.add(asker);
     const stop = (): void => this.#stop();
     signal?.addEventListener("abort", stop, { once: true });
     if (signal?.aborted) stop();
     this.#finished = this.#run(raw).finally(() => {
       unlisten(signal, stop);
       activations.delete(this);
+      if (asker) core.users.askers.delete(asker);
       this.#raw = undefined;
       release(raw);
       release(this.#handling.backoffs);

@@ -1,5 +1,5 @@
 // What an application gives to `activate`, and what it throws there.
-import { SENDER, senderOf, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
+import { askUserOf, SENDER, senderOf, type AskUser, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
 import { AUTOMATIC_END, endsRequest } from "../util/automatic-end.js";
 import type { Attempt } from "../client/attempt.js";
 import { guarded } from "../client/message-array.js";
@@ -75,6 +75,8 @@ function readWait(after: unknown): unknown {
 export interface Work {
   /** The handler is `replay` itself, which takes one message at a time. */
   readonly isReplay: boolean;
+  /** Only `replay` has it. */
+  readonly askUser?: AskUser | undefined;
   /** Those of a saga, whose `run` gets a `task`. */
   readonly steps?: PlannedStep[];
   /** The `timeout` that a saga's step was given. */
@@ -97,7 +99,7 @@ export function workOf(handler: unknown): Work {
     keep?.(results?.replayed.values().next().value);
     return result;
   };
-  return { isReplay: sender !== undefined, run };
+  return { isReplay: sender !== undefined, askUser: askUserOf(handler), run };
 }
 
 /** Calls a function of the application's, and gives `keep` what it resolves with. */

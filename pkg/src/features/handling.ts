@@ -123,6 +123,7 @@ export class Handling implements RawHandler<RawTransaction, Batch, Call> {
       isMarked,
     });
     attempt.turn = new TurnWait(() => unit.raw, isMarked);
+    attempt.presume = core.users.presume;
     attempt.failures = {
       list: () => unit.facade.failed({ failedQueue: queue }).toArray(),
       retryWith: (messageId, body) => retryWith(core, queue, messageId, body),

@@ -335,6 +335,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   }): Promise<number>;
   /**
    * Makes matching "retrying" and "failed" messages ready, and ends the queue's back-off and `Retry-After` pauses in every tab. "delayed" ones stay.
+   * With `messageId`, `replay` sends a request that names no user as the last user that it has seen, instead of waiting for an earlier one.
    * Default: all. Resolves with the number made ready. Errors: QueueNotFound.
    */
   retryNow(queue: NamesOf<D>["queue"], filter?: PendingFilter): Promise<number>;

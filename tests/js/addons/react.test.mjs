@@ -44,6 +44,24 @@ withReact("useBroker opens once, and closes on unmount", async (h, _, { mount, u
   h.equal(await h.next(broker, "close"), { reason: "closed" });
 });
 
+withReact("useBroker never shows the broker of earlier props, and keeps that of equal ones", async (h, pb, { mount, useBroker }) => {
+  const [ann, bob] = [await h.open(), await h.open()].map(({ name }) => name);
+  const view = mount(h, ({ name }) => useBroker(() => pb.openBroker(name)), { name: ann });
+  const first = await view.ready();
+  view.render({ name: ann });
+  h.ok(view.value === first);
+  const closed = h.next(first, "close");
+  view.render({ name: bob });
+  await closed;
+  h.equal((await view.ready()).name, bob);
+  h.equal(view.history.filter(([{ name }, broker]) => broker && broker.name !== name).length, 0);
+
+  const unnamed = mount(h, () => useBroker(() => pb.openBroker(crypto.randomUUID(), { storage: "memory" })));
+  const only = await unnamed.ready();
+  unnamed.render({});
+  h.ok(unnamed.value === only, "a name that is made up at each call is no change");
+});
+
 withReact("useBroker follows a function that waits before it opens", async (h, _, { mount, useBroker }) => {
   const [ann, bob] = [await h.open(), await h.open()].map(({ name }) => name);
   const memoized = { [ann]: () => h.open({}, ann), [bob]: () => h.open({}, bob) };
