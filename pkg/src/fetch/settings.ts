@@ -17,7 +17,6 @@ import {
   MILLISECONDS,
   POSITIVE_MILLISECONDS,
   type Rule,
-  TEXT,
   unknownOption,
   urlText,
 } from "../util/rules.js";
@@ -64,9 +63,17 @@ const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
   fetch: FUNCTION,
   wasm: [(value) => isText(value) && value !== "", "the URL of the .wasm file", urlText],
 };
+const [isKey, A_KEY] = KEY;
+/** The engine refuses half of a character. */
+const STORABLE_KEY: Rule = [(value) => isKey(value) && !/\p{Cs}/u.test(value as string), A_KEY, asText];
+/** These are the engine's rules, which must hold whether or not it has loaded. */
 const FILTER: Record<keyof PendingFilter, Rule> = {
-  key: KEY,
-  messageId: TEXT,
+  key: STORABLE_KEY,
+  messageId: [
+    (value) => isText(value) && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(value as string),
+    "the UUID of a queued request",
+    (value) => (isText(value) ? (value as string).toLowerCase() : value),
+  ],
   state: [
     (value) => ["ready", "delayed", "retrying", "failed"].includes(value as string),
     '"ready", "delayed", "retrying" or "failed"',
@@ -124,11 +131,9 @@ export function readSettings(name: string, given: unknown, globalFetch: typeof f
 
 export function keyOf({ key }: Settings, request: Request): string | null {
   const given = key?.(request) ?? null;
-  const [isKey, expected] = KEY;
+  const [isStorable, expected] = STORABLE_KEY;
   const text = asText(given) as string | null;
-  // The engine would refuse half of a character, when the request is already queued.
-  if (text !== null && (!isKey(text) || /\p{Cs}/u.test(text)))
-    throw invalid("key", `must return ${expected}, synchronously`);
+  if (text !== null && !isStorable(text)) throw invalid("key", `must return ${expected}, synchronously`);
   return text;
 }
 
