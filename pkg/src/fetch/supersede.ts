@@ -1,5 +1,5 @@
-// After a PUT or DELETE has succeeded, marks the older requests that would undo it.
-import { replacesResource, SUPERSEDED, supersedes } from "../http/superseded.js";
+// After a write has succeeded, marks the older requests that would undo it.
+import { isWrite, SUPERSEDED, supersedes } from "../http/superseded.js";
 import { askedBy, decide } from "../http/verdict.js";
 import type { Attempted } from "./attempt.js";
 import type { Host } from "./host.js";
@@ -12,7 +12,7 @@ type Newer = Pick<RequestRecord, "order" | "key" | "request">;
 
 /** An older request of the same key has failed or was overtaken, although its record may not say so yet. */
 async function olderThan({ store, firstRead }: Host, { order, key, request }: Newer): Promise<Listed[]> {
-  if (!replacesResource(request)) return [];
+  if (!isWrite(request)) return [];
   await firstRead;
   return store.cache.records.filter(
     (older) => older.order < order && (older.failure || older.key === key) && supersedes(request, older.request),

@@ -2,17 +2,19 @@
 import type { StoredRequest } from "../types/http.js";
 import type { Message } from "../types/messages.js";
 import type { AttemptContext } from "../util/attempts.js";
-import { resourceOf, supersedes } from "./superseded.js";
+import { methodOf, supersedes } from "./superseded.js";
 
 /** So many successes are remembered. */
 const REMEMBERED = 100;
+/** The longest body that is remembered with one, in characters. Without its body, a PATCH may have set any field. */
+const LONGEST_BODY = 8_192;
 
 type Queued = Message<StoredRequest>;
 
 export interface Superseding {
-  /** For a request that was retried while the newer one was being sent, and so had no failure to mark. */
+  /** For a request without a mark: the newer one was a POST, or it was retried while that one was being sent. */
   isSuperseded(message: Queued): boolean;
-  /** A PUT or DELETE has succeeded. */
+  /** A write has succeeded. */
   onReplace(message: Queued, context: AttemptContext): Promise<void>;
 }
 
@@ -25,18 +27,20 @@ const isOlder = (one: Queued, newer: Queued): boolean =>
     : one.messageEnqueueTime <= newer.messageEnqueueTime;
 
 export function supersedingInQueue(): Superseding {
-  /** By resource, oldest first, and without their requests' bodies. */
-  const successes = new Map<string, Queued>();
+  const successes: Queued[] = [];
   return {
     isSuperseded(message): boolean {
-      const newer = hasFailedBefore(message) && successes.get(resourceOf(message.body));
-      return Boolean(newer && isOlder(message, newer) && supersedes(newer.body, message.body));
+      return (
+        hasFailedBefore(message) &&
+        successes.some((newer) => isOlder(message, newer) && supersedes(newer.body, message.body))
+      );
     },
     async onReplace(message, { failures }): Promise<void> {
-      const resource = resourceOf(message.body);
-      successes.delete(resource);
-      successes.set(resource, { ...message, body: { ...message.body, body: "" } });
-      for (const oldest of [...successes.keys()].slice(0, -REMEMBERED)) successes.delete(oldest);
+      const { body } = message.body;
+      const kept = typeof body === "string" && body.length <= LONGEST_BODY ? body : "";
+      if (successes.push({ ...message, body: { ...message.body, body: kept } }) > REMEMBERED) successes.shift();
+      // Most requests are POSTs, and each would pay for a read of all failed ones.
+      if (methodOf(message.body) === "POST") return;
       // The handler fails a marked request again, without sending it.
       for (const failed of ((await failures?.list()) ?? []) as Queued[])
         if (isOlder(failed, message) && supersedes(message.body, failed.body))

@@ -7,10 +7,10 @@ const check = (title, body, argument) => withPages(title, 1, ([page]) => page.ru
 
 for (const [mode, given] of Object.entries({ without: false, with: true }))
   check(
-    `a failed PUT is superseded by a later one, whichever attempt sends that, ${mode} the engine`,
+    `a failed PUT is superseded by a later write, whichever attempt sends that, ${mode} the engine`,
     async (h, f, _, hasEngine) => {
       const PUT = { method: "PUT" };
-      for (const way of ["direct", "queued", "retried meanwhile", "with a password"]) {
+      for (const way of ["direct", "queued", "retried meanwhile", "with a password", "PATCH", "POST"]) {
         const { offline, direct, post, next, shows, requests } = f.open(hasEngine ? {} : f.NO_ENGINE);
         if (hasEngine) await offline.broker();
         const messageId = f.idOf(await direct("old", 429, {}, PUT));
@@ -18,7 +18,9 @@ for (const [mode, given] of Object.entries({ without: false, with: true }))
         await offline.retry();
         (await next()).answer(422);
         await shows(([row]) => row.state === "failed");
-        const calling = way !== "queued" && post(way === "with a password" ? '{"password":"x"}' : "new", PUT);
+        const calling =
+          way !== "queued" &&
+          post(way === "with a password" ? '{"password":"x"}' : "new", /^P/.test(way) ? { method: way } : PUT);
         const newer = await next();
         if (way === "retried meanwhile") await offline.retry({ messageId });
         newer.answer(200);
@@ -37,6 +39,16 @@ for (const [mode, given] of Object.entries({ without: false, with: true }))
     },
     given,
   );
+
+check("a failed PATCH can be retried after a later one to other fields", async (h, f) => {
+  const answers = [429, 422, 200, 200];
+  const { offline, post, shows } = f.open({ fetch: async () => new Response("OK", { status: answers.shift() }) });
+  await post('{"title":"old"}', { method: "PATCH" });
+  await offline.flush();
+  await shows(([row]) => row.state === "failed");
+  await post('{"done":true}', { method: "PATCH" });
+  h.equal([await offline.retry(), await offline.flush(), answers], [1, 0, []]);
+});
 
 check("a later PUT that is refused, or gets a page, supersedes nothing", async (h, f) => {
   const answers = [429, 422, 422, 200, 200];
