@@ -61,8 +61,8 @@ impl<T> List<PendingMessage<T>, FailedFilter> {
 }
 
 impl Client {
-    /// The failed messages of all queues: those in the error queue, including what a server has refused, and then those
-    /// that handlers have left on hold. Each one's [`dead_letter`](PendingMessage::dead_letter) says where it has failed,
+    /// The failed messages of all queues: those in the error queue, and then those on hold, because a handler has
+    /// failed or a server has refused them. Each one's [`dead_letter`](PendingMessage::dead_letter) says where it has failed,
     /// and why. Pass its id to [`retry_failed`](Self::retry_failed) or [`discard_failed`](Self::discard_failed).
     ///
     /// Last come the messages that this tab has [skipped](super::Queue#variants-of-other-releases). A retry does nothing for those.

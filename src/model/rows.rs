@@ -214,9 +214,9 @@ impl Rows {
         (0..self.count).map(move |index| Some((side?, (class, first + count(index)))))
     }
 
-    /// The failure that moved this message to the error queue. A timer on its lane has none.
+    /// Where and how this message has failed. A timer on its lane has none.
     pub(crate) fn failure(&self) -> Option<&Rc<FailedAt>> {
-        self.failed.as_ref().filter(|_| self.first.0 == Class::Received)
+        self.failed.as_ref().filter(|_| self.first.0 != Class::System)
     }
 
     /// [`failure`](Self::failure), if it came from this queue.

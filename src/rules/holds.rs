@@ -2,6 +2,7 @@
 //!
 //! A hold is a back-off without an end, so its due row sorts after all others, and one range lists the holds of every
 //! queue in the order in which they began. That row also keeps what only a list of failures needs, such as the stack.
+//! Messages that a transport has [`refused`] follow in the list.
 
 use std::rc::Rc;
 
@@ -11,12 +12,15 @@ use crate::model::message::count;
 use crate::model::record::{self, float};
 use crate::model::{Class, Due, DueKind, EndpointRecord, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Thrown, due};
 use crate::rules::failures::{self, Kept};
+use crate::rules::remote::refused;
 use crate::rules::{by_key, discard, finish, removal, resume, skips};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
 /// The most holds in a page.
 const PAGE: u32 = 256;
+/// The due rows of refused messages have the stamp 0.
+const FIRST_STAMP: u64 = 1;
 
 /// A message on hold.
 pub(crate) struct Hold {
@@ -48,12 +52,16 @@ fn due_rows(work: &mut Work<'_>, from: u64, limit: Option<u32>) -> VerbResult<Ve
 
 /// How many there are. It reads only their keys.
 pub(crate) fn total(work: &mut Work<'_>) -> VerbResult<u64> {
-    Ok(count(due_rows(work, 0, None)?.iter().filter(|due| due.kind == DueKind::Retry).count()))
+    Ok(count(
+        due_rows(work, 0, None)?.iter().filter(|due| matches!(due.kind, DueKind::Retry | DueKind::Transmit)).count(),
+    ))
 }
 
 /// Whether there is one from this stamp on.
 pub(crate) fn any_from(work: &mut Work<'_>, from: u64) -> VerbResult<bool> {
-    Ok(!due_rows(work, from, Some(1))?.is_empty() || !skips::as_holds(work, None, from)?.is_empty())
+    Ok(!due_rows(work, from.max(FIRST_STAMP), Some(1))?.is_empty()
+        || refused::page(work, from, 0)?.1.is_some()
+        || !skips::as_holds(work, None, from)?.is_empty())
 }
 
 /// The holds from the stamp `from` on, and the stamp at which the next page begins. With a key, those of its lanes. It
@@ -64,7 +72,14 @@ pub(crate) fn page(
     wanted: (Option<&Rc<str>>, Option<&Rc<str>>),
     from: u64,
 ) -> VerbResult<(Vec<Hold>, Option<u64>)> {
-    let (mut holds, next) = stored_page(work, key, wanted, from)?;
+    // Both are requested before the first `?`, so that they share one read phase.
+    let sent = if key.is_none() { refused::page(work, from, PAGE) } else { Ok((Vec::new(), None)) };
+    let (mut holds, mut next) = stored_page(work, key, wanted, from.max(FIRST_STAMP))?;
+    let (sent, next_sent) = sent?;
+    if next.is_none() {
+        holds.extend(sent);
+        next = next_sent;
+    }
     if next.is_none() {
         holds.extend(skips::as_holds(work, key, from)?);
     }
@@ -160,13 +175,19 @@ pub(crate) fn read(work: &mut Work<'_>, due: &Due) -> VerbResult<Option<Hold>> {
 impl Hold {
     /// Gives the message a new set of attempts, in its place. Returns how many holds that has ended.
     pub(crate) fn retry(&self, work: &mut Work<'_>) -> VerbResult<u64> {
+        if let (Class::Sent, number) = self.row {
+            return refused::end_hold(work, (self.id, number), false);
+        }
         resume::retry_now(work, &[self.id], &|retry, _| retry.row == self.row && retry.is_on_hold())
     }
 
     /// Deletes the message, so that its conversation goes on. Returns how many messages it has removed.
     pub(crate) fn discard(&self, work: &mut Work<'_>) -> VerbResult<u64> {
-        let conversation = work.require_conversation(self.id.conversation)?;
         let (class, number) = self.row;
+        if class == Class::Sent {
+            return refused::end_hold(work, (self.id, number), true);
+        }
+        let conversation = work.require_conversation(self.id.conversation)?;
         let side = conversation.require_side(self.id.role)?;
         // Only `abandon` gives up on a stuck run.
         if work.catalog.is_saga(side.service) {

@@ -48,16 +48,15 @@ pub(crate) fn read_id(work: &mut Work<'_>, id: EndpointId, (class, number): (Cla
     Ok(text(run.row_with(index, Body::none()).id))
 }
 
-/// The run of an unread row, and its index there.
+/// The run of an unread or unacknowledged row, and its index there.
 pub(crate) fn find_row(work: &mut Work<'_>, id: EndpointId, class: Class, number: u64) -> VerbResult<(Rc<Run>, usize)> {
+    let stored = (id, if class == Class::Sent { class } else { Class::Received });
     let run = match class {
         Class::System => Rc::new(read_system(work, id, number)?),
-        _ => read_runs(work, (id, Class::Received), number, 1)?
-            .pop_front()
-            .ok_or_else(|| missing((id, Class::Received), number))?,
+        _ => read_runs(work, stored, number, 1)?.pop_front().ok_or_else(|| missing(stored, number))?,
     };
     let index = number.checked_sub(run.first()).and_then(|index| index.to_usize()).filter(|index| *index < run.count);
-    Ok((run, index.ok_or_else(|| missing((id, Class::Received), number))?))
+    Ok((run, index.ok_or_else(|| missing(stored, number))?))
 }
 
 /// Reads runs to receive as [`read_runs`] does, and caches them.

@@ -143,6 +143,7 @@ pub(crate) fn append_last_word(
     let waiting = if outgoing.entry.is_some() { next.saturating_sub(first) } else { 0 };
     if drops {
         outgoing.acknowledged = next;
+        outgoing.end_hold();
         outgoing.is_last_word |= has_row;
         let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect();
         let is_copied = |number: u64| copied.iter().any(|(from, to)| (*from..*to).contains(&number));

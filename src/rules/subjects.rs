@@ -2,7 +2,7 @@
 
 use crate::base::Role;
 use crate::model::lane::LaneRecord;
-use crate::model::{Conversation, Notification, Retry};
+use crate::model::{Conversation, Notification, Outgoing, Retry};
 use crate::work::Work;
 
 pub(crate) fn flush(work: &mut Work<'_>) {
@@ -31,6 +31,7 @@ fn name(notification: &mut Notification, conversation: &Conversation) {
     for role in [Role::Initiator, Role::Target] {
         let Some(side) = conversation.side(role) else { continue };
         notification.failures |= side.active_retries().any(Retry::is_on_hold);
+        notification.failures |= side.outgoing.as_ref().is_some_and(Outgoing::is_on_hold);
         if notification.subjects.is_open() {
             notification.subjects.add(&conversation.handle(role));
             notification.subjects.add(&conversation.group(role));

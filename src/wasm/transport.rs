@@ -161,12 +161,11 @@ impl TryFrom<RawSendResult> for SendResult {
             }
             SendStatus::Accepted => Self::Accepted(raw.retry_after),
             SendStatus::Retry => Self::Retry { after, reason },
-            SendStatus::Refused => Self::Refused(Refusal {
-                code,
-                description,
-                ends,
-                headers: raw.headers.unwrap_or_default().into_pairs(),
-            }),
+            SendStatus::Refused => {
+                let refusal =
+                    Refusal { code, description, ends, headers: raw.headers.unwrap_or_default().into_pairs() };
+                if after == Some(f64::INFINITY) { Self::Held(refusal) } else { Self::Refused(refusal) }
+            }
         })
     }
 }

@@ -140,7 +140,7 @@ async fn a_plain_server_replies_and_refuses(shop: Shop) -> Result<()> {
             let (status, text) = post(&message.idempotency_key(), &message.body::<String>()?).await?;
             Ok(vec![match status {
                 200 => SendResult::acknowledged(Some(serde_json::from_str::<Reply>(&text)?)),
-                422 => SendResult::Refused { code: status, description: text, then: AfterRefusal::ErrorQueue },
+                422 => SendResult::Refused { code: status, description: text, then: AfterRefusal::Hold },
                 _ => SendResult::Retry { after: None, reason: text },
             }])
         }
@@ -148,12 +148,16 @@ async fn a_plain_server_replies_and_refuses(shop: Shop) -> Result<()> {
 
     client.route("Kitchen", Server).batch(1).await?.detach();
     let dialog = dialog(&shop).await?;
-    dialog.send("gravel").await?;
+    let gravel = dialog.send("gravel").await?;
     dialog.send("soup").await?;
     shop.clock.advance(secs(5)).await;
+    assert_eq!(client.failed::<String>().await?.remove(0).body?, "gravel");
+    assert!(client.retry_failed_with(gravel, &"salad".to_owned()).await?);
+    shop.clock.advance(secs(5)).await;
+    let DialogEvent::Message(reply) = next(&dialog).await? else { panic!("no reply") };
+    assert!(reply.starts_with("salad ") && !reply.ends_with("/i/0"), "{reply}");
     let DialogEvent::Message(reply) = next(&dialog).await? else { panic!("no reply") };
     assert!(reply.starts_with("soup ") && reply.ends_with("/i/1"), "{reply}");
-    assert_eq!(client.failed::<String>().await?.remove(0).body?, "gravel");
     Ok(())
 }
 

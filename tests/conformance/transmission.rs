@@ -6,6 +6,7 @@ mod early;
 mod election;
 mod failures;
 mod gaps;
+mod held;
 mod incoming;
 mod incoming_ends;
 #[cfg(not(target_arch = "wasm32"))]

@@ -197,7 +197,7 @@ test("`httpTransport` sends bytes, a Blob and a Request intact, and refuses what
   }
   assert.match(
     await transmit(page, "{ url: api, headers: JSON_TYPE }", "binary(500)"),
-    /^\[\[\],.*its body is not UTF-8/,
+    /^\[\[.*its body is not UTF-8.*\],\[\]\]$/,
   );
   assert.deepEqual(received, []);
 });

@@ -229,7 +229,7 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
     } catch (error) {
       // Unless the codec failed, it can't travel, ever. What comes behind it goes with the next call.
       unfit = isCodecError(error) ? { status: "retry", reason: error.message }
-        : { status: "refused", code: 0, description: `The body can't be sent to another broker: ${shown(error).message}`, ends: counts(transport) };
+        : { status: "refused", code: 0, description: `The body can't be sent to another broker: ${shown(error).message}`, ...afterRefusal(undefined, counts(transport)) };
       break;
     }
   }
@@ -251,12 +251,17 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
 /** Whether brokers are at its other end, which expect each number: a message that is left out would be waited for. */
 const counts = (transport: Transport): boolean => typeof transport.listen === "function";
 
+function afterRefusal(given: string | undefined, isCounted: boolean): { ends: boolean; after: number | undefined } {
+  const then = given ?? (isCounted ? "end" : "hold");
+  return { ends: then === "end", after: then === "error-queue" ? undefined : Infinity };
+}
+
 async function envelope({ body, packing, headers, ...raw }: RawEnvelope): Promise<MessageEnvelope> {
   return { v: 1, kind: "message", ...raw, headers: { ...headers }, ...await encodeBody(unpack(body, packing)) };
 }
 
 /** A result as it was given; one that makes no sense is no answer. */
-async function readResult(core: Core, given: unknown, ends: boolean, { HttpStatus: _, HttpBody: __, ...keyHeaders }: FailureHeaders): Promise<RawSendResult> {
+async function readResult(core: Core, given: unknown, isCounted: boolean, { HttpStatus: _, HttpBody: __, ...keyHeaders }: FailureHeaders): Promise<RawSendResult> {
   try {
     if (typeof given !== "object" || given === null) throw invalid("result", `must be an object with a \`status\`, not ${describe(given)}`);
     const result = given as SendResult;
@@ -273,7 +278,7 @@ async function readResult(core: Core, given: unknown, ends: boolean, { HttpStatu
       case "refused": {
         const { code, description, then, httpStatus, httpBody } = result;
         return {
-          status: "refused", code: Number.isFinite(code) ? code : 0, description: String(description ?? "It gave no reason."), ends: then === undefined ? ends : then === "end",
+          status: "refused", code: Number.isFinite(code) ? code : 0, description: String(description ?? "It gave no reason."), ...afterRefusal(then, isCounted),
           headers: {
             ...(httpStatus != null && { HttpStatus: String(httpStatus) }), ...(httpBody != null && { HttpBody: String(httpBody) }), ...keyHeaders,
           },

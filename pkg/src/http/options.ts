@@ -9,7 +9,7 @@ import { ORIGINS, replaySettings, requestSettings, toHeaders, type ReplayAdapter
 import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
 
 const PROTOCOLS = ["plain", "envelope"] as const;
-const ON_REFUSED = ["error-queue", "end"] as const;
+const ON_REFUSED = ["hold", "error-queue", "end"] as const;
 
 export interface TransportSettings extends RequestSettings {
   readonly url: string;
@@ -17,7 +17,7 @@ export interface TransportSettings extends RequestSettings {
   readonly request: HttpTransportOptions["request"];
   readonly reply: HttpTransportOptions["reply"];
   readonly onResponse: HttpTransportOptions["onResponse"];
-  readonly onRefused: "error-queue" | "end";
+  readonly onRefused: "hold" | "error-queue" | "end";
 }
 
 const READERS = { headers: readHeaders, timeout: positiveMilliseconds, fetch: readFunction<typeof fetch>, idempotencyKey: readIdempotencyKey };
@@ -29,7 +29,7 @@ export function transportOptions(given: HttpTransportOptions): TransportSettings
       reply: readFunction<NonNullable<HttpTransportOptions["reply"]>>, onRefused: (value, argument) => oneOf(value, argument, ON_REFUSED),
       onResponse: readFunction<NonNullable<HttpTransportOptions["onResponse"]>>, ...READERS,
     });
-    const { url, protocol = "plain", request, reply, onResponse, onRefused = protocol === "plain" ? "error-queue" : "end" } = read;
+    const { url, protocol = "plain", request, reply, onResponse, onRefused = protocol === "plain" ? "hold" : "end" } = read;
     if (url === undefined) throw invalid("url", "must be given: where messages are POSTed");
     if (protocol === "envelope") {
       if (request !== undefined) throw invalid("request", "is of the plain protocol: an endpoint that speaks the wire protocol gets envelopes as they are; leave it out");

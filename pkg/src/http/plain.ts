@@ -24,7 +24,7 @@ const LONGEST_REPLY = 4 * 1024 * 1024;
 /** SQL Server's number for a message whose body is not what it has to be. */
 const UNSENDABLE = -9615;
 
-/** What a message has got in the error queue is not for the server. */
+/** What a message has got when it failed is not for the server. */
 const FAILURE_HEADERS = ["HttpStatus", "HttpBody", "HttpRetryKey", "HttpAttempted", "HttpKeepKey"];
 
 const NOT_BEGUN: SendResult = { status: "retry", after: 0, reason: "Not sent yet: the requests before it have taken long." };
@@ -77,7 +77,7 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
       throw error instanceof UnrecoverableError ? new Unsendable(error.message) : error;
     });
   } catch (error) {
-    if (error instanceof Unsendable) return { status: "refused", code: UNSENDABLE, description: error.message };
+    if (error instanceof Unsendable) return { status: "refused", code: UNSENDABLE, description: error.message, then: settings.onRefused === "error-queue" ? "error-queue" : "hold" };
     return resultOf(await hook.run<Reply>(messageId, new URL(settings.url).origin, () => deferral(error, hook)), settings);
   }
   if (call === null) return { status: "acknowledged" };
@@ -90,7 +90,7 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
   return outcome && resultOf(outcome, settings);
 }
 
-/** A message that comes back from the error queue has a new sequence number, and with it a new default key and no history. */
+/** A refused message gets a new key unless these headers keep the old one. From the error queue it returns with a new sequence number and no history. */
 function keyHeaders(envelope: MessageEnvelope, keepsKey: boolean, mayBeApplied: boolean): FailureHeaders {
   if (keepsKey || envelope.headers["HttpKeepKey"]) return { HttpRetryKey: keyOf(envelope), ...(mayBeApplied && { HttpAttempted: "true" }) };
   return envelope.headers["HttpRetryKey"] === undefined ? {} : { HttpRetryKey: uuid() };

@@ -23,7 +23,7 @@ export function notDone(outcome: Retry | Fail, then: TransportSettings["onRefuse
 /** What the result of one message means for those behind it; undefined when they may be sent. */
 export function following(result: SendResult): SendResult | undefined {
   if (result.status === "retry") return { ...result, reason: "Waits for the message before it." };
-  if (result.status === "refused" && result.then === "end")
-    return { status: "retry", reason: "Not sent: a message before it was refused, which ends the conversation." };
+  if (result.status === "refused" && result.then !== "error-queue")
+    return { status: "retry", reason: "Not sent: a message before it was refused." };
   return undefined;
 }

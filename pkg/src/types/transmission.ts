@@ -15,7 +15,7 @@ export interface Route {
 export interface Transport {
   /**
    * Hands envelopes of one conversation over, in their order: one result per envelope, in order. A rejection means "retry all of them". A call that has not
-   * answered after 120 s counts as retry.
+   * answered after 120 s counts as retry. Send nothing behind an envelope that is refused or must be retried: the results may end with that one.
    */
   send(envelopes: MessageEnvelope[], context: {
     /** Aborts when nobody waits for the answer any more: the broker is closed, the route removed, the page put away. */
@@ -83,14 +83,16 @@ export type SendResult =
     /** For people. */
     description: string;
     /**
-     * "error-queue": the message moves there, and the conversation goes on. "end": an Error message with this code on the conversation, at both ends.
-     * Default: "end" for a transport that listens, since a broker at its other end would wait for the number that is missing; "error-queue" for others.
-     * Once a far broker has identified itself (`fromBroker`), "error-queue" fails the conversation, too.
+     * "hold": `failed()` lists the message, and what follows in its conversation waits for `returnToSource`, `retryWith` or `discardFailed`. The message gets
+     * a new idempotency key in its header `HttpRetryKey`. "error-queue": the message moves there, and later ones overtake it.
+     * "end": an Error message with this code on the conversation, at both ends.
+     * Default: "end" for a transport that listens, since a broker at its other end would wait for the number that is missing; "hold" for others.
+     * Once a far broker has identified itself (`fromBroker`), the message moves to the error queue instead of going on hold, and the conversation fails.
      */
-    then?: "error-queue" | "end";
-    /** Becomes the header `HttpStatus` of the message in the error queue. */
+    then?: "hold" | "error-queue" | "end";
+    /** Becomes the header `HttpStatus` of the failed message. */
     httpStatus?: number;
-    /** Becomes the header `HttpBody` of the message in the error queue. */
+    /** Becomes the header `HttpBody` of the failed message. */
     httpBody?: string;
   };
 

@@ -109,7 +109,8 @@ export type RawSendResult =
   | { status: "acknowledged"; upTo: number | undefined; fromBroker: string | undefined; reply?: RawReply }
   | { status: "accepted"; retryAfter: number }
   | { status: "retry"; after?: number | undefined; reason: string }
-  | { status: "refused"; code: number; description: string; ends: boolean; headers?: Rust.FailureHeaders };
+  // With `after: Infinity`, the message goes on hold.
+  | { status: "refused"; code: number; description: string; ends: boolean; after?: number | undefined; headers?: Rust.FailureHeaders };
 /** A transport of the application's, for the wasm side. Rejections are `{ message }`. */
 export interface RawTransport {
   send(envelopes: RawEnvelope[], history: Rust.RawHistory, signal: AbortSignal): Promise<Rust.RawReport & { results: RawSendResult[] }>;

@@ -119,9 +119,11 @@ impl MessageEnvelope {
         decode(&self.message_type, &body.value.value(), body.packing)
     }
 
-    /// The `Idempotency-Key` that JavaScript's `httpTransport` sends with this message.
+    /// The `Idempotency-Key` that JavaScript's `httpTransport` sends with this message. It changes after a refusal.
     pub fn idempotency_key(&self) -> String {
-        format!("{}/{}/{}", self.conversation_id, if self.from_initiator { 'i' } else { 't' }, self.sequence)
+        let end = if self.from_initiator { 'i' } else { 't' };
+        let first = || format!("{}/{end}/{}", self.conversation_id, self.sequence);
+        self.headers.get(model::RETRY_KEY).cloned().unwrap_or_else(first)
     }
 
     /// Whether it only says that the sender has ended the conversation, with or without an error.

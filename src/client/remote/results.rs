@@ -74,9 +74,13 @@ pub enum AfterRefusal {
     /// The conversation fails at both ends. Use this if the other end is a broker, which would wait for the message.
     #[default]
     End,
-    /// The message moves to the error queue. The conversation goes on, unless a broker has acknowledged a part of it.
+    /// The message moves to the error queue, and later ones overtake it. The conversation goes on, unless a broker has acknowledged a part of it.
     /// [`Client::retry_failed`](crate::client::Client::retry_failed) sends the message again.
     ErrorQueue,
+    /// The message goes on hold, and the rest of its conversation waits, so send nothing behind it. The conversation goes on
+    /// after [`Client::retry_failed`](crate::client::Client::retry_failed) or
+    /// [`discard_failed`](crate::client::Client::discard_failed). If a broker has acknowledged a part of it, this is as `ErrorQueue`.
+    Hold,
 }
 
 /// A message that comes with a server's answer. Read it from JSON such as `{ "messageType": "Confirmed", "body": 5 }`.

@@ -8,6 +8,7 @@ use futures_util::FutureExt;
 use super::deliver::{load_types, verdict};
 use super::envelope::MessageEnvelope;
 use super::results::{AfterRefusal, Reply, SendResult};
+use crate::base::ids::text;
 use crate::base::{Body, Error, ErrorCode};
 use crate::broker::Broker;
 use crate::client::body::encode;
@@ -107,12 +108,17 @@ fn for_engine(broker: &Broker, result: SendResult) -> model::SendResult {
         SendResult::Retry { after, reason } => {
             model::SendResult::Retry { after: after.map(millis), reason: reason.into() }
         }
-        SendResult::Refused { code, description, then } => model::SendResult::Refused(Refusal {
-            code: code.into(),
-            description: description.into(),
-            ends: then == AfterRefusal::End,
-            headers: Vec::new(),
-        }),
+        SendResult::Refused { code, description, then } => {
+            let ends = then == AfterRefusal::End;
+            // A server may have stored its refusal under the key that it got.
+            let headers = vec![(model::RETRY_KEY, text(broker.core.host.ids.uuid()))];
+            let refusal = Refusal { code: code.into(), description: description.into(), ends, headers };
+            if then == AfterRefusal::Hold {
+                model::SendResult::Held(refusal)
+            } else {
+                model::SendResult::Refused(refusal)
+            }
+        }
     }
 }
 

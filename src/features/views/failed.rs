@@ -88,7 +88,7 @@ fn on_hold(
 }
 
 /// The row of a hold, if the filter selects it. Adds its size to `bytes`.
-fn row_of(work: &mut Work<'_>, hold: &Hold, filter: &RowQuery, bytes: &mut f64) -> VerbResult<Option<Rows>> {
+pub(super) fn row_of(work: &mut Work<'_>, hold: &Hold, filter: &RowQuery, bytes: &mut f64) -> VerbResult<Option<Rows>> {
     let owner = Owner::of(&*work.require_conversation(hold.id.conversation)?, hold.id.role);
     let (run, index) = find_row(work, hold.id, hold.row.0, hold.row.1)?;
     let is_other = |wanted: Option<&str>, own: &str| wanted.is_some_and(|wanted| !wanted.eq_ignore_ascii_case(own));

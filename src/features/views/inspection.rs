@@ -141,7 +141,7 @@ fn side(work: &Work<'_>, conversation: &Conversation, role: Role) -> Option<Insp
         handling: retry.and_then(|retry| Some(LastFailure { error: retry.error.clone()?, retry_at: retry.retry_at() })),
         transmission: outgoing
             .filter(|outgoing| !outgoing.reason.is_empty())
-            .map(|outgoing| LastFailure { error: Rc::clone(&outgoing.reason), retry_at: outgoing.retry_at }),
+            .map(|outgoing| LastFailure { error: Rc::clone(&outgoing.reason), retry_at: outgoing.next_attempt() }),
         similar_service: outgoing
             .filter(|outgoing| outgoing.handed == 0)
             .and_then(|_| unrouted::similar(work, &endpoint.far_service)),

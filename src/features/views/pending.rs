@@ -8,7 +8,7 @@ use num_traits::ToPrimitive;
 use super::delayed::{select_delayed, still_waiting};
 use super::pending_places::{self, Places, places};
 use super::select::{Cursor, Selection};
-use super::{Extent, Page, waits};
+use super::{Extent, Page, failed, waits};
 use crate::context::host::Host;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
@@ -18,6 +18,7 @@ use crate::model::{
 use crate::rules::by_key;
 use crate::rules::delayed::handoff::whole;
 use crate::rules::delayed::runs;
+use crate::rules::remote::refused;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
 use crate::work::{VerbResult, Work, for_all, pass_over};
@@ -88,6 +89,8 @@ pub(crate) async fn pending(
     let PendingQuery { queue, filter, .. } = query;
     if !query.is_of_conversation {
         driver.look(|work| work.look_up(|catalog| catalog.queue(queue))).await?;
+    } else if let Some(held) = driver.look(|work| refused_on(work, queue)).await?.filter(|held| query.has(held)) {
+        return Ok(Page { rows: vec![held], next: None });
     }
     let (part, inner) = position.and_then(<[f64]>::split_first).unzip();
     let mut part = part.and_then(ToPrimitive::to_u32).unwrap_or(FAILED);
@@ -136,6 +139,14 @@ pub(crate) async fn pending(
         rows.push(PendingMessage::of_delayed(message));
     }
     Ok(Page { rows, next: None })
+}
+
+/// The message that is on hold in a conversation's transmission queue.
+fn refused_on(work: &mut Work<'_>, handle: &str) -> VerbResult<Option<PendingMessage>> {
+    let hold = work.find(handle)?.and_then(|(conversation, role)| refused::hold_of(work, &conversation, role));
+    let Some(hold) = hold else { return Ok(None) };
+    let row = failed::row_of(work, &hold, &(&RowFilter::default()).into(), &mut 0.0)?;
+    Ok(row.and_then(|row| PendingMessage::of_rows(&row, handle).next()))
 }
 
 async fn open<'a>(

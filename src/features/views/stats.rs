@@ -78,7 +78,7 @@ pub(crate) fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
     if outgoing > 0 {
         outside.among(oldest_outgoing(work))?;
     }
-    if has_unread {
+    if has_unread || outgoing > 0 {
         gauges.failed += holds::total(work)?;
     }
     (gauges.oldest_ready, gauges.oldest_transmission) = (ready.time()?, outside.time()?);

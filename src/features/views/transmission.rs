@@ -249,7 +249,7 @@ fn row(conversation: &Conversation, sender: Role, run: &Run, index: usize, reaso
         message_type: run.columns.types.get(index).cloned().unwrap_or_else(|| "".into()),
         priority: side.map_or(5, |side| side.priority),
         attempts: outgoing.map_or(0, |outgoing| outgoing.attempts),
-        next_attempt: outgoing.and_then(|outgoing| outgoing.retry_at),
+        next_attempt: outgoing.and_then(Outgoing::next_attempt),
         transmission_status: Rc::clone(reason),
         body: run.columns.bodies.item(index),
         packing: run.columns.packings.item(index).number().unwrap_or(0.0),

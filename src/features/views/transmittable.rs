@@ -23,7 +23,7 @@ pub(crate) fn is_transmittable(work: &mut Work<'_>, routes: &[Services]) -> Verb
         for id in sides {
             let conversation = work.conversation(id.conversation)?;
             let side = conversation.as_ref().and_then(|conversation| conversation.side(id.role));
-            if side.and_then(|side| side.outgoing.as_ref()?.retry_at).is_some() {
+            if side.and_then(|side| side.outgoing.as_ref()?.next_attempt()).is_some() {
                 return Ok(true);
             }
         }

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{Instant, Value};
+use crate::model::NEVER;
 use crate::model::record::{self, Fields, Read};
 
 /// An endpoint's transmission state. The numbers are sequence numbers of the messages that it has sent.
@@ -14,7 +15,7 @@ pub(crate) struct Outgoing {
     pub(crate) entry: Option<Instant>,
     /// Consecutive failed attempts to transmit the next message.
     pub(crate) attempts: u64,
-    /// The reason for the last failure, and the end of the back-off.
+    /// The reason for the last failure, and the end of the back-off. A hold ends at [`NEVER`].
     pub(crate) reason: Rc<str>,
     pub(crate) retry_at: Option<Instant>,
     /// The number after the highest that was ever handed over.
@@ -30,10 +31,12 @@ pub(crate) struct Outgoing {
     pub(crate) is_last_word: bool,
     /// How many of the last messages that were handed over are known not to have been sent.
     pub(crate) unsent: u64,
-    /// See [`History::refused_since`](crate::model::history::History::refused_since).
+    /// See [`History::refused_since`](crate::model::history::History::refused_since). On hold: when that began.
     pub(crate) refused_since: Option<Instant>,
     /// The route that was used last [takes early messages](crate::model::Transport::takes_early).
     pub(crate) sends_early: bool,
+    /// On hold: the code of the refusal.
+    pub(crate) code: Option<Rc<str>>,
 }
 
 /// The most messages of a conversation that are handed over and not acknowledged.
@@ -43,6 +46,25 @@ impl Outgoing {
     /// The first number that is to be handed over next.
     pub(crate) fn next(&self) -> u64 {
         self.acknowledged.max(self.accepted)
+    }
+
+    /// Whether the next message was refused, and waits for the application instead of a time.
+    pub(crate) fn is_on_hold(&self) -> bool {
+        self.entry.is_some() && self.retry_at == Some(NEVER)
+    }
+
+    /// Returns whether there was a hold.
+    pub(crate) fn end_hold(&mut self) -> bool {
+        let was_on_hold = self.retry_at.take_if(|at| *at == NEVER).is_some();
+        if was_on_hold {
+            (self.attempts, self.reason, self.refused_since, self.code) = (0, "".into(), None, None);
+        }
+        was_on_hold
+    }
+
+    /// When the back-off ends. A hold has no such time.
+    pub(crate) fn next_attempt(&self) -> Option<Instant> {
+        self.retry_at.filter(|at| *at < NEVER)
     }
 
     /// Whether the next messages are early: the first is accepted but not acknowledged, and they need not wait for that.
@@ -89,9 +111,10 @@ impl Outgoing {
             record::value(self.unsent),
             time(self.refused_since),
         ];
-        if self.sends_early {
-            fields.push(Value::from(true));
+        if self.sends_early || self.code.is_some() {
+            fields.push(Value::from(self.sends_early));
         }
+        fields.extend(self.code.as_deref().map(Value::from));
         Value::list(fields)
     }
 
@@ -115,6 +138,7 @@ impl Outgoing {
             unsent: fields.optional_number()?.unwrap_or_default(),
             refused_since: fields.any().number(),
             sends_early: fields.any().boolean() == Some(true),
+            code: fields.optional_text()?,
         };
         if outgoing.is_early() {
             outgoing.retry_at = outgoing.retry_at.filter(|at| *at > 0.0);

@@ -73,6 +73,8 @@ pub enum SendResult {
     },
     /// It failed permanently.
     Refused(Refusal),
+    /// The same, but the message goes on hold instead of to the error queue, and the rest of its conversation waits.
+    Held(Refusal),
 }
 
 /// A message that comes with the answer to another one.
@@ -96,6 +98,6 @@ pub struct Refusal {
     /// `true`: the conversation gets an Error. `false`: the message goes to the error queue, and the conversation
     /// continues.
     pub ends: bool,
-    /// Headers that the message gets in the error queue.
+    /// Headers that the message gets in the error queue, or on hold.
     pub headers: Vec<(&'static str, Rc<str>)>,
 }

@@ -48,7 +48,7 @@ fn remove_sent(
     outgoing.acknowledged = end;
     outgoing.handed = outgoing.handed.max(end);
     outgoing.is_confirmed |= has_arrived;
-    outgoing.refused_since = None;
+    (outgoing.refused_since, outgoing.code) = (None, None);
     (outgoing.attempts, outgoing.retry_at, outgoing.reason) = (0, None, "".into());
     outgoing.offer_again_at = outgoing.offer_again_at.filter(|_| outgoing.accepted > end);
     let next = runs.iter().find(|run| run.last >= end);

@@ -6,3 +6,4 @@ pub(crate) mod arriving;
 pub(crate) mod closed;
 pub(crate) mod failing;
 pub(crate) mod name;
+pub(crate) mod refused;

@@ -297,6 +297,7 @@ impl Rows {
                     taken.outgoing = if waits { self.to - first } else { 0 };
                     if let Some(outgoing) = &mut side.outgoing {
                         outgoing.acknowledged = self.to;
+                        outgoing.end_hold();
                         outgoing.entry = outgoing.entry.filter(|_| self.to < side.next_send);
                     }
                 }

@@ -9,6 +9,7 @@ use crate::model::conversation::links::LinkState;
 use crate::model::dependency::Node;
 use crate::model::{Class, Conversation, RETRY_KEY, Row, RowAddress, System};
 use crate::rules::dependencies::arrival;
+use crate::rules::remote::refused;
 use crate::rules::{outcomes, removal};
 use crate::verbs::redrive::returning::{copy_of, move_to_head};
 use crate::verbs::redrive::{self, FailedFilter, SizeLimit};
@@ -66,6 +67,13 @@ impl RetryWith {
     fn end_hold(&self, work: &mut Work<'_>, conversation: &Conversation) -> VerbResult<bool> {
         let (id, held @ (class, number)) = self.address;
         let Some(side) = conversation.side(id.role) else { return Ok(false) };
+        if class == Class::Sent {
+            let was_on_hold = refused::end_hold(work, (id, number), false)? > 0;
+            if was_on_hold {
+                refused::rewrite(work, (id, number), &Value::undefined(), Some(&self.body))?;
+            }
+            return Ok(was_on_hold);
+        }
         let retry = side.retry.as_ref().filter(|retry| retry.row == held && retry.is_on_hold());
         if retry.is_none() && (class != Class::Received || side.link_state(number) != Some(LinkState::OnHold)) {
             return Ok(false);

@@ -83,12 +83,12 @@ fn offer_again(work: &mut Work<'_>, id: EndpointId, services: &Services) -> Verb
     Ok(())
 }
 
-/// Clears a conversation's retry time. An unreadable conversation is skipped here, and reported when it is picked.
+/// Clears a conversation's retry time, but no hold. An unreadable conversation is skipped here, and reported when it is picked.
 fn resume(work: &mut Work<'_>, id: EndpointId) -> VerbResult<()> {
     let conversation = crate::work::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(()) };
     let outgoing = conversation.side_mut(id.role).as_mut().and_then(|side| side.outgoing.as_mut());
-    if outgoing.is_some_and(|outgoing| outgoing.retry_at.take().is_some()) {
+    if outgoing.is_some_and(|outgoing| !outgoing.is_on_hold() && outgoing.retry_at.take().is_some()) {
         work.changes.notification.transmission = true;
         work.save(conversation);
     }

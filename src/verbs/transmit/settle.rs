@@ -8,14 +8,14 @@ use crate::base::ids::{is_id, text};
 use crate::base::{EndpointId, Error, Instant, Role, Value};
 use crate::model::Status;
 use crate::model::archive::DropCause;
-use crate::model::message::system;
+use crate::model::message::{header_object, system};
 use crate::model::{
-    Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Refusal, Reply, Report, Row, SendResult, State, Thrown,
+    Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Next, Refusal, Reply, Report, Row, SendResult, State, Thrown,
 };
 use crate::rules::archive;
 use crate::rules::dropped::{FAILED, Why, drop_rows, drop_unstored};
 use crate::rules::remote::acknowledge::{acknowledge, release};
-use crate::rules::remote::failing;
+use crate::rules::remote::{failing, refused};
 use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{arrival, clock_skew, error_queue, pauses};
 use crate::work::{VerbResult, Work};
@@ -100,7 +100,12 @@ impl Settle {
                     self.store_report(work, &mut conversation)?;
                     put_off(work, &mut conversation, role, *after, reason)?
                 }
-                SendResult::Refused(refusal) => refuse(work, &mut conversation, role, number, refusal)?,
+                SendResult::Refused(refusal) | SendResult::Held(refusal) => {
+                    // The messages before this one count as sent, unless the transport knows of more.
+                    let sent_end = number.max(self.first.saturating_add(self.report.sent.unwrap_or(0)));
+                    let holds = matches!(result, SendResult::Held(_)).then_some(sent_end);
+                    refuse(work, &mut conversation, role, number, refusal, holds)?
+                }
             };
             work.save(conversation);
             if !goes_on {
@@ -195,12 +200,14 @@ fn put_off(
 }
 
 /// Dead-letters a refused message, fails the conversation, or both. Returns whether the remaining results still apply.
+/// With `holds`, the number after the last message that may be applied, the message goes on hold instead.
 fn refuse(
     work: &mut Work<'_>,
     conversation: &mut Conversation,
     role: Role,
     number: u64,
     refusal: &Refusal,
+    holds: Option<u64>,
 ) -> VerbResult<bool> {
     let side = conversation.require_side(role)?;
     if side.outgoing.as_ref().is_some_and(|outgoing| outgoing.acknowledged != number) {
@@ -248,8 +255,22 @@ fn refuse(
         reason: None,
         may_be_applied: false,
     };
-    work.changes.notification.failed.push(failed.notification(text(row.id)));
-    error_queue::put(work, failed, row.with_headers(&crate::model::message::header_object(&refusal.headers)))?;
+    let (mut notice, headers) = (failed.notification(text(row.id)), header_object(&refusal.headers));
+    // A broker could not do without the message, so it must not be discarded later.
+    if let Some(sent_end) = holds.filter(|_| conversation.far_broker.is_none())
+        && let Some(outgoing) = &mut conversation.require_side_mut(role)?.outgoing
+    {
+        (outgoing.attempts, outgoing.retry_at, outgoing.refused_since) = (attempts, Some(NEVER), Some(work.now));
+        (outgoing.reason, outgoing.code) = (failed.error.message, failed.error.code);
+        (outgoing.accepted, outgoing.offer_again_at) = (number, None);
+        outgoing.unsent = outgoing.handed.saturating_sub(sent_end);
+        notice.recovered.next = Next::Delayed;
+        work.changes.notification.failed.push(notice);
+        refused::rewrite(work, (id, number), &headers, None)?;
+        return Ok(false);
+    }
+    work.changes.notification.failed.push(notice);
+    error_queue::put(work, failed, row.with_headers(&headers))?;
     release(work, conversation, role, number + 1)?;
     if conversation.far_broker.is_some() {
         // A remote broker would wait for this sequence number for ever, so the conversation fails on both sides.

@@ -238,20 +238,22 @@ forEachSender("devices that fail at one instant do not retry at one instant", as
 forEachSender(
   "after a refusal, returnToSource sends a new key until an attempt may have been applied, and no header of the error queue",
   async (h, _, t) => {
-    const server = t.scriptedServer(422, 422, 500, 422, 422, 200);
-    const sender = await t.open({ fetch: server.fetch });
-    await sender.add("a");
-    await sender.start();
-    for (let round = 0; round < 4; round += 1) {
-      h.equal(await sender.broker.returnToSource(), 1);
-      await sender.advance(5_000);
+    for (const options of t.kind === "replay" ? [{}] : [{ onRefused: "hold" }, { onRefused: "error-queue" }]) {
+      const server = t.scriptedServer(422, 422, 500, 422, 422, 200);
+      const sender = await t.open({ fetch: server.fetch, ...options });
+      await sender.add("a");
+      await sender.start();
+      for (let round = 0; round < 4; round += 1) {
+        h.equal(await sender.broker.returnToSource(), 1);
+        await sender.advance(5_000);
+      }
+      const keys = server.requests.map(({ key }) => key);
+      h.equal([keys.map((key) => keys.indexOf(key)), await sender.failed()], [[0, 1, 2, 2, 2, 2], []]);
+      h.equal(
+        server.requests.flatMap(({ headers }) => [...headers.keys()].filter((name) => name.startsWith("http"))),
+        [],
+      );
     }
-    const keys = server.requests.map(({ key }) => key);
-    h.equal([keys.map((key) => keys.indexOf(key)), await sender.failed()], [[0, 1, 2, 2, 2, 2], []]);
-    h.equal(
-      server.requests.flatMap(({ headers }) => [...headers.keys()].filter((name) => name.startsWith("http"))),
-      [],
-    );
   },
 );
 

@@ -79,13 +79,13 @@ inPage("an answer that the contract does not let the far side send is dropped, a
   h.equal(await broker.count("counter"), 0);
 });
 
-inPage("what is refused goes to the error queue with HttpStatus and HttpBody, and the conversation goes on", async (h, pb, t) => {
+inPage("onRefused \"error-queue\": what is refused goes there with HttpStatus and HttpBody, and the conversation goes on", async (h, pb, t) => {
   const broker = await t.open();
   const failures = h.collect(broker, "message-failed");
   let isRefused = true;
   const refusal = t.at("/answer", { status: 422, text: "No", body: "no such dish" });
   const fine = t.at("/answer");
-  await t.route(broker, { url: fine.url, request: ({ sequence }) => new Request(isRefused && sequence === 1 ? refusal.url : fine.url, { method: "POST" }) });
+  await t.route(broker, { url: fine.url, onRefused: "error-queue", request: ({ sequence }) => new Request(isRefused && sequence === 1 ? refusal.url : fine.url, { method: "POST" }) });
   const conversation = await t.begin(broker);
   for (const n of [0, 1, 2]) await conversation.send("Order", { n });
   await t.gone(broker);
@@ -113,10 +113,10 @@ inPage("onRefused \"end\": an Error on the conversation, whose code is the statu
   await h.rejects(conversation.send("Order", 3), { code: "InvalidState" });
 });
 
-inPage("what JSON does not carry goes to the error queue, and says why", async (h, pb, t) => {
+inPage("onRefused \"error-queue\": what JSON does not carry goes there too, and says why", async (h, pb, t) => {
   const broker = await t.open();
   const { url, mark } = t.at("/answer");
-  await t.route(broker, { url });
+  await t.route(broker, { url, onRefused: "error-queue" });
   const conversation = await t.begin(broker);
   await conversation.send("Order", new Map([["a", 1n]]));
   await conversation.send("Order", "fine", { headers: { "two words": "x" } });

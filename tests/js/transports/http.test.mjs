@@ -81,7 +81,7 @@ inPageAndWorkers("bytes and Blobs go as they are", async (h, pb, t) => {
   h.equal((await t.seen(mark)).at(-1).headers["content-type"], "application/protobuf", "the message's own header says better what it is");
 });
 
-inPage("what JSON does not carry unchanged, and what is no header, is refused and not sent; the conversation goes on", async (h, pb, t) => {
+inPage("what JSON does not carry unchanged, and what is no header, is refused and not sent; the conversation waits", async (h, pb, t) => {
   const { url, mark } = t.at("/answer");
   const talk = t.conversation();
   const cyclic = {};
@@ -89,18 +89,18 @@ inPage("what JSON does not carry unchanged, and what is no header, is refused an
   const bodies = { "body": new Map([["a", 1]]), "body.n": { n: 5n }, "body.at[0]": { at: [new Date(5)] }, "body.self": cyclic, "body.rate": { rate: NaN }, "body.note": { note: undefined }, "body.photo": { photo: new Blob(["x"]) } };
   for (const [path, body] of Object.entries(bodies)) {
     const [refused, next] = await t.send({ url }, talk.message(body), talk.message(1));
-    h.equal([refused.status, refused.then ?? "error-queue", refused.httpStatus, next.status], ["refused", "error-queue", undefined, "acknowledged"], path);
+    h.equal([refused.status, refused.then, refused.httpStatus, next.status], ["refused", "hold", undefined, "retry"], path);
     h.ok(Number.isInteger(refused.code) && refused.description.startsWith(`\`${path}\` `) && /JSON/.test(refused.description), `${path}: ${refused.description}`);
   }
   const twice = { n: 1 };
   h.equal((await t.send({ url }, talk.message([twice, twice])))[0].status, "acknowledged", "what stands in two places is the same in JSON");
   for (const name of ["", "two words", "naïve", "a:b", "a\nb", "Date", "cookie", "Sec-Own", "FINE"]) {
     const [refused] = await t.send({ url, onRefused: "end" }, talk.message(1, { headers: { fine: "1", [name]: "x" } }));
-    h.equal([refused.status, refused.then ?? "error-queue"], ["refused", "error-queue"], name);
+    h.equal([refused.status, refused.then], ["refused", "hold"], name);
     h.ok(refused.description.includes(JSON.stringify(name)), refused.description);
   }
   h.equal((await t.send({ url }, talk.message(1, { body: "{}", bodyEncoding: "devalue" })))[0].status, "refused", "a body that nobody can read");
-  h.equal((await t.seen(mark)).length, Object.keys(bodies).length + 1, "nothing of it was sent");
+  h.equal((await t.seen(mark)).length, 1, "nothing of it was sent");
 });
 
 inPage("\"%\" and what is not printable ASCII is percent-encoded in headers, so that decodeURIComponent gives them back", async (h, pb, t) => {
@@ -138,9 +138,11 @@ inPage("the answer table: what each status means", async (h, pb, t) => {
   }
   for (const status of [400, 402, 404, 405, 409, 410, 411, 412, 413, 415, 418, 422, 426, 428, 431, 451, 499]) {
     const refusal = { status: "refused", code: status, description: `The server answered ${status} (No): no such dish`, httpStatus: status, httpBody: "no such dish" };
-    h.equal(await results(status, { text: "No", body: "no such dish" }), [{ ...refusal, then: "error-queue" }, { ...refusal, then: "error-queue" }, 2], `${status}`);
-    const [first, second, requests] = await results(status, { text: "No", body: "no such dish" }, { onRefused: "end" });
-    h.equal([first, second.status, requests], [{ ...refusal, then: "end" }, "retry", 1], `${status}, end`);
+    h.equal(await results(status, { text: "No", body: "no such dish" }, { onRefused: "error-queue" }), [{ ...refusal, then: "error-queue" }, { ...refusal, then: "error-queue" }, 2], `${status}`);
+    for (const onRefused of [undefined, "end"]) {
+      const [first, second, requests] = await results(status, { text: "No", body: "no such dish" }, { onRefused });
+      h.equal([first, second.status, requests], [{ ...refusal, then: onRefused ?? "hold" }, "retry", 1], `${status}, ${onRefused}`);
+    }
   }
   const [busy, , requests] = await results(409, { headers: { "Retry-After": "2" } });
   h.equal([busy.status, busy.after, requests], ["retry", 2_000, 1], "409 with Retry-After: the first attempt is still being worked on");
@@ -304,7 +306,7 @@ inPage("messages of a conversation go one after the other, and what is behind on
     return new Response(null, { status: statuses[n] });
   };
   const talk = t.conversation();
-  const results = await t.send({ url: "/x", fetch }, ...statuses.map((n) => talk.message(n)));
+  const results = await t.send({ url: "/x", fetch, onRefused: "error-queue" }, ...statuses.map((n) => talk.message(n)));
   h.equal(results.map(({ status }) => status), ["acknowledged", "refused", "acknowledged", "retry", "retry"]);
   h.equal(log, [0, 1, 2, 3].flatMap((n) => [`begin ${n}`, `end ${n}`]));
   h.equal(await t.send({ url: "/x", fetch }), [], "nothing to send");
