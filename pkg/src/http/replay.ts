@@ -22,7 +22,7 @@ import { callInstead } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
 import { fromStoredRequest, sendable } from "./stored-request.js";
 import { supersedingInQueue, type Superseding } from "./supersede-failed.js";
-import { replacesResource, SUPERSEDED } from "./superseded.js";
+import { isWrite, SUPERSEDED } from "./superseded.js";
 import type { Call } from "./target.js";
 import { fitsXhr } from "./xhr.js";
 import { RetryLater, SystemMessage, UnrecoverableError } from "../index.js";
@@ -78,7 +78,7 @@ export function replayWith(settingsNow: () => ReplaySettings, before: BeforeAtte
     const sent = await send(settingsNow(), message, tx, context, before);
     if (sent.kind === "done") context.replayed?.set(messageId, sent.value?.result);
     // This comes before the commit, so that a tab which dies in between repeats both.
-    if (sent.kind === "done" && sent.effect !== "unsent" && replacesResource(message.body)) {
+    if (sent.kind === "done" && sent.effect !== "unsent" && isWrite(message.body)) {
       await onReplace?.(message, context).catch((error: unknown) => report("An older request could not be marked as superseded", error, "Discard it, because a retry would undo a newer write."));
     }
     return resultOf(sent);

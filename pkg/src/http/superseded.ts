@@ -15,7 +15,6 @@ export function methodOf({ method, headers, url, body }: StoredRequest): string 
 }
 
 export const isWrite = (request: StoredRequest): boolean => /^(POST|PUT|PATCH|DELETE)$/.test(methodOf(request));
-export { isWrite as replacesResource };
 
 /** Equal for the writes that change the same resource. A URL such as /me is another one for each user. */
 const resourceOf = (request: StoredRequest): string => `${ownerOf(request)} ${withoutHash(request.url)}`;

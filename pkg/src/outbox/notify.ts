@@ -26,7 +26,8 @@ export async function register(broker: string): Promise<void> {
   postOnce(`pocket-broker:${broker}`, { source, released: true });
   const database = await openDatabase(broker, ({ transaction }): void => transaction?.abort());
   try {
-    const meta = database.transaction("meta", "readwrite").objectStore("meta");
+    // It throws unless this is a broker's database.
+    const meta = database.transaction(["meta", "turns"], "readwrite").objectStore("meta");
     // An empty checkpoint, as `src/model/relay.rs` defines it. The request fails if there is one.
     meta.add([1, 0, new Uint8Array(), []], ["relay", source]).onerror = (event): void => event.preventDefault();
     meta.transaction.commit();

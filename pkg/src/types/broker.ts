@@ -349,7 +349,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   retryWith<Q extends NamesOf<D>["queue"]>(queue: Q, messageId: MessageId, body: Received<D, Q>["body"]): Promise<boolean>;
   /**
    * Moves messages from the error queue back to where they failed, ahead of the others there, under their old ids and numbers. Default: all. What was ENDed
-   * or dropped meanwhile stays, with an event "message-failed"; so does what could not be read. Those that handlers have left on hold are
+   * or dropped meanwhile stays, with an event "message-failed"; so does what could not be read. Those on hold are
    * retried in their place. Resolves with the number of messages moved or retried.
    * Errors: InvalidArgument for a field without a value, unless `messageId` has one.
    */

@@ -102,10 +102,10 @@ export interface HttpTransportOptions extends HttpOptions {
   /** Plain only. Called with every response, whose body is unread. Returns a verdict, or nothing to leave it to the answer table. If it throws, the message is retried. */
   onResponse?(response: Response, envelope: MessageEnvelope): Verdict | void | Promise<Verdict | void>;
   /**
-   * What a refusal means. "error-queue", the default of "plain": the message moves there, and the conversation goes on. "end", and always so with "envelope": an Error message on
-   * the conversation, whose code is the status.
+   * What a refusal means. "hold", the default of "plain": `failed()` lists the message, and its conversation waits until it is retried or discarded.
+   * "error-queue": the message moves there, and later ones overtake it. "end", and always so with "envelope": an Error message on the conversation, whose code is the status.
    */
-  onRefused?: "error-queue" | "end";
+  onRefused?: "hold" | "error-queue" | "end";
 }
 
 /** A request as a message's body: what an outbox keeps. Made by `toStoredRequest`, sent by `replay`. */

@@ -62,7 +62,7 @@ export interface Reason {
    * | `"failing"` | The request has failed with a 5xx, or it waits because the server can't deliver its form's page |
    * | `"refused"` | The request has failed, because the server refused the last attempt |
    * | `"unsure"` | The request has failed without showing whether it was applied |
-   * | `"superseded"` | The request has failed, and a later PUT or DELETE to its URL has succeeded. No retry sends it |
+   * | `"superseded"` | The request has failed, and a later write to its URL has succeeded. No retry sends it |
    * | `"dependencyCancelled"` | A message that it waited for with `after` was cancelled |
    * | `"waiting"` | It has not failed, and waits for something else, such as a free connection or its queue |
    * | `"thrown"` | A callback of `replay` has thrown, or the request could not be made |

@@ -1,11 +1,14 @@
 // As whom `replay` sends a request that names no user.
+import { readFileSync } from "node:fs";
+import { gunzipSync } from "node:zlib";
 import { inPage } from "../fixtures/harness.mjs";
 
 /** `app.user` is signed in. `app.sent()` takes the requests that the server has accepted, as "body as user". */
-const withApp = (title, body) =>
+const withApp = (title, body, options) =>
   inPage(
     title,
-    `async (h, pb) => { await (${body})(h, pb, await (await import("/fixtures/replay-users.mjs")).app(h)); }`,
+    `async (h, pb, argument) => { await (${body})(h, pb, await (await import("/fixtures/replay-users.mjs")).app(h), argument); }`,
+    options,
   );
 
 withApp("a request stays with the user of its first attempt, also after a reload", async (h, _, app) => {
@@ -77,3 +80,25 @@ withApp("deleteBroker forgets the last user", async (h, pb, app) => {
   }
   h.equal(app.sent(), ["a as ann", "a as bob"]);
 });
+
+withApp(
+  "a saved database of users keeps a request for the user who made it",
+  async (h, pb, app, saved) => {
+    const { restore } = await import("/fixtures/database.mjs");
+    // Users are remembered by origin, and each run has its own.
+    const stored = pb.decodeBody(JSON.parse(JSON.stringify(saved).replaceAll(pb.decodeBody(saved).origin, location.origin)));
+    const name = await restore(stored.broker);
+    await restore(stored.users, `pocket-broker:users:${name}`);
+    app.user = "bob";
+    const { broker, start, wait } = await app.visit(name);
+    await start();
+    await broker.retryNow("requests");
+    await wait();
+    h.equal(app.sent(), []);
+    app.user = "ann";
+    await broker.retryNow("requests");
+    await wait();
+    h.equal(app.sent(), ["a as ann"]);
+  },
+  { argument: JSON.parse(gunzipSync(readFileSync(new URL("../fixtures/schemas/users-1.json.gz", import.meta.url)))) },
+);
