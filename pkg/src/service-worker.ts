@@ -8,7 +8,7 @@ import { invalid } from "./util/errors.js";
 import { checked } from "./checked.js";
 import { BATCHING, checkAcrossKeys, policy } from "./features/activation-settings.js";
 import { openEngine } from "./fetch/engine/open.js";
-import { SYNC_TAG, WORKER_ENGINE } from "./util/fetch-hooks.js";
+import { newWorkTag, SYNC_TAG, WORKER_ENGINE } from "./util/fetch-hooks.js";
 import { BackgroundSync, type SyncManager } from "./service-worker/register.js";
 import { SyncAttempts, type SyncEvent } from "./service-worker/sync.js";
 import type { Handler } from "./types/activation.js";
@@ -23,6 +23,11 @@ export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-w
  * Call it at the top of a service worker: it listens from there on. At a `sync` event it opens the broker, relays what is staged if `relay` is given, transmits by the routes that `open` has given it, and drains `queues` with
  * their handlers; what has failed before is tried at once. While anything is left that could go (staged records; messages for which there is a route; messages of `queues`, unless the queue or its
  * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
+ *
+ * Chromium ignores a tag while it waits to repeat its event. So this also answers `tag` with ":new" appended, which pages register for new work meanwhile. That event
+ * sends what is due, ends no back-off and never fails.
+ *
+ * An event waits for a delayed message of `queues` or of a conversation that is due within its 165 s, and fails for one that is due within 20 minutes.
  *
  * If `open` calls `saga`, the event also lasts while that saga's runs get further, and fails while one waits for a retry. A stuck run does not fail it.
  *
@@ -49,7 +54,9 @@ export function handleSync<D extends Definitions = any>(open: () => Promise<Brok
   const attempts = new SyncAttempts(open, queues, draining, relay);
   const heard = (event: Event): void => {
     const sync = event as SyncEvent;
-    if (sync.tag === tag) sync.waitUntil(attempts.answer(sync));
+    if (sync.tag === tag) sync.waitUntil(attempts.answer(sync, true));
+    // See `newWorkTag`. The event of `tag` fails for the same cause, and is repeated.
+    else if (sync.tag === newWorkTag(tag)) sync.waitUntil(attempts.answer(sync, false).catch(() => {}));
   };
   globalThis.addEventListener?.("sync", heard);
   return () => {
@@ -59,7 +66,8 @@ export function handleSync<D extends Definitions = any>(open: () => Promise<Brok
 }
 
 /**
- * Asks the browser for a `sync` event after each commit, of whatever tab, that leaves messages waiting in the transmission queue, in `queues` or in a saga of `broker`, and for those that wait already. Not
+ * Asks the browser for a `sync` event after each commit, of whatever tab, that leaves messages waiting in the transmission queue, in `queues` or in a saga of `broker`, and for those that wait already. A delayed message
+ * counts if it is due within 20 minutes. Not
  * more often than once in a second. Does nothing where there is no Background Sync (`SyncManager`, in Chromium alone) and where it is not allowed, as in a cross-site iframe:
  * pages that are open do the work there.
  *

@@ -4,7 +4,7 @@ import { unlessAborted } from "../util/abort.js";
 import { coalesced } from "../util/coalesce.js";
 import { safely, shown } from "../util/errors.js";
 import { persistSilently } from "../util/eviction.js";
-import { SYNC_TAG } from "../util/fetch-hooks.js";
+import { newWorkTag, SYNC_TAG } from "../util/fetch-hooks.js";
 import { sleep } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
 import { VERSION } from "../util/version.js";
@@ -213,7 +213,15 @@ export class Coordinator implements Host {
   }
 
   requestSync(): void {
-    // In a page that is closing, this call can crash the process of the service worker in Chromium.
-    if (!this.left.aborted) this.#sync?.register(SYNC_TAG).catch(() => {});
+    const register = (tag: string): void => {
+      // In a page that is closing, this call can crash the process of the service worker in Chromium.
+      if (!this.left.aborted) this.#sync?.register(tag).catch(() => {});
+    };
+    if (this.left.aborted) return;
+    this.#sync?.getTags().then(
+      (tags) => tags.includes(SYNC_TAG) && register(newWorkTag(SYNC_TAG)),
+      () => {},
+    );
+    register(SYNC_TAG);
   }
 }

@@ -1,8 +1,10 @@
 // Asking the browser for `sync` events.
 import { safely } from "../util/errors.js";
+import { newWorkTag } from "../util/fetch-hooks.js";
 import { syncHookOf } from "../util/sync-hook.js";
 import type { Broker } from "../types/broker.js";
 import type { BrokerEvents } from "../types/events.js";
+import { nextDue } from "./delayed.js";
 
 /** The browsers' own, which TypeScript does not know. */
 export interface SyncManager { register(tag: string): Promise<void>; getTags(): Promise<string[]> }
@@ -16,7 +18,7 @@ const MAX_TAG_LENGTH = 10_240;
  * One `registerBackgroundSync`. The first commit is asked for at once, and those of the next second together at its end, or when the page is hidden.
  *
  * A request during an event brings another as soon as that ends, and each event ends the back-offs. If every failed attempt asked again, a server that
- * is down would get requests without a pause. So while the tag is registered, only a change in the number of messages asks again.
+ * is down would get requests without a pause. So while the tag is registered, only new work or a change in the number of messages asks again.
  */
 export class BackgroundSync {
   /** Nothing can be asked for before a worker is active: these will be. */
@@ -30,25 +32,37 @@ export class BackgroundSync {
   /** Set while nothing is to be asked for yet. */
   #pause: ReturnType<typeof setTimeout> | undefined;
   #isLooking = false;
+  /** The look that is under way has not yet decided on the news that started it. */
+  #isDeciding = false;
   /** Something was committed since the last look began. */
   #isWanted = false;
-  /** How many messages the last look found. */
-  #count = 0;
+  /** What the last look found, as text that a failed attempt does not change. */
+  #found = "";
+  /** When the next delayed message is due. It is read again only after a change, because a custom store may be on a server. */
+  #due: Promise<number | undefined> | undefined;
+  /** `pagehide` has fired. A registration could then crash the process of the service worker in Chromium. */
+  #hasLeft = false;
   /** The last look relied on a registered event, which may have been about to end. One more look follows the pause. */
   #isUnsure = false;
   #isOver = false;
   /** Whether the last asking failed, and was told. */
   #hasFailed = false;
 
-  readonly #heard = ({ detail: { transmission, queues } }: CustomEvent<BrokerEvents["changed"]>): void => {
-    if (transmission || queues.some((queue) => !this.#ignored.has(queue))) this.#want();
+  readonly #heard = ({ detail: { transmission, delayed, queues } }: CustomEvent<BrokerEvents["changed"]>): void => {
+    if (delayed) this.#due = undefined;
+    if (transmission || delayed || queues.some((queue) => !this.#ignored.has(queue))) this.#want();
   };
   readonly #wake = (): void => this.#want();
-  readonly #hidden = (): void => {
-    if (document.visibilityState !== "hidden" || this.#pause === undefined || !(this.#isWanted || this.#isUnsure)) return;
+  readonly #hidden = ({ type }: Event): void => {
+    if (type === "visibilitychange" && document.visibilityState !== "hidden") return;
+    if (!(this.#isWanted || this.#isUnsure || this.#isDeciding)) return;
     // The page may be put away before anything could be looked up. An event too many does no harm.
-    this.#isWanted = this.#isUnsure = false;
-    void this.#ask();
+    this.#isWanted = this.#isUnsure = this.#isDeciding = false;
+    void this.#ask(true);
+  };
+  readonly #moved = ({ type }: Event): void => {
+    this.#hasLeft = type === "pagehide";
+    if (!this.#hasLeft) this.#want();
   };
   readonly #closed = (): void => this.end();
 
@@ -63,6 +77,9 @@ export class BackgroundSync {
     broker.addEventListener("changed", this.#heard);
     broker.addEventListener("close", this.#closed);
     globalThis.document?.addEventListener("visibilitychange", this.#hidden);
+    // When a tab closes, `visibilitychange` may come too late for Chromium to accept the tag.
+    globalThis.addEventListener?.("beforeunload", this.#hidden);
+    for (const type of ["pagehide", "pageshow"]) globalThis.addEventListener?.(type, this.#moved);
     this.#want();
   }
 
@@ -72,6 +89,8 @@ export class BackgroundSync {
     this.#broker.removeEventListener("changed", this.#heard as (event: Event) => void);
     this.#broker.removeEventListener("close", this.#closed);
     globalThis.document?.removeEventListener("visibilitychange", this.#hidden);
+    globalThis.removeEventListener?.("beforeunload", this.#hidden);
+    for (const type of ["pagehide", "pageshow"]) globalThis.removeEventListener?.(type, this.#moved);
     for (const worker of this.#workers) worker.removeEventListener?.("statechange", this.#wake);
   }
 
@@ -85,9 +104,11 @@ export class BackgroundSync {
     while ((this.#isWanted || this.#isUnsure) && this.#pause === undefined && !this.#isOver) {
       const hasNews = this.#isWanted;
       this.#isWanted = this.#isUnsure = false;
+      this.#isDeciding = true;
       const need = await this.#need();
+      this.#isDeciding = false;
       if (this.#isOver) break;
-      if (need === "event") await this.#ask();
+      if (need === "event" || need === "second event") await this.#ask(need === "second event");
       else if (need === "registered" && hasNews) {
         this.#isUnsure = true;
         this.#startPause();
@@ -96,15 +117,20 @@ export class BackgroundSync {
     this.#isLooking = false;
   }
 
-  async #need(): Promise<"nothing" | "registered" | "event"> {
+  async #need(): Promise<"nothing" | "registered" | "event" | "second event"> {
     try {
-      const before = this.#count;
-      const [{ transmissionQueued }, queues] = await Promise.all([this.#broker.stats(), this.#broker.queues()]);
+      const before = this.#found;
+      const [{ transmissionQueued, sends, enqueued }, queues] = await Promise.all([this.#broker.stats(), this.#broker.queues()]);
       this.#ignored = new Set(queues.filter(({ name, isSaga }) => !isSaga && !this.#queues.has(name)).map(({ name }) => name));
-      this.#count = queues.reduce((sum, { name, ready }) => sum + (this.#ignored.has(name) ? 0 : ready), transmissionQueued);
-      if (this.#count === 0) return "nothing";
-      return this.#count === before && (await this.#manager.getTags()).includes(this.#tag) ? "registered" : "event";
+      const count = queues.reduce((sum, { name, ready }) => sum + (this.#ignored.has(name) ? 0 : ready), transmissionQueued);
+      const due = await (this.#due ??= nextDue(this.#broker, (destination) => !this.#ignored.has(destination), Date.now()));
+      // A replacement leaves the count as it was.
+      this.#found = [count, sends, enqueued, due].join();
+      if (count === 0 && due === undefined) return "nothing";
+      if (!(await this.#manager.getTags()).includes(this.#tag)) return "event";
+      return this.#found === before ? "registered" : "second event";
     } catch {
+      this.#due = undefined;
       // It can't be seen. An event too many does no harm.
       return "event";
     }
@@ -118,10 +144,12 @@ export class BackgroundSync {
     }, PAUSE);
   }
 
-  async #ask(): Promise<void> {
+  async #ask(mayBeTaken: boolean): Promise<void> {
+    if (this.#hasLeft) return;
     this.#startPause();
     try {
-      await this.#manager.register(this.#tag);
+      const tags = mayBeTaken ? [this.#tag, newWorkTag(this.#tag)] : [this.#tag];
+      await Promise.all(tags.map((tag) => this.#manager.register(tag)));
       this.#hasFailed = false;
     } catch (error) {
       // Not allowed, or no worker is active yet: open pages do the work. The next commit asks again.

@@ -5,9 +5,11 @@ import { BrokerError, isBrokerError } from "../index.js";
 import { IS_CURRENT, SEND_BACKLOG, type SendBacklog } from "../util/fetch-hooks.js";
 import { sagaNames, syncHookOf } from "../util/sync-hook.js";
 import { report } from "../util/unheard.js";
+import { sleep } from "../util/waiting.js";
 import type { ActivationOptions, Handler } from "../types/activation.js";
 import type { Broker } from "../types/broker.js";
 import type { RelaySource } from "../types/outbox.js";
+import { nextDue } from "./delayed.js";
 import { activityIn, isSame, untilChanged, waitingQueues } from "./other-readers.js";
 import type { SyncManager } from "./register.js";
 
@@ -53,8 +55,14 @@ export class SyncAttempts {
   #running: Promise<readonly string[] | "out of time"> | undefined;
   /** The last `drain` of each queue. Its handler may outlast its event. */
   readonly #drains = new Map<string, Promise<unknown>>();
-  /** An event has come since the last full round began. */
+  /** An event has come, or a delayed message is due, since the last round began. */
   #isAsked = false;
+  /** The next round tries at once what has failed before. */
+  #endsWaits = false;
+  /** A round of the current `#work` has done so. */
+  #hasEndedWaits = false;
+  /** Ends the wait for a delayed message. */
+  #wake = new AbortController();
   #isOver = false;
 
   constructor(open: () => Promise<Broker>, queues: ReadonlyMap<string, Handler>, draining: ActivationOptions, relay: boolean | RelaySource) {
@@ -65,8 +73,10 @@ export class SyncAttempts {
   }
 
   /** Rejects while anything is left that could go, unless the browser has accepted a request for another event. */
-  async answer({ tag, lastChance }: SyncEvent): Promise<void> {
+  async answer({ tag, lastChance }: SyncEvent, endsWaits: boolean): Promise<void> {
     this.#isAsked = true;
+    this.#endsWaits ||= endsWaits;
+    this.#wake.abort();
     const left = await (this.#running ??= this.#attempt());
     if (left === "out of time" ? await requestEvent(tag) : left.length === 0) return;
     const next = lastChance ? "This was the browser's last attempt: it waits until a page is open, or for the next commit that asks for one." : "The browser tries again.";
@@ -76,6 +86,7 @@ export class SyncAttempts {
   /** Nothing more is begun, and the broker is closed. */
   end(): void {
     this.#isOver = true;
+    this.#wake.abort();
     // What fails to open is told by the event that wanted it.
     this.#broker?.then((broker) => broker.close()).catch(() => {});
     this.#broker = undefined;
@@ -88,12 +99,25 @@ export class SyncAttempts {
     const limit = new AbortController();
     const { signal } = limit;
     const timer = setTimeout(() => limit.abort(), TIME_LIMIT);
+    const deadline = Date.now() + TIME_LIMIT;
     try {
       let broker = await unlessAborted(this.#opened(), signal);
       let left: readonly string[] = [];
       // At the limit no more handlers start. A running one goes on: if it were aborted, a long upload would never finish.
-      while (this.#isAsked) {
+      for (let polled = -Infinity; this.#isAsked;) {
+        // A message that falls due during the work may come too late for it.
+        const early = this.#nextDue(broker, polled);
         left = await unlessAborted(this.#work(broker, signal), signal);
+        this.#wake = new AbortController();
+        const [dueBefore, dueNext] = await unlessAborted(Promise.all([early, this.#nextDue(broker, polled)]), signal);
+        const due = dueBefore <= Date.now() ? dueBefore : dueNext;
+        if (due >= deadline && due !== Infinity) left = [...left, "delayed messages"];
+        else if (due < deadline && !this.#isAsked) {
+          await sleep(due - Date.now(), AbortSignal.any([signal, this.#wake.signal]));
+          polled = Date.now();
+          await unlessAborted(this.#telling(broker, "transmission", broker.poll()), signal);
+          this.#isAsked = true;
+        }
         if (this.#isAsked && this.#isPerUser && !this.#isOver) broker = await unlessAborted(this.#opened(), signal);
       }
       return left;
@@ -104,19 +128,32 @@ export class SyncAttempts {
       throw error;
     } finally {
       clearTimeout(timer);
-      this.#isAsked = false;
+      this.#isAsked = this.#endsWaits = false;
       this.#running = undefined;
+    }
+  }
+
+  /** When the next delayed message that this worker could send is due. Infinity: there is none. */
+  async #nextDue(broker: Broker, after: number): Promise<number> {
+    try {
+      const names = this.#names(broker);
+      const others = (await broker.queues()).filter(({ name, isReceiveEnabled, isActivationEnabled }) => !(names.includes(name) && isReceiveEnabled && isActivationEnabled));
+      return await nextDue(broker, (destination) => others.every(({ name }) => name !== destination), after) ?? Infinity;
+    } catch {
+      // A failed view must not stop the sending. The broker reports a store that fails.
+      return Infinity;
     }
   }
 
   /** Returns what is left when neither this worker nor another reader gets any further. */
   async #work(broker: Broker, signal: AbortSignal): Promise<string[]> {
-    if (await this.#rounds(broker, signal) && (await this.#left(broker)).length > 0 && !signal.aborted) {
+    this.#hasEndedWaits = false;
+    if (await this.#rounds(broker, signal) && this.#hasEndedWaits && (await this.#left(broker)).length > 0 && !signal.aborted) {
       // The other reader's attempt may have failed only because its page was closing, so end that back-off too.
-      this.#isAsked = true;
+      this.#endsWaits = true;
       await this.#rounds(broker, signal);
     }
-    const requests = await (broker as { [SEND_BACKLOG]?: SendBacklog })[SEND_BACKLOG]?.(signal);
+    const requests = await (broker as { [SEND_BACKLOG]?: SendBacklog })[SEND_BACKLOG]?.(signal, this.#hasEndedWaits);
     if (this.#relayFailure !== undefined) throw this.#relayFailure.reason;
     return [...await this.#left(broker), ...(requests ? [`${requests} queued by createOfflineFetch`] : [])];
   }
@@ -149,6 +186,7 @@ export class SyncAttempts {
       const has = (method: "transmit" | "drain" | "close"): boolean => typeof (broker as Partial<Broker> | null | undefined)?.[method] === "function";
       if (!has("transmit") || !has("drain") || !has("close")) throw new BrokerError("InvalidArgument", `\`open\` must resolve with an open broker, not with ${describe(broker)}.`, { details: { argument: "open" } });
       broker.addEventListener("close", () => { if (this.#broker === opening) this.#broker = undefined; }, { once: true });
+      broker.addEventListener("changed", ({ detail }) => { if (detail.delayed) this.#wake.abort(); });
       this.#isPerUser = SEND_BACKLOG in broker;
       if (this.#isPerUser) Reflect.set(broker, IS_CURRENT, async () => await this.#open() === broker);
       return broker;
@@ -163,8 +201,9 @@ export class SyncAttempts {
 
   /** Transmits and drains, side by side, so that nothing waits for a server that does not answer. Gives whether there may be more to do. */
   async #round(broker: Broker, signal: AbortSignal): Promise<boolean> {
-    const isFull = this.#isAsked;
-    this.#isAsked = false;
+    const isFull = this.#endsWaits;
+    this.#hasEndedWaits ||= isFull;
+    this.#isAsked = this.#endsWaits = false;
     const hook = syncHookOf(broker);
     // If the relay fails, what is in the queues still goes. That may make room for the next round.
     const [relayed] = await Promise.allSettled([this.#relayStaged(broker)]);

@@ -12,6 +12,12 @@ export const journalPrefix = (broker: string): string => fetchDatabase(JSON.stri
 /** The default tag of `sync` events. */
 export const SYNC_TAG = "pocket-broker";
 
+/**
+ * Only a failed event is repeated, and until then Chromium ignores its tag, for 5 or 15 minutes. So a page also registers this tag if the
+ * first one is taken. Its event never fails, and leaves the retries to the first.
+ */
+export const newWorkTag = (tag: string): string => `${tag}:new`;
+
 /** The last batch that a broker has taken from the entry's database. */
 export interface LastBatch {
   readonly revision: number;
@@ -49,7 +55,7 @@ export interface FetchHook {
 export const FETCH: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.fetch");
 
 /** Sends the entry's backlog until the signal aborts, and resolves with the number of requests that could still go. */
-export type SendBacklog = (signal: AbortSignal) => Promise<number>;
+export type SendBacklog = (signal: AbortSignal, endsWaits: boolean) => Promise<number>;
 
 /** The key of `SendBacklog` on a broker that the entry has opened. */
 export const SEND_BACKLOG: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.send-backlog");

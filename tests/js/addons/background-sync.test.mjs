@@ -335,11 +335,11 @@ inPage("a failed attempt requests no event while one is registered, unless that 
   const timers = h.stopTimers();
   const registration = t.registration();
   let looks = 0;
-  registration.sync.getTags = async () => (++looks === 1 ? ["pocket-broker"] : []);
+  registration.sync.getTags = async () => (++looks === 2 ? ["pocket-broker"] : []);
   t.register(registration, broker, { queues: ["kitchen"] });
   await h.until(() => registration.tags.length === 1);
   await broker.drain("kitchen", () => { throw new pb.RetryLater(3_600_000); });
-  await timers.advanceUntil(() => looks === 1);
+  await timers.advanceUntil(() => looks === 2);
   h.equal(registration.tags.length, 1);
   await timers.advanceUntil(() => registration.tags.length === 2);
 });
@@ -411,5 +411,5 @@ inPage("a page that is hidden asks at once for what it would have asked for in a
   await again;
   h.equal(registration.tags.length, 1);
   await hide();
-  h.equal(registration.tags.length, 2);
+  h.equal(registration.tags.slice(1), ["pocket-broker", "pocket-broker:new"]);
 });

@@ -295,6 +295,69 @@ withWorker("a page starts a saga's run and is closed in a step: the event that i
   }, [database, key]);
 }, { only: "chromium" });
 
+withWorker("a debounced save is sent although its tab closes at once", ["module"], async ({ database, type, open }) => {
+  await offer(database, type);
+  const page = await open();
+  await register(page, type);
+  const arrived = new Promise((resolve) => { arriving = resolve; });
+  await page.step(async (h, _, url) => {
+    const { toStoredRequest } = await import("pocket-broker/http");
+    const { broker } = await import("/page.js");
+    for (const [request, delay] of [["replaced", 86_400_000], [0, 1_500]]) {
+      const save = new Request(`${url}/requests`, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ request }) });
+      await broker.enqueue("requests", await toStoredRequest(save), { key: "note", replace: true, delay });
+    }
+  }, network.url);
+  const closed = new Promise((resolve) => page.page.once("close", resolve));
+  await page.page.close({ runBeforeUnload: true });
+  await closed;
+  assert.deepEqual((await arrived).body, { request: 0 });
+}, { only: "chromium" });
+
+withWorker("a saga's new run gets an event while the browser waits to repeat the one that an older run has failed", ["module"], async ({ database, type, open }) => {
+  await offer(database, type);
+  scripts.set("/sw.js", `
+    import { openBroker, RetryLater, saga } from "/pkg/dist/index.js";
+    import { handleSync } from "/pkg/dist/service-worker.js";
+    const run = (input) => { if (input === "waits") throw new RetryLater(3_600_000); };
+    handleSync(async () => {
+      const broker = await openBroker("${database}", { wasm: "${WASM}" });
+      await saga(broker, "trips", { steps: { flight: { run } } });
+      return broker;
+    });
+    const { waitUntil } = SyncEvent.prototype;
+    SyncEvent.prototype.waitUntil = function (work) {
+      waitUntil.call(this, work);
+      work.catch(() => new BroadcastChannel("failed").postMessage(0));
+    };`);
+  const page = await open();
+  await register(page, type);
+  await page.step(async (h, pb, database) => {
+    const { registerBackgroundSync } = await import("pocket-broker/service-worker");
+    const broker = await h.open({}, database);
+    const trips = await pb.saga(broker, "trips", { steps: { flight: { run() {} } } });
+    await trips.stop();
+    h.state.channel = new BroadcastChannel("failed");
+    const failed = new Promise((resolve) => { h.state.channel.onmessage = resolve; });
+    await trips.start(1, "waits");
+    registerBackgroundSync(h.state.registration, broker);
+    await failed;
+    h.state.trips = trips;
+  }, database);
+  const worker = await controlWorker(page.page.browser());
+  for (const id of [2, 3]) {
+    // A worker that lives takes a run without an event.
+    await worker.stop();
+    await page.step(async (h, _, id) => {
+      const { trips, registration } = h.state;
+      await trips.start(id, "goes");
+      await h.until(async () => (await trips.get(id)).state === "done", `the end of run ${id}`);
+      await h.until(async () => (await registration.sync.getTags()).join() === "pocket-broker", "that only the repeat is left");
+    }, id);
+  }
+  await worker.close();
+}, { only: "chromium" });
+
 withWorker("while the worker transmits a page waits, and it goes on when the worker is ended", ["module"], async ({ database, type, open }) => {
   await offer(database, type);
   const page = await open();

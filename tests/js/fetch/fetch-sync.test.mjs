@@ -13,13 +13,14 @@ function reportEvents() {
   const { prototype } = globalThis.SyncEvent;
   const { waitUntil } = prototype;
   prototype.waitUntil = function (work) {
+    const path = this.tag === "pocket-broker" ? "/event" : "/second-event";
     const ended = work.then(
       () => "done",
       ({ message }) => message,
     );
     waitUntil.call(
       this,
-      ended.then((how) => fetch(`/event?${encodeURIComponent(how)}`)).then(() => work),
+      ended.then((how) => fetch(`${path}?${encodeURIComponent(how)}`)).then(() => work),
     );
   };
 }
@@ -105,6 +106,16 @@ for (const type of ["module", "classic"]) {
     await assertSent(site, ["a"]);
   });
 }
+
+test("a new request gets an event while the browser waits to repeat a failed one", async (t) => {
+  const { site, page } = await visit(t, "module");
+  site.answer = () => [503];
+  assert.equal(await page.evaluate('save("a")'), 202);
+  await site.until(() => eventsAt(site)[0]);
+  site.downloads.length = 0;
+  assert.equal(await page.evaluate('save("b")'), 202);
+  await site.until(() => site.downloads.some(({ path }) => path.startsWith("/second-event?")));
+});
 
 test("a request that fails for good does not fail the event", async (t) => {
   const { site, page } = await visit(t, "module", { wasm: "/" });

@@ -71,8 +71,12 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
       );
   });
 
-  const sendBacklog: SendBacklog = async (signal) =>
-    (await host.sendAll(signal, true)).filter((record) => !isFailed(record)).length;
+  /** Whether the current `sync` event ends the back-offs. */
+  let isRetryEvent = true;
+  const sendBacklog: SendBacklog = async (signal, endsWaits) => {
+    isRetryEvent = endsWaits;
+    return (await host.sendAll(signal, true)).filter((record) => !isFailed(record)).length;
+  };
   Reflect.set(broker, SEND_BACKLOG, sendBacklog);
 
   /** A message without a record was cancelled during its hand-over, or the application has enqueued it. */
@@ -112,7 +116,8 @@ async function start(host: Host, wasm: Wasm): Promise<Engine> {
       if (store.cache.records.some(({ answer }) => answer)) await activation.idleHere();
       // After the signal, this could end a pause that the server has asked for since.
       if (signal.aborted) return;
-      await (keepsPauses ? syncHookOf(broker)?.resume() : broker.retryNow(QUEUE, { state: "retrying" }));
+      if (!keepsPauses) await broker.retryNow(QUEUE, { state: "retrying" });
+      else if (isRetryEvent) await syncHookOf(broker)?.resume();
     },
     async retry(filter): Promise<number> {
       await handOver.run();
