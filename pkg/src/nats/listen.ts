@@ -4,6 +4,7 @@ import { doubled } from "../util/waiting.js";
 import type { JsMsg } from "@nats-io/jetstream";
 import { aged } from "../util/lifetime.js";
 import { isId, token, type Names, type Queue } from "./names.js";
+import { rounds } from "./order.js";
 import type { Outbox, Publication } from "./outbox.js";
 import { quietly } from "./reader.js";
 import { isFull, isOutOfStorage, isTooLarge, wordsFor, type Server } from "./server.js";
@@ -23,6 +24,8 @@ const LATEST = 60_000;
 
 /** A message that can be handed over. `envelope` may be anything. `since`: when its lifetime was right, by `performance.now()`. */
 interface Letter { readonly message: JsMsg; readonly envelope: unknown; readonly from: string; readonly since: number }
+
+interface Delivered extends Letter { readonly delivery: Delivery | undefined }
 
 /** What the messages that are handled together ask the server only once. */
 interface Batch {
@@ -57,7 +60,9 @@ export class Desk {
   async handle(messages: readonly JsMsg[], queue: Queue): Promise<void> {
     const batch: Batch = { queue, claims: new Map() };
     const opened = await Promise.all(messages.map((message) => this.#open(message, batch).catch((error: unknown) => this.#later(message, error))));
-    await Promise.all(groups(opened.filter((letter) => letter !== undefined)).map((letters) => this.#handOver(letters)));
+    const delivered: Delivered[][] = [];
+    for (const calls of rounds(opened.filter((letter) => letter !== undefined))) delivered.push(...await Promise.all(calls.map((letters) => this.#handOver(letters))));
+    await this.#settle(delivered.flat());
   }
 
   /** A message's envelope. If it begins a conversation, its lifetime has lost the time in the stream. */
@@ -182,21 +187,24 @@ export class Desk {
     return (await this.#server.link()).acrossOutages(work);
   }
 
-  async #handOver(letters: readonly Letter[]): Promise<void> {
+  async #handOver(letters: readonly Letter[]): Promise<Delivered[]> {
     const [{ from }] = letters as [Letter];
-    let deliveries: readonly Delivery[];
     try {
-      deliveries = await this.#deliver(letters.map(({ envelope, since }) => aged(envelope, performance.now() - since)), { from });
+      const deliveries = await this.#deliver(letters.map(({ envelope, since }) => aged(envelope, performance.now() - since)), { from });
+      return letters.map((letter, at) => ({ ...letter, delivery: deliveries[at] }));
     } catch (error) {
       for (const { message } of letters) this.#later(message);
       this.#report(asError(error, "What arrived could not be delivered, which is tried again"));
-      return;
+      return [];
     }
+  }
+
+  /** Tells the senders and the server what came of the letters. */
+  async #settle(letters: readonly Delivered[]): Promise<void> {
     /** Acknowledgements are cumulative: of several to the same side the highest will do. */
     const answers = new Map<string, { acknowledgement: Acknowledgement; messages: JsMsg[] }>();
     const sent: Promise<void>[] = [];
-    letters.forEach(({ message, envelope }, at) => {
-      const delivery = deliveries[at];
+    letters.forEach(({ message, envelope, from, delivery }) => {
       const waits = this.#waits.get(message.seq) ?? 0;
       this.#waits.delete(message.seq);
       if (delivery?.status === "later" && delivery.after !== undefined && isForService(envelope) && isEarly(envelope)) this.#waitForEarlier(message, waits);
@@ -254,22 +262,6 @@ export class Desk {
     quietly(() => message.nak(Math.max(1, Math.round(delay))));
     if (error !== undefined) this.#report(asError(error, `A message on the subject ${message.subject} could not be claimed, forwarded or answered, so the server delivers it again`));
   }
-}
-
-/** One call per sender. What comes again may be what made the call before fail: it goes alone. */
-function groups(letters: readonly Letter[]): Letter[][] {
-  const together = new Map<string, Letter[]>();
-  const all: Letter[][] = [];
-  for (const letter of letters) {
-    const group = letter.message.redelivered ? undefined : together.get(letter.from);
-    if (group !== undefined) group.push(letter);
-    else {
-      const fresh = [letter];
-      if (!letter.message.redelivered) together.set(letter.from, fresh);
-      all.push(fresh);
-    }
-  }
-  return all;
 }
 
 export function asError(error: unknown, what: string): Error {

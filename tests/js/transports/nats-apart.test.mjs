@@ -18,6 +18,39 @@ before(
 
 after(() => server?.close());
 
+inPage("a kitchen that opens later lists the orders of two customers in the server's order", async (h) => {
+  const n = await import("/fixtures/nats.mjs");
+  const { url, names } = await n.server();
+  const customers = await Promise.all([1, 2].map(() => n.device(h, "Counter", url, names)));
+  // Turns of one order each, then runs of several.
+  const turns = [0, 1, 0, 1, 0, 1, 1, 1, 0, 0, 1, 0];
+  for (const [order, turn] of turns.entries()) {
+    const { broker } = customers[turn];
+    await (await broker.beginDialog({ from: "Counter", to: "Kitchen" })).send("DEFAULT", order);
+    await broker.transmit();
+  }
+  const kitchen = await n.device(h, "Kitchen", url, names);
+  await h.until(async () => (await kitchen.inbox()).length === turns.length, "all orders");
+  h.equal(h.bodies(await kitchen.inbox()), [...turns.keys()]);
+});
+
+inPage("the orders of baskets that take turns are listed in the server's order", async (h) => {
+  const n = await import("/fixtures/nats.mjs");
+  const { url, names } = await n.server();
+  const customers = await Promise.all([1, 2].map(() => n.device(h, "Counter", url, names)));
+  const baskets = [];
+  for (const { broker } of [...customers, customers[1]])
+    baskets.push({ broker, dialog: await broker.beginDialog({ from: "Counter", to: "Kitchen" }) });
+  const turns = [0, 1, 0, 1, 2, 1, 2, 0, 2, 1];
+  for (const [order, turn] of turns.entries()) {
+    await baskets[turn].dialog.send("DEFAULT", order);
+    await baskets[turn].broker.transmit();
+  }
+  const kitchen = await n.device(h, "Kitchen", url, names);
+  await h.until(async () => (await kitchen.inbox()).length === turns.length, "all orders");
+  h.equal(h.bodies(await kitchen.inbox()), [...turns.keys()]);
+});
+
 inPage("one of two kitchens gets three orders and the end, in order, after the customer has left", async (h, pb) => {
   const n = await import("/fixtures/nats.mjs");
   const { url, names, connection } = await n.server();
