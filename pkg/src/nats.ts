@@ -20,13 +20,26 @@ import { contextOf } from "./util/attempts.js";
 import { RESUME, TAKES_EARLY } from "./util/transport-hooks.js";
 import { keepZone, outsideAngular } from "./util/zones.js";
 
+/**
+ * A `NatsConnection`, known by a few of its methods. The type itself changes with each release of @nats-io/nats-core, and the application's copy need not be the
+ * one that this package finds.
+ */
+export interface Connection {
+  /** Sends a request. */
+  request(subject: string): Promise<unknown>;
+  /** The events of the connection. */
+  status(): AsyncIterable<unknown>;
+  /** Whether it is closed for good. */
+  isClosed(): boolean;
+}
+
 /** What {@link natsTransport} works with. */
 export interface NatsOptions {
   /**
    * A connection of the application's own, of @nats-io/nats-core: in a browser `wsconnect({ servers: "wss://…", maxReconnectAttempts: -1 })`. It may be a promise, so
    * that the route can be given while there is no network. It is never closed here. If nothing comes from the server for 30 s, it is made to reconnect.
    */
-  connection: NatsConnection | PromiseLike<NatsConnection>;
+  connection: Connection | PromiseLike<Connection>;
   /** The name of the JetStream stream that holds what is under way. The claims of conversations are in a second one, of this name and "-claims". What is missing is made. */
   stream: string;
   /** What all subjects begin with. Default "pocket-broker". Each prefix needs a `stream` of its own. */
@@ -105,7 +118,7 @@ function until<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   });
 }
 
-function readOptions(options: NatsOptions): { connection: NatsOptions["connection"]; stream: string; prefix: string; onError: NatsOptions["onError"] } {
+function readOptions(options: NatsOptions): { connection: NatsConnection | PromiseLike<NatsConnection>; stream: string; prefix: string; onError: NatsOptions["onError"] } {
   if (typeof options !== "object" || options === null) throw wrong("options", "must be an object", options);
   const { connection, stream, subjectPrefix: prefix, onError: listener, ...rest } = options;
   const [subjectPrefix, onError] = [prefix ?? "pocket-broker", listener ?? undefined];
@@ -116,7 +129,7 @@ function readOptions(options: NatsOptions): { connection: NatsOptions["connectio
   if (typeof stream !== "string" || !/^[A-Za-z0-9_-]{1,200}$/.test(stream)) throw wrong("stream", "must be 1 to 200 letters, digits, - and _", stream);
   if (typeof subjectPrefix !== "string" || !/^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$/.test(subjectPrefix)) throw wrong("subjectPrefix", "must be words of letters, digits, - and _ with dots between", subjectPrefix);
   if (onError !== undefined && typeof onError !== "function") throw wrong("onError", "must be a function", onError);
-  return { connection, stream, prefix: subjectPrefix, onError };
+  return { connection: connection as NatsConnection | PromiseLike<NatsConnection>, stream, prefix: subjectPrefix, onError };
 }
 
 function wrong(argument: string, problem: string, given: unknown): BrokerError {

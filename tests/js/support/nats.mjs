@@ -1,7 +1,6 @@
 // nats-server with JetStream and websocket on this machine alone, and its client as one module for pages. The server is the system's own: `make` installs it.
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -86,14 +85,13 @@ function listening(server) {
   });
 }
 
-/** The oldest and the newest nats-core that the package allows, and the npm project that has each. jetstream depends on exactly the oldest, so the newest is a second copy. */
-export const CORES = { oldest: { name: "@nats-io/nats-core", project: "pkg" }, newest: { name: "nats-core-newest", project: "tests/js" } };
+/** The npm projects that have the oldest and the newest client that the package allows. */
+export const CORES = { oldest: "tests/js", newest: "pkg" };
 
 /** The text of a module with what tests need of the client; pages find it where "@nats-io/jetstream" is imported. `core` is one of `CORES`. */
-export async function natsClient(core = CORES.oldest) {
-  const file = createRequire(join(ROOT, core.project, "package.json")).resolve(core.name);
-  const entry = `export { wsconnect, headers } from ${JSON.stringify(file)}; export { jetstream, jetstreamManager } from "@nats-io/jetstream";`;
-  const bundling = promisify(execFile)(join(ROOT, "pkg/node_modules/.bin/esbuild"), ["--bundle", "--format=esm", "--target=es2022", "--log-level=error"], { cwd: join(ROOT, "pkg"), maxBuffer: 16 << 20 });
+export async function natsClient(core = CORES.newest) {
+  const entry = `export { wsconnect, headers } from "@nats-io/nats-core"; export { jetstream, jetstreamManager } from "@nats-io/jetstream";`;
+  const bundling = promisify(execFile)(join(ROOT, "pkg/node_modules/.bin/esbuild"), ["--bundle", "--format=esm", "--target=es2022", "--log-level=error"], { cwd: join(ROOT, core), maxBuffer: 16 << 20 });
   bundling.child.stdin.end(entry);
   return (await bundling).stdout;
 }

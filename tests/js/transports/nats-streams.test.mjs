@@ -24,7 +24,10 @@ after(() => server?.close());
 test("the oldest client of the tests is the oldest that the package allows", () => {
   const manifest = (folder) => JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
   for (const name of ["@nats-io/nats-core", "@nats-io/jetstream"])
-    assert.equal(`^${manifest(join(ROOT, "pkg/node_modules", name)).version}`, manifest(ROOT).peerDependencies[name]);
+    assert.equal(
+      `^${manifest(join(ROOT, CORES.oldest, "node_modules", name)).version}`,
+      manifest(ROOT).peerDependencies[name],
+    );
 });
 
 for (const [age, core] of Object.entries(CORES)) {
