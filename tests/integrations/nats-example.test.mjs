@@ -1,4 +1,4 @@
-// examples/nats with a real nats-server, started as `make nats` starts it. NATS_SERVER selects another server.
+// examples/nats with a real nats-server. packaging/readme.check.mjs runs `make nats` itself. NATS_SERVER selects another server.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";

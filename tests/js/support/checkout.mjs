@@ -7,7 +7,7 @@ import { ROOT } from "./paths.mjs";
 
 /**
  * Commits a copy of the working tree, without ignored files, in a folder that is removed after the test.
- * @param {import("node:test").TestContext} t
+ * @param {Pick<import("node:test").TestContext, "after">} t
  * @returns {{folder: string, run: (command: string) => string}} `run` returns the output of a shell command in that folder, and throws if it fails
  */
 export function cleanCheckout(t) {
