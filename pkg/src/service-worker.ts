@@ -68,7 +68,7 @@ export function handleSync<D extends Definitions = any>(open: () => Promise<Brok
 /**
  * Asks the browser for a `sync` event after each commit, of whatever tab, that leaves messages waiting in the transmission queue, in `queues` or in a saga of `broker`, and for those that wait already. A delayed message
  * counts if it is due within 20 minutes. Not
- * more often than once in a second. Does nothing where there is no Background Sync (`SyncManager`, in Chromium alone) and where it is not allowed, as in a cross-site iframe:
+ * more often than once in a second, except after a change to the delayed messages. Does nothing where there is no Background Sync (`SyncManager`, in Chromium alone) and where it is not allowed, as in a cross-site iframe:
  * pages that are open do the work there.
  *
  * Errors: InvalidArgument.

@@ -50,6 +50,8 @@ export class BackgroundSync {
 
   readonly #heard = ({ detail: { transmission, delayed, queues } }: CustomEvent<BrokerEvents["changed"]>): void => {
     if (delayed) this.#due = undefined;
+    // The last edit of a debounced save often comes just before the tab closes, with no time for a look. If the browser refuses, the look reports it.
+    if (delayed && !this.#hasLeft) safely(() => this.#manager.register(newWorkTag(this.#tag)).catch(() => {}));
     if (transmission || delayed || queues.some((queue) => !this.#ignored.has(queue))) this.#want();
   };
   readonly #wake = (): void => this.#want();

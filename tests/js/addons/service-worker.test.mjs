@@ -308,9 +308,8 @@ withWorker("a debounced save is sent although its tab closes at once", ["module"
       await broker.enqueue("requests", await toStoredRequest(save), { key: "note", replace: true, delay });
     }
   }, network.url);
-  const closed = new Promise((resolve) => page.page.once("close", resolve));
-  await page.page.close({ runBeforeUnload: true });
-  await closed;
+  // Without `beforeunload`, as when a phone ends the tab.
+  await page.page.close();
   assert.deepEqual((await arrived).body, { request: 0 });
 }, { only: "chromium" });
 

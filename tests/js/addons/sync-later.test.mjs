@@ -62,23 +62,21 @@ inPage(
 );
 
 inPage(
-  "a page asks for a delayed message, and with the second tag for a replacement while the first is registered",
+  "a page asks for a delayed message and for each replacement",
   given(async (h, _, t) => {
     const timers = h.stopTimers({ now: Date.now() });
     const broker = await t.open();
     const tags = t.register(broker);
     await broker.enqueue("others", "not for the worker", { delay: 60_000 });
-    await broker.enqueue("saves", "tomorrow", { delay: 86_400_000 });
     await timers.advance(2_000);
-    h.equal(tags, []);
+    h.equal(tags.splice(0), ["pocket-broker:new"], "no event that would end the back-offs");
     const save = async (options) => {
       const before = tags.length;
       await broker.enqueue("saves", "text", { key: 1, replace: true, ...options });
       await timers.advance(3_000);
-      return tags.slice(before);
+      return [...new Set(tags.slice(before))].sort();
     };
-    h.equal(await save({ delay: 60_000 }), ["pocket-broker"]);
-    for (const options of [{ delay: 60_000 }, {}, {}])
+    for (const options of [{ delay: 60_000 }, { delay: 60_000 }, {}, {}])
       h.equal(await save(options), ["pocket-broker", "pocket-broker:new"]);
   }),
 );
