@@ -311,7 +311,7 @@ export class PocketBroker extends Target implements Broker {
       sagas: () => [...this.#owner.activations].filter(({ isSaga }) => isSaga),
       isAllOnHold: (queue) => this.#views.isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
-      relay: async (source) => relayOnce(core, relaySource(source, this.name)).then(() => false),
+      relay: async (source) => relayOnce(core, relaySource(source, this.name)),
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
   }

@@ -3,8 +3,8 @@
  * if they had been enqueued.
  *
  * To keep the engine out of the first load, import your definitions with `import type`, and load the engine later with `import()`. Or leave it to a
- * service worker that opens the broker with your definitions, and passes `relay` to `handleSync`. After staging, then call
- * `registration.sync.register("pocket-broker")`. If that fails, Background Sync is unavailable, so relay and handle the queue in the page.
+ * service worker that opens the broker with your definitions and calls `handleSync`. After staging, then call `registration.sync.register` with the tags
+ * "pocket-broker" and "pocket-broker:new", because Chromium ignores one whose event has failed. If that fails, Background Sync is unavailable, so handle the queue in the page.
  *
  * This entry does not import the main one, so its errors are not instances of that `BrokerError` class. Use `isBrokerError`, or read `error.code`.
  *

@@ -47,6 +47,8 @@ pub(crate) struct Source {
     pub(crate) relays: Cell<Option<u32>>,
     connection: RefCell<Option<Rc<Connection>>>,
     running: RefCell<Option<Rc<Ending>>>,
+    /// The database was there when the relay last closed its connection.
+    has_existed: Cell<bool>,
 }
 
 struct Connection {
@@ -61,8 +63,8 @@ impl Source {
     pub(crate) fn new(database: &str, store: &str) -> Self {
         let name = JSON::stringify(&Value::list(vec![database.into(), store.into()]).0);
         let name = name.map(String::from).unwrap_or_default().into();
-        let (relays, connection, running) = Default::default();
-        Self { database: database.into(), store: store.into(), name, relays, connection, running }
+        let (relays, connection, running, has_existed) = Default::default();
+        Self { database: database.into(), store: store.into(), name, relays, connection, running, has_existed }
     }
 
     /// A store in one of the broker's own databases. `kind`: "outbox" or "leaving".
@@ -86,7 +88,8 @@ impl Source {
             return Ok(true);
         }
         // Opening a missing database starts to create it. That is undone, but WebKit goes on listing the name.
-        if let Ok(listing) = databases()
+        if !self.has_existed.take()
+            && let Ok(listing) = databases()
             && let Ok(listed) = JsFuture::from(listing).await
             && !Value(listed).items().iter().any(|one| one.field("name").0 == self.database)
         {
@@ -124,6 +127,7 @@ impl Source {
             running.give_up("its page was suspended");
         }
         if let Some(connection) = self.connection.take() {
+            self.has_existed.set(!connection.is_closed.get());
             close(&connection.database);
         }
     }

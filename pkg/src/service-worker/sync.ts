@@ -45,8 +45,6 @@ export class SyncAttempts {
   readonly #queues: ReadonlyMap<string, Handler>;
   readonly #draining: ActivationOptions;
   readonly #relay: boolean | RelaySource;
-  /** The last round left records in the staging store. */
-  #isStaged = false;
   /** Why the relay failed in the last round. */
   #relayFailure: PromiseRejectedResult | undefined;
   #broker: Promise<Broker> | undefined;
@@ -233,7 +231,7 @@ export class SyncAttempts {
       const relay = broker.relay(source);
       return relay.idle().finally(() => relay.stop());
     }
-    this.#isStaged = await this.#telling(broker, "relay", hook.relay(source));
+    await this.#telling(broker, "relay", hook.relay(source));
   }
 
   /** What could still go, in words. */
@@ -246,7 +244,7 @@ export class SyncAttempts {
     ]));
     // If a queue can't be read, its messages count as waiting.
     const isOnHold = await Promise.all(waiting.map(({ name }) => hook?.isAllOnHold(name).catch(() => false)));
-    return [...(this.#isStaged ? ["staged records for a full queue"] : []), ...(isTransmittable ? ["messages for other brokers"] : []), ...waiting.filter((_, index) => !isOnHold[index]).map(({ name, ready }) => `${ready} in the queue ${JSON.stringify(name)}`)];
+    return [...(isTransmittable ? ["messages for other brokers"] : []), ...waiting.filter((_, index) => !isOnHold[index]).map(({ name, ready }) => `${ready} in the queue ${JSON.stringify(name)}`)];
   }
 
   /** What fails is told to whoever listens, here and in pages: the browser tells nobody why an event has failed. */

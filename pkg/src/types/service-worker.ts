@@ -15,7 +15,7 @@ export interface HandleSyncOptions<D extends Definitions = any> {
   top?: number;
   /** As for `drain`, for all of `queues`. For a queue whose handler is `replay`, call `handleSync` a second time. */
   acrossKeys?: boolean;
-  /** Relays staged records before it drains: true for those of `openOutbox`, or a source as for `broker.relay`. Default false. */
+  /** A source as for `broker.relay`, or true for the store of `openOutbox`. The event fails if one of its records has to stay staged. The broker relays the stores that it knows anyway. Default false. */
   relay?: boolean | RelaySource;
 }
 

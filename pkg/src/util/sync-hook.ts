@@ -11,8 +11,8 @@ export interface SyncHook {
   sagas(): { readonly queue: string; idleHere(): Promise<void> }[];
   /** Whether every message of the queue is on hold, waits for its `after`, or is behind such a one. */
   isAllOnHold(queue: string): Promise<boolean>;
-  /** Relays what is staged now, without waiting for room in a full queue. Resolves with whether records are left. */
-  relay(source: RelaySource | undefined): Promise<boolean>;
+  /** Relays what is staged now. Rejects with the cause if a record stays. */
+  relay(source: RelaySource | undefined): Promise<void>;
   /** Every open broker of the origin hears of it, by `critical-error`. */
   warn(source: "recovery" | "relay" | "transmission", error: unknown): void;
 }

@@ -3,11 +3,10 @@
 //! Retention and `archive: true` copy a message at SEND, and the broker may drop it before or after that copy is archived.
 //! Archive records never change, so the list shows only the undelivered row.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::records::{LOOKUPS, name_in, records_of};
-use crate::base::Result;
+use crate::base::{Map, Result, sort};
 use crate::model::archive::{Archived, lookups_of_undelivered};
 use crate::model::message::count;
 use crate::model::{RowQuery, Status};
@@ -20,13 +19,13 @@ pub(super) struct Undelivered<'a> {
     /// The list meets many endpoints, so one read of all lookups is worth a try.
     may_read_all: bool,
     all_lookups: Option<Vec<Key>>,
-    /// The message ids, by handle.
-    ids: BTreeMap<Rc<str>, BTreeSet<Rc<str>>>,
+    /// The message ids in ascending order, by handle.
+    ids: Map<Rc<str>, Vec<Rc<str>>>,
 }
 
 impl<'a> Undelivered<'a> {
     pub(super) fn new(tx: &'a Tx, filter: &RowQuery) -> Self {
-        Self { tx, may_read_all: name_in(filter).is_none(), all_lookups: None, ids: BTreeMap::new() }
+        Self { tx, may_read_all: name_in(filter).is_none(), all_lookups: None, ids: Map::default() }
     }
 
     /// What is left of these rows of a record.
@@ -42,7 +41,7 @@ impl<'a> Undelivered<'a> {
         let Some(ids) = self.ids.get(handle).filter(|ids| !ids.is_empty()) else { return Ok(rows) };
         let mut left = Vec::new();
         for (mut from, end, status) in rows {
-            for to in (from..end).filter(|index| ids.contains(&archived.run.id_of(*index))).chain([end]) {
+            for to in (from..end).filter(|index| ids.binary_search(&archived.run.id_of(*index)).is_ok()).chain([end]) {
                 if from < to {
                     left.push((from, to, status));
                 }
@@ -52,8 +51,8 @@ impl<'a> Undelivered<'a> {
         Ok(left)
     }
 
-    async fn read(&mut self, handle: &str) -> Result<BTreeSet<Rc<str>>> {
-        let mut ids = BTreeSet::new();
+    async fn read(&mut self, handle: &str) -> Result<Vec<Rc<str>>> {
+        let mut ids = Vec::new();
         for range in self.lookups(handle).await?.iter().filter_map(records_of) {
             let records = self.tx.get_range(StoreName::Archive, &range, None, Direction::Forward).await?;
             // The list reports an unreadable record when it gets there.
@@ -61,7 +60,7 @@ impl<'a> Undelivered<'a> {
                 ids.extend((0..run.count).map(|index| run.id_of(index)));
             }
         }
-        Ok(ids)
+        Ok(sort::distinct(ids))
     }
 
     async fn lookups(&mut self, handle: &str) -> Result<Vec<Key>> {
