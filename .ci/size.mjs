@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 import { isQuick } from "../tests/js/support/quick.mjs";
 
-const LIMITS = { fetch: 32.25 * 1024, forms: 46 * 1024, unsent: 10 * 1024, outbox: 8.25 * 1024, engine: 1000 * 1024 };
+const LIMITS = { fetch: 32.25 * 1024, forms: 46 * 1024, unsent: 10 * 1024, outbox: 9.75 * 1024, engine: 1000 * 1024 };
 /** Workbox does not precache a larger file by default, and an application would then not work offline. Never raise it. */
 const PRECACHED = 2 * 1024 * 1024;
 

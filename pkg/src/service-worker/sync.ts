@@ -111,7 +111,7 @@ export class SyncAttempts {
         const due = dueBefore <= Date.now() ? dueBefore : dueNext;
         if (due >= deadline && due !== Infinity) left = [...left, "delayed messages"];
         else if (due < deadline && !this.#isAsked) {
-          await sleep(due - Date.now(), AbortSignal.any([signal, this.#wake.signal]));
+          await unlessAborted(sleep(due - Date.now(), this.#wake.signal), signal);
           polled = Date.now();
           await unlessAborted(this.#telling(broker, "transmission", broker.poll()), signal);
           this.#isAsked = true;

@@ -40,11 +40,12 @@ inStagingPage(
     h.afterwards(() => pb.deleteBroker(broker.name));
     const seen = h.spy();
     const outbox = await t.openOutbox(broker.name);
-    const dead = (await import("/fixtures/dead-connections.mjs")).kill(seen);
+    (await import("/fixtures/dead-connections.mjs")).kill(seen);
     const body = { n: 1 };
     const calls = [outbox.enqueue("mail", body), outbox.enqueue("mail", { n: 2 }), outbox.count()];
     body.n = 0;
-    h.equal([(await Promise.all(calls))[2], seen.databases.length], [2, dead + 1]);
+    h.equal((await Promise.all(calls))[2], 2);
+    h.equal(seen.databases.filter(({ name }) => name.includes(":outbox:")).length, 2);
     await t.relayOnce(broker);
     h.equal(await t.bodiesIn(broker), [{ n: 1 }, { n: 2 }]);
   },

@@ -86,7 +86,9 @@ withApp(
   async (h, pb, app, saved) => {
     const { restore } = await import("/fixtures/database.mjs");
     // Users are remembered by origin, and each run has its own.
-    const stored = pb.decodeBody(JSON.parse(JSON.stringify(saved).replaceAll(pb.decodeBody(saved).origin, location.origin)));
+    const stored = pb.decodeBody(
+      JSON.parse(JSON.stringify(saved).replaceAll(pb.decodeBody(saved).origin, location.origin)),
+    );
     const name = await restore(stored.broker);
     await restore(stored.users, `pocket-broker:users:${name}`);
     app.user = "bob";

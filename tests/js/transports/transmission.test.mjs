@@ -76,7 +76,7 @@ inPage("what a transport answers may be anything: nothing is lost by it", async 
   await h.until(async () => (await broker.stats()).transmissionQueued === 0);
 });
 
-inPage("what can't travel goes to the error queue, and what is behind it goes on", async (h) => {
+inPage("what can't travel goes on hold, and what is behind it waits until it is discarded", async (h) => {
   const broker = await h.openShop();
   const sent = [];
   await broker.route({ service: "Bank", transport: { send: async (envelopes) => { sent.push(...envelopes.map(({ sequence }) => sequence)); return envelopes.map(() => ({ status: "acknowledged" })); } } });
@@ -84,10 +84,12 @@ inPage("what can't travel goes to the error queue, and what is behind it goes on
   await conversation.send("Order", 0);
   const unencodable = Object.assign([], { named: 1 });
   await conversation.sendMany([{ messageType: "Order", body: 1 }, { messageType: "Order", body: unencodable }, { messageType: "Order", body: 3 }]);
+  await h.until(() => broker.failed().first());
+  const [failed] = await broker.failed().toArray();
+  h.equal([sent, failed.failedQueue, failed.exceptionMessage.includes("can't be sent")], [[0, 1], conversation.handle, true]);
+  await broker.discardFailed({ messageId: failed.messageId });
   await h.until(async () => (await broker.stats()).transmissionQueued === 0);
   h.equal(sent, [0, 1, 3]);
-  const [failed] = await broker.failed().toArray();
-  h.equal([failed.failedQueue, failed.retries, failed.exceptionMessage.includes("can't be sent")], [conversation.handle, 0, true]);
 });
 
 inPage("an answer brings a message, if its type and body may be", async (h, pb) => {
