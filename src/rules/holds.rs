@@ -11,6 +11,7 @@ use crate::model::lane::{named, names_of_key};
 use crate::model::message::count;
 use crate::model::record::{self, float};
 use crate::model::{Class, Due, DueKind, EndpointRecord, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Thrown, due};
+use crate::rules::dependencies::invalid;
 use crate::rules::failures::{self, Kept};
 use crate::rules::remote::refused;
 use crate::rules::{by_key, discard, finish, removal, resume, skips};
@@ -61,11 +62,11 @@ pub(crate) fn total(work: &mut Work<'_>) -> VerbResult<u64> {
 pub(crate) fn any_from(work: &mut Work<'_>, from: u64) -> VerbResult<bool> {
     Ok(!due_rows(work, from.max(FIRST_STAMP), Some(1))?.is_empty()
         || refused::page(work, from, 0)?.1.is_some()
-        || !skips::as_holds(work, None, from)?.is_empty())
+        || !unstored(work, None, from)?.is_empty())
 }
 
 /// The holds from the stamp `from` on, and the stamp at which the next page begins. With a key, those of its lanes. It
-/// may leave out those that lack the `wanted` id or queue. The last page also has the messages that this context has skipped.
+/// may leave out those that lack the `wanted` id or queue. The last page also has the [`unstored`] ones.
 pub(crate) fn page(
     work: &mut Work<'_>,
     key: Option<&Rc<str>>,
@@ -81,9 +82,16 @@ pub(crate) fn page(
         next = next_sent;
     }
     if next.is_none() {
-        holds.extend(skips::as_holds(work, key, from)?);
+        holds.extend(unstored(work, key, from)?);
     }
     Ok((holds, next))
+}
+
+/// The holds without a due row: invalid staged messages, and those that this context has skipped.
+fn unstored(work: &mut Work<'_>, key: Option<&Rc<str>>, from: u64) -> VerbResult<Vec<Hold>> {
+    let mut holds = invalid::as_holds(work, key, from)?;
+    holds.append(&mut skips::as_holds(work, key, from)?);
+    Ok(holds)
 }
 
 fn stored_page(

@@ -30,7 +30,7 @@ fn name(notification: &mut Notification, conversation: &Conversation) {
     }
     for role in [Role::Initiator, Role::Target] {
         let Some(side) = conversation.side(role) else { continue };
-        notification.failures |= side.active_retries().any(Retry::is_on_hold);
+        notification.failures |= side.active_retries().any(Retry::is_on_hold) || side.spans_on_hold().next().is_some();
         notification.failures |= side.outgoing.as_ref().is_some_and(Outgoing::is_on_hold);
         if notification.subjects.is_open() {
             notification.subjects.add(&conversation.handle(role));

@@ -323,7 +323,12 @@ impl Relay {
                 None
             }
             Err(Interrupt::Failed(error)) if self.awaits_definition(&error) => return Ok(Some(error)),
-            Err(Interrupt::Failed(error)) if is_refusal(&error) => Some(Thrown::from(&error)),
+            Err(Interrupt::Failed(error)) if is_refusal(&error) => {
+                // The key's messages have failed for the same cause, and must not return once the queue is defined.
+                let key = enqueue.options.key.as_ref().filter(|_| error.code() == ErrorCode::QueueNotFound);
+                let removed = key.map(|key| cancel::key(work, &Scope::undefined(&enqueue.queue), key)).transpose()?;
+                (removed.unwrap_or(0) == 0).then(|| Thrown::from(&error))
+            }
             Err(interrupt) => return Err(interrupt),
         };
         finish::settle_as_of(work, Some(staged.at))?;

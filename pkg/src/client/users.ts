@@ -6,6 +6,7 @@ import { type AskUser, destinationOf, NOWHERE, type Presume } from "../util/atte
 import { safely, shown } from "../util/errors.js";
 import { completion, resultOf } from "../util/indexed-db.js";
 import { openDatabase } from "../util/opening.js";
+import { type StagingObserver, stagingObservers } from "../util/staged.js";
 import { usersDatabase } from "../util/users-database.js";
 
 /** The name of the object store, and the key of its one record. */
@@ -28,7 +29,7 @@ const lacksUser = (body: unknown): body is StoredRequest =>
 
 export class Users {
   /** The running activations of `replay`. */
-  readonly askers: Set<{ queue: string; ask: AskUser }> = new Set();
+  readonly #askers: Set<{ queue: string; ask: AskUser }> = new Set();
   readonly #name: string;
   readonly #views: OpenViews;
   /** Only of a broker in memory. */
@@ -52,9 +53,23 @@ export class Users {
       return owners.get(messageId) ?? before ?? current;
     });
 
+  /** From now on, `ask` says who makes the requests that this context enqueues or stages for a queue. Returns the function that ends that. */
+  follow(queue: string, ask: AskUser): () => void {
+    const asker = { queue, ask };
+    const onStaged: StagingObserver = (id, _, staged): void => {
+      if (staged?.queue === queue) this.enqueuing(queue, [staged.body], async () => [id]);
+    };
+    this.#askers.add(asker);
+    stagingObservers().add(onStaged);
+    return (): void => {
+      this.#askers.delete(asker);
+      stagingObservers().delete(onStaged);
+    };
+  }
+
   /** Asks who is making these requests. Otherwise a new user's first request would count as the previous user's. */
   enqueuing(queue: string, bodies: readonly unknown[], ids: () => Promise<string[]>): void {
-    const asker = [...this.askers].find((each) => each.queue === queue);
+    const asker = [...this.#askers].find((each) => each.queue === queue);
     const request = asker && safely(() => bodies.find(lacksUser));
     if (!asker || !request) return;
     const origin = destinationOf({ body: request });

@@ -67,15 +67,14 @@ export class ReaderPool implements Activation {
     this.#raw = raw;
     this.#handling.backoffs = raw.backoffs();
     activations.add(this);
-    const asker = work.askUser && { queue, ask: work.askUser };
-    if (asker) core.users.askers.add(asker);
+    const stopAsking = work.askUser && core.users.follow(queue, work.askUser);
     const stop = (): void => this.#stop();
     signal?.addEventListener("abort", stop, { once: true });
     if (signal?.aborted) stop();
     this.#finished = this.#run(raw).finally(() => {
       unlisten(signal, stop);
       activations.delete(this);
-      if (asker) core.users.askers.delete(asker);
+      stopAsking?.();
       this.#raw = undefined;
       release(raw);
       release(this.#handling.backoffs);

@@ -1,22 +1,18 @@
 // Tells brokers of staged records and of new sources. `src/outbox/wakes.rs` is the other end.
 import { safely } from "../util/errors.js";
 import { openDatabase } from "../util/opening.js";
-import { CHANNEL, OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
+import { CHANNEL, OUTBOX_STORE, outboxDatabase, type StagedValue, stagingObservers } from "../util/staged.js";
 import { outsideAngular } from "../util/zones.js";
 
 /** The least milliseconds between two notifications. Opening a channel costs about as much as a write. */
 const INTERVAL = 100;
-
-/** The key of a global with a function for each open broker of this context. */
-const RELAYS = /* @__PURE__ */ Symbol.for("pocket-broker:relays");
-type Relays = Record<symbol, Set<(messageId: string, broker?: string) => void> | undefined>;
 
 let postedAt = 0;
 let timer: ReturnType<typeof setTimeout> | undefined;
 
 /** Keeps a record from overtaking the calls that this context has made before it. `broker`: it is for the store of `openOutbox`. */
 export function takePlace({ pocketBroker }: StagedValue, broker?: string): void {
-  for (const relay of (globalThis as Relays)[RELAYS] ?? []) safely(() => relay(pocketBroker.messageId, broker));
+  for (const observe of stagingObservers()) safely(() => observe(pocketBroker.messageId, broker, pocketBroker));
 }
 
 /** Makes the store of `openOutbox` a source of its broker. A broker that is created later looks for the store itself. */
@@ -30,7 +26,7 @@ export async function register(broker: string): Promise<void> {
     const meta = database.transaction(["meta", "turns"], "readwrite").objectStore("meta");
     // An empty checkpoint, as `src/model/relay.rs` defines it. The request fails if there is one.
     meta.add([1, 0, new Uint8Array(), []], ["relay", source]).onerror = (event): void => event.preventDefault();
-    meta.transaction.commit();
+    await new Promise((resolve) => Object.assign(meta.transaction, { oncomplete: resolve, onabort: resolve }).commit());
   } finally {
     database.close();
   }

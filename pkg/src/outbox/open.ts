@@ -10,11 +10,15 @@ import { recount } from "../util/recount.js";
 import { check, NAME } from "../util/rules.js";
 import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { uuid } from "../util/uuid.js";
+import { within } from "../util/waiting.js";
 import { notify, register, takePlace } from "./notify.js";
 import { recordOf } from "./record.js";
 
 /** The database's version. */
 const FORMAT = 1;
+
+/** Milliseconds for which the first open waits for the broker's database, which a frozen tab may block. */
+const REGISTRATION = 1_000;
 
 const CODES: Record<string, BrokerErrorCode> = {
   QuotaExceededError: "QuotaExceeded",
@@ -52,6 +56,7 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
   );
   let database: IDBDatabase;
   let isClosed = false;
+  let isNew = false;
   let opening: Promise<void> | undefined;
   /** The names of the stores when the page was frozen, until it has connected again. */
   let frozenStores: string | undefined;
@@ -67,6 +72,7 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
   const open = async (): Promise<void> => {
     // A frozen page gets no event when the database is deleted.
     const upgrade = (request: IDBOpenDBRequest): void => {
+      isNew = true;
       if (frozenStores === undefined) createStore(request);
       else {
         close();
@@ -95,7 +101,9 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
   await open().catch(refuse);
   listen("addEventListener");
   // It fails if the broker does not exist yet.
-  register(name).catch((): void => {});
+  const registered = register(name).catch((): void => {});
+  // Otherwise a page that is left at once could store a message that no broker looks for.
+  if (isNew) await within(REGISTRATION, registered).catch((): void => {});
   persistSilently();
 
   const checkOpen = (): void => {

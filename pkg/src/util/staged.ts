@@ -63,6 +63,16 @@ function stagingTime(step = 0): number {
   return shared[name];
 }
 
+/** `broker`: the record is for the store of `openOutbox`. A record that Rust stages is not passed. */
+export type StagingObserver = (messageId: string, broker?: string, staged?: Staged) => void;
+
+/** What each call of `stage` in this context tells at once. `src/outbox/wakes.rs` uses the same global. */
+export function stagingObservers(): Set<StagingObserver> {
+  const [shared, name] = [globalThis as Record<symbol, Set<StagingObserver>>, Symbol.for("pocket-broker:relays")];
+  shared[name] ??= new Set();
+  return shared[name];
+}
+
 /** The time of a cancel: later than that of every record so far, and not later than that of the next. */
 export const cancelTime = (): number => stagingTime(1 / 2_048);
 

@@ -20,6 +20,7 @@ pub(crate) mod cancel_calls;
 pub(crate) mod cancellations;
 pub(crate) mod cycles;
 pub(crate) mod hand_over;
+pub(crate) mod invalid;
 pub(crate) mod link;
 pub(crate) mod nodes;
 pub(crate) mod relayed;

@@ -89,7 +89,12 @@ impl<'a> Scope<'a> {
         let number = work.look_up(|catalog| catalog.queue(queue))?.number;
         work.queue(number)?;
         let service = work.look_up(|catalog| catalog.service(queue))?.number;
-        Ok(Self { queue, service, state: None, has_running: false, size_limit: SizeLimit::default() })
+        Ok(Self { service, ..Self::undefined(queue) })
+    }
+
+    /// A queue that is not defined has messages only in the error queue.
+    pub(crate) fn undefined(queue: &'a Rc<str>) -> Self {
+        Self { queue, service: u32::MAX, state: None, has_running: false, size_limit: SizeLimit::default() }
     }
 
     /// The first row number of a class that `cancel` may remove.

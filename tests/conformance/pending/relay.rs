@@ -145,7 +145,7 @@ fn invalid(record: StagedRecord) -> StagedRecord {
 }
 
 #[apply(mount)]
-async fn an_invalid_record_holds_up_its_key_until_it_gets_another_body_or_is_cancelled(shop: &Shop) {
+async fn an_invalid_record_holds_up_its_key_until_it_gets_another_body_or_is_discarded(shop: &Shop) {
     let record = |body, key| staged(shop, body, keyed(key));
     let urgent = staged(shop, "b1", EnqueueOptions { priority: 11.0, ..keyed("b") });
     let keyless = invalid(staged(shop, "no key", EnqueueOptions::default()));
@@ -156,11 +156,14 @@ async fn an_invalid_record_holds_up_its_key_until_it_gets_another_body_or_is_can
     assert_eq!(retry_now(&shop.broker, &all()).await, 0);
     assert_eq!((drain(&shop.broker).await, errors(shop).await), (vec!["a1".into()], vec!["no key".into()]));
     assert_eq!(states(&shop.broker, &key("a")).await, ["a2 failed", "a3 ready"]);
+    let failed = shop.broker.select_failed(&RowFilter::default(), None, Extent::All).await.expect("it can be listed");
+    let failed = failed.rows.iter().flat_map(pocket_broker::engine::Rows::messages);
+    assert_eq!(failed.map(|message| show_body(&message.body)).collect::<Vec<_>>(), ["no key", "a2", "b1"]);
 
     let (id, body) = (records[1].message.id.to_string(), shop.message("DEFAULT", "valid").body);
     assert_eq!(shop.broker.retry_with(QUEUE, &id, body).await.ok(), Some(true));
-    let first = PendingFilter { key: None, message_id: Some(records[3].message.id.to_string().into()) };
-    assert_eq!(cancel(&shop.broker, &first).await, 1);
+    let urgent = FailedFilter { message_id: Some(records[3].message.id.to_string().into()), ..FailedFilter::default() };
+    assert_eq!(shop.broker.discard_failed(&urgent).await.ok(), Some(1));
     let mut handled = drain(&shop.broker).await;
     handled.sort_by_key(|body| body == "b2");
     assert_eq!(handled, ["valid", "a3", "b2"]);

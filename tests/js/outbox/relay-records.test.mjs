@@ -35,7 +35,7 @@ inStagingPage("a record that can't be enqueued fails once, with its cause, and h
   const failed = await broker.failed().toArray();
   h.equal(
     failed.map(({ body }) => body),
-    ["unknown queue", "large".repeat(200), "reserved header", { text: "not staged" }],
+    ["unknown queue", "large".repeat(200), "reserved header", { text: "not staged" }, new Date(0)],
   );
   for (const [index, cause] of [/"male"/, /maxMessageBytes/, /Retries/, /`stage` did not write/].entries())
     h.match(failed[index].exceptionMessage, cause);

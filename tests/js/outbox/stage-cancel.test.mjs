@@ -74,6 +74,18 @@ inStagingPage("a staged cancel runs once, although the relay dies before its del
   );
 });
 
+inStagingPage(
+  "a staged cancel also covers a message that has failed because its queue was not defined",
+  async (h, _, t) => {
+    const [broker, app] = [await t.openWith(), new t.App()];
+    h.collect(broker, "message-failed");
+    await app.stage(["cancelled"], "later", { key: 1 });
+    await app.cancel(1, "later");
+    await t.relayOnce(broker, app.source);
+    h.equal(await broker.failed().toArray(), []);
+  },
+);
+
 inStagingPage("stageCancel refuses anything but a store, a queue and a key", async (h, _, t) => {
   const store = {
     add() {

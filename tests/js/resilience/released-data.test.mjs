@@ -11,7 +11,7 @@ const savedIn = (format) =>
   JSON.parse(gunzipSync(readFileSync(new URL(`../fixtures/schemas/${format}-released.json.gz`, import.meta.url))));
 
 /** Runs in the page. Restores the databases, and opens the broker so many hours after they were written. */
-async function setUp(h, pb, { saved, hours }) {
+async function setUp(h, pb, { saved, hours, only }) {
   const [{ restore }, { HOUR, START }, staging] = await Promise.all(
     ["database", "notes", "staging"].map((name) => import(`/fixtures/${name}.mjs`)),
   );
@@ -19,7 +19,7 @@ async function setUp(h, pb, { saved, hours }) {
   const { databases, ...written } = pb.decodeBody(saved);
   for (const [name, database] of Object.entries(databases)) {
     h.forget(name);
-    await restore(database, name);
+    if (!only || name === only) await restore(database, name);
   }
   const clock = testClock(START + hours * HOUR);
   h.stopClock(clock.now());
@@ -57,9 +57,10 @@ async function setUp(h, pb, { saved, hours }) {
   return { ...written, ...staging, broker, app, advanceTo, states, handle, expectChange, expired };
 }
 
-function withReleasedData(title, body, hours = 0.25) {
+/** `only` names the one database to restore. Without the others, nothing is staged. */
+function withReleasedData(title, body, { hours = 0.25, only } = {}) {
   inPage(title, `async (h, pb, given) => (${body})(h, await (${setUp})(h, pb, given))`, {
-    argument: { saved: savedIn(2), hours },
+    argument: { saved: savedIn(2), hours, only },
   });
 }
 
@@ -75,7 +76,7 @@ withReleasedData(
       h.equal((await t.broker.pending(queue).toArray()).map(released), rows.map(released), queue);
     }
   },
-  0,
+  { hours: 0, only: "released" },
 );
 
 withReleasedData(
@@ -89,16 +90,20 @@ withReleasedData(
   },
 );
 
-withReleasedData("messages arrive and expire on time", async (h, t) => {
-  await t.expectChange(1, "timed", "expiring", "ready", "failed");
-  await t.expectChange(2, "timed", "delayed", "delayed", "ready");
-  await t.expectChange(3, "timed", "delayed, expiring", "delayed", "ready");
-  await t.expectChange(4, "timed", "delayed, expiring", "ready", "failed");
-  await t.expectChange(5, "brief", "expiring with its queue", "ready", "failed");
-  await t.expectChange(7, "timed", "at a time", "delayed", "ready");
-  h.equal(await t.handle("timed"), ["delayed", "at a time"]);
-  h.equal(await t.expired(), ["delayed, expiring", "expiring", "expiring with its queue"]);
-});
+withReleasedData(
+  "messages arrive and expire on time",
+  async (h, t) => {
+    await t.expectChange(1, "timed", "expiring", "ready", "failed");
+    await t.expectChange(2, "timed", "delayed", "delayed", "ready");
+    await t.expectChange(3, "timed", "delayed, expiring", "delayed", "ready");
+    await t.expectChange(4, "timed", "delayed, expiring", "ready", "failed");
+    await t.expectChange(5, "brief", "expiring with its queue", "ready", "failed");
+    await t.expectChange(7, "timed", "at a time", "delayed", "ready");
+    h.equal(await t.handle("timed"), ["delayed", "at a time"]);
+    h.equal(await t.expired(), ["delayed, expiring", "expiring", "expiring with its queue"]);
+  },
+  { only: "released" },
+);
 
 withReleasedData(
   "what fell due before the upgrade arrives or expires at once",
@@ -110,7 +115,7 @@ withReleasedData(
     );
     h.equal(await t.expired(), ["delayed, expiring", "expiring", "expiring with its queue"]);
   },
-  1_000,
+  { hours: 1_000, only: "released" },
 );
 
 withReleasedData("queues keep their maxLength and timeToLive", async (h, t) => {
@@ -120,12 +125,9 @@ withReleasedData("queues keep their maxLength and timeToLive", async (h, t) => {
 });
 
 withReleasedData("staged records are relayed once, although the last relay died before its deletes", async (h, t) => {
-  const relay = t.broker.relay(t.app.source);
-  await h.until(async () => (await t.app.keys()).length === 1, "only the record for the full queue is left");
-  h.equal(h.bodies(await t.broker.receive("full", { top: 2 })), ["first", "second"]);
-  await relay.idle();
-  await relay.stop();
-  h.equal([await t.app.keys(), await t.handle("full")], [[], ["third"]]);
+  // The released build's checkpoint names the store, so it needs no call of `relay`.
+  h.equal(await t.handle("full"), ["first", "second", "third"]);
+  await h.until(async () => (await t.app.keys()).length === 0, "the store is empty");
   h.equal(await t.states("mail"), [
     "at a time: delayed",
     "delayed, expiring: delayed",

@@ -30,6 +30,25 @@ withApp("a request stays with the user of its first attempt, also after a reload
   h.equal(app.sent(), ["a as ann"]);
 });
 
+withApp("a new user's first request is theirs, also if it is staged", async (h, _, app) => {
+  const [{ openOutbox, toStoredRequest }, { broker, add, start, wait }] = [
+    await import("/pkg/dist/outbox.js"),
+    await app.visit(),
+  ];
+  const outbox = await openOutbox(broker.name);
+  h.afterwards(outbox.close);
+  h.forget(`pocket-broker:outbox:${broker.name}`);
+  app.user = "ann";
+  await start();
+  await add("a");
+  await wait();
+  app.user = "bob";
+  await outbox.enqueue("requests", await toStoredRequest(new Request("/api/x", { method: "POST", body: "b" })));
+  await broker.count("requests");
+  await wait();
+  h.equal(app.sent(), ["a as ann", "b as bob"]);
+});
+
 withApp("a request that was never attempted is the last user's, until a retry names it", async (h, _, app) => {
   for (const storage of ["indexeddb", "memory"]) {
     const { broker, add, start, wait } = await app.visit(undefined, storage);

@@ -23,10 +23,7 @@ impl Rows {
     pub(super) async fn read(broker: &Broker) -> Self {
         let (all, mut queues) = (RowFilter::default(), Vec::new());
         for queue in QUEUES.into_iter().chain([ERROR]) {
-            let page = match queue {
-                ERROR => broker.select_failed(&all, None, Extent::All).await,
-                _ => broker.select(queue, &all, None, Extent::All).await,
-            };
+            let page = broker.select(queue, &all, None, Extent::All).await;
             let rows = page.expect("the queue is readable").rows;
             queues.push((queue, rows.iter().flat_map(pocket_broker::engine::Rows::messages).collect()));
         }
