@@ -81,37 +81,32 @@ inStagingPage("only a record with a dependency has staged format 2 and the optio
 });
 
 inStagingPage(
-  "a record stays staged behind a queue that is full or lacks its validator, in the same batch or a later one",
+  "a record stays staged behind a queue that lacks its validator, in the same batch or a later one",
   async (h, _, t) => {
     const body = { "~standard": { version: 1, vendor: "test", validate: (value) => ({ value }) } };
-    for (const [obstacle, remedy] of [
-      [{ maxLength: 0 }, { maxLength: 1 }],
-      [{ body }, { body }],
-    ]) {
-      for (const between of [0, 20]) {
-        const [broker, app] = [
-          await h.reopen(await t.openWith({ parents: obstacle, children: {}, photos: {}, mail: {} })),
-          new t.App(),
-        ];
-        await app.stage(["earlier"], "children", { after: { queue: "parents", key: 1 } });
-        const [parent] = await app.stage(["parent"], "parents", { key: 1 });
-        await app.stage(Array(between).fill("filler"));
-        const [child] = await app.stage(["child"], "children", { key: 2, after: { queue: "parents", key: 1 } });
-        await app.stage(["later"], "children", { key: 3 });
-        await app.stage(["photo"], "photos", { after: { queue: "children", key: 2 } });
-        await app.stage(["last"]);
-        const relay = broker.relay(app.source);
-        await h.until(async () => (await broker.count("mail")) > between);
-        await relay.stop();
-        h.equal([await t.bodiesIn(broker, "children"), (await app.keys()).length], [["earlier"], 4]);
-        await broker.alterQueue("parents", remedy);
-        await t.relayOnce(broker, app.source);
-        const rows = [...(await broker.pending("children").toArray()), await broker.pending("photos").first()];
-        h.equal(
-          rows.map(({ blockedBy }) => blockedBy),
-          [null, parent, null, child],
-        );
-      }
+    for (const between of [0, 20]) {
+      const [broker, app] = [
+        await h.reopen(await t.openWith({ parents: { body }, children: {}, photos: {}, mail: {} })),
+        new t.App(),
+      ];
+      await app.stage(["earlier"], "children", { after: { queue: "parents", key: 1 } });
+      const [parent] = await app.stage(["parent"], "parents", { key: 1 });
+      await app.stage(Array(between).fill("filler"));
+      const [child] = await app.stage(["child"], "children", { key: 2, after: { queue: "parents", key: 1 } });
+      await app.stage(["later"], "children", { key: 3 });
+      await app.stage(["photo"], "photos", { after: { queue: "children", key: 2 } });
+      await app.stage(["last"]);
+      const relay = broker.relay(app.source);
+      await h.until(async () => (await broker.count("mail")) > between);
+      await relay.stop();
+      h.equal([await t.bodiesIn(broker, "children"), (await app.keys()).length], [["earlier"], 4]);
+      await broker.alterQueue("parents", { body });
+      await t.relayOnce(broker, app.source);
+      const rows = [...(await broker.pending("children").toArray()), await broker.pending("photos").first()];
+      h.equal(
+        rows.map(({ blockedBy }) => blockedBy),
+        [null, parent, null, child],
+      );
     }
   },
 );

@@ -178,23 +178,23 @@ inPage(
 );
 
 inPage(
-  "a staged message that was too large is retried with its options once the limit allows it",
+  "a staged message that was too large is retried with its options: from its hold as it is, and from the error queue once the limit allows it",
   withEntries(async (h, _, t) => {
     const open = (maxMessageBytes, name) => h.open({ definitions: { queues: { q: {} } }, maxMessageBytes }, name);
     const small = await open(1_000);
     const outbox = await t.openOutbox(small.name);
-    for (const key of ["a", "b"])
+    for (const key of ["a", undefined])
       await outbox.enqueue("q", new Uint8Array(1_500), { key, priority: 9, headers: { by: "x".repeat(500) } });
-    await small.relay().idle();
+    h.equal(await small.retryNow("q", { key: "a" }), 1);
     for (const broker of [small, await open(2_000, small.name)])
       h.equal([await broker.retryNow("q"), await broker.returnToSource()], [0, 0]);
     const large = await open(undefined, small.name);
-    h.equal([await large.retryNow("q", { key: "a" }), await large.returnToSource()], [1, 1]);
+    h.equal(await large.returnToSource(), 1);
     h.equal(
       (await large.select("q").toArray()).map(({ key, priority, body }) => [key, priority, body.length]),
       [
         ["a", 9, 1_500],
-        ["b", 9, 1_500],
+        [null, 9, 1_500],
       ],
     );
   }),
