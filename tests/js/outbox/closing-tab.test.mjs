@@ -15,8 +15,10 @@ withPages(
         const [broker, app, channel] = [await t.openWith(), new t.App(), new BroadcastChannel("writing")];
         await app.stage([1, 2, 3]);
         h.afterwards(() => channel.close());
+        // An open broker would relay the store too, and might be first.
+        await broker.close();
         Object.assign(h.state, {
-          broker,
+          name: broker.name,
           app,
           writing: new Promise((resolve) => {
             channel.onmessage = () => resolve();
@@ -50,8 +52,9 @@ withPages(
     await closing.close();
     await staying.run(
       withStaging(async (h, _, t) => {
-        await t.relayOnce(h.state.broker, h.state.app.source);
-        h.equal([await t.bodiesIn(h.state.broker), await h.state.app.keys()], [[1, 2, 3], []]);
+        const broker = await t.openWith(undefined, {}, h.state.name);
+        await t.relayOnce(broker, h.state.app.source);
+        h.equal([await t.bodiesIn(broker), await h.state.app.keys()], [[1, 2, 3], []]);
       }),
     );
   },
