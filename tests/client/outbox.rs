@@ -163,8 +163,8 @@ async fn several_relays_move_each_record_once_and_in_order(shop: Shop) -> Result
 
 /// A tab that dies before the broker's commit has changed nothing. After it, the batch is still in the store.
 #[apply(mount)]
-async fn a_batch_that_was_not_deleted_is_not_repeated_and_a_reused_key_is_not_deleted(shop: Shop) -> Result {
-    let name = random_name();
+async fn a_batch_that_was_not_deleted_is_not_repeated_and_a_reused_key_is_not_deleted(_: Shop) -> Result {
+    let (name, broker, mut relayed) = (random_name(), random_name(), Vec::new());
     // Each store repeats the last batch: under its keys, then under others. The last reuses its keys for new records.
     for (first_key, orders) in [(1, &[1, 2][..]), (1, &[1, 2, 3]), (9, &[3, 4, 5]), (10, &[6, 7])] {
         let database = database(&name).await?;
@@ -175,13 +175,16 @@ async fn a_batch_that_was_not_deleted_is_not_repeated_and_a_reused_key_is_not_de
             Ok(())
         })
         .await?;
-        shop.client.outbox(&database, "outbox")?.idle().await?;
+        let next_tab = Client::builder(&*broker).on_critical_error(|error| panic!("{error}")).open().await?;
+        let orders = next_tab.queue("orders").await?;
+        next_tab.outbox(&database, "outbox")?.idle().await?;
         assert!(values(&database, "outbox").await?.is_empty());
+        relayed = bodies(&orders).await?;
+        next_tab.close().await;
         database.close();
         idb::Factory::new()?.delete(&name)?.await?;
     }
-    assert_eq!(bodies(&shop.orders).await?, [1, 2, 3, 4, 5, 6, 7]);
-    assert_eq!(shop.errors.take(), []);
+    assert_eq!(relayed, [1, 2, 3, 4, 5, 6, 7]);
     Ok(())
 }
 
