@@ -164,6 +164,6 @@ export function startPool(
   isDrain: boolean,
 ): ReaderPool {
   openRaw(owner.core);
-  const run = keepZone(work.run);
-  return outsideAngular(() => new ReaderPool(owner, queue, { ...work, run }, settings, isDrain));
+  const [run, askUser] = [keepZone(work.run), work.askUser && keepZone(work.askUser)];
+  return outsideAngular(() => new ReaderPool(owner, queue, { ...work, run, askUser }, settings, isDrain));
 }
