@@ -213,9 +213,14 @@ test("an old tab's relay fails a message staged for a queue that is not defined 
   await inTab(v2, ({ broker }) => broker.returnToSource({ failedQueue: "notes2" }));
   await until(api, () => api.applied.length === 1);
 
+  // While it is open, the new version's broker relays at once.
+  await inTab(v2, async ({ broker }) => {
+    while ((await broker.pending("notes2").count()) > 0);
+    await broker.close();
+  });
   await stage(v2, "notes2", { id: 2, lines: ["late"] });
   await assert.rejects(relay(v1), /validator/);
-  await relay(v2);
+  await start(v2);
   await until(api, () => api.applied.length === 2);
   assert.deepEqual(api.applied, [
     '/api/v2/notes {"id":1,"lines":["early"]}',
