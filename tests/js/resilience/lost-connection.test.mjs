@@ -36,17 +36,19 @@ inStagingPage("a broker replaces a connection whose transactions abort because i
 inStagingPage(
   "an outbox replaces such a connection once, and keeps the order and the bodies of its calls",
   async (h, pb, t) => {
-    const broker = await t.openWith();
-    h.afterwards(() => pb.deleteBroker(broker.name));
+    // An open broker would connect to the outbox too, and empty it.
+    const closed = await t.openWith();
+    await closed.close();
+    h.afterwards(() => pb.deleteBroker(closed.name));
     const seen = h.spy();
-    const outbox = await t.openOutbox(broker.name);
+    const outbox = await t.openOutbox(closed.name);
     (await import("/fixtures/dead-connections.mjs")).kill(seen);
     const body = { n: 1 };
     const calls = [outbox.enqueue("mail", body), outbox.enqueue("mail", { n: 2 }), outbox.count()];
     body.n = 0;
     h.equal((await Promise.all(calls))[2], 2);
     h.equal(seen.databases.filter(({ name }) => name.includes(":outbox:")).length, 2);
-    await t.relayOnce(broker);
+    const broker = await t.openWith(undefined, {}, closed.name);
     h.equal(await t.bodiesIn(broker), [{ n: 1 }, { n: 2 }]);
   },
 );
