@@ -67,7 +67,7 @@ export class Users {
     };
   }
 
-  /** Asks who is making these requests. Otherwise a new user's first request would count as the previous user's. */
+  /** Stores the current user as the owner of these requests. Otherwise a new user's first request would count as the previous user's. */
   enqueuing(queue: string, bodies: readonly unknown[], ids: () => Promise<string[]>): void {
     const asker = [...this.#askers].find((each) => each.queue === queue);
     const request = asker && safely(() => bodies.find(lacksUser));

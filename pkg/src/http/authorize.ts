@@ -20,7 +20,7 @@ const MAY_BE_SECRET = /token|key|session|[cx]srf/;
 export const ownerOf = ({ subject, user, presumedSubject }: StoredRequest): string | undefined =>
   subject ?? user ?? presumedSubject;
 
-/** Tells the storage who is signed in, and throws if a request of unknown user was made under another one. */
+/** Stores the current user, and throws if the request has no user of its own and is presumed to belong to another. */
 export async function checkPresumed(
   given: Headers,
   { url, subject, user }: StoredRequest,
