@@ -17,7 +17,6 @@ use crate::model::saga::{
 use crate::model::{FailedCall, FailureKind, Finally, Recoverability, Thrown};
 use crate::runtime::skipper::Unknown;
 use crate::runtime::transaction::Transaction;
-use crate::verbs::Verb;
 use crate::verbs::saga::RecordStep;
 
 /// A call of a step's function.
@@ -157,7 +156,7 @@ impl Activation {
         let is_last = history.next(release) == Next::End;
         let lane = Decoded::parse(&run.handle).map_or(0, |handle| handle.side.conversation);
         let record = RecordStep { lane, rows: run.rows, events, is_last, keep: history.plan.keep };
-        call.tx.end_with(Verb::RecordStep(record));
+        call.tx.end_with(Rc::new(record), !is_last);
     }
 
     /// Fails without a call, for a run that no release can go on with.

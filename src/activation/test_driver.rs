@@ -12,10 +12,9 @@ use crate::features::views::runs::RunFilter;
 use crate::features::views::{Extent, QueryResult, View};
 use crate::model::saga::{EventKind, Plan, PlannedStep, RunState, SagaRun};
 use crate::model::{Assessment, Failure, FailureKind, Report, Thrown};
-use crate::runtime::call::{self, unexpected};
+use crate::runtime::call::{Execute, unexpected};
 use crate::runtime::transaction::Transaction;
-use crate::verbs::saga::{ChangeRun, RunAction};
-use crate::verbs::{Answer, Verb};
+use crate::verbs::saga::{ChangeRun, DefineSaga, RunAction, RunChange};
 
 /// A run.
 #[derive(Debug)]
@@ -100,7 +99,7 @@ impl TestSaga {
     ) -> Result<Self> {
         let steps: Vec<_> = steps.iter().map(|&(name, has_undo)| PlannedStep { name: name.into(), has_undo }).collect();
         let plan = Plan { steps: steps.clone(), deadline: None, keep: None };
-        broker.call(call::Call::Verb(Verb::DefineSaga(name.into(), plan.clone())), None).await?;
+        broker.call(DefineSaga { name: name.into(), plan: plan.clone() }).await?;
         let settings = Settings::of_saga(name.into(), steps, Some(max_readers));
         let handler = Box::new(Steps { saga: name.into(), function });
         Ok(Self { activation: Activation::new(Rc::new(broker), settings, handler, || 0.5), plan })
@@ -159,12 +158,12 @@ impl TestSaga {
 
     async fn change(&self, id: &str, action: RunAction, tx: Option<&Transaction>) -> Result<bool> {
         let saga = Rc::clone(&self.activation.settings.queue);
-        let call = call::Call::Verb(Verb::ChangeRun(ChangeRun { saga, id: id.into(), action }));
+        let call = ChangeRun { saga, id: id.into(), action };
         let answer = match tx {
-            Some(tx) => tx.call(call, None).await?,
-            None => self.activation.broker.call(call, None).await?,
+            Some(tx) => tx.call(call).await?,
+            None => self.activation.broker.call(call).await?,
         };
-        Ok(matches!(answer, Answer::Was(true)))
+        Ok(matches!(answer, RunChange::Made(true)))
     }
 }
 

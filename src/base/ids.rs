@@ -118,6 +118,11 @@ pub struct Decoded {
 }
 
 impl Decoded {
+    /// The group that the endpoint of a handle has unless it was moved, or the group with that id.
+    pub(crate) fn own_group(handle: &str) -> Option<Rc<str>> {
+        Self::parse(handle).map(|decoded| Self { is_group: true, ..decoded }.text())
+    }
+
     /// Reads a handle or group id; `None` when it is neither.
     pub fn parse(text: &str) -> Option<Self> {
         Self::read(text).filter(|decoded| decoded.side.conversation < IS_CONVERSATION_ID)

@@ -5,9 +5,9 @@ use std::rc::Rc;
 use super::Broker;
 use crate::base::{ErrorCode, Result, join_all};
 use crate::model::{Counts, GivenEnvelope, Notification};
-use crate::runtime::call::{Call, unexpected};
+use crate::runtime::call::Execute;
 use crate::verbs::deliver::delivery::refuse_given;
-use crate::verbs::{Answer, Deliver, DeliverContext, Delivery, Verb};
+use crate::verbs::{Deliver, DeliverContext, Delivery};
 
 /// The default limit, per queue, on unfinished conversations that remote brokers began.
 pub const MAX_INBOUND_CONVERSATIONS: u64 = 10_000;
@@ -46,9 +46,8 @@ impl Broker {
             Ok(deliver) => deliver,
             Err(refused) => return Ok(refused),
         };
-        match self.call(Call::Verb(Verb::Deliver(deliver)), None).await {
-            Ok(Answer::Delivered(delivery)) => Ok(delivery),
-            Ok(_) => Err(unexpected()),
+        match self.call(deliver).await {
+            Ok(delivery) => Ok(delivery),
             Err(error) if error.code() == ErrorCode::Closed => Err(error),
             Err(error) => Ok(Delivery::Later { after: None, reason: error.to_string().into() }),
         }

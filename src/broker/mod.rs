@@ -28,9 +28,12 @@ pub(crate) mod transmit;
 mod verbs;
 mod views;
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
+
+use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, Result};
 use crate::broker::deliver::MAX_INBOUND_CONVERSATIONS;
@@ -38,15 +41,18 @@ use crate::features::custom_store::leader::keep_polling_store;
 use crate::features::custom_store::poller::poll_store;
 use crate::features::transmitter::keep_transmitting;
 use crate::model::{Definitions, Tally, Validation};
+use crate::rules::archive::PurgeArchive;
+use crate::rules::definitions::define::Define;
 use crate::runtime::batch::Cancelled;
-use crate::runtime::call::{Call, unexpected, with_groups};
+use crate::runtime::call::{Execute, with_groups};
 use crate::runtime::core::{Core, Listener};
 use crate::runtime::staged::Staged;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::wait_for::wait_for;
+use crate::verbs::drop::{DropQueue, DropService};
 use crate::verbs::redrive::SizeLimit;
-use crate::verbs::{Answer, FailedFilter, Redrive, Verb};
-use crate::work::Purpose;
+use crate::verbs::{FailedFilter, Redrive};
+use crate::work::{Purpose, Verb};
 
 /// How long a verb waits by default for a locked conversation group, in milliseconds.
 pub const LOCK_TIMEOUT: f64 = 5_000.0;
@@ -131,7 +137,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`, `DefinitionConflict`, `QueueNotFound`, `ContractNotFound`, `MessageTypeNotFound`.
     pub async fn define(&self, definitions: Definitions) -> Result<()> {
-        self.call(Call::Verb(Verb::Define(definitions)), None).await.map(drop)
+        self.call(Define(definitions)).await
     }
 
     /// `DROP QUEUE`. Also drops the queue's own service.
@@ -139,7 +145,7 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`; `InUse` while another service is on it or an endpoint is left; `InvalidArgument` for "error".
     pub async fn drop_queue(&self, name: &str) -> Result<()> {
-        self.call(Call::Verb(Verb::DropQueue(name.into())), None).await.map(drop)
+        self.call(DropQueue(name.into())).await
     }
 
     /// `DROP SERVICE`: deletes its endpoints and their rows, and sends an Error to each peer.
@@ -147,7 +153,7 @@ impl Broker {
     /// # Errors
     /// `ServiceNotFound`, `GroupLocked`; `InUse` while a priority rule names it; `InvalidArgument` for a queue's own service.
     pub async fn drop_service(&self, name: &str) -> Result<()> {
-        self.call(Call::Verb(Verb::DropService(name.into())), None).await.map(drop)
+        self.call(DropService(name.into())).await
     }
 
     /// Deletes the rows that were archived before a time. Returns how many.
@@ -155,7 +161,7 @@ impl Broker {
     /// # Errors
     /// Storage errors.
     pub async fn purge_archive(&self, before: f64) -> Result<u64> {
-        extract!(self.call(Call::Verb(Verb::PurgeArchive(before)), None).await?, Answer::Count(rows) => rows)
+        self.call(PurgeArchive { before }).await
     }
 
     /// Deletes messages from the error queue, and those that handlers have left on hold. Returns how many.
@@ -178,9 +184,7 @@ impl Broker {
         loop {
             let (filter, key, size_limit) = (filter.clone(), key.clone(), self.size_limit.clone());
             let page = Redrive { filter, key, ids: ids.clone(), discard, from, limit: limit - count, size_limit };
-            let Answer::Redriven(page) = self.call(Call::Verb(Verb::Redrive(page)), None).await? else {
-                return Err(unexpected());
-            };
+            let page = self.call(page).await?;
             count += page.count;
             if page.next.is_none() {
                 return Ok(count);
@@ -269,18 +273,9 @@ impl Broker {
         self.closed.get() || self.core.closed.get()
     }
 
-    fn check_open(&self) -> Result<()> {
-        if self.is_closed() { Err(Error::closed()) } else { Ok(()) }
-    }
-
     /// Runs a verb as a transaction of its own. It holds the groups that it needs only until it has committed.
-    pub(crate) async fn call(&self, call: Call, cancelled: Option<Cancelled>) -> Result<Answer> {
-        self.check_open()?;
-        let verb = Rc::new(call.verb(&self.core).await?);
-        // Staged messages may need the definitions.
-        if !matches!(*verb, Verb::Relay(_) | Verb::Define(_)) {
-            self.staged.before(&verb).await?;
-        }
+    /// It does not wait for staged messages.
+    pub(crate) async fn commit(&self, verb: Rc<dyn Verb>, cancelled: Option<Cancelled>) -> Result<Box<dyn Any>> {
         let locking = self.core.locking();
         let call = locking.call;
         let attempt = async || {
@@ -291,12 +286,34 @@ impl Broker {
             })
             .await
         };
-        let answer = match verb.wait() {
+        let ran = match verb.wait() {
             Some(wait) => wait_for(&self.core, call, &wait, cancelled.as_ref(), None, attempt).await,
             None => attempt().await,
         };
         drop(locking);
         self.core.leases_given_back().await;
-        answer
+        Ok(ran?.output)
+    }
+}
+
+impl Execute for Broker {
+    fn core(&self) -> &Rc<Core> {
+        &self.core
+    }
+
+    fn execute(&self, verb: Rc<dyn Verb>, cancelled: Option<Cancelled>) -> LocalBoxFuture<'_, Result<Box<dyn Any>>> {
+        Box::pin(async move {
+            self.check_open()?;
+            verb.check(self.core.host.clock.now())?;
+            // Staged messages may need the definitions.
+            if verb.downcast::<Define>().is_none() {
+                self.staged.before(&*verb).await?;
+            }
+            self.commit(verb, cancelled).await
+        })
+    }
+
+    fn check_open(&self) -> Result<()> {
+        if self.is_closed() { Err(Error::closed()) } else { Ok(()) }
     }
 }

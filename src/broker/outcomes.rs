@@ -10,8 +10,9 @@ use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::pending::PendingQuery;
 use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::{MessageOutcome, MessageRef, OutcomeState, PendingFilter};
-use crate::runtime::call::Call;
-use crate::verbs::Verb;
+use crate::rules::change_log::BeginChangeLog;
+use crate::rules::outcomes::RecordOutcome;
+use crate::runtime::call::Execute;
 
 impl Broker {
     /// Stores the outcome of a message that has ended without being enqueued, if the queue keeps outcomes. A second
@@ -29,7 +30,7 @@ impl Broker {
         let id = Uuid::try_parse(message_id)
             .map_err(|_| Error::invalid_argument("messageId", "is not the id of a message"))?;
         let message = MessageRef { queue: queue.into(), key: key.map(Into::into), id };
-        self.call(Call::Verb(Verb::RecordOutcome(message, state)), None).await.map(drop)
+        self.call(RecordOutcome(message, state)).await
     }
 
     /// The outcomes of a queue, oldest first. With a key or an id, the cost does not depend on other messages.
@@ -71,7 +72,7 @@ impl Broker {
     pub async fn outcome_changes(&self, queue: &str, key: Option<&str>, since: &[f64]) -> Result<OutcomeChanges> {
         if since.is_empty() {
             // If this fails, as on a full disk, the list is read whole and the next call tries again.
-            let _ = self.call(Call::Verb(Verb::BeginChangeLog(queue.into())), None).await;
+            let _ = self.call(BeginChangeLog(queue.into())).await;
         }
         let view = View::OutcomeChanges(queue.into(), key.map(Into::into));
         extract!(self.see(&view, Some(since), Extent::All).await?, QueryResult::OutcomeChanges(changes) => changes)

@@ -12,12 +12,11 @@ use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
 use crate::features::views::pending_changes::{PendingChanges, locked};
 use crate::features::views::{Extent, Page, QueryResult, View, Viewpoint};
-use crate::model::Resumed;
-use crate::model::{PendingFilter, PendingMessage, PendingState};
-use crate::runtime::call::Call;
+use crate::model::{PendingFilter, PendingMessage, PendingState, Resumed};
+use crate::rules::change_log::BeginChangeLog;
+use crate::runtime::call::Execute;
 use crate::verbs::pending::retry_with::RetryWith;
 use crate::verbs::pending::{Action, ChangePending, Target};
-use crate::verbs::{Answer, Verb};
 
 impl Broker {
     /// The messages of a queue that are not done: first those in the error queue, then those in the queue, then the
@@ -70,7 +69,7 @@ impl Broker {
         let mut since = since.to_vec();
         if since.is_empty() && query.can_use_log(&self.core.host) {
             // If this fails, as on a full disk, the list is read whole and the next call tries again.
-            let _ = self.call(Call::Verb(Verb::BeginChangeLog(queue.into())), None).await;
+            let _ = self.call(BeginChangeLog(queue.into())).await;
         } else if !since.is_empty() && matches!(self.core.host.sharing, Sharing::Leases) {
             // A new lease shows in the messages of its group, and is not logged.
             let held = self.core.locks.held_in_origin().await;
@@ -217,7 +216,7 @@ impl Broker {
                 break;
             }
             let retry = RetryWith { queue: queue.into(), address, body: body.clone() };
-            if matches!(self.call(Call::Verb(Verb::RetryWith(retry)), None).await?, Answer::Was(true)) {
+            if self.call(retry).await? {
                 self.end_backoffs(queue);
                 return Ok(true);
             }
@@ -309,11 +308,11 @@ impl Broker {
     ) -> Result<u64> {
         let size_limit = self.size_limit.clone();
         let change = ChangePending { queue: Rc::from(queue), state, action, target, size_limit, count: 0 };
-        let answer = self.call(Call::Verb(Verb::Pending(change)), None).await?;
+        let changed = self.call(change).await?;
         if action == Action::Retry {
             self.end_backoffs(queue);
         }
-        extract!(answer, Answer::Count(count) => count)
+        Ok(changed.count)
     }
 
     /// Call it after the commit, or an activation could read the stored pauses again.

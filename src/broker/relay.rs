@@ -1,10 +1,11 @@
 //! The broker's side of the transactional outbox.
 
+use std::rc::Rc;
+
 use super::Broker;
 use crate::base::Result;
-use crate::runtime::call::Call;
 use crate::verbs::relay::{Relay, RelayAnswer, Staged};
-use crate::verbs::{Answer, Verb};
+use crate::work::typed;
 
 impl Broker {
     /// Enqueues a batch from the staging store named `source`, and stores its checkpoint in the same commit.
@@ -33,6 +34,6 @@ impl Broker {
         {
             self.poll_due().await?;
         }
-        extract!(self.call(Call::Verb(Verb::Relay(relay)), None).await?, Answer::Relayed(relayed) => relayed)
+        typed(self.commit(Rc::new(relay), None).await?)
     }
 }

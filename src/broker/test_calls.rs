@@ -9,11 +9,13 @@ use crate::features::views::queues::QueueInfo;
 use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::{MessageOutcome, PendingFilter, QueueOptions, RowFilter, RowQuery, Rows, ServiceChange};
 use crate::rules::resume::Resume;
-use crate::runtime::call::Call;
+use crate::runtime::call::Execute;
 use crate::runtime::wait_for::wait_for;
+use crate::verbs::FailedFilter;
+use crate::verbs::alter::{AlterQueue, AlterService};
 use crate::verbs::receive::check_timeout;
 use crate::verbs::relay::{Origin, Relay, Relayed, Staged, StagedRecord, Step};
-use crate::verbs::{FailedFilter, MaybeNothing, Verb, Wait};
+use crate::work::{Ran, Then, Wait, typed};
 
 impl Broker {
     /// `ALTER QUEUE`: sets the options that are given.
@@ -21,7 +23,7 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
     pub async fn alter_queue(&self, name: &str, options: QueueOptions) -> Result<()> {
-        self.call(Call::Verb(Verb::AlterQueue(name.into(), options)), None).await.map(drop)
+        self.call(AlterQueue(name.into(), options)).await
     }
 
     /// `ALTER SERVICE`: changes its contracts or its queue. Its endpoints and rows move with it.
@@ -29,7 +31,7 @@ impl Broker {
     /// # Errors
     /// `ServiceNotFound`, `QueueNotFound`, `ContractNotFound`, `InvalidArgument` for a queue's own service.
     pub async fn alter_service(&self, name: &str, change: ServiceChange) -> Result<()> {
-        self.call(Call::Verb(Verb::AlterService(name.into(), change)), None).await.map(drop)
+        self.call(AlterService(name.into(), change)).await
     }
 
     /// Moves messages from the error queue back to where they failed, ahead of the messages there. A message stays if
@@ -58,8 +60,12 @@ impl Broker {
         check_timeout(timeout)?;
         let filter = PendingFilter { key: None, message_id: Some(message_id.into()) };
         let wait = Wait::new(queue.into(), Some(message_id), timeout.unwrap_or(f64::INFINITY));
-        let look = async || Ok(self.outcomes(queue, &filter, None, Extent::All).await?.rows.pop());
-        wait_for(&self.core, self.core.unique(), &wait, None, None, look).await?.ok_or_else(|| {
+        let look = async || {
+            let found = self.outcomes(queue, &filter, None, Extent::All).await?.rows.pop();
+            Ok(Ran { then: if found.is_some() { Then::Forget } else { Then::Wait }, output: Box::new(found) })
+        };
+        let found = wait_for(&self.core, self.core.unique(), &wait, None, None, look).await?;
+        typed::<Option<MessageOutcome>>(found.output)?.ok_or_else(|| {
             Error::new(ErrorCode::Timeout, format!("The message {message_id} had no outcome within the timeout."))
         })
     }
@@ -159,11 +165,5 @@ impl Broker {
     /// Storage errors.
     pub async fn next_delayed(&self) -> Result<Option<Instant>> {
         extract!(self.see(&View::NextDelayed, None, Extent::All).await?, QueryResult::Next(next) => next)
-    }
-}
-
-impl MaybeNothing for Option<MessageOutcome> {
-    fn is_nothing(&self) -> bool {
-        self.is_none()
     }
 }

@@ -1,4 +1,4 @@
-//! A method for each verb, for the tests. The two APIs build their [`Call`]s themselves.
+//! A method for each verb, for the tests. The two APIs build their verbs themselves.
 //!
 //! A macro writes the methods that [`Broker`] and [`Transaction`] share, so that tests import no trait.
 
@@ -12,12 +12,15 @@ use crate::features::views::pending::PendingQuery;
 use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::{Delay, OutgoingMessage, PendingFilter, PendingMessage, RowFilter, Rows};
 use crate::runtime::batch::Cancelled;
-use crate::runtime::call::{Call, unexpected};
+use crate::runtime::call::{Execute, begin_dialog, calling};
 use crate::runtime::transaction::Transaction;
-use crate::verbs::receive::Span;
+use crate::verbs::get_conversation_group::GetConversationGroup;
+use crate::verbs::group_state::{GetGroupState, SetGroupState};
+use crate::verbs::receive::{Receive, Received};
+use crate::verbs::send::StoredIds;
 use crate::verbs::{
-    Answer, BeginDialog, BeginTimer, ConversationInfo, Destination, End, EndOptions, EndResult, Enqueue,
-    EnqueueOptions, Move, ReceiveOptions, Send, TimerOptions, Verb,
+    BeginDialog, BeginTimer, ConversationInfo, Destination, End, EndOptions, EndResult, Enqueue, EnqueueOptions, Move,
+    ReceiveOptions, Send, TimerOptions,
 };
 
 /// The options of `SEND`.
@@ -47,8 +50,7 @@ macro_rules! shared_verbs {
             /// `ServiceNotFound`, `ContractNotFound`, `ConversationNotFound`, `GroupInvalid`, `InvalidLifetime`,
             /// `InvalidArgument`.
             pub async fn begin_dialog(&self, options: BeginDialog) -> Result<ConversationInfo> {
-                let answer = self.call(Call::Begin(options), None).await?;
-                extract!(answer, Answer::Conversation(info) | Answer::Reused(info) => info)
+                begin_dialog(self, options).await
             }
 
             /// `SEND`: any number of messages on one conversation, or one message each on several; all or none.
@@ -69,7 +71,7 @@ macro_rules! shared_verbs {
                 }
                 let given = ids_of(&messages);
                 let send = Send { delay: options.delay, time_to_live: options.time_to_live, ..Send::new(to, messages) };
-                stored_ids(self.call(Call::Verb(Verb::Send(send)), options.cancelled).await?, given)
+                Ok(calling::<StoredIds>(self.execute(Rc::new(send), options.cancelled)).await?.unwrap_or(given))
             }
 
             /// `BEGIN CONVERSATION TIMER`: this endpoint gets a DialogTimer `timeout` milliseconds after the call.
@@ -85,7 +87,7 @@ macro_rules! shared_verbs {
                 options: TimerOptions,
             ) -> Result<()> {
                 let timer = BeginTimer::new(&self.core.host, handle, timeout, options);
-                self.call(Call::Verb(Verb::BeginTimer(timer)), None).await.map(drop)
+                self.call(timer).await
             }
 
             /// `END CONVERSATION`.
@@ -93,8 +95,7 @@ macro_rules! shared_verbs {
             /// # Errors
             /// `ConversationNotFound`, `InvalidState`, `InvalidEndError`, `GroupLocked`.
             pub async fn end_conversation(&self, handle: &str, options: EndOptions) -> Result<EndResult> {
-                let answer = self.call(Call::Verb(Verb::End(End { handle: handle.into(), options })), None).await?;
-                extract!(answer, Answer::Ended(result) => result)
+                self.call(End { handle: handle.into(), options }).await
             }
 
             /// `MOVE CONVERSATION`: puts an endpoint into another group of its service. A transaction holds both groups
@@ -103,7 +104,7 @@ macro_rules! shared_verbs {
             /// # Errors
             /// `ConversationNotFound`, `InvalidState`, `GroupInvalid`, `GroupLocked`, `InvalidArgument`.
             pub async fn move_conversation(&self, handle: &str, to: Destination) -> Result<()> {
-                self.call(Call::Verb(Verb::Move(Move { handle: handle.into(), to })), None).await.map(drop)
+                self.call(Move { handle: handle.into(), to }).await.map(drop)
             }
 
             /// Reads the state of a group. `group` is its id, or the handle of a conversation in it. A transaction sees
@@ -112,8 +113,7 @@ macro_rules! shared_verbs {
             /// # Errors
             /// `GroupNotFound`, `GroupLocked`.
             pub async fn get_group_state(&self, group: &str) -> Result<Option<Body>> {
-                let answer = self.call(Call::Verb(Verb::GetGroupState(group.into())), None).await?;
-                extract!(answer, Answer::GroupState(state, _) => state)
+                Ok(self.call(GetGroupState(group.into())).await?.0)
             }
 
             /// Sets the state of a group. It is kept until the group's last conversation ends. A key's lane stays while
@@ -122,7 +122,7 @@ macro_rules! shared_verbs {
             /// # Errors
             /// `GroupNotFound`, `GroupLocked`, `NotCloneable`.
             pub async fn set_group_state(&self, group: &str, state: Body) -> Result<()> {
-                self.call(Call::Verb(Verb::SetGroupState(group.into(), state)), None).await.map(drop)
+                self.call(SetGroupState(group.into(), state)).await
             }
 
             /// Puts messages into a queue without a dialog: into the lane of their key, all or none. Returns their ids, or
@@ -140,7 +140,7 @@ macro_rules! shared_verbs {
             ) -> Result<Vec<Uuid>> {
                 let given = ids_of(&messages);
                 let enqueue = Enqueue::new(queue.into(), messages, options);
-                stored_ids(self.call(Call::Verb(Verb::Enqueue(enqueue)), None).await?, given)
+                Ok(self.call(enqueue).await?.unwrap_or(given))
             }
         }
     };
@@ -160,8 +160,7 @@ impl Broker {
         options: ReceiveOptions,
         cancelled: Option<Cancelled>,
     ) -> Result<Vec<Rows>> {
-        let answer = self.call(Call::Verb(Verb::Receive(queue.into(), options, Span::Group)), cancelled).await?;
-        extract!(answer, Answer::Received(rows, _) => rows)
+        Ok(calling::<Received>(self.execute(Rc::new(Receive::new(queue, options)), cancelled)).await?.rows)
     }
 }
 
@@ -171,8 +170,7 @@ impl Transaction {
     /// # Errors
     /// `QueueNotFound`, `QueueDisabled`, `ConversationNotFound`, `GroupNotFound`, `InvalidArgument`.
     pub async fn receive(&self, queue: &str, options: ReceiveOptions) -> Result<Vec<Rows>> {
-        let answer = self.call(Call::Verb(Verb::Receive(queue.into(), options, Span::Group)), None).await?;
-        extract!(answer, Answer::Received(rows, _) => rows)
+        Ok(self.call(Receive::new(queue, options)).await?.rows)
     }
 
     /// How many rows [`Self::select`] would return.
@@ -199,20 +197,10 @@ impl Transaction {
     /// # Errors
     /// `QueueNotFound`, `QueueDisabled`.
     pub async fn get_conversation_group(&self, queue: &str, timeout: Option<f64>) -> Result<Option<Rc<str>>> {
-        let answer = self.call(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout)), None).await?;
-        extract!(answer, Answer::Group(group) => group)
+        self.call(GetConversationGroup { queue: queue.into(), timeout }).await
     }
 }
 
 fn ids_of(messages: &[OutgoingMessage]) -> Vec<Uuid> {
     messages.iter().map(|message| message.id).collect()
-}
-
-fn stored_ids(answer: Answer, given: Vec<Uuid>) -> Result<Vec<Uuid>> {
-    match answer {
-        Answer::Done => Ok(given),
-        Answer::Delayed(ids) => Ok(ids),
-        Answer::Duplicate(first) => Ok(vec![first]),
-        _ => Err(unexpected()),
-    }
 }

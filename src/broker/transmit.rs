@@ -10,13 +10,11 @@ use crate::base::{Error, ErrorCode, Instant, Result, join_all};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
 use crate::features::views::{Extent, QueryResult, View};
-use crate::model::Resumed;
 use crate::model::definitions::check_name;
-use crate::model::{Pause, Transport};
+use crate::model::{Pause, Resumed, Transport};
 use crate::rules::pauses::BeginPause;
 use crate::rules::resume::Resume;
-use crate::runtime::call::Call;
-use crate::verbs::Verb;
+use crate::runtime::call::Execute;
 
 /// How often the leader of a route in another context is pinged, in milliseconds.
 const PING_INTERVAL: f64 = 1_000.0;
@@ -117,7 +115,7 @@ impl Broker {
             return Err(Error::invalid_instant("until"));
         }
         let pause = Pause { destination: destination.into(), since: self.core.host.clock.now(), until };
-        self.call(Call::Verb(Verb::Pause(BeginPause { queue: queue.into(), pause })), None).await.map(drop)
+        self.call(BeginPause { queue: queue.into(), pause }).await
     }
 
     pub(crate) async fn end_waits(&self, which: Resume) -> Result<()> {
@@ -125,7 +123,7 @@ impl Broker {
             self.core.resume_running(failed_in);
             self.core.announce_resumed(Resumed::default());
         }
-        self.call(Call::Verb(Verb::Resume(which)), None).await.map(drop)
+        self.call(which).await
     }
 
     /// Resets the back-off of every failed transmission, so that it is retried at once in whichever context transmits.

@@ -2,19 +2,16 @@
 //!
 //! A broker's `call` commits at once; a transaction's checks the verb and keeps it for the commit.
 
-use std::rc::Rc;
-
 use super::Broker;
 use crate::base::{Instant, Result};
 use crate::features::custom_store::api::{cancel_in_store, recall};
 use crate::features::previews;
 use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::{PendingFilter, PendingState, RowFilter, Rows};
-use crate::runtime::call::Call;
+use crate::runtime::call::Execute;
 use crate::runtime::transaction::Transaction;
-use crate::verbs::custom_store::StepResult;
 use crate::verbs::pending::Action;
-use crate::verbs::{Answer, Cancel, Reschedule, Verb};
+use crate::verbs::{Cancel, Reschedule};
 
 macro_rules! shared_verbs {
     ($owner:ident) => {
@@ -25,11 +22,11 @@ macro_rules! shared_verbs {
             /// # Errors
             /// `InvalidArgument`, `TimerBeyondLifetime`; storage errors.
             pub async fn reschedule(&self, id: &str, to: Instant) -> Result<bool> {
-                if found(self.call(Call::Verb(Verb::Reschedule(Reschedule { id: id.into(), to })), None).await?)? {
+                if self.call(Reschedule { id: id.into(), to }).await? {
                     return Ok(true);
                 }
                 let Some(recall) = recall(&self.core, id, to).await? else { return Ok(false) };
-                extract!(self.call(recall, None).await?, Answer::Custom(StepResult::Was(found)) => found)
+                self.call(recall).await
             }
         }
     };
@@ -44,24 +41,11 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; storage errors.
     pub async fn cancel(&self, id: &str) -> Result<bool> {
-        Ok(found(self.call(Call::Verb(Verb::Cancel(Cancel { id: id.into() })), None).await?)?
-            || cancel_in_store(&self.core, id).await?)
+        Ok(self.call(Cancel { id: id.into() }).await? || cancel_in_store(&self.core, id).await?)
     }
 }
 
 impl Transaction {
-    /// The `RECEIVE` of a reader that goes from one transaction to the next, as `activate` does. It shares the storage
-    /// transaction of the commit of `previous`, so poll the two together: `join(previous.commit(), next.receive_after(…))`.
-    ///
-    /// It must be this transaction's first call. It does not wait, and returns nothing unless that commit succeeds. After an
-    /// empty result, roll back and use a plain receive, which may still find messages.
-    ///
-    /// # Errors
-    /// As a receive with `activated`.
-    pub async fn receive_after(self: &Rc<Self>, previous: &Self, queue: &str, top: Option<f64>) -> Result<Vec<Rows>> {
-        extract!(self.call_after(previous, queue, top).await?, Answer::Received(rows, _) => rows)
-    }
-
     /// Cancels a delayed message at the commit, which fails with `Conflict` if the message has gone since this call.
     /// Returns false if the message is no longer waiting.
     ///
@@ -116,9 +100,4 @@ impl Transaction {
     pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
         previews::see(self, view, position, extent).await
     }
-}
-
-/// Whether the delayed message was in the broker's own database.
-fn found(answer: Answer) -> Result<bool> {
-    extract!(answer, Answer::Was(found) => found)
 }

@@ -9,6 +9,7 @@ use crate::features::views::stats::BrokerStats;
 use crate::features::views::transmission::TransmissionRow;
 use crate::features::views::{Extent, Page, QueryResult, View, Viewpoint, query};
 use crate::model::{DelayedFilter, DelayedMessage, RowFilter, Rows};
+use crate::runtime::call::Execute;
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.

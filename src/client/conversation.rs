@@ -19,8 +19,8 @@ use super::time::{instant, millis};
 use super::transaction::Transaction;
 use crate::base::{Body, Value};
 use crate::model::Delay;
-use crate::runtime::call::{Call, unexpected};
-use crate::verbs::{self, Answer, BeginTimer, End, EndError, EndOptions, TimerOptions, Verb};
+use crate::runtime::call::begin_dialog;
+use crate::verbs::{self, BeginTimer, End, EndError, EndOptions, TimerOptions};
 
 /// One end of a conversation, which receives bodies of type `T`. Messages arrive once and in order. The conversation is
 /// stored until both ends have called [`end`](Self::end); dropping this handle changes nothing.
@@ -137,7 +137,7 @@ async fn set_timer(scope: Scope, handle: ConversationHandle, name: &str, timeout
     let options = TimerOptions { name: name.into(), body: Body::small(Value::object(vec![("name", name.into())])) };
     let timer = BeginTimer::new(&scope.connection.core.host, &handle.text(), timeout.map(millis), options);
     let name = name.to_owned();
-    scope.call_then(Call::Verb(Verb::BeginTimer(timer)), move || discard_timer(&handle.text(), name)).await
+    scope.call_then(timer, move || discard_timer(&handle.text(), name)).await
 }
 
 /// The options of a new [`Conversation`]. Awaiting it begins the conversation.
@@ -196,8 +196,8 @@ impl<T, S> BeginDialog<T, S> {
     }
 
     async fn run(self) -> Result<Conversation<T, S>> {
-        let answer = self.scope.call(Call::Begin(self.options)).await?;
-        let (Answer::Conversation(info) | Answer::Reused(info)) = answer else { return Err(unexpected().into()) };
+        let options = self.options;
+        let info = self.scope.run(async |scope| begin_dialog(scope, options).await).await?;
         Ok(Conversation { queue: self.queue, handle: ConversationHandle::of(&info.handle) })
     }
 }
@@ -264,7 +264,7 @@ impl SendMessage {
 
     async fn run(self) -> Result<MessageId> {
         let (scope, id, send) = self.finish()?;
-        scope.store(id, Verb::Send(send)).await
+        scope.store(id, send).await
     }
 }
 
@@ -309,6 +309,6 @@ impl EndConversation {
     }
 
     async fn run(self) -> Result<()> {
-        self.scope.call(Call::Verb(Verb::End(self.end))).await.map(drop)
+        self.scope.call(self.end).await.map(drop)
     }
 }

@@ -12,7 +12,7 @@ use super::id::MessageId;
 use super::scope::Scope;
 use super::time::{instant, millis};
 use crate::model::{Delay, Dependency};
-use crate::verbs::{self, EnqueueOptions, Verb};
+use crate::verbs::{self, EnqueueOptions};
 
 /// A message for a queue. Awaiting it stores the message and gives its [`MessageId`].
 ///
@@ -129,6 +129,6 @@ impl Enqueue {
 
     async fn run(self) -> Result<MessageId> {
         let (scope, id, enqueue) = self.finish()?;
-        scope.store(id, Verb::Enqueue(enqueue)).await
+        scope.store(id, enqueue).await
     }
 }

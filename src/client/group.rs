@@ -11,8 +11,8 @@ use super::id::{ConversationRef, GroupRef};
 use super::scope::Scope;
 use super::transaction::Transaction;
 use crate::base::Body;
-use crate::runtime::call::{Call, unexpected};
-use crate::verbs::{Answer, Move, Verb};
+use crate::verbs::Move;
+use crate::verbs::group_state::{GetGroupState, SetGroupState};
 
 impl Client {
     /// The state of a group, such as a saga's progress. `None` if it has none. A handler holds its group, so it uses
@@ -80,18 +80,16 @@ impl Transaction {
 }
 
 async fn state<T: DeserializeOwned>(scope: Scope, group: impl GroupRef) -> Result<Option<T>> {
-    let Answer::GroupState(state, _) = scope.call(Call::Verb(Verb::GetGroupState(group.name().text()))).await? else {
-        return Err(unexpected().into());
-    };
+    let (state, _) = scope.call(GetGroupState(group.name().text())).await?;
     let state = state.filter(|state| !state.value.value().is_undefined());
     state.map(|state| decode_named("group's state", &state.value.value(), state.packing)).transpose()
 }
 
 async fn set_state(scope: Scope, group: impl GroupRef, state: Body) -> Result<()> {
-    scope.call(Call::Verb(Verb::SetGroupState(group.name().text(), state))).await.map(drop)
+    scope.call(SetGroupState(group.name().text(), state)).await.map(drop)
 }
 
 async fn move_to(scope: Scope, conversation: impl ConversationRef, to: impl GroupRef) -> Result<()> {
     let verb = Move { handle: conversation.handle().text(), to: to.name().destination() };
-    scope.call(Call::Verb(Verb::Move(verb))).await.map(drop)
+    scope.call(verb).await.map(drop)
 }

@@ -29,8 +29,7 @@ use super::worker::{Worker, WorkerBuilder};
 use crate::base::ErrorCode;
 use crate::features::views::Page;
 use crate::model::{Definitions, QueueOptions};
-use crate::runtime::call::Call;
-use crate::verbs::Verb;
+use crate::rules::definitions::define::Define;
 
 /// The options of a [`Queue`]. They are stored, and one that is not given keeps its stored value.
 #[derive(Debug)]
@@ -67,8 +66,8 @@ impl<T> QueueBuilder<T> {
 
     async fn run(self) -> Result<Queue<T>> {
         let queues = vec![(self.queue.name.to_string(), self.limits)];
-        let define = Verb::Define(Definitions { queues, ..Definitions::default() });
-        Scope::new(&self.queue.connection, None).call(Call::Verb(define)).await?;
+        let define = Define(Definitions { queues, ..Definitions::default() });
+        Scope::new(&self.queue.connection, None).call(define).await?;
         self.queue.warn_of_limit("time_to_live", self.limits.time_to_live);
         self.queue.warn_of_limit("max_length", self.limits.max_length);
         Ok(self.queue)

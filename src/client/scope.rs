@@ -1,15 +1,17 @@
 //! Where a change goes: into a commit of its own, or into a transaction.
 
+use std::any::Any;
 use std::rc::Rc;
 
 use super::connection::Connection;
 use super::error::{ClientError, Result};
 use super::id::MessageId;
-use crate::base::ErrorCode;
+use crate::base::{Error, ErrorCode};
 use crate::broker::Broker;
-use crate::runtime::call::Call;
+use crate::runtime::call::Execute;
 use crate::runtime::transaction::Transaction;
-use crate::verbs::{Answer, Verb};
+use crate::verbs::send::StoredIds;
+use crate::work::{Verb, typed};
 
 #[derive(Debug)]
 pub(super) struct Scope {
@@ -22,7 +24,18 @@ impl Scope {
         Self { connection: Rc::clone(connection), transaction: transaction.cloned() }
     }
 
-    pub(super) async fn call(&self, call: Call) -> Result<Answer> {
+    pub(super) async fn call<V: Verb>(&self, verb: V) -> Result<V::Output> {
+        Ok(typed(self.execute(Rc::new(verb)).await?)?)
+    }
+
+    async fn execute(&self, verb: Rc<dyn Verb>) -> Result<Box<dyn Any>> {
+        self.run(async |scope| scope.execute(verb, None).await).await
+    }
+
+    pub(super) async fn run<T: 'static>(
+        &self,
+        call: impl AsyncFnOnce(&dyn Execute) -> Result<T, Error> + 'static,
+    ) -> Result<T> {
         let transaction = self.transaction.clone();
         if transaction.as_ref().is_some_and(|other| other.core.instance_id != self.connection.core.instance_id) {
             return Err(ClientError::new(
@@ -31,21 +44,21 @@ impl Scope {
             ));
         }
         let run = async move |broker: &Broker| match transaction {
-            Some(transaction) => transaction.call(call, None).await,
-            None => broker.call(call, None).await,
+            Some(transaction) => call(&*transaction).await,
+            None => call(broker).await,
         };
         self.connection.run(run).await
     }
 
     /// [`Self::call`], which also runs `committed` after the commit, even if this future is dropped.
-    pub(super) async fn call_then(&self, call: Call, committed: impl FnOnce() + 'static) -> Result<()> {
+    pub(super) async fn call_then(&self, verb: impl Verb, committed: impl FnOnce() + 'static) -> Result<()> {
         let transaction = self.transaction.clone();
         let change = async move |broker: &Broker| {
             if let Some(transaction) = transaction {
-                transaction.call(call, None).await?;
+                transaction.call(verb).await?;
                 transaction.on_commit(committed);
             } else {
-                broker.call(call, None).await?;
+                broker.call(verb).await?;
                 committed();
             }
             Ok(())
@@ -53,12 +66,8 @@ impl Scope {
         self.connection.run(change).await
     }
 
-    /// Runs a verb that stores the message `id`. A delayed message gets another id, and a duplicate that of the first.
-    pub(super) async fn store(&self, id: MessageId, verb: Verb) -> Result<MessageId> {
-        Ok(match self.call(Call::Verb(verb)).await? {
-            Answer::Delayed(ids) => ids.first().copied().map_or(id, MessageId),
-            Answer::Duplicate(first) => MessageId(first),
-            _ => id,
-        })
+    /// Runs a verb that stores the message `id`. Returns the id under which it has.
+    pub(super) async fn store(&self, id: MessageId, verb: impl Verb<Output = StoredIds>) -> Result<MessageId> {
+        Ok(self.call(verb).await?.and_then(|ids| ids.first().copied()).map_or(id, MessageId))
     }
 }

@@ -22,15 +22,16 @@ use crate::model::{
     Conversation, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery, Rows, Status, message,
 };
 use crate::rules::membership;
-use crate::runtime::call::{Call, unexpected};
-use crate::runtime::transaction::stages::Removed;
+use crate::rules::verdicts::Verdicts;
+use crate::runtime::call::{Execute, unexpected};
+use crate::runtime::transaction::stages::{CancelAtCommit, FirstPage, Removed};
 use crate::runtime::transaction::{Preview, Replay, Transaction};
-use crate::verbs::custom_store::StepResult;
+use crate::verbs::commit::Finish;
 use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::pending::{Action, ChangePending, Target};
 use crate::verbs::retained_read::{RetainedRead, Retainer};
-use crate::verbs::{Answer, Cancel, Verb, errors};
-use crate::work::{VerbResult, Work};
+use crate::verbs::{Cancel, Enqueue, errors};
+use crate::work::{Verb, VerbResult, Work};
 
 /// All questions share one type, and so one call path.
 #[derive(Clone, Copy)]
@@ -117,9 +118,9 @@ pub(crate) async fn see(
 }
 
 /// Each replay gives the transaction's own rows other times and stamps, so a later page could not continue among them.
-fn may_add_rows(verbs: &[Rc<Verb>], view: &View) -> bool {
+fn may_add_rows(verbs: &[Rc<dyn Verb>], view: &View) -> bool {
     let lists_received = matches!(view, View::Outcomes(..) | View::Archive(_));
-    verbs.iter().any(|verb| lists_received || !matches!(**verb, Verb::Consume(..)))
+    verbs.iter().any(|verb| lists_received || verb.downcast::<Finish>().is_none())
 }
 
 /// A page never ends among the transaction's own rows. Another commit would change their orders, and they would come twice.
@@ -261,34 +262,40 @@ pub(crate) async fn cancel(
         return Ok(cancel_delayed(transaction, &found.message_id).await?.into());
     };
     // The commit may give another row to a message that it enqueues, or moves to the error queue.
-    let is_own = preview.verbs.iter().any(|verb| match &**verb {
-        Verb::Enqueue(enqueue) => enqueue.messages.iter().any(|message| message.id == id),
-        Verb::Verdicts(verdicts, _) => verdicts.items.iter().any(|item| item.id == id && item.row.side != row.0),
-        _ => false,
-    });
+    let enqueues = |enqueue: &Enqueue| enqueue.messages.iter().any(|message| message.id == id);
+    let moves = |verdicts: &Verdicts| verdicts.items.iter().any(|item| item.id == id && item.row.side != row.0);
+    let is_own =
+        preview.verbs.iter().any(|verb| verb.downcast().is_some_and(enqueues) || verb.downcast().is_some_and(moves));
     keep(preview, vec![ChangePending { target: Target::Rows(vec![row]), ..change }], is_own.then_some(id)).await
 }
 
 /// Returns whether the message is still waiting, here or in the custom store.
 pub(crate) async fn cancel_delayed(transaction: &Transaction, id: &str) -> Result<bool> {
-    if matches!(transaction.call(Call::Verb(Verb::Cancel(Cancel { id: id.into() })), None).await?, Answer::Was(true)) {
+    if transaction.call(Cancel { id: id.into() }).await? {
         return Ok(true);
     }
     let Some(withdraw) = withdraw(&transaction.core, id).await? else { return Ok(false) };
-    match transaction.call(withdraw, None).await? {
-        Answer::Custom(StepResult::Withdrawn(withdrawn)) => Ok(withdrawn != Withdrawn::No),
-        _ => Err(unexpected()),
-    }
+    Ok(transaction.call(withdraw).await? != Withdrawn::No)
 }
 
 /// Keeps all of the changes for the commit, or none. Returns how many messages they remove.
+/// `own`: in place of the target, a message that the transaction has enqueued, and that has no row yet.
 async fn keep(mut preview: Preview<'_>, changes: Vec<ChangePending>, own: Option<Uuid>) -> Result<u64> {
     let mut all = Removed::default();
     for change in changes {
-        preview.verbs.push(Rc::new(Verb::CancelAtCommit { change: change.clone(), own, reported: 0 }));
+        let queue = Rc::clone(&change.queue);
+        let first_page: FirstPage = Rc::new(move |enqueued| {
+            let rows =
+                |own: Uuid| Target::Rows(enqueued.iter().filter(|(id, _)| *id == own).map(|(_, row)| *row).collect());
+            Rc::new(ChangePending { target: own.map_or_else(|| change.target.clone(), rows), ..change.clone() })
+        });
+        let cancel = |reported| {
+            Rc::new(CancelAtCommit { queue: Rc::clone(&queue), first_page: Rc::clone(&first_page), reported })
+        };
+        preview.verbs.push(cancel(0));
         let mut removed = Box::pin(preview.read(async |mut replay| replay.run().await)).await?;
         preview.verbs.pop();
-        preview.verbs.push(Rc::new(Verb::CancelAtCommit { change, own, reported: removed.count }));
+        preview.verbs.push(cancel(removed.count));
         all.count += removed.count;
         all.lanes.append(&mut removed.lanes);
         all.seen = removed.seen;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Error, Instant, Role};
+use crate::base::{EndpointId, Error, Instant, Result, Role};
 use crate::model::archive::{
     Archived, BODIES, DropCause, Origin, ROW_COUNT_IN_KEY, body_key, body_keys, listed, lists, lookups_of_undelivered,
     target,
@@ -14,11 +14,12 @@ use crate::model::archive::{
 use crate::model::columns::Column;
 use crate::model::message::{self, LargeBody, count};
 use crate::model::record::{self, float};
+use crate::model::time_units::check_instant;
 use crate::model::{Class, Columns, Conversation, Due, DueKind, NEVER, Number, Owner, Row, Rows, Run, Status};
 use crate::rules::consume::Consume;
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Pending, VerbResult, Work};
+use crate::work::{Needs, Pending, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// How long rows stay that the broker has archived on its own: 30 days.
 const KEPT: f64 = 30.0 * 86_400_000.0;
@@ -284,18 +285,35 @@ fn delete_lookups(work: &mut Work<'_>, lists: Range) -> VerbResult<()> {
 }
 
 /// Deletes what was archived before `before`. Returns the row count, which the keys hold.
-pub(crate) fn purge(work: &mut Work<'_>, before: Instant) -> VerbResult<u64> {
-    // Earlier verbs of this storage transaction may have archived rows.
-    work.after_others()?;
-    let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };
-    delete_lookups(work, lists(&[], &[before.into()]))?;
-    let keys = work.get_keys(StoreName::Archive, range.clone(), None)?;
-    let purged = keys.iter().filter_map(|key| key.item(ROW_COUNT_IN_KEY).number()?.to_u64()).sum();
-    if !keys.is_empty() {
-        work.changes.notification.archive = true;
-        work.write(Change::DeleteRange(StoreName::Archive, range));
-        let bodies = Range::up_to(Key::list([BODIES.into()]), Key::list([BODIES.into(), before.into()]));
-        work.write(Change::DeleteRange(StoreName::Bodies, bodies));
+pub(crate) struct PurgeArchive {
+    pub(crate) before: Instant,
+}
+
+impl Verb for PurgeArchive {
+    type Output = u64;
+
+    fn check(&self, now: Instant) -> Result<()> {
+        check_instant("before", Some(self.before), now)
     }
-    Ok(purged)
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<u64> {
+        let before = self.before;
+        // Earlier verbs of this storage transaction may have archived rows.
+        work.after_others()?;
+        let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };
+        delete_lookups(work, lists(&[], &[before.into()]))?;
+        let keys = work.get_keys(StoreName::Archive, range.clone(), None)?;
+        let purged = keys.iter().filter_map(|key| key.item(ROW_COUNT_IN_KEY).number()?.to_u64()).sum();
+        if !keys.is_empty() {
+            work.changes.notification.archive = true;
+            work.write(Change::DeleteRange(StoreName::Archive, range));
+            let bodies = Range::up_to(Key::list([BODIES.into()]), Key::list([BODIES.into(), before.into()]));
+            work.write(Change::DeleteRange(StoreName::Bodies, bodies));
+        }
+        Ok(purged)
+    }
 }

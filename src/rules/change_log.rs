@@ -8,7 +8,7 @@ use std::rc::Rc;
 use crate::base::Role;
 use crate::model::change_log::{ChangeLog, Changed};
 use crate::model::{Conversation, Delayed, EndpointRecord, FIRST_QUEUE, Interval};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The log of a queue. It counts only while the sequences' record knows of logs, because the flush relies on that.
 pub(crate) fn of(work: &mut Work<'_>, queue: u32) -> VerbResult<Option<ChangeLog>> {
@@ -19,13 +19,23 @@ pub(crate) fn of(work: &mut Work<'_>, queue: u32) -> VerbResult<Option<ChangeLog
 }
 
 /// Gives a queue a log, unless it has one.
-pub(crate) fn begin(work: &mut Work<'_>, queue: &str) -> VerbResult<()> {
-    let (number, now) = (work.look_up(|catalog| catalog.queue(queue))?.number, work.now);
-    if of(work, number)?.is_none() {
-        work.change_numbers(|numbers| numbers.has_logs = true)?;
-        work.change_queue(number, |queue| queue.log = Some(ChangeLog::new(now)));
+pub(crate) struct BeginChangeLog(pub(crate) Rc<str>);
+
+impl Verb for BeginChangeLog {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
     }
-    Ok(())
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let (number, now) = (work.look_up(|catalog| catalog.queue(&self.0))?.number, work.now);
+        if of(work, number)?.is_none() {
+            work.change_numbers(|numbers| numbers.has_logs = true)?;
+            work.change_queue(number, |queue| queue.log = Some(ChangeLog::new(now)));
+        }
+        Ok(())
+    }
 }
 
 pub(crate) fn note(work: &mut Work<'_>, queue: &Rc<str>, changed: Changed) {

@@ -52,6 +52,11 @@ pub(crate) struct ConsumedRun {
 }
 
 impl Consume {
+    /// The endpoint, if these rows may include its timers.
+    pub(crate) fn timer_side(&self) -> Option<EndpointId> {
+        (!self.is_lane && !self.system.is_empty()).then_some(self.side)
+    }
+
     /// No rows, at the cursor of an endpoint.
     pub(crate) fn at_cursor(conversation: &Conversation, role: Role, side: &EndpointRecord) -> Self {
         Self {

@@ -14,7 +14,7 @@ use crate::model::{Class, Conversation, Due, DueKind, Expiry, FailedAt, InFlight
 use crate::rules::dependencies::nodes;
 use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{error_queue, removal, replaced};
-use crate::work::{Expired, VerbResult, Work, for_all};
+use crate::work::{Expired, Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all};
 
 /// The name of an expired message's error.
 pub(crate) const EXPIRED: &str = "Expired";
@@ -38,8 +38,14 @@ struct Scan {
 #[derive(Debug)]
 pub(crate) struct Expire(pub(crate) Expired);
 
-impl Expire {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+impl Verb for Expire {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.after_others()?;
         let Expired { side: id, row, is_locked } = self.0;
         // Another context may have emptied the lane since the RECEIVE.

@@ -3,7 +3,9 @@
 //! The steps that remove messages only note them. [`settle`] runs at the end of the verb, so a `cancel` never matches
 //! the holds that it causes itself.
 
+use std::cell::RefCell;
 use std::ops::Range;
+use std::rc::Rc;
 
 use uuid::Uuid;
 
@@ -16,6 +18,9 @@ use crate::rules::dependencies::{cancellations, release};
 use crate::rules::{archive, lane_rows, outcomes};
 use crate::work::dedupe::Fate;
 use crate::work::{Interrupt, VerbResult, Work};
+
+/// What a transaction has made of its messages, sorted by their ids.
+pub(crate) type Results = Rc<RefCell<Vec<(Uuid, Body)>>>;
 
 /// Consumes received rows, which are then done. `results` is sorted by message id.
 pub(crate) fn received(work: &mut Work<'_>, consume: &Consume, results: &[(Uuid, Body)]) -> VerbResult<()> {

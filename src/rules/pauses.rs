@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crate::base::Instant;
 use crate::model::{Pause, Report};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Stores a pause by itself, so that it does not depend on what becomes of the message whose request got it.
 #[derive(Debug)]
@@ -17,8 +17,14 @@ pub(crate) struct BeginPause {
     pub(crate) pause: Pause,
 }
 
-impl BeginPause {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+impl Verb for BeginPause {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let queue = match work.catalog.service(&self.queue).map(|service| service.number) {
             Ok(service) => work.queue_of(service)?,
             Err(_) => work.look_up(|catalog| catalog.queue(&self.queue))?,

@@ -11,10 +11,13 @@
 use std::rc::Rc;
 
 use crate::base::EndpointId;
+use crate::context::Context;
 use crate::model::attempts::Progress;
 use crate::model::{EndpointRecord, QueueDefinition};
 use crate::rules::definitions::define::Defining;
-use crate::work::{VerbResult, Work};
+use crate::rules::removal::Marks;
+use crate::rules::replaced;
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// This many consecutive rollbacks switch the queue off.
 pub(crate) const ROLLBACKS: u64 = 5;
@@ -97,9 +100,15 @@ pub(crate) struct Progressed {
     pub(crate) amount: f64,
 }
 
-impl Progressed {
+impl Verb for Progressed {
+    type Output = bool;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Returns whether it is a new best.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         let mut is_best = false;
         for id in &self.sides {
             let Some(mut conversation) = work.conversation(id.conversation)? else { continue };
@@ -142,4 +151,33 @@ pub(crate) fn switch_off(work: &mut Work<'_>, queue: &QueueDefinition, reason: &
     defining.finish(work)?;
     work.changes.notification.disabled.push((Rc::clone(&queue.name), reason));
     Ok(())
+}
+
+/// Counts a transaction's attempt on these endpoints, and clears its marks on lanes.
+pub(crate) struct EndAttempt {
+    pub(crate) sides: Vec<EndpointId>,
+    pub(crate) marks: Marks,
+    pub(crate) attempt: Attempt,
+}
+
+impl Verb for EndAttempt {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::plain_if(self.attempt.is_harmless()), bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        for side in &self.sides {
+            count(work, *side, self.attempt)?;
+        }
+        self.marks.clear(work)?;
+        replaced::end_unmarked(work, &self.marks.sides)
+    }
+
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        for side in &self.sides {
+            reads.want_endpoint(context, *side);
+        }
+    }
 }

@@ -27,7 +27,7 @@ use crate::rules::removal::Marks;
 use crate::rules::resume::{MissedResume, end_outage};
 use crate::rules::run_reader::read_id;
 use crate::rules::{clock_skew, error_queue, holds, outcomes, pauses, replaced, retry_state, saga};
-use crate::work::{VerbResult, Work, for_all, pass_over};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all, pass_over};
 
 /// The cap, in milliseconds, for waits that keep growing.
 const LONGEST: Instant = 60_000.0;
@@ -97,8 +97,18 @@ struct Counted {
     steps_aside: bool,
 }
 
-impl Recover {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Recovered> {
+impl Verb for Recover {
+    type Output = Recovered;
+
+    fn needs(&self) -> Needs {
+        Needs {
+            stores: Stores::plain_if(self.policy.finally != Finally::Rollback),
+            bytes: 0.0,
+            reserve: ReserveShare::Whole,
+        }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Recovered> {
         let others = self.postponed_with_it(work)?;
         self.end_attempts(work)?;
         let recovered = self.count(work, self.id, self.row, &self.failure.message_id, false)?;
@@ -108,7 +118,9 @@ impl Recover {
         replaced::end_unmarked(work, &self.marks.sides)?;
         Ok(recovered)
     }
+}
 
+impl Recover {
     /// Counts the failure in a commit that finishes other rows. With `steps_aside`, the row leaves its lane in any case.
     pub(crate) fn count_in_commit(&self, work: &mut Work<'_>, steps_aside: bool) -> VerbResult<Recovered> {
         let recovered = self.count(work, self.id, self.row, &self.failure.message_id, steps_aside)?;

@@ -9,7 +9,7 @@ use crate::model::message::count;
 use crate::model::{Class, Due, NEVER, Retry, RowAddress};
 use crate::rules::outcomes;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{VerbResult, Work, for_all};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all};
 
 /// Which waits end early. A wait that a server asked for never does.
 #[derive(Debug)]
@@ -22,8 +22,14 @@ pub(crate) enum Resume {
     Destination { queue: Rc<str>, destination: Rc<str> },
 }
 
-impl Resume {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+impl Verb for Resume {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         // Earlier verbs of this storage transaction may have begun waits.
         work.after_others()?;
         let (sides, failed_in): (Vec<EndpointId>, &[Rc<str>]) = match self {

@@ -7,7 +7,7 @@ use crate::model::{EndpointRecord, InFlight};
 use crate::rules::consume::Consume;
 use crate::rules::{removal, replaced};
 use crate::work::change_set::Taken;
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Begins or ends the wait of a transaction.
 #[derive(Debug)]
@@ -20,10 +20,18 @@ pub(crate) struct SetWaiting {
     pub(crate) is_marked: bool,
 }
 
-impl SetWaiting {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+impl Verb for SetWaiting {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        // If the reserve had no room for the mark before, what is left of it is for finishing the message.
+        let reserve = if self.is_marked { ReserveShare::Whole } else { ReserveShare::Nothing };
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         for consume in &self.received {
-            self.check(work, consume)?;
+            self.check_unread(work, consume)?;
         }
         for Consume { side: id, .. } in &self.received {
             if self.is_marked_by_another(work, *id)? {
@@ -48,7 +56,9 @@ impl SetWaiting {
         }
         replaced::end_unmarked(work, &self.received.iter().map(|consume| consume.side).collect::<Vec<_>>())
     }
+}
 
+impl SetWaiting {
     /// If this reader's receive stored no mark, another reader may have taken the lane over. That reader's mark stays.
     fn is_marked_by_another(&self, work: &mut Work<'_>, id: EndpointId) -> VerbResult<bool> {
         let lane = work.conversation(id.conversation)?;
@@ -60,7 +70,7 @@ impl SetWaiting {
         side.attempt_counts.in_flight.reader == self.reader
     }
 
-    fn check(&self, work: &mut Work<'_>, consume: &Consume) -> VerbResult<()> {
+    fn check_unread(&self, work: &mut Work<'_>, consume: &Consume) -> VerbResult<()> {
         let lane = work.conversation(consume.side.conversation)?;
         let side = lane.as_ref().and_then(|lane| lane.side(consume.side.role));
         if side.is_some_and(|side| (self.owns(side) || !self.is_marked) && consume.is_unread(side)) {

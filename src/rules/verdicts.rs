@@ -9,14 +9,16 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{Body, Decoded, EndpointId};
-use crate::model::{FailureKind, Next, Recovered};
+use crate::context::Context;
+use crate::model::{FailureKind, Finally, Next, Recovered};
 use crate::rules::consume::Consume;
+use crate::rules::finish::Results;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
 use crate::rules::removal::Marks;
 use crate::rules::run_reader::read_id;
 use crate::rules::{finish, replaced};
-use crate::work::{VerbResult, Work, for_all, pass_over};
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work, for_all, pass_over};
 
 /// One message of a batch.
 #[derive(Clone, Debug)]
@@ -43,12 +45,51 @@ impl Item {
 /// Ends a batch of which some messages have failed.
 #[derive(Debug)]
 pub(crate) struct Verdicts {
+    pub(crate) results: Results,
     pub(crate) items: Vec<Item>,
     /// The endpoints on which the transaction began attempts.
     pub(crate) attempts: Vec<EndpointId>,
     pub(crate) marks: Marks,
     /// The output of `run`: the next step for each failure that it has counted.
     pub(crate) counted: Rc<RefCell<Vec<Recovered>>>,
+}
+
+impl Verb for Verdicts {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        let may_switch_off = self.failures().any(|one| one.policy.finally == Finally::Rollback);
+        Needs {
+            stores: Stores::plain_if(!may_switch_off && self.timer_sides().is_empty()),
+            bytes: 0.0,
+            reserve: ReserveShare::Whole,
+        }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let results = &*self.results.borrow();
+        self.counted.take();
+        // One read phase for all failed rows, instead of one for each.
+        for_all(self.failures(), &mut |failed| pass_over(read_id(work, failed.id, failed.row), &mut None).map(drop))?;
+        for side in &self.attempts {
+            poison::count(work, *side, Attempt::Withdrawn)?;
+        }
+        self.marks.clear(work)?;
+        for items in self.items.chunk_by(|one, other| one.row.side == other.row.side) {
+            self.end_in_order(work, items, results)?;
+        }
+        Ok(())
+    }
+
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        for item in &self.items {
+            reads.want_endpoint(context, item.row.side);
+        }
+    }
+
+    fn timer_sides(&self) -> Vec<EndpointId> {
+        self.items.iter().filter_map(|item| item.row.timer_side()).collect()
+    }
 }
 
 impl Verdicts {
@@ -68,20 +109,6 @@ impl Verdicts {
     pub(crate) fn has_retry_in(&self, handle: &str) -> bool {
         let side = Decoded::parse(handle).map(|decoded| decoded.side);
         self.failures().any(|failed| Some(failed.id) == side && failed.failure.kind != FailureKind::Unrecoverable)
-    }
-
-    pub(crate) fn run(&self, work: &mut Work<'_>, results: &[(Uuid, Body)]) -> VerbResult<()> {
-        self.counted.take();
-        // One read phase for all failed rows, instead of one for each.
-        for_all(self.failures(), &mut |failed| pass_over(read_id(work, failed.id, failed.row), &mut None).map(drop))?;
-        for side in &self.attempts {
-            poison::count(work, *side, Attempt::Withdrawn)?;
-        }
-        self.marks.clear(work)?;
-        for items in self.items.chunk_by(|one, other| one.row.side == other.row.side) {
-            self.end_in_order(work, items, results)?;
-        }
-        Ok(())
     }
 
     /// `items` are those of one endpoint.

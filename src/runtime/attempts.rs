@@ -10,12 +10,11 @@ use crate::base::{EndpointId, Error, ErrorCode, Means, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Catalog, Notification};
 use crate::rules::consume::Consume;
-use crate::rules::poison::{Attempt, Progressed, ROLLBACKS, UNFINISHED, count};
+use crate::rules::poison::{Attempt, EndAttempt, Progressed, ROLLBACKS, UNFINISHED, count};
 use crate::rules::receive_order;
 use crate::rules::removal::{self, Marks};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
-use crate::verbs::{Answer, Verb};
 use crate::work::{Cached, ChangeSet, Purpose, ReadSet, VerbResult, Work};
 
 /// The milliseconds between two commits of a transaction's progress, after the first two.
@@ -113,9 +112,8 @@ impl Attempts {
         !self.first.borrow().is_empty()
     }
 
-    /// Whether the verb may be the transaction's first receive from its queue.
-    pub(crate) fn may_begin(&self, core: &Core, verb: &Verb) -> bool {
-        let Verb::Receive(name, ..) = verb else { return false };
+    /// Whether a receive may be the transaction's first from this queue.
+    pub(crate) fn may_begin(&self, core: &Core, name: &str) -> bool {
         let catalog = core.catalog();
         let number = catalog.queues.get(name).map(|queue| queue.number);
         number.is_none_or(|number| !self.first.borrow().contains_key(&number))
@@ -212,10 +210,9 @@ impl Attempts {
             let mut amount = 0.0;
             while amount < reported.highest.get() {
                 amount = reported.highest.get();
-                let verb = Rc::new(Verb::Progressed(Progressed { sides: sides.clone(), reader, amount }));
                 // If it can't be stored, the earlier attempts go on counting.
-                let stored = core.commit(verb, Purpose::Commit, 0, None, None).await;
-                if !matches!(stored, Ok(Answer::Was(false))) && reported.has_been_best.replace(true) {
+                let stored = core.commit_own(Progressed { sides: sides.clone(), reader, amount }).await;
+                if !matches!(stored, Ok(false)) && reported.has_been_best.replace(true) {
                     core.host.pulse.timer.sleep(PROGRESS_INTERVAL).await;
                 }
             }
@@ -231,10 +228,10 @@ impl Attempts {
     }
 
     /// The verb that counts the end of the attempts, if any began.
-    pub(crate) fn end(&self, attempt: Attempt) -> Option<Rc<Verb>> {
+    pub(crate) fn end(&self, attempt: Attempt) -> Option<EndAttempt> {
         let (sides, marks) = self.current();
         self.forget();
-        (!sides.is_empty() || !marks.sides.is_empty()).then(|| Rc::new(Verb::Attempts(sides, marks, attempt)))
+        (!sides.is_empty() || !marks.sides.is_empty()).then_some(EndAttempt { sides, marks, attempt })
     }
 
     /// The endpoints that carry the count of an attempt, and the marks.
@@ -251,7 +248,7 @@ impl Attempts {
     /// Ends the attempts without counting them, because the application did not fail.
     pub(crate) fn withdraw(&self, core: &Rc<Core>, attempt: Attempt) {
         if let Some(verb) = self.end(attempt) {
-            drop(core.commit(verb, Purpose::Commit, 0, None, None));
+            drop(core.commit_own(verb));
         }
     }
 }

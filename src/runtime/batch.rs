@@ -15,16 +15,17 @@ use crate::runtime::driver::Driver;
 use crate::runtime::transaction::stages;
 use crate::store::{Key, StoreName, Tx};
 use crate::verbs::automatic_end::end_deferred;
+use crate::verbs::commit::Commit;
 use crate::verbs::receive_next::Forecast;
-use crate::verbs::{Answer, Verb};
-use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
+use crate::work::{ChangeSet, Interrupt, Needs, Purpose, Ran, ReadSet, Then, Verb, VerbResult};
 
 /// Returns whether the caller has cancelled the call.
 pub type Cancelled = Rc<dyn Fn() -> bool>;
 
 /// A verb that waits for its commit.
 pub(super) struct Command {
-    pub(super) verb: Rc<Verb>,
+    pub(super) verb: Rc<dyn Verb>,
+    pub(super) needs: Needs,
     pub(super) purpose: Purpose,
     pub(super) call: u64,
     pub(super) cancelled: Option<Cancelled>,
@@ -32,7 +33,7 @@ pub(super) struct Command {
     pub(super) is_skipped: Cell<bool>,
     pub(super) dropped_rows: RefCell<DroppedRows>,
     pub(super) tally: Option<Rc<Tally>>,
-    pub(super) answer: oneshot::Sender<VerbResult<Answer>>,
+    pub(super) answer: oneshot::Sender<VerbResult<Ran>>,
 }
 
 /// What is known about the archive records of the rows that a verb drops.
@@ -53,7 +54,7 @@ impl Command {
 }
 
 /// A command's result, and what it adds to the statistics once committed.
-pub(super) type Done = (VerbResult<Answer>, Counts);
+pub(super) type Done = (VerbResult<Ran>, Counts);
 
 impl Core {
     /// `is_stale`: the definitions must be read first.
@@ -78,7 +79,7 @@ impl Core {
                 }
             }
         }
-        let bytes = batch.iter().map(|command| command.verb.size()).sum();
+        let bytes = batch.iter().map(|command| command.needs.bytes).sum();
         let assumed = self.speculation.assume(&reads, bytes, &mut changes);
         let assumed = assumed.map(|records| (records, std::mem::take(&mut reads)));
         let check = async {
@@ -131,7 +132,7 @@ async fn run_verbs(
     let mut is_index_usable = true;
     for command in batch {
         if !command.is_successor() {
-            is_index_usable &= command.verb.consumes(&mut Vec::new());
+            is_index_usable &= command.verb.keeps_ready_index();
         } else if !std::mem::replace(&mut is_index_usable, true) || driver.changes.has_unstored_rows_to_receive() {
             driver.hand_over().await?;
         }
@@ -144,7 +145,9 @@ async fn run_verbs(
         }
         // So does the release of a dependent, which changes its node.
         is_index_usable &= driver.changes.members.is_empty();
-        if let (Ok(_), Verb::All(..), Purpose::CommitOf(transaction)) = (&result, &*command.verb, command.purpose) {
+        if let (Ok(_), Some(Commit { .. }), Purpose::CommitOf(transaction)) =
+            (&result, command.verb.downcast(), command.purpose)
+        {
             locks.set_committing(transaction);
         }
         results.push((result, std::mem::take(&mut driver.changes.counts)));
@@ -161,24 +164,24 @@ async fn run_verbs(
 }
 
 /// The inner result is the verb's own. The outer one ends the storage transaction.
-async fn run_verb(driver: &mut Driver<'_>, command: &Command) -> VerbResult<VerbResult<Answer>> {
+async fn run_verb(driver: &mut Driver<'_>, command: &Command) -> VerbResult<VerbResult<Ran>> {
     if command.is_skipped.get() || command.cancelled.as_ref().is_some_and(|cancelled| cancelled()) {
         return Ok(Err(aborted().into()));
     }
     driver.call = command.call;
-    if let Verb::All(verbs, closings) = &*command.verb
+    if let Some(Commit { verbs, closings }) = command.verb.downcast()
         && verbs.iter().any(stages::is_cancel)
     {
         driver.hand_over().await?;
         // Boxed, so that the future of every other commit stays small.
         Box::pin(stages::run(driver, command.purpose, verbs, *closings)).await?;
-        return Ok(Ok(Answer::Done));
+        return Ok(Ok(Ran { output: Box::new(()), then: Then::Keep }));
     }
     let (mut verb, mut is_flushed, mut has_pages) = (Rc::clone(&command.verb), false, false);
     loop {
         let effects = driver.changes.effects;
-        match driver.run(command.purpose, |work| verb.run(work)).await {
-            Ok(Answer::More(next)) => {
+        match driver.run_verb(command.purpose, &*verb).await {
+            Ok(Ran { then: Then::NextPage(next), .. }) => {
                 driver.hand_over().await?;
                 driver.changes.forget_flushed();
                 (verb, has_pages) = (next, true);

@@ -1,46 +1,54 @@
-//! Turns a call on a broker or transaction into a verb, and retries the verb while its groups are locked.
+//! A call of a verb on a broker or transaction. It runs again while its groups are locked.
 
+use std::any::Any;
 use std::rc::Rc;
 
-use futures_util::future::{Either, LocalBoxFuture, select};
+use futures_util::FutureExt;
+use futures_util::future::{Either, LocalBoxFuture, Map, select};
 
 use crate::base::ids::conversation_id;
-use crate::base::{Error, ErrorCode, Result};
+use crate::base::{Error, Result};
 use crate::model::time_units::check_duration;
 use crate::rules::expiry::Expire;
 use crate::rules::repair::RecordAddress;
+use crate::runtime::batch::Cancelled;
 use crate::runtime::core::Core;
-use crate::verbs::{BeginDialog, Begun, Verb};
-use crate::work::{Interrupt, Purpose, VerbResult};
+use crate::verbs::begin_dialog::Dialog;
+use crate::verbs::{BeginDialog, Begun, ConversationInfo};
+use crate::work::{Interrupt, Purpose, Verb, VerbResult, typed};
 
-#[derive(Debug)]
-pub(crate) enum Call {
-    Verb(Verb),
-    /// BEGIN DIALOG gets its numbers first.
-    Begin(BeginDialog),
+/// A call that has yet to give its output.
+pub(crate) type Calling<'a, T> = Map<LocalBoxFuture<'a, Result<Box<dyn Any>>>, fn(Result<Box<dyn Any>>) -> Result<T>>;
+
+pub(crate) fn calling<T: Any>(erased: LocalBoxFuture<'_, Result<Box<dyn Any>>>) -> Calling<'_, T> {
+    erased.map(|output| typed(output?))
 }
 
-impl Call {
-    /// Builds the verb, after the checks that need no stored data.
-    pub(crate) async fn verb(self, core: &Rc<Core>) -> Result<Verb> {
-        match self {
-            Self::Begin(options) => {
-                options.check()?;
-                check_duration("lifetime", options.lifetime, core.host.clock.now())?;
-                let number = core.conversation_number().await?;
-                Ok(Verb::BeginDialog(Begun {
-                    options,
-                    number,
-                    bits: core.host.ids.bits(),
-                    id: conversation_id(&*core.host.ids, number),
-                }))
-            }
-            Self::Verb(verb) => {
-                verb.check()?;
-                verb.check_units(core.host.clock.now()).map(|()| verb)
-            }
-        }
+/// Where a verb runs. A broker commits it at once. A transaction checks it, and keeps it for the commit.
+pub(crate) trait Execute {
+    fn core(&self) -> &Rc<Core>;
+
+    fn execute(&self, verb: Rc<dyn Verb>, cancelled: Option<Cancelled>) -> LocalBoxFuture<'_, Result<Box<dyn Any>>>;
+
+    fn call<V: Verb>(&self, verb: V) -> Calling<'_, V::Output>
+    where
+        Self: Sized,
+    {
+        calling(self.execute(Rc::new(verb), None))
     }
+
+    fn check_open(&self) -> Result<()>;
+}
+
+/// BEGIN DIALOG, which first gets its numbers.
+pub(crate) async fn begin_dialog(scope: &dyn Execute, options: BeginDialog) -> Result<ConversationInfo> {
+    let core = scope.core();
+    scope.check_open()?;
+    options.check()?;
+    check_duration("lifetime", options.lifetime, core.host.clock.now())?;
+    let number = core.conversation_number().await?;
+    let begun = Begun { options, number, bits: core.host.ids.bits(), id: conversation_id(&*core.host.ids, number) };
+    Ok(calling::<Dialog>(scope.execute(Rc::new(begun), None)).await?.info)
 }
 
 /// Requests the locks of the `predicted` groups, then runs `attempt`. Runs it again after requesting a lock that it
@@ -85,7 +93,7 @@ impl Interrupts<'_> {
                 core.locks.ask_all(groups.iter().map(|group| (Rc::clone(group), call)).collect()).await;
             }
             Interrupt::Expired(row) => {
-                let expire = Rc::new(Verb::Expire(Expire(**row)));
+                let expire = Rc::new(Expire(**row));
                 match core.commit(expire, Purpose::Commit, call, None, None).await {
                     Err(Interrupt::NeedsLock(group)) => core.locks.ask(&group, call).await,
                     Err(Interrupt::Failed(error)) if core.repair(&error, &mut self.repaired).await? => {}
@@ -107,10 +115,7 @@ impl Interrupts<'_> {
     }
 }
 
-/// The error for a verb that returned the wrong kind of answer. That is a bug, reported without a panic.
+/// The error for a view that returned the wrong kind of result.
 pub(crate) fn unexpected() -> Error {
-    Error::new(
-        ErrorCode::Terminated,
-        "The broker gave an answer that does not belong to the call. Reload the page, and please report it.",
-    )
+    Error::internal("a result belongs to its view")
 }

@@ -8,6 +8,7 @@
 //!
 //! This file has the queue and the splitting. [`super::commit_batch`] commits one batch.
 
+use std::any::Any;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,12 +18,13 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use crate::base::{Error, ErrorCode, Notifier};
+use crate::base::{Error, ErrorCode, Notifier, Result};
 use crate::model::Tally;
 use crate::runtime::batch::{Cancelled, Command, Done, DroppedRows};
+use crate::runtime::call::{Calling, calling};
 use crate::runtime::core::Core;
-use crate::verbs::{Answer, Poll, Verb, Which};
-use crate::work::{Purpose, VerbResult};
+use crate::verbs::{Poll, Which};
+use crate::work::{Purpose, Ran, Verb, VerbResult};
 
 /// The most verbs, and bytes of bodies, in one storage transaction.
 const VERBS: usize = 4_096;
@@ -55,7 +57,7 @@ impl GroupCommit {
         }
         let mut size = 0.0;
         let fits = |command: &&Command| {
-            size += command.verb.size();
+            size += command.needs.bytes;
             size <= BYTES
         };
         let length = waiting.iter().take(VERBS).take_while(fits).count().max(1);
@@ -75,8 +77,8 @@ impl GroupCommit {
 
     /// Whether a waiting command dispatches the delayed messages that are due.
     fn has_dispatch(&self) -> bool {
-        let is_dispatch = |verb: &Verb| matches!(verb, Verb::Poll(Poll { which: Which::Delayed(None), rows: VERBS }));
-        self.waiting.borrow().iter().any(|command| is_dispatch(&command.verb))
+        let is_dispatch = |poll: &Poll| matches!(poll, Poll { which: Which::Delayed(None), rows: VERBS });
+        self.waiting.borrow().iter().any(|command| command.verb.downcast().is_some_and(is_dispatch))
     }
 
     /// Whether a reader waits for its next messages.
@@ -95,19 +97,22 @@ impl Core {
     /// Queues a verb and resolves after its commit. `tally`: the calling broker's; `None`: the context's own work.
     pub(crate) fn commit(
         self: &Rc<Self>,
-        verb: Rc<Verb>,
+        verb: Rc<dyn Verb>,
         purpose: Purpose,
         call: u64,
         cancelled: Option<Cancelled>,
         tally: Option<Rc<Tally>>,
-    ) -> impl Future<Output = VerbResult<Answer>> + use<> {
-        if verb.skips_delay(self.host.clock.now()) && !self.commits.has_dispatch() {
+    ) -> impl Future<Output = VerbResult<Ran>> + use<> {
+        let now = self.host.clock.now();
+        if verb.addressees().iter().any(|to| to.delay.is_some_and(|delay| delay.is_over(now)))
+            && !self.commits.has_dispatch()
+        {
             // Its message must not overtake delayed ones that were due before. If this fails, the poller reports why.
-            let dispatch = Verb::Poll(Poll { which: Which::Delayed(None), rows: VERBS });
-            drop(self.commit(Rc::new(dispatch), Purpose::Commit, 0, None, None));
+            drop(self.commit_own(Poll { which: Which::Delayed(None), rows: VERBS }));
         }
         let (answer, result) = oneshot::channel();
         self.commits.waiting.borrow_mut().push_back(Command {
+            needs: verb.needs(),
             verb,
             purpose,
             call,
@@ -122,6 +127,15 @@ impl Core {
             (self.host.spawn)(async move { core.commit_waiting().await }.boxed_local());
         }
         result.map(|result| result.unwrap_or_else(|_| Err(Error::closed().into())))
+    }
+
+    /// [`commit`](Self::commit) for the context's own work.
+    pub(crate) fn commit_own<V: Verb>(self: &Rc<Self>, verb: V) -> Calling<'static, V::Output> {
+        calling(self.commit_erased(Rc::new(verb)))
+    }
+
+    pub(crate) fn commit_erased(self: &Rc<Self>, verb: Rc<dyn Verb>) -> LocalBoxFuture<'static, Result<Box<dyn Any>>> {
+        self.commit(verb, Purpose::Commit, 0, None, None).map(|ran| Ok(ran?.output)).boxed_local()
     }
 
     /// Resolves once nothing waits to be committed.
@@ -188,7 +202,7 @@ impl Core {
         }
         let is_full = error.code() == ErrorCode::QuotaExceeded;
         match batch {
-            [only] if self.make_room(&only.verb, error).await => Recovery::MadeRoom,
+            [only] if self.make_room(only.needs, error).await => Recovery::MadeRoom,
             [only] if is_full && matches!(*only.dropped_rows.borrow(), DroppedRows::Written) => {
                 only.dropped_rows.replace(DroppedRows::Deferred(Vec::new()));
                 self.reserve.allow_compactions();

@@ -11,7 +11,7 @@ use crate::runtime::core::Core;
 use crate::runtime::forecast::{lock_ahead, lock_further};
 use crate::runtime::{reserve, sweeper};
 use crate::store::{Mode, StoreName, Tx, transact};
-use crate::work::{ChangeSet, Interrupt, Purpose};
+use crate::work::{ChangeSet, Interrupt, Purpose, Stores};
 
 /// The stores that messages go through: a narrower scope costs less, and lets readers of the other stores go on.
 const PLAIN: [StoreName; 10] = [
@@ -57,7 +57,7 @@ struct Restarts {
 impl Restarts {
     /// The object stores for the next storage transaction.
     fn scope(&self, batch: &[Command]) -> &'static [StoreName] {
-        let is_plain = batch.iter().all(|command| command.verb.is_plain());
+        let is_plain = batch.iter().all(|command| command.needs.stores == Stores::Plain);
         if is_plain && !self.had_stale_catalog { &PLAIN } else { &StoreName::ALL }
     }
 
@@ -79,7 +79,7 @@ impl Restarts {
 impl Core {
     /// Commits all commands in one storage transaction, or none. Returns the result of each.
     pub(super) async fn commit_batch(self: &Rc<Self>, batch: &[Command]) -> Result<Vec<Done>> {
-        if batch.iter().any(|command| reserve::share(&command.verb) == 0) {
+        if batch.iter().any(|command| reserve::share(command.needs) == 0) {
             self.require_reserve().await?;
         }
         if self.locks.are_asked_for_cheaply() {

@@ -9,7 +9,8 @@ use crate::rules::flush::flush;
 use crate::runtime::core::Core;
 use crate::runtime::{body_references, range_deletes};
 use crate::store::{StoreName, Tx};
-use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult, Work};
+use crate::verbs::commit;
+use crate::work::{ChangeSet, Interrupt, Purpose, Ran, ReadSet, Verb, VerbResult, Work};
 
 /// The object stores that views and dry runs read.
 pub(crate) const SCOPE: [StoreName; 9] = [
@@ -76,6 +77,11 @@ impl<'a> Driver<'a> {
         view: impl Fn(&mut Work<'_>) -> VerbResult<T>,
     ) -> impl Future<Output = VerbResult<T>> {
         self.run(Purpose::DryRun(0), view)
+    }
+
+    /// [`Self::run`] for a [`Verb`].
+    pub(crate) fn run_verb(&mut self, purpose: Purpose, verb: &dyn Verb) -> impl Future<Output = VerbResult<Ran>> {
+        self.run(purpose, |work| commit::run(verb, work))
     }
 
     /// Runs `verb` until it has all the records that it needs. Its effects are undone before each new run.

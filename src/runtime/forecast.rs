@@ -10,8 +10,9 @@ use litemap::LiteMap;
 use crate::context::group_locks::Caller;
 use crate::context::locks::Sharing;
 use crate::runtime::core::Core;
-use crate::verbs::Verb;
-use crate::verbs::receive_next::Forecast;
+use crate::verbs::commit::{Commit, consumed};
+use crate::verbs::receive_next::{Forecast, ReceiveNext};
+use crate::work::Verb;
 
 /// With fewer groups in a batch, requesting their locks ahead saves too little to keep them from other tabs.
 const MANY: usize = 16;
@@ -19,14 +20,16 @@ const MANY: usize = 16;
 const AHEAD: f64 = 1_000.0;
 
 /// One forecast for each queue that `verbs` receive from. Each verb comes with its call.
-pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forecast> {
+pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&dyn Verb, u64)]) -> Vec<Forecast> {
     let (mut consumes, mut readers) = (Vec::new(), LiteMap::<u32, Vec<u64>>::new());
     let catalog = core.catalog();
     for (verb, call) in verbs {
-        verb.consumes(&mut consumes);
-        if let Verb::ReceiveNext(next) = verb
+        if let Some(commit) = verb.downcast::<Commit>() {
+            consumes.extend(consumed(&commit.verbs));
+        }
+        if let Some(next) = verb.downcast::<ReceiveNext>()
             && !next.continues_run
-            && let Some(queue) = catalog.queues.get(&next.queue)
+            && let Some(queue) = catalog.queues.get(&next.receive.queue)
         {
             readers.entry(queue.number).or_default().push(*call);
         }

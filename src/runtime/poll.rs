@@ -1,4 +1,4 @@
-//! One poll: commits `Verb::Poll` for a batch of what is due. The [poller](super::poller) decides when.
+//! One poll: commits a [`Poll`] for a batch of what is due. The [poller](super::poller) decides when.
 //!
 //! A corrupt record or a full quota may fail the batch because of a single row. The poll then goes on in smaller commits,
 //! first for the delayed messages and then for the due rows, so that this row holds up as little as possible.
@@ -10,8 +10,9 @@ use crate::model::Services;
 use crate::rules::clock_skew::Scan;
 use crate::runtime::core::Core;
 use crate::store::{Bound, Key, Mode, Range, StoreName, transact};
-use crate::verbs::{Answer, Poll, Polled, Verb, Which};
-use crate::work::Purpose;
+use crate::verbs::poll::ShortenWaits;
+use crate::verbs::{Poll, Polled, Which};
+use crate::work::{Purpose, Verb, typed};
 
 /// The most due rows in one storage transaction.
 const ROWS: usize = 256;
@@ -66,14 +67,14 @@ impl Core {
         let mut polled = if self.poller.was_set_back.take() {
             Polled { waits: Some(Scan::default()), ..Polled::default() }
         } else {
-            self.commit_poll(Verb::Poll(Poll { which: Which::All, rows: ROWS })).await?
+            self.commit_poll(Rc::new(Poll { which: Which::All, rows: ROWS })).await?
         };
         if polled.waits.is_some() {
             self.reset_backoffs().await?;
             self.reset_backoffs_of(Some(Services::AllBut(Vec::new()))).await?;
         }
         while let Some(scan) = polled.waits.take() {
-            polled = self.commit_poll(Verb::ShortenWaits(scan)).await?;
+            polled = self.commit_poll(Rc::new(ShortenWaits(scan))).await?;
         }
         Ok(polled)
     }
@@ -92,7 +93,7 @@ impl Core {
         let mut range = Range::all();
         loop {
             let first_row = Poll { which: Which::Due(range.clone()), rows: 1 };
-            match self.commit_poll(Verb::Poll(first_row)).await {
+            match self.commit_poll(Rc::new(first_row)).await {
                 Ok(polled) => {
                     all.moved += polled.moved;
                     all.next = polled.next;
@@ -123,7 +124,7 @@ impl Core {
         let mut all = Polled::default();
         let mut next = Some(Dispatch::Batch);
         while let Some(dispatch) = next {
-            next = match self.commit_poll(Verb::Poll(dispatch.poll())).await {
+            next = match self.commit_poll(Rc::new(dispatch.poll())).await {
                 Ok(polled) => {
                     all.moved += polled.moved;
                     all.next = polled.next;
@@ -140,13 +141,10 @@ impl Core {
         Ok(all)
     }
 
-    async fn commit_poll(self: &Rc<Self>, poll: Verb) -> Result<Polled> {
+    async fn commit_poll(self: &Rc<Self>, poll: Rc<dyn Verb>) -> Result<Polled> {
         // Expiry may ask for the lock of a group, to learn whether a handler is running.
         let locking = self.locking();
-        match self.commit(Rc::new(poll), Purpose::Commit, locking.call, None, None).await? {
-            Answer::Polled(polled) => Ok(polled),
-            _ => Err(crate::runtime::call::unexpected()),
-        }
+        typed(self.commit(poll, Purpose::Commit, locking.call, None, None).await?.output)
     }
 }
 

@@ -1,15 +1,16 @@
 //! Repairs the record that a `StorageCorrupt` error names, in a commit of its own, so that the call can run again.
 
+use std::any::Any;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, Result};
-use crate::rules::repair::{RecordAddress, RepairOutcome, place_of};
+use crate::rules::repair::{RecordAddress, Repair, RepairOutcome, place_of};
+use crate::runtime::call::Calling;
 use crate::runtime::core::Core;
-use crate::verbs::{Answer, Verb};
-use crate::work::{Purpose, VerbResult};
+use crate::work::Verb;
 
 impl Core {
     /// Returns whether the call should run again: not if the record cannot be repaired, or is `last`, the one repaired
@@ -35,14 +36,13 @@ impl Core {
             *last = Some(place.clone());
             let (mut met, mut next) = (vec![place.clone()], place.clone());
             loop {
-                let verb = Rc::new(Verb::Repair(next.clone()));
-                let answer = self.commit(verb, Purpose::Commit, 0, None, None).await.map_err(Error::from);
+                let outcome = self.commit_own(Repair(next.clone())).await;
                 // Bodies that the failed call handed out must be read again.
                 self.forget_uncommitted();
-                match answer {
-                    Ok(Answer::RepairOutcome(RepairOutcome::Partly)) => {}
-                    Ok(Answer::RepairOutcome(RepairOutcome::Yes)) if next != place => next = place.clone(),
-                    Ok(answer) => return Ok(matches!(answer, Answer::RepairOutcome(RepairOutcome::Yes))),
+                match outcome {
+                    Ok(RepairOutcome::Partly) => {}
+                    Ok(RepairOutcome::Yes) if next != place => next = place.clone(),
+                    Ok(outcome) => return Ok(matches!(outcome, RepairOutcome::Yes)),
                     // The repair met another corrupt record. Repair that first, once.
                     Err(error) => match place_of(&error).filter(|other| !met.contains(other)) {
                         Some(other) => {
@@ -57,11 +57,31 @@ impl Core {
         .boxed_local()
     }
 
+    /// Commits a verb of the context's own. If it meets a corrupt record, repairs that and tries again.
+    pub(crate) fn commit_repaired(
+        self: &Rc<Self>,
+        verb: Rc<dyn Verb>,
+    ) -> LocalBoxFuture<'static, Result<Box<dyn Any>>> {
+        let core = Rc::clone(self);
+        // Issued now: verbs that are issued together share a storage transaction.
+        let mut attempt = core.commit_erased(Rc::clone(&verb));
+        Box::pin(async move {
+            let mut repaired = None;
+            loop {
+                match attempt.await {
+                    Err(error) if core.repair(&error, &mut repaired).await? => {}
+                    result => return result,
+                }
+                attempt = core.commit_erased(Rc::clone(&verb));
+            }
+        })
+    }
+
     /// Queues the repair of the values that the store has found lost, and returns the last of these commits.
-    fn repair_lost(self: &Rc<Self>) -> Option<impl Future<Output = VerbResult<Answer>> + use<>> {
+    fn repair_lost(self: &Rc<Self>) -> Option<Calling<'static, RepairOutcome>> {
         let mut last = None;
         for place in self.host.store.take_lost() {
-            last = Some(self.commit(Rc::new(Verb::Repair(place)), Purpose::Commit, 0, None, None));
+            last = Some(self.commit_own(Repair(place)));
         }
         last
     }
@@ -70,7 +90,7 @@ impl Core {
     pub(crate) fn repair_skipped(self: &Rc<Self>) {
         drop(self.repair_lost());
         if let Some(place) = self.passed_over.take().as_ref().and_then(place_of) {
-            drop(self.commit(Rc::new(Verb::Repair(place)), Purpose::Commit, 0, None, None));
+            drop(self.commit_own(Repair(place)));
         }
     }
 }

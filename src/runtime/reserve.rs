@@ -13,8 +13,7 @@ use crate::base::{Error, ErrorCode, Result, Value};
 use crate::model::Notification;
 use crate::runtime::core::Core;
 use crate::store::{Key, Mode, Range, StoreName, Tx, noise};
-use crate::verbs::Verb;
-use crate::verbs::saga::RunAction;
+use crate::work::{Needs, ReserveShare};
 
 /// They are released one at a time, because the origin's other writers may take what a commit leaves over.
 const BLOCKS: u32 = 4;
@@ -45,19 +44,12 @@ impl Reserve {
 }
 
 /// How many blocks a verb may release. 0: it adds data.
-pub(super) fn share(verb: &Verb) -> u32 {
-    match verb {
-        // The staged copies are deleted afterwards. The last block is for finishing the messages.
-        Verb::Relay(_) if verb.size() < f64::from((BLOCKS - 1) * BLOCK_BYTES) => BLOCKS - 1,
-        Verb::Relay(_) | Verb::Send(_) | Verb::Enqueue(_) | Verb::BeginDialog(_) => 0,
-        Verb::ChangeRun(change) if matches!(change.action, RunAction::Start(..)) => 0,
-        // The reserve had no room for this mark before, and what is left of it is for finishing the message.
-        Verb::SetWaiting(waiting) if !waiting.is_marked => 0,
-        Verb::Deliver(_) | Verb::BeginTimer(_) | Verb::SetGroupState(..) if verb.size() > 0.0 => 0,
-        Verb::All(verbs, _) if !verbs.iter().any(|verb| matches!(**verb, Verb::Consume(..) | Verb::Verdicts(..))) => {
-            verbs.iter().map(|verb| share(verb)).min().unwrap_or(BLOCKS)
-        }
-        _ => BLOCKS,
+pub(super) fn share(needs: Needs) -> u32 {
+    match needs.reserve {
+        // The last block is for finishing the messages.
+        ReserveShare::ForCopy if needs.bytes < f64::from((BLOCKS - 1) * BLOCK_BYTES) => BLOCKS - 1,
+        ReserveShare::ForCopy | ReserveShare::Nothing => 0,
+        ReserveShare::Whole => BLOCKS,
     }
 }
 
@@ -96,13 +88,13 @@ impl Core {
     }
 
     /// Frees space for a verb that has failed. Returns whether to try it again.
-    pub(super) async fn make_room(&self, verb: &Verb, error: &Error) -> bool {
+    pub(super) async fn make_room(&self, needs: Needs, error: &Error) -> bool {
         if !is_full(error) || !self.host.store.has_quota() {
             return false;
         }
         // Also if nothing is released here: other contexts have the same quota, and may release blocks now.
         self.reserve.short_for.set(Some(0));
-        let share = share(verb);
+        let share = share(needs);
         if share == 0 {
             return false;
         }

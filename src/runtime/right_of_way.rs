@@ -17,8 +17,8 @@ use crate::base::{Notifier, Timer};
 use crate::context::locks::{Locks, Sharing};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::core::Core;
-use crate::verbs::receive::Span;
-use crate::verbs::{ReceiveOptions, Verb};
+use crate::verbs::ReceiveOptions;
+use crate::verbs::receive::{Receive, Span};
 
 /// So many messages decide whether the handlers are quick.
 const SAMPLE: u32 = 8;
@@ -67,9 +67,9 @@ impl Core {
 
     /// Delays a reader's receive while it yields, unless it is cancelled or its transaction has `ended`.
     /// `None`: it has ended already.
-    pub(crate) async fn give_way(&self, verb: &Verb, cancelled: Option<&Cancelled>, ended: Option<&Notifier>) {
-        if let Verb::Receive(queue, ReceiveOptions { activated: true, .. }, Span::Group) = verb
-            && let Some(way) = self.way(queue).filter(|way| way.is_yielding.get() && !verb.names_a_group())
+    pub(crate) async fn give_way(&self, receive: &Receive, cancelled: Option<&Cancelled>, ended: Option<&Notifier>) {
+        if let Receive { queue, options: ReceiveOptions { activated: true, .. }, span: Span::Group, .. } = receive
+            && let Some(way) = self.way(queue).filter(|way| way.is_yielding.get() && !receive.names_a_group())
             && let Some(ended) = ended.filter(|_| cancelled.is_none_or(|cancelled| !cancelled()))
         {
             // No queue has this name, so no commit wakes it.

@@ -9,7 +9,7 @@ use crate::base::{Error, ErrorCode, Notifier, Result};
 use crate::model::relay::RelayCheckpoint;
 use crate::runtime::core::Core;
 use crate::store::{Mode, StoreName, Tx, transact};
-use crate::verbs::Verb;
+use crate::work::Verb;
 
 /// The queues and conversations whose messages have to stay staged, each with the cause. An empty name stands for
 /// a source that could not be read.
@@ -47,9 +47,10 @@ impl Staged {
     }
 
     /// Catches up, and refuses a verb that would overtake a message that has to stay staged.
-    pub(crate) async fn before(&self, verb: &Verb) -> Result<()> {
+    pub(crate) async fn before(&self, verb: &dyn Verb) -> Result<()> {
         let blocked = self.catch_up().await;
-        let Some((name, cause)) = blocked.iter().find(|(name, _)| !name.is_empty() && verb.sends_to(name)) else {
+        let sends_to = |name: &Rc<str>| verb.addressees().iter().any(|to| to.name == name);
+        let Some((name, cause)) = blocked.iter().find(|(name, _)| !name.is_empty() && sends_to(name)) else {
             return Ok(());
         };
         let text = format!("An earlier message for \"{name}\" is still staged, and this one must not pass it. {cause}");

@@ -10,10 +10,12 @@ use crate::base::{Body, Clock, Error, ErrorCode, Instant, Value};
 use crate::context::host::Host;
 use crate::context::test_host::{NOW, test_host};
 use crate::model::{DEFAULT, Definitions, Delay, Kind, OutgoingMessage, QueueOptions, Run};
+use crate::rules::definitions::define::Define;
 use crate::runtime::core::Core;
 use crate::store::{Change, Direction, Mode, Range, StoreName, transact};
-use crate::verbs::{Answer, Enqueue, EnqueueOptions, Verb};
-use crate::work::Purpose;
+use crate::verbs::commit::Commit;
+use crate::verbs::{Enqueue, EnqueueOptions};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 const QUEUE: &str = "mail";
 
@@ -36,8 +38,8 @@ fn with_core(test: impl AsyncFnOnce(Rc<Core>)) {
     pool.run_until(async {
         let core = open(host).await;
         let queues = vec![(QUEUE.into(), QueueOptions::default())];
-        let define = Verb::Define(Definitions { queues, ..Definitions::default() });
-        commit(&core, define).await.expect("the queue is valid");
+        let define = Define(Definitions { queues, ..Definitions::default() });
+        core.commit_own(define).await.expect("the queue is valid");
         test(core).await;
     });
 }
@@ -46,15 +48,11 @@ async fn open(host: Host) -> Rc<Core> {
     Core::open(host, Value::undefined()).await.expect("the store works").0
 }
 
-async fn commit(core: &Rc<Core>, verb: Verb) -> Result<Answer, Error> {
-    Ok(core.commit(Rc::new(verb), Purpose::Commit, 0, None, None).await?)
-}
-
-fn enqueue(core: &Core, delay: Option<Delay>) -> Verb {
+fn enqueue(core: &Core, delay: Option<Delay>) -> Enqueue {
     let message =
         OutgoingMessage { message_type: DEFAULT.into(), id: core.host.ids.uuid(), headers: None, body: Body::none() };
     let options = EnqueueOptions { delay, ..EnqueueOptions::default() };
-    Verb::Enqueue(Enqueue::new(QUEUE.into(), vec![message], options))
+    Enqueue::new(QUEUE.into(), vec![message], options)
 }
 
 /// The name of the queue of each stored row.
@@ -72,14 +70,27 @@ async fn queues_of_rows(core: &Core) -> Vec<String> {
     names
 }
 
+struct Broken;
+
+impl Verb for Broken {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, _: &mut Work<'_>) -> VerbResult<()> {
+        Err(Error::internal("this verb works").into())
+    }
+}
+
 #[test]
 fn an_internal_error_rolls_back_its_own_verb_and_spares_the_rest_of_the_batch() {
     with_core(async |core| {
-        let nested = Verb::All(vec![Rc::new(enqueue(&core, None))], 0);
-        let broken = Verb::All(vec![Rc::new(enqueue(&core, None)), Rc::new(nested)], 0);
-        let (broken, sound) = join(commit(&core, broken), commit(&core, enqueue(&core, None))).await;
+        let broken = Commit { verbs: vec![Rc::new(enqueue(&core, None)), Rc::new(Broken)], closings: 0 };
+        let (broken, sound) = join(core.commit_own(broken), core.commit_own(enqueue(&core, None))).await;
 
-        assert_eq!(broken.expect_err("transactions do not nest").code(), ErrorCode::Terminated);
+        assert_eq!(broken.expect_err("its last verb is broken").code(), ErrorCode::Terminated);
         sound.expect("it only shared the batch");
         assert_eq!(queues_of_rows(&core).await, [QUEUE]);
     });
@@ -88,7 +99,7 @@ fn an_internal_error_rolls_back_its_own_verb_and_spares_the_rest_of_the_batch() 
 #[test]
 fn a_delayed_message_whose_queue_has_lost_its_service_goes_to_the_error_queue() {
     with_core(async |core| {
-        commit(&core, enqueue(&core, Some(Delay::At(NOW + 1.0)))).await.expect("it is valid");
+        core.commit_own(enqueue(&core, Some(Delay::At(NOW + 1.0)))).await.expect("it is valid");
         let damage = transact::<_, Error>(&*core.host.store, &[StoreName::Definitions], Mode::ReadWrite, async |tx| {
             tx.apply(Change::Delete(StoreName::Definitions, Kind::Service.key(QUEUE)));
             Ok(())

@@ -2,41 +2,17 @@
 
 use std::rc::Rc;
 
-use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
-
-use crate::base::{Error, Result};
+use crate::base::Result;
 use crate::model::Services;
+use crate::runtime::call::calling;
 use crate::runtime::core::Core;
+use crate::store::Key;
 use crate::verbs::transmit::reset_backoff::ResetBackoff;
-use crate::verbs::transmit::{Step, StepResult};
-use crate::verbs::{Answer, Verb};
-use crate::work::Purpose;
 
 impl Core {
     /// Signals to the transmitters that there may be something to send.
     pub(crate) fn transmit_by(&self) {
         self.transmission.want();
-    }
-
-    /// Commits a step through group commit. If it meets a corrupt record, repairs that and tries again.
-    pub(crate) fn transmission_step(self: &Rc<Self>, step: Step) -> LocalBoxFuture<'static, Result<StepResult>> {
-        let (core, verb) = (Rc::clone(self), Rc::new(Verb::Transmit(step)));
-        // Issued now: steps that are issued together share a storage transaction.
-        let mut attempt = core.commit(Rc::clone(&verb), Purpose::Commit, 0, None, None).boxed_local();
-        async move {
-            let mut repaired = None;
-            loop {
-                match attempt.await.map_err(Error::from) {
-                    Ok(Answer::Transmission(result)) => return Ok(result),
-                    Ok(_) => return Err(crate::runtime::call::unexpected()),
-                    Err(error) if core.repair(&error, &mut repaired).await? => {}
-                    Err(error) => return Err(error),
-                }
-                attempt = core.commit(Rc::clone(&verb), Purpose::Commit, 0, None, None).boxed_local();
-            }
-        }
-        .boxed_local()
     }
 
     /// Makes failed transmissions due at once, in whichever context transmits them.
@@ -58,9 +34,7 @@ impl Core {
         let mut after = None;
         loop {
             let page = ResetBackoff { accepted: accepted.clone(), after };
-            let StepResult::BackoffReset(next) = self.transmission_step(Step::ResetBackoff(page)).await? else {
-                return Err(crate::runtime::call::unexpected());
-            };
+            let next: Option<Key> = calling(self.commit_repaired(Rc::new(page))).await?;
             if next.is_none() {
                 return Ok(());
             }

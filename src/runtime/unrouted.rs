@@ -11,8 +11,8 @@ use futures_util::future::{Either, select};
 use crate::base::{Decoded, Notifier};
 use crate::model::{ElectionMessage, Notification, RoleKind};
 use crate::runtime::core::Core;
-use crate::verbs::{Answer, Verb};
-use crate::work::{ChangeSet, Purpose};
+use crate::verbs::unrouted::WhyUnrouted;
+use crate::work::ChangeSet;
 
 /// The milliseconds that an application has to add the route.
 const GRACE: f64 = 3_000.0;
@@ -59,9 +59,8 @@ impl Core {
             let is_over = matches!(select(grace, closing).await, Either::Left(_));
             let Some(core) = core.upgrade() else { return };
             core.unrouted.watched.borrow_mut().retain(|other| *other != service);
-            let why = Rc::new(Verb::WhyUnrouted(handle));
             // A failure of the storage is reported by the calls that it fails.
-            if is_over && let Ok(Answer::Text(Some(text))) = core.commit(why, Purpose::Commit, 0, None, None).await {
+            if is_over && let Ok(Some(text)) = core.commit_own(WhyUnrouted(handle)).await {
                 core.warnings.once("route", &format!("Messages wait in the transmission queue. {text}"));
             }
         };

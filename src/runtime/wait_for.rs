@@ -5,13 +5,12 @@ use std::rc::{Rc, Weak};
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
-use futures_util::future::select_all;
+use futures_util::future::{LocalBoxFuture, select_all};
 
 use crate::base::{Notifier, Result};
 use crate::runtime::batch::{Cancelled, aborted};
 use crate::runtime::core::Core;
-use crate::verbs::{MaybeNothing, Wait};
+use crate::work::{Ran, Then, Wait};
 
 /// How often a waiting reader checks anyway, in milliseconds, because a notification may be lost.
 const POLL: f64 = 15_000.0;
@@ -72,14 +71,14 @@ impl QueueNotifier {
 
 /// Runs `attempt` until it finds something or times out. Between attempts it sleeps, without a storage transaction,
 /// until a commit concerns it, a group that it skipped is free, or its transaction has `ended`.
-pub(crate) async fn wait_for<T: MaybeNothing>(
+pub(crate) async fn wait_for(
     core: &Rc<Core>,
     call: u64,
     wait: &Wait,
     cancelled: Option<&Cancelled>,
     ended: Option<&Notifier>,
-    mut attempt: impl AsyncFnMut() -> Result<T>,
-) -> Result<T> {
+    mut attempt: impl AsyncFnMut() -> Result<Ran>,
+) -> Result<Ran> {
     let mut deadline = None;
     let mut is_over = wait.timeout <= 0.0;
     loop {
@@ -88,7 +87,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
         let (ended, wakes) = (ended.map(Notifier::listen), core.locks.wakes());
         let found = attempt().await?;
         core.watch_holders(call);
-        if is_over || !found.is_nothing() {
+        if is_over || !matches!(found.then, Then::Wait) {
             return Ok(found);
         }
         if cancelled.is_some_and(|cancelled| cancelled()) {

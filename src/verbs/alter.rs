@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error};
+use crate::base::{EndpointId, Error, Instant, Result};
 use crate::model::definitions::Status;
 use crate::model::{
     FIRST_QUEUE, HeldEntry, Queue, QueueDefinition, QueueOptions, ReadyEntry, ServiceChange, ServiceDefinition,
@@ -11,72 +11,99 @@ use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
 use crate::store::{Change, Key, StoreName};
 use crate::verbs::errors;
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// `ALTER QUEUE`: only the options that are given change.
-pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOptions) -> VerbResult<()> {
-    // Flush earlier verbs first, so that no run is half in the queue and half held.
-    work.after_others()?;
-    work.queue(FIRST_QUEUE)?;
-    let before = work.look_up(|catalog| catalog.queue(name))?;
-    let mut after = before.clone();
-    set_options(&mut after, options)?;
-    if let Some(status) = options.status {
-        (after.receive_enabled, after.enqueue_enabled) = (status == Status::On, status == Status::On);
-    }
-    // A saga can only be paused.
-    if after != (QueueDefinition { activation: after.activation, ..before.clone() }) {
-        work.catalog.queue_of_kind(name, false)?;
+pub(crate) struct AlterQueue(pub(crate) Rc<str>, pub(crate) QueueOptions);
+
+impl Verb for AlterQueue {
+    type Output = ();
+
+    fn check(&self, now: Instant) -> Result<()> {
+        self.1.check_units(now)
     }
 
-    let mut defining = Defining::from(&work.catalog);
-    defining.put_queue(&after, before != after);
-    defining.finish(work)?;
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
 
-    if options.status == Some(Status::On) {
-        work.queue(before.number)?;
-        work.change_queue(before.number, Queue::forget_trials);
-        let waiting = held_entries(work, before.number)?.iter().map(|entry| entry.side).collect();
-        release_held(work, waiting)?;
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let Self(name, options) = self;
+        // Flush earlier verbs first, so that no run is half in the queue and half held.
+        work.after_others()?;
+        work.queue(FIRST_QUEUE)?;
+        let before = work.look_up(|catalog| catalog.queue(name))?;
+        let mut after = before.clone();
+        set_options(&mut after, options)?;
+        if let Some(status) = options.status {
+            (after.receive_enabled, after.enqueue_enabled) = (status == Status::On, status == Status::On);
+        }
+        // A saga can only be paused.
+        if after != (QueueDefinition { activation: after.activation, ..before.clone() }) {
+            work.catalog.queue_of_kind(name, false)?;
+        }
+
+        let mut defining = Defining::from(&work.catalog);
+        defining.put_queue(&after, before != after);
+        defining.finish(work)?;
+
+        if options.status == Some(Status::On) {
+            work.queue(before.number)?;
+            work.change_queue(before.number, Queue::forget_trials);
+            let waiting = held_entries(work, before.number)?.iter().map(|entry| entry.side).collect();
+            release_held(work, waiting)?;
+        }
+        if before.receive_enabled && !after.receive_enabled {
+            work.changes.notification.disabled.push((Rc::clone(&before.name), "altered"));
+        }
+        // An alter that changes nothing is not published, unless it switches the queue on.
+        if before != after || options.status == Some(Status::On) {
+            work.changes.notification.touch_all(&before.name);
+        }
+        Ok(())
     }
-    if before.receive_enabled && !after.receive_enabled {
-        work.changes.notification.disabled.push((Rc::clone(&before.name), "altered"));
-    }
-    // An alter that changes nothing is not published, unless it switches the queue on.
-    if before != after || options.status == Some(Status::On) {
-        work.changes.notification.touch_all(&before.name);
-    }
-    Ok(())
 }
 
 /// `ALTER SERVICE`: changes the contracts or the queue. Open conversations keep their contract.
-pub(crate) fn alter_service(work: &mut Work<'_>, name: &str, change: &ServiceChange) -> VerbResult<()> {
-    work.after_others()?;
-    work.queue(FIRST_QUEUE)?;
-    let before = work.look_up(|catalog| catalog.service(name))?;
-    if work.catalog.is_own(&before) {
-        return Err(errors::own_service(&before.name, "altered").into());
-    }
-    let mut after = before.clone();
-    after.contracts = contracts(work, &before, change)?;
-    let from = work.queue_of(before.number)?;
-    let to = match &change.queue {
-        Some(queue) => work.look_up(|catalog| catalog.queue_of_kind(queue, false))?,
-        None => from.clone(),
-    };
-    after.queue = to.number;
-    if after == before {
-        return Ok(());
-    }
-    let entries = if from.number == to.number { MovedEntries::default() } else { MovedEntries::read(work, &before)? };
+pub(crate) struct AlterService(pub(crate) Rc<str>, pub(crate) ServiceChange);
 
-    let mut defining = Defining::from(&work.catalog);
-    defining.put_service(after);
-    defining.finish(work)?;
-    if from.number != to.number {
-        entries.move_to(work, before.number, &from, &to)?;
+impl Verb for AlterService {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
     }
-    Ok(())
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let Self(name, change) = self;
+        work.after_others()?;
+        work.queue(FIRST_QUEUE)?;
+        let before = work.look_up(|catalog| catalog.service(name))?;
+        if work.catalog.is_own(&before) {
+            return Err(errors::own_service(&before.name, "altered").into());
+        }
+        let mut after = before.clone();
+        after.contracts = contracts(work, &before, change)?;
+        let from = work.queue_of(before.number)?;
+        let to = match &change.queue {
+            Some(queue) => work.look_up(|catalog| catalog.queue_of_kind(queue, false))?,
+            None => from.clone(),
+        };
+        after.queue = to.number;
+        if after == before {
+            return Ok(());
+        }
+        let entries =
+            if from.number == to.number { MovedEntries::default() } else { MovedEntries::read(work, &before)? };
+
+        let mut defining = Defining::from(&work.catalog);
+        defining.put_service(after);
+        defining.finish(work)?;
+        if from.number != to.number {
+            entries.move_to(work, before.number, &from, &to)?;
+        }
+        Ok(())
+    }
 }
 
 /// The contracts that the service accepts afterwards. Adding one it has, or dropping one it lacks, does nothing, so an

@@ -7,9 +7,7 @@ use std::rc::Rc;
 
 use crate::base::{EndpointId, Role};
 use crate::model::{Conversation, EndpointRecord, State, System};
-use crate::rules::consume::Consume;
 use crate::rules::mistakes;
-use crate::verbs::Verb;
 use crate::verbs::end_conversation::{End, EndOptions};
 use crate::work::{VerbResult, Work};
 
@@ -34,20 +32,6 @@ pub(crate) fn end(work: &mut Work<'_>, handle: &Rc<str>) -> VerbResult<()> {
     Ok(())
 }
 
-impl Verb {
-    /// The endpoints whose timers it may remove. An automatic end may be waiting for that.
-    pub(crate) fn timer_sides(&self) -> Vec<EndpointId> {
-        let of_timer = |consume: &Consume| (!consume.is_lane && !consume.system.is_empty()).then_some(consume.side);
-        match self {
-            Self::All(verbs, _) => verbs.iter().flat_map(|verb| verb.timer_sides()).collect(),
-            Self::Consume(consumes, _) => consumes.iter().filter_map(of_timer).collect(),
-            Self::Verdicts(verdicts, _) => verdicts.items.iter().filter_map(|item| of_timer(&item.row)).collect(),
-            Self::BeginTimer(timer) => timer.cancels_on().into_iter().collect(),
-            _ => Vec::new(),
-        }
-    }
-}
-
 /// Makes the deferred ends of those endpoints that have no timer left. Runs after a transaction's last verb, because
 /// the timer's handler may still use the conversation.
 pub(crate) fn end_deferred(work: &mut Work<'_>, sides: &[EndpointId]) -> VerbResult<()> {
@@ -68,5 +52,5 @@ fn has_timer(side: &EndpointRecord) -> bool {
 
 fn end_now(work: &mut Work<'_>, conversation: &Conversation, role: Role) -> VerbResult<()> {
     let end = End { handle: conversation.handle(role), options: EndOptions { automatic: true, ..Default::default() } };
-    end.run(work).map(drop)
+    end.run_because(work, None).map(drop)
 }

@@ -11,8 +11,8 @@ use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, MAX_NAME, Number,
 use crate::rules::membership;
 use crate::rules::reuse::Reuse;
 use crate::store::StoreName;
-use crate::verbs::{Answer, errors};
-use crate::work::{Purpose, ReadSet, VerbResult, Work};
+use crate::verbs::errors;
+use crate::work::{Needs, Purpose, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
 /// The longest lifetime, in milliseconds: 2^31 − 1 seconds.
 const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
@@ -124,9 +124,21 @@ fn is_open(conversation: &Conversation) -> bool {
     conversation.side(Role::Initiator).is_some_and(|side| side.state.may_send())
 }
 
-impl Begun {
+pub(crate) struct Dialog {
+    pub(crate) info: ConversationInfo,
+    /// `reuse` has found it open. Nothing has changed.
+    is_reused: bool,
+}
+
+impl Verb for Begun {
+    type Output = Dialog;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Nothing }
+    }
+
     /// Creates an initiator endpoint in state SO. The target is not looked up before the first SEND.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Dialog> {
         let options = &self.options;
         let from = work.look_up(|catalog| catalog.service(&options.from))?;
         work.catalog.check_ordinary(from.number)?;
@@ -156,11 +168,18 @@ impl Begun {
         }
         let info = ConversationInfo::of(&conversation, Role::Initiator);
         work.save(Box::new(conversation));
-        Ok(Answer::Conversation(info))
+        Ok(Dialog { info, is_reused: false })
     }
 
+    fn then(dialog: &Dialog) -> Then {
+        Then::keep_if(!dialog.is_reused)
+    }
+}
+
+impl Begun {
     /// Requests what it reads in a transaction's commit.
-    pub(super) fn prefetch(&self, reads: &mut ReadSet) {
+    /// In a transaction, the verbs that follow it use the new conversation.
+    pub(super) fn prefetch_for_later_verbs(&self, reads: &mut ReadSet) {
         reads.want_conversation(self.number);
         if let Some(related) = self.options.related_conversation.as_deref().and_then(Decoded::parse) {
             reads.want_conversation(related.side.conversation);
@@ -205,12 +224,12 @@ impl Begun {
     }
 
     /// Returns the open dialog. In a transaction's commit that is a conflict: the caller was already given another handle.
-    fn reuse(&self, work: &Work<'_>, open: &Conversation) -> VerbResult<Answer> {
+    fn reuse(&self, work: &Work<'_>, open: &Conversation) -> VerbResult<Dialog> {
         if let Purpose::CommitOf(_) = work.purpose {
             let reuse = self.options.reuse.as_deref().unwrap_or_default();
             return work.reject(errors::reuse_conflict(reuse, &open.handle(Role::Initiator)));
         }
-        Ok(Answer::Reused(ConversationInfo::of(open, Role::Initiator)))
+        Ok(Dialog { info: ConversationInfo::of(open, Role::Initiator), is_reused: true })
     }
 
     /// The explicit group that the conversation joins, if any.

@@ -15,7 +15,7 @@ use crate::rules::finish;
 use crate::store::{Change, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::errors;
-use crate::work::{Purpose, VerbResult, Work};
+use crate::work::{Needs, Purpose, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
 /// Cancels a delayed message.
 #[derive(Debug)]
@@ -38,13 +38,19 @@ fn check_id(id: &str) -> Result<()> {
     }
 }
 
-impl Cancel {
-    pub(crate) fn check(&self) -> Result<()> {
+impl Verb for Cancel {
+    type Output = bool;
+
+    fn check(&self, _: Instant) -> Result<()> {
         check_id(&self.id)
     }
 
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Returns whether the message was found.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         let Some(found) = find(work, &self.id)? else {
             return match Uuid::try_parse(&self.id) {
                 Ok(id) if change::cancel(work, id)? => Ok(true),
@@ -74,10 +80,16 @@ impl Cancel {
         finish::cancelled_delayed(work, delayed.message(), delayed.headers.as_ref())?;
         Ok(true)
     }
+
+    fn then(has_changed: &bool) -> Then {
+        Then::keep_if(*has_changed)
+    }
 }
 
-impl Reschedule {
-    pub(crate) fn check(&self) -> Result<()> {
+impl Verb for Reschedule {
+    type Output = bool;
+
+    fn check(&self, _: Instant) -> Result<()> {
         check_id(&self.id)?;
         match Delay::At(self.to).check(0.0) {
             Ok(()) => Ok(()),
@@ -85,8 +97,12 @@ impl Reschedule {
         }
     }
 
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Returns whether the message was found.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         let Some(found) = find(work, &self.id)? else {
             return if handoff::is_in_store(work, &self.id)? {
                 is_handed_over(work, &self.id)
@@ -108,6 +124,10 @@ impl Reschedule {
         let handoff = moved.handoff.map(Handoff::moved);
         work.shift(moved.id, found.in_run(), Some(Delayed { handoff, ..moved.rescheduled(at, work.now) }));
         Ok(true)
+    }
+
+    fn then(has_changed: &bool) -> Then {
+        Then::keep_if(*has_changed)
     }
 }
 

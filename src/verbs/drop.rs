@@ -7,78 +7,99 @@ use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinitio
 use crate::rules::dedupe::holders;
 use crate::rules::definitions::define::Defining;
 use crate::rules::dependencies::{cancel_calls, cancellations};
-use crate::rules::dropped;
 use crate::rules::leftovers::{Leftovers, Unread};
-use crate::rules::membership;
 use crate::rules::remote::closed;
+use crate::rules::{dropped, membership};
 use crate::verbs::{End, EndError, EndOptions, errors};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The code of the Error that the peers get.
 const SERVICE_DROPPED: f64 = -8_470.0;
 
 /// `DROP SERVICE`: ENDs the service's endpoints with an error, and removes it.
-pub(crate) fn drop_service(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
-    work.after_others()?;
-    work.queue(FIRST_QUEUE)?;
-    let service = work.look_up(|catalog| catalog.service(name))?;
-    if work.catalog.is_own(&service) {
-        return Err(errors::own_service(&service.name, "dropped").into());
-    }
-    check_no_priority(work, name)?;
-    let queue = work.queue_of(service.number)?;
-    let sides = sides_to_end(work, &service)?;
+pub(crate) struct DropService(pub(crate) Rc<str>);
 
-    for side in &sides {
-        end(work, *side, name)?;
+impl Verb for DropService {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
     }
-    remove_closed(work, &sides)?;
-    leave_to_queue(work, &service, &queue, &sides)?;
-    let mut defining = Defining::from(&work.catalog);
-    defining.drop_service(name);
-    defining.finish(work)
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let name = &*self.0;
+        work.after_others()?;
+        work.queue(FIRST_QUEUE)?;
+        let service = work.look_up(|catalog| catalog.service(name))?;
+        if work.catalog.is_own(&service) {
+            return Err(errors::own_service(&service.name, "dropped").into());
+        }
+        check_no_priority(work, name)?;
+        let queue = work.queue_of(service.number)?;
+        let sides = sides_to_end(work, &service)?;
+
+        for side in &sides {
+            end(work, *side, name)?;
+        }
+        remove_closed(work, &sides)?;
+        leave_to_queue(work, &service, &queue, &sides)?;
+        let mut defining = Defining::from(&work.catalog);
+        defining.drop_service(name);
+        defining.finish(work)
+    }
 }
 
 /// `DROP QUEUE`, and its own service with it.
-pub(crate) fn drop_queue(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
-    work.after_others()?;
-    work.queue(FIRST_QUEUE)?;
-    let queue = work.look_up(|catalog| catalog.queue(name))?;
-    if name == ERROR_QUEUE {
-        return Err(Error::invalid_argument("name", "is the queue \"error\", which is always there").into());
-    }
-    if *name == *work.context.host.delayed.error_queue {
-        let problem = "is the queue that the settings of delayed delivery name as the error queue";
-        return Err(Error::invalid_argument("name", problem).into());
-    }
-    if let Some(service) = work.catalog.services_on(queue.number).find(|service| *service.name != *name) {
-        return Err(errors::queue_has_service(name, &service.name).into());
-    }
-    check_no_priority(work, name)?;
-    let closed = |states: &[u64]| states.get(State::Closed.index()).copied().unwrap_or(0);
-    let count = |states: &[u64]| states.iter().sum::<u64>();
-    let finished = work.queue(queue.number)?.total(|counters| closed(&counters.states));
-    let endpoints = work.queue(queue.number)?.total(|counters| count(&counters.states)).saturating_sub(finished);
-    if endpoints > 0 {
-        return Err(errors::queue_has_endpoints(name, endpoints).into());
+pub(crate) struct DropQueue(pub(crate) Rc<str>);
+
+impl Verb for DropQueue {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
     }
 
-    if finished > 0 {
-        let own = work.look_up(|catalog| catalog.service(name))?.number;
-        let sides = work.sides_of(own)?;
-        work.need(sides.iter().map(|side| side.conversation), [])?;
-        remove_closed(work, &sides)?;
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let name = &*self.0;
+        work.after_others()?;
+        work.queue(FIRST_QUEUE)?;
+        let queue = work.look_up(|catalog| catalog.queue(name))?;
+        if name == ERROR_QUEUE {
+            return Err(Error::invalid_argument("name", "is the queue \"error\", which is always there").into());
+        }
+        if *name == *work.context.host.delayed.error_queue {
+            let problem = "is the queue that the settings of delayed delivery name as the error queue";
+            return Err(Error::invalid_argument("name", problem).into());
+        }
+        if let Some(service) = work.catalog.services_on(queue.number).find(|service| *service.name != *name) {
+            return Err(errors::queue_has_service(name, &service.name).into());
+        }
+        check_no_priority(work, name)?;
+        let closed = |states: &[u64]| states.get(State::Closed.index()).copied().unwrap_or(0);
+        let count = |states: &[u64]| states.iter().sum::<u64>();
+        let finished = work.queue(queue.number)?.total(|counters| closed(&counters.states));
+        let endpoints = work.queue(queue.number)?.total(|counters| count(&counters.states)).saturating_sub(finished);
+        if endpoints > 0 {
+            return Err(errors::queue_has_endpoints(name, endpoints).into());
+        }
+
+        if finished > 0 {
+            let own = work.look_up(|catalog| catalog.service(name))?.number;
+            let sides = work.sides_of(own)?;
+            work.need(sides.iter().map(|side| side.conversation), [])?;
+            remove_closed(work, &sides)?;
+        }
+        if let Some(at) = work.queue(queue.number)?.oldest_due {
+            work.drop_due(&Queue::due(queue.number, at));
+        }
+        cancellations::forget(work, name);
+        cancel_calls::forget(work, name);
+        holders::release(work, Some(name))?;
+        let mut defining = Defining::from(&work.catalog);
+        defining.drop_service(name);
+        defining.drop_queue(queue);
+        defining.finish(work)
     }
-    if let Some(at) = work.queue(queue.number)?.oldest_due {
-        work.drop_due(&Queue::due(queue.number, at));
-    }
-    cancellations::forget(work, name);
-    cancel_calls::forget(work, name);
-    holders::release(work, Some(name))?;
-    let mut defining = Defining::from(&work.catalog);
-    defining.drop_service(name);
-    defining.drop_queue(queue);
-    defining.finish(work)
 }
 
 /// Removes endpoints in state CD now. Their conversation ids are remembered separately.

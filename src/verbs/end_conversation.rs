@@ -4,7 +4,8 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{Body, EndpointId, Error, Result, Role, Value};
+use crate::base::{Body, Decoded, EndpointId, Error, Instant, Result, Role, Value};
+use crate::context::Context;
 use crate::model::archive::DropCause;
 use crate::model::message::{self, system};
 use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State, Status};
@@ -18,8 +19,8 @@ use crate::rules::send::{Unsent, append_last_word, change_state};
 use crate::rules::{arrival, finish, mistakes, poison, recoverability, reuse, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_lane::end_lane;
-use crate::verbs::errors;
-use crate::work::{VerbResult, Work};
+use crate::verbs::{automatic_end, errors};
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The longest description of an error, in code points.
 const MAX_DESCRIPTION: usize = 3_000;
@@ -104,12 +105,39 @@ impl EndOptions {
     }
 }
 
-impl End {
+impl Verb for End {
+    type Output = EndResult;
+
+    fn check(&self, _: Instant) -> Result<()> {
+        self.options.check()
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Removes every row of the endpoint, read or not. The peer is notified, unless it has ended first or this is WITH CLEANUP.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<EndResult> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<EndResult> {
+        if self.options.automatic {
+            return automatic_end::end(work, &self.handle).map(|()| EndResult::default());
+        }
         self.run_because(work, None)
     }
 
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        if let Some(Decoded { side, .. }) = Decoded::parse(&self.handle) {
+            for side in [side, side.peer()] {
+                reads.want_endpoint(context, side);
+            }
+        }
+    }
+
+    fn predict_groups(&self, _: &Context) -> Vec<Rc<str>> {
+        Decoded::own_group(&self.handle).into_iter().collect()
+    }
+}
+
+impl End {
     /// `forced`: why the broker ends the conversation, and so drops its messages.
     pub(super) fn run_because(&self, work: &mut Work<'_>, forced: Option<Why<'_>>) -> VerbResult<EndResult> {
         let cleanup = self.options.cleanup;

@@ -3,11 +3,12 @@
 use std::rc::Rc;
 
 use crate::base::ids::is_id;
-use crate::base::{Error, Result, Role};
+use crate::base::{Decoded, Error, Instant, Result, Role};
+use crate::context::Context;
 use crate::model::Conversation;
 use crate::rules::{membership, receive_order};
 use crate::verbs::errors;
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
 /// Where a conversation is moved to.
 #[derive(Clone, Debug)]
@@ -28,8 +29,10 @@ pub(crate) struct Move {
 /// A group and one of its members, or `None` if the group does not exist yet.
 type Found = (Rc<str>, Option<(Box<Conversation>, Role)>);
 
-impl Move {
-    pub(crate) fn check(&self) -> Result<()> {
+impl Verb for Move {
+    type Output = Self;
+
+    fn check(&self, _: Instant) -> Result<()> {
         match &self.to {
             Destination::Named(name) if !is_id(name) => {
                 Err(Error::invalid_argument("to", "is neither a handle nor a group id: both are UUIDs"))
@@ -38,9 +41,13 @@ impl Move {
         }
     }
 
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Moves the endpoint, with its unread rows, into the group. The peer is not notified. Returns the move with its
     /// destination resolved: a name that was a conversation's handle must still be one at the commit.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Self> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Self> {
         let (conversation, role) = work.endpoint(&self.handle)?;
         let Some(side) = conversation.side(role) else { return Err(work.not_found(&self.handle).into()) };
         work.catalog.check_ordinary(side.service)?;
@@ -75,6 +82,24 @@ impl Move {
         Ok(understood)
     }
 
+    fn then(resolved: &Self) -> Then {
+        Then::KeepInstead(Rc::new(resolved.clone()))
+    }
+
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        let (Destination::Conversation(to) | Destination::Named(to)) = &self.to;
+        for decoded in [&self.handle, to].into_iter().filter_map(|handle| Decoded::parse(handle)) {
+            reads.want_endpoint(context, decoded.side);
+        }
+    }
+
+    /// The destination is locked once it has been read: a handle does not say which group its conversation is in now.
+    fn predict_groups(&self, _: &Context) -> Vec<Rc<str>> {
+        Decoded::own_group(&self.handle).into_iter().collect()
+    }
+}
+
+impl Move {
     fn find(&self, work: &mut Work<'_>) -> VerbResult<(Self, Found)> {
         let (name, found) = match &self.to {
             Destination::Conversation(handle) => (handle, Some(work.endpoint(handle)?)),

@@ -16,8 +16,7 @@ use crate::rules::{
     archive, arrival, clock_skew, dedupe, dropped, expiry, lifetime, local_delivery, outcomes, resume, saga,
 };
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::verbs::{Answer, Verb};
-use crate::work::{Interrupt, VerbResult, Work};
+use crate::work::{Interrupt, Needs, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
 /// One batch of due work.
 #[derive(Debug)]
@@ -65,9 +64,15 @@ struct Found {
     clock_was_set_back: bool,
 }
 
-impl Poll {
+impl Verb for Poll {
+    type Output = Polled;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Earliest first. The commit that deletes a due row also does its work, so it happens once, however many contexts poll.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Polled> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Polled> {
         work.after_others()?;
         let Found { keys, delayed, clock_was_set_back } = self.find_work(work)?;
         if clock_was_set_back {
@@ -94,7 +99,9 @@ impl Poll {
         }
         Ok(polled)
     }
+}
 
+impl Poll {
     fn find_work(&self, work: &mut Work<'_>) -> VerbResult<Found> {
         // Request all reads before the first `?`, so that they share one read phase.
         let keys = match &self.which {
@@ -192,12 +199,24 @@ impl Poll {
 }
 
 /// Checks a page of waits after the clock was set back. Work that this makes due is left to the next poll.
-pub(super) fn shorten_waits(work: &mut Work<'_>, scan: &Scan) -> VerbResult<Answer> {
-    work.after_others()?;
-    Ok(match scan.page(work)? {
-        Some(rest) if rest.shares_commit() => Answer::More(Rc::new(Verb::ShortenWaits(rest))),
-        waits => Answer::Polled(Polled { waits, next: Some(f64::NEG_INFINITY), ..Polled::default() }),
-    })
+pub(crate) struct ShortenWaits(pub(crate) Scan);
+
+impl Verb for ShortenWaits {
+    type Output = Polled;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Polled> {
+        work.after_others()?;
+        Ok(Polled { waits: self.0.page(work)?, next: Some(f64::NEG_INFINITY), ..Polled::default() })
+    }
+
+    fn then(polled: &Polled) -> Then {
+        let rest = polled.waits.clone().filter(Scan::shares_commit);
+        rest.map_or(Then::Keep, |rest| Then::NextPage(Rc::new(Self(rest))))
+    }
 }
 
 /// Deletes a due row and does its work. Only a timer has a `body`.

@@ -5,15 +5,17 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::Deserialize;
 
-use crate::base::{Error, Result};
+use crate::base::{Decoded, Error, Instant, Result};
+use crate::context::Context;
+use crate::model::time_units::check_duration;
 use crate::model::{History, Precedents, QueueDefinition, Rows};
 use crate::rules::consume::Consume;
 use crate::rules::poison::UNFINISHED;
-use crate::rules::{pauses, saga};
+use crate::rules::{finish, pauses, saga};
 use crate::verbs::errors;
 use crate::verbs::receive_batch::{self, Reservation};
 use crate::verbs::receive_selection::select;
-use crate::work::{ChangeSet, VerbResult, Work};
+use crate::work::{ChangeSet, Needs, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Wait, Work};
 
 /// The options of RECEIVE.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -75,23 +77,104 @@ pub(crate) struct Received {
     pub(crate) consumes: Vec<Consume>,
 }
 
-/// Reads ready rows. An empty `name` means the queue of `options.conversation`. The conversations of a group
-/// come by descending priority; in each, DialogTimers come first, then the Error, then the rest by sequence number.
-pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions, span: &Span) -> VerbResult<Received> {
-    work.after_others()?;
-    let queue = find_queue(work, name, options)?;
-    let mut received = select_rows(work, &queue, options, span)?;
-    if options.activated {
-        add_history(work, &queue, &mut received)?;
-        add_precedents(work, &queue, &mut received)?;
+/// RECEIVE. An empty `queue` means that of `options.conversation`.
+pub(crate) struct Receive {
+    pub(crate) queue: Rc<str>,
+    pub(crate) options: ReceiveOptions,
+    pub(crate) span: Span,
+}
+
+impl Verb for Receive {
+    type Output = Received;
+
+    fn check(&self, now: Instant) -> Result<()> {
+        self.options.check().and_then(|()| check_duration("timeout", self.options.timeout, now))
     }
-    if queue.is_saga
-        && let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first())
-    {
-        let lane = work.require_conversation(consume.side.conversation)?;
-        rows.run = saga::receive(work, &lane)?.map(Rc::new);
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
     }
-    Ok(received)
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Received> {
+        let received = self.read(work)?;
+        if !work.is_dry_run() {
+            for consume in &received.consumes {
+                finish::received(work, consume, &[])?;
+            }
+        }
+        Ok(received)
+    }
+
+    fn then(received: &Received) -> Then {
+        if received.rows.is_empty() { Then::Wait } else { Then::Forget }
+    }
+
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        let queue = context.catalog().queues.get(&self.queue).map(|queue| queue.number);
+        let side = match &self.options.conversation {
+            Some(handle) => Decoded::parse(handle).map(|decoded| decoded.side),
+            None => queue.and_then(|queue| context.heads.predict(queue)).map(|entry| entry.side),
+        };
+        if let Some(queue) = queue.or(side.and_then(|side| context.endpoint_queues.get(side))) {
+            reads.want_queue(queue);
+        }
+        if let Some(side) = side {
+            reads.want_conversation(side.conversation);
+        }
+    }
+
+    fn predict_groups(&self, context: &Context) -> Vec<Rc<str>> {
+        match (&self.options.conversation, &self.options.group) {
+            (Some(handle), _) => Decoded::own_group(handle).into_iter().collect(),
+            (None, Some(group)) => vec![Rc::clone(group)],
+            (None, None) => {
+                self.unfiltered_queue(context).map(|queue| context.heads.predict_groups(queue)).unwrap_or_default()
+            }
+        }
+    }
+
+    fn wait(&self) -> Option<Wait> {
+        let ReceiveOptions { conversation, group, timeout, .. } = &self.options;
+        Some(Wait::new(Rc::clone(&self.queue), conversation.as_deref().or(group.as_deref()), timeout.unwrap_or(0.0)))
+    }
+}
+
+impl Receive {
+    /// From one conversation group.
+    pub(crate) fn new(queue: &str, options: ReceiveOptions) -> Self {
+        Self { queue: queue.into(), options, span: Span::Group }
+    }
+
+    /// Whether it is from one given conversation or group.
+    pub(crate) fn names_a_group(&self) -> bool {
+        self.options.conversation.is_some() || self.options.group.is_some()
+    }
+
+    /// Its queue, if it takes whatever is next in that.
+    pub(crate) fn unfiltered_queue(&self, context: &Context) -> Option<u32> {
+        let is_unfiltered = !self.names_a_group() && !matches!(self.span, Span::Part(_));
+        context.catalog().queues.get(&self.queue).map(|queue| queue.number).filter(|_| is_unfiltered)
+    }
+
+    /// Reads ready rows. The conversations of a group come by descending priority; in each,
+    /// DialogTimers come first, then the Error, then the rest by sequence number.
+    pub(super) fn read(&self, work: &mut Work<'_>) -> VerbResult<Received> {
+        let Self { queue: name, options, span } = self;
+        work.after_others()?;
+        let queue = find_queue(work, name, options)?;
+        let mut received = select_rows(work, &queue, options, span)?;
+        if options.activated {
+            add_history(work, &queue, &mut received)?;
+            add_precedents(work, &queue, &mut received)?;
+        }
+        if queue.is_saga
+            && let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first())
+        {
+            let lane = work.require_conversation(consume.side.conversation)?;
+            rows.run = saga::receive(work, &lane)?.map(Rc::new);
+        }
+        Ok(received)
+    }
 }
 
 /// The queue to receive from, unless it is off for this caller.

@@ -14,14 +14,12 @@ use crate::rules::consume::Consume;
 use crate::rules::poison::{self, Attempt, ROLLBACKS};
 use crate::rules::receive_order::ReceiveOrder;
 use crate::rules::{removal, run_reader};
-use crate::verbs::receive::{ReceiveOptions, Received, Span, receive};
-use crate::work::{ReadSet, VerbResult, Work, pass_over};
+use crate::verbs::receive::{Receive, Received};
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Work, pass_over};
 
 /// The first receive of a transaction that follows another.
-#[derive(Debug)]
 pub(crate) struct ReceiveNext {
-    pub(crate) queue: Rc<str>,
-    pub(crate) options: ReceiveOptions,
+    pub(crate) receive: Receive,
     /// The transaction whose commit must succeed first. `None` once it has.
     pub(crate) after: Cell<Option<u64>>,
     /// Identifies the new transaction in the marks on lanes.
@@ -30,13 +28,19 @@ pub(crate) struct ReceiveNext {
     pub(crate) continues_run: bool,
 }
 
-impl ReceiveNext {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Received> {
+impl Verb for ReceiveNext {
+    type Output = Received;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Received> {
         // A reader whose commit fails has to deal with that message first.
         if self.after.get().is_some_and(|previous| !work.context.locks.is_committing(previous)) {
             return Ok(Received::default());
         }
-        let received = receive(work, &self.queue, &self.options, &Span::Group)?;
+        let received = self.receive.read(work)?;
         let Some(first) = received.consumes.first().map(|consume| consume.side) else { return Ok(received) };
         let conversation = work.conversation(first.conversation)?;
         let counts = conversation.and_then(|conversation| Some(conversation.side(first.role)?.attempt_counts));
@@ -47,6 +51,10 @@ impl ReceiveNext {
         poison::count(work, first, Attempt::Begun)?;
         removal::mark_received(work, &received.consumes, &Map::default(), self.reader)?;
         Ok(received)
+    }
+
+    fn then(received: &Received) -> Then {
+        Receive::then(received)
     }
 }
 

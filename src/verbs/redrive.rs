@@ -13,9 +13,10 @@ use serde::Deserialize;
 
 use self::returning::{Returning, keep_hold_ahead};
 use crate::base::ids::text;
-use crate::base::{Decoded, Role, sort};
+use crate::base::{Decoded, Instant, Result, Role, sort};
 use crate::model::dependency::Node;
 use crate::model::lane::{ROLE, named, names_of};
+use crate::model::time_units::check_instant;
 use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, message};
 use crate::rules::dedupe::holders;
 use crate::rules::dependencies::{self, nodes};
@@ -27,7 +28,7 @@ use crate::rules::{by_key, error_queue, finish, holds, lane, outcomes, replaced,
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::work::dedupe::Fate;
-use crate::work::{VerbResult, Work, for_all, pass_over};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all, pass_over};
 
 /// The most messages examined in one storage transaction.
 const PAGE: u32 = 256;
@@ -112,8 +113,18 @@ pub(crate) struct Redriven {
     pub(crate) next: Option<From>,
 }
 
-impl Redrive {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Redriven> {
+impl Verb for Redrive {
+    type Output = Redriven;
+
+    fn check(&self, now: Instant) -> Result<()> {
+        check_instant("failedBefore", self.filter.failed_before, now)
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Redriven> {
         work.after_others()?;
         if let Some(From::Holds(stamp)) = self.from {
             return self.holds(work, stamp, 0);
@@ -138,7 +149,9 @@ impl Redrive {
         }
         if next.is_some() { Ok(Redriven { count, next }) } else { self.holds(work, 0, count) }
     }
+}
 
+impl Redrive {
     fn has_id(&self, id: &Rc<str>) -> bool {
         self.filter.message_id.as_ref().is_none_or(|wanted| wanted == id)
             && self.ids.as_ref().is_none_or(|ids| ids.binary_search(id).is_ok())

@@ -12,6 +12,7 @@ use std::rc::Rc;
 
 use self::cancelled::Cancelled;
 use crate::base::{Error, ErrorCode, Instant};
+use crate::context::Context;
 use crate::model::dependency::Node;
 use crate::model::relay::{Receipt, RelayCheckpoint, SourceRecord};
 use crate::model::{
@@ -25,7 +26,7 @@ use crate::store::{Change, StoreName};
 use crate::verbs::pending::{Scope, cancel};
 use crate::verbs::relay_failures::{Cause, dead_letter, fail, is_refusal};
 use crate::verbs::{Enqueue, EnqueueOptions, errors};
-use crate::work::{Interrupt, Purpose, VerbResult, Work, for_all};
+use crate::work::{Interrupt, Needs, Purpose, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work, for_all};
 
 /// From this many keys of one queue on, their lookups are read by ranges.
 const MANY_KEYS: usize = 8;
@@ -129,8 +130,19 @@ pub(crate) struct Relay {
 /// Why a record stays staged, if it does.
 pub(super) type Stays = Option<Error>;
 
-impl Relay {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<RelayAnswer> {
+impl Verb for Relay {
+    type Output = RelayAnswer;
+
+    fn needs(&self) -> Needs {
+        let bytes = self.records.iter().map(|staged| staged.record.message.body.size).sum();
+        Needs {
+            stores: Stores::plain_if(self.records.iter().all(Staged::is_plain)),
+            bytes,
+            reserve: ReserveShare::ForCopy,
+        }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<RelayAnswer> {
         work.after_others()?;
         Cancelled::prefetch(work, self);
         let stored = self.source(work)?;
@@ -148,6 +160,21 @@ impl Relay {
         Ok(RelayAnswer { relayed, placeholders, left })
     }
 
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        reads.want(StoreName::Meta, RelayCheckpoint::key(&self.source));
+        if let Some(first) = self.records.first()
+            && let Some(queue) = context.catalog().queues.get(&first.record.queue)
+        {
+            reads.want_queue(queue.number);
+        }
+    }
+
+    fn stores_delayed(&self) -> bool {
+        self.records.iter().any(|staged| staged.record.options.delay.is_some())
+    }
+}
+
+impl Relay {
     /// Takes the records, and returns whether that has made a new checkpoint.
     fn take_all(
         &self,
@@ -242,7 +269,7 @@ impl Relay {
             Err(interrupt) => return Err(interrupt),
         };
         // Invalid options come first: a message that is too large may be retried, so nothing else may be wrong with it.
-        let invalid = enqueue.check().and_then(|()| enqueue.check_units(work.now)).err();
+        let invalid = enqueue.check(work.now).err();
         let own = first.problem.clone().filter(|problem| !problem.is_too_large());
         let problem = own.or_else(|| invalid.as_ref().map(Thrown::from)).or_else(|| first.problem.clone());
         if let Some(problem) = &problem {
@@ -252,7 +279,7 @@ impl Relay {
             // It waits in its key, so that no later message overtakes it. It replaces nothing.
             let mut waiting = Enqueue::new(Rc::clone(&first.queue), enqueue.messages.clone(), place);
             let has_place = lacks_body || (waiting.options.key.is_some() && self.origin != Origin::Fetch);
-            if queue.is_err() || !has_place || waiting.check().is_err() {
+            if queue.is_err() || !has_place || waiting.check_options().is_err() {
                 let cause = staged.reason.as_ref().map_or(Cause::Invalid, Cause::Attempt);
                 return dead_letter(work, &enqueue, problem, cause);
             }

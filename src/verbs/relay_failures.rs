@@ -42,7 +42,7 @@ pub(super) fn dead_letter(
     }
     for message in &enqueue.messages {
         // It keeps its dependencies for a redrive. If it can't, it is quarantined too.
-        let after = if enqueue.check().is_ok() { enqueue.options.after.as_slice() } else { &[] };
+        let after = if enqueue.check_options().is_ok() { enqueue.options.after.as_slice() } else { &[] };
         let (node, cause) = match link::node(work, enqueue.message(message.id), after, &[]) {
             Err(Interrupt::Failed(error)) if is_refusal(&error) => (None, Cause::Invalid),
             node => (enqueue.from_relay.apply(work, node?.0, enqueue.message(message.id))?, cause),

@@ -8,7 +8,7 @@ use crate::base::{EndpointId, Error, ErrorCode, Map};
 use crate::model::message::count;
 use crate::model::{EndpointRecord, Interval};
 use crate::rules::membership;
-use crate::work::{VerbResult, Work, pass_over};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, pass_over};
 
 /// Whose retained rows were read.
 #[derive(Clone, Debug)]
@@ -47,20 +47,16 @@ pub(crate) struct RetainedRead {
     is_ended: bool,
 }
 
-impl RetainedRead {
-    pub(crate) fn new(work: &mut Work<'_>, of: Retainer, is_locked: bool) -> VerbResult<Self> {
-        Ok(Self { seen: reaches(work, &of)?, of, is_locked, is_ended: false })
-    }
+impl Verb for RetainedRead {
+    type Output = ();
 
-    /// The check for a transaction that ends these endpoints. `None`: nothing rests on the read.
-    pub(crate) fn for_commit(&self, ended: &[EndpointId]) -> Option<Self> {
-        let is_ended = ended.iter().any(|side| self.seen.contains_key(side));
-        (self.is_locked || is_ended).then(|| Self { is_ended, ..self.clone() })
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
     }
 
     /// Fails the commit if the read has missed a row. A lock does not rule that out: it may have been lost, and SEND
     /// takes none. Unless the transaction ends the conversation, another's send just counts as coming after it.
-    pub(crate) fn check(&self, work: &mut Work<'_>) -> VerbResult<()> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let current = reaches(work, &self.of)?;
         let has_grown = current.iter().any(|(side, now)| {
             let seen = self.seen.get(side).copied().unwrap_or_default();
@@ -72,6 +68,18 @@ impl RetainedRead {
         }
         let text = "The retained messages that this transaction has read have changed since. Run the transaction again: it sees what is there now.";
         work.reject(Error::new(ErrorCode::Conflict, text))
+    }
+}
+
+impl RetainedRead {
+    pub(crate) fn new(work: &mut Work<'_>, of: Retainer, is_locked: bool) -> VerbResult<Self> {
+        Ok(Self { seen: reaches(work, &of)?, of, is_locked, is_ended: false })
+    }
+
+    /// The check for a transaction that ends these endpoints. `None`: nothing rests on the read.
+    pub(crate) fn for_commit(&self, ended: &[EndpointId]) -> Option<Self> {
+        let is_ended = ended.iter().any(|side| self.seen.contains_key(side));
+        (self.is_locked || is_ended).then(|| Self { is_ended, ..self.clone() })
     }
 }
 

@@ -3,16 +3,16 @@
 
 use std::rc::Rc;
 
-use crate::base::{Body, Error, ErrorCode, Result};
+use crate::base::{Body, Error, ErrorCode, Instant, Result};
 use crate::context::Context;
 use crate::model::lane::ROLE;
 use crate::model::saga::{Event, EventKind, Plan, RunState, cancel_subject};
-use crate::model::{Conversation, Lane};
+use crate::model::{Conversation, FIRST_QUEUE, Lane, QueueOptions};
+use crate::rules::definitions::define::Defining;
 use crate::rules::{lane, resume, saga};
 use crate::store::StoreName;
-use crate::verbs::Answer;
 use crate::verbs::enqueue::check_key;
-use crate::work::{Purpose, ReadSet, VerbResult, Work};
+use crate::work::{Needs, Purpose, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
 /// What the application does to a run.
 #[derive(Debug)]
@@ -24,7 +24,13 @@ pub(crate) enum RunAction {
     Abandon,
 }
 
-/// Answers whether it has changed anything. A start under a used id answers with that run's input, for the caller to compare.
+pub(crate) enum RunChange {
+    /// Whether it has changed anything.
+    Made(bool),
+    /// A start has found a run with its id and this input, for the caller to compare.
+    Exists(Body),
+}
+
 #[derive(Debug)]
 pub(crate) struct ChangeRun {
     pub(crate) saga: Rc<str>,
@@ -32,12 +38,26 @@ pub(crate) struct ChangeRun {
     pub(crate) action: RunAction,
 }
 
-impl ChangeRun {
-    pub(crate) fn check(&self) -> Result<()> {
-        if self.id.is_empty() { Err(Error::invalid_argument("id", "is empty")) } else { check_key("id", &self.id) }
+impl Verb for ChangeRun {
+    type Output = RunChange;
+
+    fn check(&self, now: Instant) -> Result<()> {
+        if self.id.is_empty() {
+            return Err(Error::invalid_argument("id", "is empty"));
+        }
+        check_key("id", &self.id)?;
+        if let RunAction::Start(plan, _) = &self.action { plan.check(now) } else { Ok(()) }
     }
 
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
+    fn needs(&self) -> Needs {
+        let (bytes, reserve) = match &self.action {
+            RunAction::Start(_, input) => (input.size, ReserveShare::Nothing),
+            _ => (0.0, ReserveShare::Whole),
+        };
+        Needs { stores: Stores::Plain, bytes, reserve }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<RunChange> {
         let name = Lane::of_run(saga::service_of(work, &self.saga)?, &self.id);
         let found = lane::find(&name, work)?;
         if let RunAction::Start(plan, input) = &self.action {
@@ -46,7 +66,7 @@ impl ChangeRun {
                 None => self.start(work, &name, plan, input),
             };
         }
-        let Some(lane) = found.filter(|lane| lane.closes.is_none()) else { return Ok(Answer::Was(false)) };
+        let Some(lane) = found.filter(|lane| lane.closes.is_none()) else { return Ok(RunChange::Made(false)) };
         // The history is read from the store.
         work.after_others()?;
         let has_changed = match self.action {
@@ -54,33 +74,39 @@ impl ChangeRun {
             RunAction::Abandon => abandon(work, lane),
             _ => end_wait(work, &lane),
         };
-        has_changed.map(Answer::Was)
+        has_changed.map(RunChange::Made)
     }
 
-    fn start(&self, work: &mut Work<'_>, name: &Lane, plan: &Plan, input: &Body) -> VerbResult<Answer> {
-        if work.is_dry_run() {
-            // Of two transactions that start the same run, the second waits for the first, and then finds the run.
-            let claim = format!("run:{}:{}", name.service, self.id).into();
-            work.lock(&claim)?;
-            if let Some((_, first)) = work.changes.started.iter().find(|(other, _)| *other == claim) {
-                return Ok(Answer::RunExists(first.clone()));
-            }
-            work.changes.started.push((claim, input.clone()));
-            return Ok(Answer::Was(true));
-        }
-        let lane = lane::open(name, work, &self.saga)?;
-        let started = Event { body: input.clone(), ..Event::new(EventKind::Started, None, None) };
-        saga::append(work, lane, &[started], Some(plan)).map(|()| Answer::Was(true))
-    }
-
-    pub(super) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
         let catalog = context.catalog();
         let (Ok(queue), Ok(service)) = (catalog.queue(&self.saga), catalog.service(&self.saga)) else { return };
         reads.want_queue(queue.number);
         reads.want(StoreName::Members, Lane::of_run(service.number, &self.id).name());
     }
 
-    fn refuse_start(&self, work: &mut Work<'_>, lane: &Conversation) -> VerbResult<Answer> {
+    fn then(change: &RunChange) -> Then {
+        Then::keep_if(matches!(change, RunChange::Made(true)))
+    }
+}
+
+impl ChangeRun {
+    fn start(&self, work: &mut Work<'_>, name: &Lane, plan: &Plan, input: &Body) -> VerbResult<RunChange> {
+        if work.is_dry_run() {
+            // Of two transactions that start the same run, the second waits for the first, and then finds the run.
+            let claim = format!("run:{}:{}", name.service, self.id).into();
+            work.lock(&claim)?;
+            if let Some((_, first)) = work.changes.started.iter().find(|(other, _)| *other == claim) {
+                return Ok(RunChange::Exists(first.clone()));
+            }
+            work.changes.started.push((claim, input.clone()));
+            return Ok(RunChange::Made(true));
+        }
+        let lane = lane::open(name, work, &self.saga)?;
+        let started = Event { body: input.clone(), ..Event::new(EventKind::Started, None, None) };
+        saga::append(work, lane, &[started], Some(plan)).map(|()| RunChange::Made(true))
+    }
+
+    fn refuse_start(&self, work: &mut Work<'_>, lane: &Conversation) -> VerbResult<RunChange> {
         // A transaction has been told that the id is free, and its other changes may rest on that.
         if matches!(work.purpose, Purpose::CommitOf(_)) {
             let text = format!("The run \"{}\" was started elsewhere meanwhile. Run the transaction again.", self.id);
@@ -88,7 +114,7 @@ impl ChangeRun {
         }
         work.after_others()?;
         let start = saga::read(work, lane)?.and_then(|run| run.history.events.into_iter().next());
-        Ok(start.map_or(Answer::Was(false), |start| Answer::RunExists(start.body)))
+        Ok(start.map_or(RunChange::Made(false), |start| RunChange::Exists(start.body)))
     }
 }
 
@@ -132,8 +158,15 @@ pub(crate) struct RecordStep {
     pub(crate) keep: Option<f64>,
 }
 
-impl RecordStep {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+impl Verb for RecordStep {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        let bytes = self.events.iter().map(|event| event.body.size).sum();
+        Needs { stores: Stores::Plain, bytes, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let lane = work.require_conversation(self.lane)?;
         // After a cancel during the attempt, the next reader decides.
         let ends = self.is_last && lane.require_side(ROLE)?.next_expected == self.rows;
@@ -145,9 +178,42 @@ impl RecordStep {
         if ends { saga::end(work, self.lane, self.keep) } else { saga::retain(work, self.lane, 1) }
     }
 
-    pub(super) fn prefetch(&self, reads: &mut ReadSet) {
+    fn prefetch(&self, _: &Context, reads: &mut ReadSet) {
         if self.is_last {
             reads.want_numbers();
         }
+    }
+
+    fn keeps_ready_index(&self) -> bool {
+        true
+    }
+}
+
+/// Creates the queue of a saga, unless it exists.
+pub(crate) struct DefineSaga {
+    pub(crate) name: Rc<str>,
+    /// It is only checked.
+    pub(crate) plan: Plan,
+}
+
+impl Verb for DefineSaga {
+    type Output = ();
+
+    fn check(&self, now: Instant) -> Result<()> {
+        self.plan.check(now)
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        work.after_others()?;
+        work.queue(FIRST_QUEUE)?;
+        let options =
+            QueueOptions { retention: Some(true), poison_message_handling: Some(false), ..Default::default() };
+        let mut defining = Defining::from(&work.catalog);
+        defining.queue(work, &self.name, &options, true)?;
+        defining.finish(work)
     }
 }

@@ -4,14 +4,16 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{EndpointId, Error, Instant, Result, Role};
+use crate::base::{Decoded, EndpointId, Error, Instant, Result, Role};
+use crate::context::Context;
 use crate::model::expiry::check_time_to_live;
 use crate::model::message::{count, system};
+use crate::model::time_units::check_duration;
 use crate::model::{Catalog, Conversation, Delay, EndpointRecord, FIRST_QUEUE, NEVER, OutgoingMessage, Row, To};
 use crate::rules::delayed::schedule::{check_lifetime, schedule};
 use crate::rules::send::{has_local_peer, is_late, send};
 use crate::verbs::errors;
-use crate::work::{VerbResult, Work};
+use crate::work::{Addressee, Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// SEND: many messages on one conversation, or one message, with an id each, on several.
 #[derive(Clone, Debug)]
@@ -28,8 +30,61 @@ pub(crate) struct Send {
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
 
+/// The ids under which messages were stored, if those are not their own: a delayed message gets another id, and a
+/// duplicate that of the first.
+pub(crate) type StoredIds = Option<Vec<Uuid>>;
+
 /// A sending endpoint and its messages.
 type Share<'a> = (EndpointId, &'a [OutgoingMessage]);
+
+impl Verb for Send {
+    type Output = StoredIds;
+
+    fn check(&self, now: Instant) -> Result<()> {
+        self.check_options()?;
+        self.delay.map_or(Ok(()), |delay| delay.check_units(now))?;
+        check_duration("timeToLive", self.time_to_live, now)
+    }
+
+    fn needs(&self) -> Needs {
+        let bytes = self.messages.iter().map(|message| message.body.size).sum();
+        Needs { stores: Stores::plain_if(self.delay.is_none()), bytes, reserve: ReserveShare::Nothing }
+    }
+
+    /// All or none: every conversation is checked before the first effect.
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<StoredIds> {
+        // Checked again with the current time, which may push the due time beyond the range of a Date.
+        if let Some(delay) = self.delay {
+            delay.check(work.now)?;
+        }
+        let shares = self.check_conversations(work)?;
+        match self.delay {
+            // A message whose delay is over goes now. As a delayed message, it could be overtaken by the next one.
+            Some(delay) if !delay.is_over(work.now) => self.send_later(work, delay, &shares).map(Some),
+            _ => self.send_now(work, &shares).map(|()| None),
+        }
+    }
+
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        if self.delay.is_some() {
+            reads.want_numbers();
+        }
+        for Decoded { side, .. } in self.to.iter().filter_map(|handle| Decoded::parse(handle)) {
+            reads.want_conversation(side.conversation);
+            let peer = context.endpoint_queues.get(side.peer());
+            // The sender's queue counts retained copies, and messages that await transmission.
+            let retains = |queue: &u32| context.catalog().queue_by_number(*queue).is_some_and(|own| own.retention);
+            let own = context.endpoint_queues.get(side).filter(|queue| peer.is_none() || retains(queue));
+            for queue in own.into_iter().chain(peer) {
+                reads.want_queue(queue);
+            }
+        }
+    }
+
+    fn addressees(&self) -> Vec<Addressee<'_>> {
+        self.to.iter().map(|name| Addressee { name, delay: self.delay, after: &[] }).collect()
+    }
+}
 
 impl Send {
     /// Without a delay or a time to live.
@@ -37,26 +92,10 @@ impl Send {
         Self { to, messages, delay: None, time_to_live: None, validated_by: None }
     }
 
-    pub(crate) fn check(&self) -> Result<()> {
+    /// [`Verb::check`] without the units of times.
+    pub(crate) fn check_options(&self) -> Result<()> {
         check_time_to_live(self.time_to_live)?;
         if let Some(delay) = self.delay { delay.check(0.0) } else { Ok(()) }
-    }
-
-    /// All or none: every conversation is checked before the first effect. Returns the messages' ids if they were given a delay.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Vec<Uuid>>> {
-        // Checked again with the current time, which may push the due time beyond the range of a Date.
-        if let Some(delay) = self.delay {
-            delay.check(work.now)?;
-        }
-        let shares = self.check_conversations(work)?;
-        match self.delay {
-            // As a delayed message, it could be overtaken by the next one.
-            Some(delay) if delay.is_over(work.now) => {
-                self.send_now(work, &shares).map(|()| Some(self.messages.iter().map(|message| message.id).collect()))
-            }
-            Some(delay) => self.send_later(work, delay, &shares).map(Some),
-            None => self.send_now(work, &shares).map(|()| None),
-        }
     }
 
     /// Pairs each endpoint with its messages, and checks that it may send them.

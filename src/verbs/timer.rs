@@ -3,13 +3,15 @@
 use std::rc::Rc;
 
 use crate::base::{Body, Decoded, EndpointId, Error, Instant, Result};
+use crate::context::Context;
 use crate::context::host::Host;
 use crate::model::countdown::Countdown;
+use crate::model::time_units::check_duration;
 use crate::model::{Conversation, Due, MAX_NAME, Timer};
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::{clock_skew, removal};
 use crate::verbs::errors;
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The latest instant that a JavaScript Date can hold.
 const LATEST: Instant = 8.64e15;
@@ -35,41 +37,30 @@ pub(crate) struct BeginTimer {
     handle: Rc<str>,
     /// `None` cancels.
     at: Option<Instant>,
-    pub(super) timeout: f64,
+    timeout: f64,
     options: TimerOptions,
 }
 
-impl BeginTimer {
-    pub(crate) fn new(host: &Host, handle: &str, timeout: Option<f64>, options: TimerOptions) -> Self {
-        let at = timeout.map(|timeout| host.clock.now() + timeout);
-        Self { handle: handle.into(), at, timeout: timeout.unwrap_or(0.0), options }
-    }
+impl Verb for BeginTimer {
+    type Output = ();
 
-    pub(crate) fn check(&self) -> Result<()> {
+    fn check(&self, now: Instant) -> Result<()> {
         if !(self.timeout >= 0.0 && self.timeout.is_finite()) || self.at.is_some_and(|at| at > LATEST) {
             return Err(Error::invalid_duration("timeout", self.timeout));
         }
         if self.options.name.chars().take(MAX_NAME + 1).count() > MAX_NAME {
             return Err(Error::invalid_argument("name", "is longer than 128 characters"));
         }
-        Ok(())
+        check_duration("timeout", Some(self.timeout), now)
     }
 
-    pub(crate) fn handle(&self) -> &str {
-        &self.handle
-    }
-
-    /// The endpoint, if this cancels a timer.
-    pub(crate) fn cancels_on(&self) -> Option<EndpointId> {
-        if self.at.is_some() { None } else { Some(Decoded::parse(&self.handle)?.side) }
-    }
-
-    pub(crate) fn size(&self) -> f64 {
-        self.options.body.size
+    fn needs(&self) -> Needs {
+        let bytes = self.options.body.size;
+        Needs { stores: Stores::plain_if(self.at.is_some()), bytes, reserve: ReserveShare::unless_it_adds(bytes) }
     }
 
     /// Replaces the timer of this name, or cancels it, even if it has fired and is unread.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         let (conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
         let id = conversation.id_of(role);
@@ -88,6 +79,27 @@ impl BeginTimer {
 
         self.replace_running(work, conversation, id, at)?;
         removal::remove_fired_timer(work, id, &self.options.name)
+    }
+
+    fn prefetch(&self, _: &Context, reads: &mut ReadSet) {
+        if let Some(Decoded { side, .. }) = Decoded::parse(&self.handle) {
+            reads.want_conversation(side.conversation);
+        }
+    }
+
+    fn predict_groups(&self, _: &Context) -> Vec<Rc<str>> {
+        Decoded::own_group(&self.handle).into_iter().collect()
+    }
+
+    fn timer_sides(&self) -> Vec<EndpointId> {
+        Decoded::parse(&self.handle).filter(|_| self.at.is_none()).map(|decoded| decoded.side).into_iter().collect()
+    }
+}
+
+impl BeginTimer {
+    pub(crate) fn new(host: &Host, handle: &str, timeout: Option<f64>, options: TimerOptions) -> Self {
+        let at = timeout.map(|timeout| host.clock.now() + timeout);
+        Self { handle: handle.into(), at, timeout: timeout.unwrap_or(0.0), options }
     }
 
     fn replace_running(

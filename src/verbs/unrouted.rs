@@ -3,25 +3,35 @@
 use std::rc::Rc;
 
 use crate::rules::local_delivery::is_local;
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
-/// The cause and the fix, or `None` if the endpoint has no such messages.
-pub(super) fn explain(work: &mut Work<'_>, handle: &str) -> VerbResult<Option<Rc<str>>> {
-    let Some((conversation, role)) = work.find(handle)? else { return Ok(None) };
-    let service = conversation.service(role.other());
-    let outgoing = conversation.side(role).and_then(|side| side.outgoing.as_ref());
-    let transmission = &work.context.transmission;
-    let is_routed = transmission.leads_to(service) || transmission.elsewhere.borrow().contains(service);
-    if is_routed || outgoing.is_none_or(|outgoing| outgoing.handed > 0) || is_local(work, &conversation)? {
-        return Ok(None);
+/// The cause and the fix, or `None` if the endpoint with this handle has no such messages.
+pub(crate) struct WhyUnrouted(pub(crate) Rc<str>);
+
+impl Verb for WhyUnrouted {
+    type Output = Option<Rc<str>>;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
     }
-    let guess = similar(work, service).map(|name| format!(" Did you mean \"{name}\"?")).unwrap_or_default();
-    let is_remote = conversation.far_broker.is_some() || work.catalog.services.contains_key(service);
-    let problem = if is_remote { "is in another broker" } else { "is not defined" };
-    let text = format!(
-        "The service \"{service}\" {problem}, and no open tab or worker has a route to it.{guess} Correct the name, define the service, or add a route."
-    );
-    Ok(Some(text.into()))
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Rc<str>>> {
+        let Some((conversation, role)) = work.find(&self.0)? else { return Ok(None) };
+        let service = conversation.service(role.other());
+        let outgoing = conversation.side(role).and_then(|side| side.outgoing.as_ref());
+        let transmission = &work.context.transmission;
+        let is_routed = transmission.leads_to(service) || transmission.elsewhere.borrow().contains(service);
+        if is_routed || outgoing.is_none_or(|outgoing| outgoing.handed > 0) || is_local(work, &conversation)? {
+            return Ok(None);
+        }
+        let guess = similar(work, service).map(|name| format!(" Did you mean \"{name}\"?")).unwrap_or_default();
+        let is_remote = conversation.far_broker.is_some() || work.catalog.services.contains_key(service);
+        let problem = if is_remote { "is in another broker" } else { "is not defined" };
+        let text = format!(
+            "The service \"{service}\" {problem}, and no open tab or worker has a route to it.{guess} Correct the name, define the service, or add a route."
+        );
+        Ok(Some(text.into()))
+    }
 }
 
 /// The service or route whose name is the fewest edits away, if those change at most a third of `wrong`.

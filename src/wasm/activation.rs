@@ -22,10 +22,11 @@ use crate::activation::{
 use crate::base::{Error, Result, Value};
 use crate::model::record::float;
 use crate::model::{Definitions, OwnContracts, Rows, ServiceChange, Thrown};
-use crate::runtime::call;
+use crate::rules::definitions::define::Define;
 use crate::runtime::skipper::Unknown;
-use crate::verbs::Verb;
+use crate::verbs::alter::AlterService;
 use crate::web::convert::{read, read_or_default, write};
+use crate::work::Verb;
 
 /// The readers of one `activate` or `drain`.
 #[wasm_bindgen]
@@ -74,7 +75,7 @@ impl RawBroker {
     pub fn define(&self, definitions: JsValue) -> Promise {
         checked(|| {
             let definitions: Definitions = read_or_default(&definitions, "definitions")?;
-            Ok(self.extend_contracts(Verb::Define(definitions.clone()), move |own| own.add(&definitions)))
+            Ok(self.extend_contracts(Define(definitions.clone()), move |own| own.add(&definitions)))
         })
     }
 
@@ -84,19 +85,16 @@ impl RawBroker {
         checked(|| {
             let change: ServiceChange = read_or_default(&change, "change")?;
             let added = change.add_contracts.clone();
-            Ok(self.extend_contracts(Verb::AlterService(name.as_str().into(), change), move |own| {
-                own.accept(&name, added)
-            }))
+            Ok(self.extend_contracts(AlterService(name.as_str().into(), change), move |own| own.accept(&name, added)))
         })
     }
 }
 
 impl RawBroker {
     /// Runs a verb after which the broker's activations may be able to take what they have skipped.
-    fn extend_contracts(&self, verb: Verb, extend: impl FnOnce(&OwnContracts) + 'static) -> Promise {
+    fn extend_contracts(&self, verb: impl Verb, extend: impl FnOnce(&OwnContracts) + 'static) -> Promise {
         let (member, contracts) = (Rc::clone(&self.member), Rc::clone(&self.contracts));
-        promise(async move {
-            member.call(call::Call::Verb(verb), None).await?;
+        self.scope().call(verb, None, move |_| {
             extend(&contracts);
             if member.core.skips.forget(|_| true) {
                 member.core.wake.notify_all();

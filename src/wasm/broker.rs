@@ -15,7 +15,9 @@ use crate::base::Value;
 use crate::features::views::{QueryResult, View};
 use crate::model::{OutcomeState, OwnContracts, Thrown};
 use crate::outbox::{self, Relay};
-use crate::verbs::Verb;
+use crate::rules::archive::PurgeArchive;
+use crate::verbs::alter::AlterQueue;
+use crate::verbs::drop::{DropQueue, DropService};
 use crate::web::convert::{read, read_or_default, write};
 use crate::web::registry::{self, Member};
 use crate::web::settings::{Callbacks, Settings};
@@ -94,19 +96,19 @@ impl RawBroker {
     /// ALTER QUEUE.
     #[wasm_bindgen(js_name = alterQueue)]
     pub fn alter_queue(&self, name: String, options: JsValue) -> Promise {
-        checked(|| Ok(self.verb(Verb::AlterQueue(name.into(), read_or_default(&options, "options")?))))
+        checked(|| Ok(self.scope().run(AlterQueue(name.into(), read_or_default(&options, "options")?))))
     }
 
     /// DROP QUEUE.
     #[wasm_bindgen(js_name = dropQueue)]
     pub fn drop_queue(&self, name: String) -> Promise {
-        self.verb(Verb::DropQueue(name.into()))
+        self.scope().run(DropQueue(name.into()))
     }
 
     /// DROP SERVICE.
     #[wasm_bindgen(js_name = dropService)]
     pub fn drop_service(&self, name: String) -> Promise {
-        self.verb(Verb::DropService(name.into()))
+        self.scope().run(DropService(name.into()))
     }
 
     /// Gives the engine a function that resolves in a later task, and never fails. Only the first call has an effect.
@@ -188,7 +190,7 @@ impl RawBroker {
     /// Deletes what was archived before a time.
     #[wasm_bindgen(js_name = purgeArchive)]
     pub fn purge_archive(&self, before: f64) -> Promise {
-        self.verb(Verb::PurgeArchive(before))
+        self.scope().call(PurgeArchive { before }, None, |count| write(&count))
     }
 
     /// When something is due next, or null.

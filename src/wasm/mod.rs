@@ -33,6 +33,7 @@ mod pending;
 mod relay;
 mod rows;
 mod saga;
+mod scope;
 mod settings;
 mod signal;
 mod transaction;

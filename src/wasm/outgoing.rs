@@ -11,8 +11,12 @@ use super::output;
 use crate::base::{Body, Part, Result, Value};
 use crate::model::{Delay, Dependency, OutgoingMessage};
 use crate::runtime::core::Core;
-use crate::verbs::{Enqueue, EnqueueOptions, Send, Verb};
+use crate::verbs::{Enqueue, EnqueueOptions, Send};
 use crate::web::convert::{read, read_or_default};
+use crate::work::Verb;
+
+/// A verb that stores messages, and their ids.
+pub(super) type Storing = (Rc<dyn Verb>, JsValue);
 
 /// SEND of one message on several conversations, and the ids of the messages.
 pub(super) fn send(
@@ -22,7 +26,7 @@ pub(super) fn send(
     body: Body,
     headers: JsValue,
     when: &JsValue,
-) -> Result<(Verb, JsValue)> {
+) -> Result<Storing> {
     let to: Vec<Rc<str>> = read(handles, "conversations")?;
     let message_type: Rc<str> = message_type.into();
     let headers = (!headers.is_undefined()).then(|| Part::from(Value(headers)));
@@ -33,8 +37,7 @@ pub(super) fn send(
         body: body.clone(),
     };
     let messages: Vec<_> = std::iter::repeat_with(message).take(to.len()).collect();
-    let ids = ids(&messages);
-    Ok((Verb::Send(sending(core, to, messages, when)?), ids))
+    sending(core, to, messages, when)
 }
 
 /// The columns of many messages, all of one length.
@@ -77,15 +80,17 @@ impl Columns {
 }
 
 /// SEND of many messages on one conversation, and their ids.
-pub(super) fn send_many(core: &Core, handle: String, columns: Columns, when: &JsValue) -> Result<(Verb, JsValue)> {
+pub(super) fn send_many(core: &Core, handle: String, columns: Columns, when: &JsValue) -> Result<Storing> {
     let messages = columns.messages(&mut || core.host.ids.uuid())?;
-    let ids = ids(&messages);
-    Ok((Verb::Send(sending(core, vec![handle.into()], messages, when)?), ids))
+    sending(core, vec![handle.into()], messages, when)
 }
 
-fn sending(core: &Core, to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>, when: &JsValue) -> Result<Send> {
+fn sending(core: &Core, to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>, when: &JsValue) -> Result<Storing> {
+    let ids = ids(&messages);
     let when: RawWhen = read_or_default(when, "options")?;
-    Ok(Send { to, messages, delay: when.delay(), time_to_live: when.time_to_live, validated_by: Some(core.catalog()) })
+    let send =
+        Send { to, messages, delay: when.delay(), time_to_live: when.time_to_live, validated_by: Some(core.catalog()) };
+    Ok((Rc::new(send), ids))
 }
 
 /// `enqueue` of many messages with the same headers, and their ids.
@@ -95,7 +100,7 @@ pub(super) fn enqueue(
     columns: Columns,
     headers: JsValue,
     options: &JsValue,
-) -> Result<(Verb, JsValue)> {
+) -> Result<Storing> {
     let mut messages = columns.messages(&mut || core.host.ids.uuid())?;
     let headers = (!headers.is_undefined()).then(|| Part::from(Value(headers)));
     for message in &mut messages {
@@ -105,7 +110,7 @@ pub(super) fn enqueue(
     // If the context has defined the queue itself, another release's change to the stored validation must not fail the call.
     let is_own = Value(options.clone()).field("hasOwnValidation").boolean() == Some(true);
     let enqueue = Enqueue::new(queue.into(), messages, enqueue_options(options)?);
-    Ok((Verb::Enqueue(Enqueue { validated_by: (!is_own).then(|| core.catalog()), ..enqueue }), ids))
+    Ok((Rc::new(Enqueue { validated_by: (!is_own).then(|| core.catalog()), ..enqueue }), ids))
 }
 
 #[derive(Default, Deserialize)]

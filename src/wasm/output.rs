@@ -12,27 +12,11 @@ use crate::features::views::{Page, QueryResult, View};
 use crate::model::record::float;
 use crate::model::stats::Counts;
 use crate::model::{MessageOutcome, State};
-use crate::verbs::Answer;
+use crate::verbs::receive::Received;
 use crate::web::convert::{Opaque, write};
 
-/// The result of a verb, or `done` if it has none of its own.
-pub(super) fn answer(answer: Answer, done: JsValue) -> Result<JsValue> {
-    match answer {
-        Answer::Done | Answer::Moved(_) | Answer::RepairOutcome(_) | Answer::More(_) | Answer::Recovered(_) => Ok(done),
-        Answer::Custom(_) | Answer::Transmission(_) | Answer::Delivered(_) | Answer::Relayed(_) => Ok(done),
-        Answer::Duplicate(first) => Ok(ids([first])),
-        Answer::Delayed(delayed) => Ok(ids(delayed)),
-        Answer::Was(was) => write(&was),
-        Answer::Conversation(info) | Answer::Reused(info) => write(&info),
-        Answer::Received(batches, _) => write(&batches.iter().map(Batch::from).collect::<Vec<_>>()),
-        Answer::Ended(result) => write(&result),
-        Answer::GroupState(state, _) => write(&group_state(state)),
-        Answer::RunExists(input) => write(&group_state(Some(input))),
-        Answer::Group(text) | Answer::Text(text) => write(&text),
-        Answer::Count(count) => write(&count),
-        Answer::Polled(polled) => write(&polled.moved),
-        Answer::Redriven(redriven) => write(&redriven.count),
-    }
+pub(super) fn received(Received { rows, .. }: Received) -> Result<JsValue> {
+    write(&rows.iter().map(Batch::from).collect::<Vec<_>>())
 }
 
 /// Message ids as 16 bytes each. Formatting them in the package is cheaper than passing strings across the boundary.
@@ -71,7 +55,7 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
     }
 }
 
-fn group_state(state: Option<Body>) -> RawGroupState {
+pub(super) fn group_state(state: Option<Body>) -> RawGroupState {
     let state = state.unwrap_or_else(Body::none);
     RawGroupState { value: (&state.value).into(), packing: state.packing }
 }
@@ -115,7 +99,7 @@ struct RawOutcomeChanges<'a> {
 }
 
 #[derive(Serialize)]
-struct RawGroupState {
+pub(super) struct RawGroupState {
     value: Opaque,
     packing: u32,
 }

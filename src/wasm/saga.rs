@@ -8,20 +8,19 @@ use wasm_bindgen::prelude::*;
 
 use super::error::{checked, promise};
 use super::transaction::RawTransaction;
-use super::{RawBroker, input};
+use super::{RawBroker, input, output};
 use crate::activation::Task;
 use crate::base::{Result, Value};
 use crate::model::saga::{Event, EventKind, RunState, SagaRun};
-use crate::verbs::Verb;
-use crate::verbs::saga::{ChangeRun, RunAction};
-use crate::web::convert::{Opaque, read};
+use crate::verbs::saga::{ChangeRun, DefineSaga, RunAction, RunChange};
+use crate::web::convert::{Opaque, read, write};
 
 #[wasm_bindgen]
 impl RawBroker {
     /// Checks the steps and `keep` of a saga, and creates its queue.
     #[wasm_bindgen(js_name = defineSaga)]
     pub fn define_saga(&self, name: &str, plan: JsValue) -> Promise {
-        checked(|| Ok(self.verb(Verb::DefineSaga(name.into(), read(&plan, "options")?))))
+        checked(|| Ok(self.scope().run(DefineSaga { name: name.into(), plan: read(&plan, "options")? })))
     }
 }
 
@@ -36,14 +35,21 @@ impl RawTransaction {
 }
 
 /// `action` is a word, or for a start an object with the plan and the input.
-pub(super) fn change(saga: &str, id: &str, action: &JsValue) -> Result<Verb> {
+pub(super) fn change(saga: &str, id: &str, action: &JsValue) -> Result<ChangeRun> {
     let action = match Value(action.clone()).text().as_deref() {
         Some("cancel") => RunAction::Cancel,
         Some("retry") => RunAction::Retry,
         Some("abandon") => RunAction::Abandon,
         _ => RunAction::Start(read(action, "options")?, input::body_of(action, "input")?),
     };
-    Ok(Verb::ChangeRun(ChangeRun { saga: saga.into(), id: id.into(), action }))
+    Ok(ChangeRun { saga: saga.into(), id: id.into(), action })
+}
+
+pub(super) fn changed(change: RunChange) -> Result<JsValue> {
+    match change {
+        RunChange::Made(is_made) => Ok(is_made.into()),
+        RunChange::Exists(input) => write(&output::group_state(Some(input))),
+    }
 }
 
 #[derive(Serialize)]

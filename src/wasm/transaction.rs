@@ -13,9 +13,8 @@ use crate::base::{ErrorCode, Result};
 use crate::features::previews;
 use crate::features::views::QueryResult;
 use crate::model::record::float;
-use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
-use crate::verbs::Verb;
+use crate::verbs::get_conversation_group::GetConversationGroup;
 use crate::verbs::pending::Action;
 use crate::web::convert::{read_or_default, write};
 
@@ -74,7 +73,7 @@ impl RawTransaction {
     /// GET CONVERSATION GROUP. Resolves to null if there is none.
     #[wasm_bindgen(js_name = getConversationGroup)]
     pub fn get_conversation_group(&self, queue: String, timeout: Option<f64>, signal: Option<AbortSignal>) -> Promise {
-        self.call(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout)), signal, JsValue::UNDEFINED)
+        self.scope().call(GetConversationGroup { queue: queue.into(), timeout }, signal, |group| write(&group))
     }
 
     /// The retained rows that it would leave. With the `next` of an earlier result as `token`, it leaves out the calls since.

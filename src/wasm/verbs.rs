@@ -10,30 +10,21 @@ use web_sys::AbortSignal;
 
 use super::error::{checked, promise};
 use super::outgoing::{self, Columns};
-use super::{RawBroker, RawTransaction, input, output, saga, signal};
-use crate::runtime::call::Call;
-use crate::verbs::receive::Span;
-use crate::verbs::{BeginTimer, Destination, End, Move, TimerOptions, Verb};
-use crate::web::convert::read_or_default;
+use super::scope::Scope;
+use super::{RawBroker, RawTransaction, input, output, saga};
+use crate::runtime::call::begin_dialog;
+use crate::verbs::group_state::{GetGroupState, SetGroupState};
+use crate::verbs::receive::Receive;
+use crate::verbs::{BeginTimer, Destination, End, Move, TimerOptions};
+use crate::web::convert::{read_or_default, write};
 
 /// Implements the verbs for `$class`, whose field `$inner` is an `Rc` that dereferences to a broker or a transaction.
 /// With `$signal`, `send`, `sendMany` and `enqueue` take a last parameter of that name.
 macro_rules! shared_verbs {
-    ($class:ident, $inner:ident $(, $signal:ident)?) => {
+    ($class:ident, $variant:ident, $inner:ident $(, $signal:ident)?) => {
         impl $class {
-            /// Runs a verb. The promise resolves to `done` if the verb has no result of its own.
-            pub(super) fn call(&self, call: Call, signal: Option<AbortSignal>, done: JsValue) -> Promise {
-                let inner = Rc::clone(&self.$inner);
-                promise(async move {
-                    let nudged = Rc::clone(&inner);
-                    let cancelled = signal::cancelled(signal, move || nudged.nudge());
-                    let answer = inner.call(call, cancelled).await?;
-                    output::answer(answer, done)
-                })
-            }
-
-            pub(super) fn verb(&self, verb: Verb) -> Promise {
-                self.call(Call::Verb(verb), None, JsValue::UNDEFINED)
+            pub(super) fn scope(&self) -> Scope {
+                Scope::$variant(Rc::clone(&self.$inner))
             }
         }
 
@@ -42,7 +33,9 @@ macro_rules! shared_verbs {
             /// BEGIN DIALOG.
             #[wasm_bindgen(js_name = beginDialog)]
             pub fn begin_dialog(&self, options: JsValue) -> Promise {
-                checked(|| Ok(self.call(Call::Begin(read_or_default(&options, "options")?), None, JsValue::UNDEFINED)))
+                let scope = self.scope();
+                let options = read_or_default(&options, "options");
+                promise(async move { write(&begin_dialog(scope.get(), options?).await?) })
             }
 
             /// SEND of one message on one or several conversations.
@@ -60,8 +53,8 @@ macro_rules! shared_verbs {
             ) -> Promise {
                 let body = input::body(body, packing, size);
                 checked(|| {
-                    let (send, ids) = outgoing::send(&self.$inner.core, &handles, &message_type, body, headers, when)?;
-                    Ok(self.call(Call::Verb(send), None$(.or($signal))?, ids))
+                    let send = outgoing::send(&self.$inner.core, &handles, &message_type, body, headers, when)?;
+                    Ok(self.scope().store(send, None$(.or($signal))?))
                 })
             }
 
@@ -81,8 +74,8 @@ macro_rules! shared_verbs {
             ) -> Promise {
                 let columns = Columns { types, bodies, packings, sizes, headers };
                 checked(|| {
-                    let (send, ids) = outgoing::send_many(&self.$inner.core, handle, columns, when)?;
-                    Ok(self.call(Call::Verb(send), None$(.or($signal))?, ids))
+                    let send = outgoing::send_many(&self.$inner.core, handle, columns, when)?;
+                    Ok(self.scope().store(send, None$(.or($signal))?))
                 })
             }
 
@@ -100,22 +93,22 @@ macro_rules! shared_verbs {
             ) -> Promise {
                 let columns = Columns { types: "DEFAULT".into(), bodies, packings, sizes, headers: None };
                 checked(|| {
-                    let (enqueue, ids) = outgoing::enqueue(&self.$inner.core, queue, columns, headers, options)?;
-                    Ok(self.call(Call::Verb(enqueue), None$(.or($signal))?, ids))
+                    let enqueue = outgoing::enqueue(&self.$inner.core, queue, columns, headers, options)?;
+                    Ok(self.scope().store(enqueue, None$(.or($signal))?))
                 })
             }
 
             /// Starts, cancels, retries or abandons the run of a saga. Resolves to whether that has changed anything.
             #[wasm_bindgen(js_name = changeRun)]
             pub fn change_run(&self, saga: &str, id: &str, action: JsValue) -> Promise {
-                checked(|| Ok(self.verb(saga::change(saga, id, &action)?)))
+                checked(|| Ok(self.scope().call(saga::change(saga, id, &action)?, None, saga::changed)))
             }
 
             /// RECEIVE.
             pub fn receive(&self, queue: String, options: JsValue, signal: Option<AbortSignal>) -> Promise {
                 checked(|| {
-                    let receive = Verb::Receive(queue.into(), read_or_default(&options, "options")?, Span::Group);
-                    Ok(self.call(Call::Verb(receive), signal, JsValue::UNDEFINED))
+                    let receive = Receive::new(&queue, read_or_default(&options, "options")?);
+                    Ok(self.scope().call(receive, signal, output::received))
                 })
             }
 
@@ -131,14 +124,14 @@ macro_rules! shared_verbs {
                 size: f64,
             ) -> Promise {
                 let options = TimerOptions { name: name.into(), body: input::body(body, packing, size) };
-                self.verb(Verb::BeginTimer(BeginTimer::new(&self.$inner.core.host, handle, timeout, options)))
+                self.scope().run(BeginTimer::new(&self.$inner.core.host, handle, timeout, options))
             }
 
             /// MOVE CONVERSATION. With `is_conversation`, `to` is a conversation handle; otherwise it may also name a group.
             #[wasm_bindgen(js_name = moveConversation)]
             pub fn move_conversation(&self, handle: String, to: String, is_conversation: bool) -> Promise {
                 let to = if is_conversation { Destination::Conversation(to.into()) } else { Destination::Named(to.into()) };
-                self.verb(Verb::Move(Move { handle: handle.into(), to }))
+                self.scope().run(Move { handle: handle.into(), to })
             }
 
             /// END CONVERSATION.
@@ -146,20 +139,20 @@ macro_rules! shared_verbs {
             pub fn end_conversation(&self, handle: String, options: JsValue) -> Promise {
                 checked(|| {
                     let options = read_or_default(&options, "options")?;
-                    Ok(self.verb(Verb::End(End { handle: handle.into(), options })))
+                    Ok(self.scope().call(End { handle: handle.into(), options }, None, |ended| write(&ended)))
                 })
             }
 
             /// Reads the state of a group.
             #[wasm_bindgen(js_name = getGroupState)]
             pub fn get_group_state(&self, group: String) -> Promise {
-                self.verb(Verb::GetGroupState(group.into()))
+                self.scope().call(GetGroupState(group.into()), None, |(state, _)| write(&output::group_state(state)))
             }
 
             /// Sets the state of a group.
             #[wasm_bindgen(js_name = setGroupState)]
             pub fn set_group_state(&self, group: String, value: JsValue, packing: u32, size: f64) -> Promise {
-                self.verb(Verb::SetGroupState(group.into(), input::body(value, packing, size)))
+                self.scope().run(SetGroupState(group.into(), input::body(value, packing, size)))
             }
 
             /// Cancels a delayed message. Resolves to whether it was still waiting.
@@ -177,5 +170,5 @@ macro_rules! shared_verbs {
     };
 }
 
-shared_verbs!(RawBroker, member, signal);
-shared_verbs!(RawTransaction, transaction);
+shared_verbs!(RawBroker, Broker, member, signal);
+shared_verbs!(RawTransaction, Transaction, transaction);

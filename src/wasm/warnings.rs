@@ -4,7 +4,8 @@ use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use crate::verbs::Verb;
+use crate::verbs::unrouted::WhyUnrouted;
+use crate::web::convert::write;
 
 #[wasm_bindgen]
 impl RawBroker {
@@ -24,6 +25,6 @@ impl RawBroker {
     /// Resolves to a text if an endpoint's messages wait because there is no route for them.
     #[wasm_bindgen(js_name = whyUnrouted)]
     pub fn why_unrouted(&self, handle: String) -> Promise {
-        self.verb(Verb::WhyUnrouted(handle.into()))
+        self.scope().call(WhyUnrouted(handle.into()), None, |text| write(&text))
     }
 }

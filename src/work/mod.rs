@@ -23,6 +23,7 @@ pub(crate) mod sequences;
 mod timers;
 mod undo;
 mod unread;
+mod verb;
 mod walk;
 
 pub(crate) use change_set::{Cached, ChangeSet};
@@ -30,6 +31,7 @@ pub(crate) use interrupt::{Expired, Interrupt, VerbResult, for_all, pass_over};
 pub(crate) use pending::Pending;
 pub(crate) use pipeline::pipeline;
 pub(crate) use read_set::{ReadSet, Request};
+pub(crate) use verb::{Addressee, Needs, Ran, ReserveShare, Stores, Then, Verb, Wait, typed};
 pub(crate) use walk::Walk;
 
 use std::rc::Rc;

@@ -8,7 +8,8 @@ use num_traits::ToPrimitive;
 use super::bodies::{read_bodies, read_body};
 use super::first_runs;
 use super::pipeline::pipeline;
-use crate::base::{Map, Result, Role, Value};
+use crate::base::{EndpointId, Map, Result, Role, Value};
+use crate::context::Context;
 use crate::model::message::count;
 use crate::model::record::{float, value};
 use crate::model::{Conversation, Counters, EndpointRecord, Numbers, Queue};
@@ -153,6 +154,14 @@ impl ReadSet {
     pub(crate) fn want_queue(&mut self, number: u32) {
         if !self.queues.contains(&number) {
             self.queues.push(number);
+        }
+    }
+
+    /// Requests the conversation of an endpoint, and its queue if that is known.
+    pub(crate) fn want_endpoint(&mut self, context: &Context, side: EndpointId) {
+        self.want_conversation(side.conversation);
+        if let Some(queue) = context.endpoint_queues.get(side) {
+            self.want_queue(queue);
         }
     }
 

@@ -96,7 +96,7 @@ impl Outbox {
         self.add(transaction, || {
             let (scope, id, enqueue) = message.finish()?;
             self.check_broker(&scope.connection)?;
-            enqueue.check()?;
+            enqueue.check_options()?;
             Ok((id, record::of_enqueue(&enqueue)?))
         })
     }
@@ -110,7 +110,7 @@ impl Outbox {
         self.add(transaction, || {
             let (scope, id, send) = message.finish()?;
             self.check_broker(&scope.connection)?;
-            send.check()?;
+            send.check_options()?;
             Ok((id, record::of_send(&send)?))
         })
     }

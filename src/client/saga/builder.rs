@@ -24,8 +24,7 @@ use crate::client::scope::Scope;
 use crate::client::time::millis;
 use crate::client::worker::Worker;
 use crate::model::saga::{Plan, PlannedStep};
-use crate::runtime::call::Call;
-use crate::verbs::Verb;
+use crate::verbs::saga::DefineSaga;
 
 impl Client {
     /// The saga `name`, whose runs have inputs of type `I`. Add its steps, and await it at every start of the app: that
@@ -112,7 +111,7 @@ impl<I, Last> SagaBuilder<I, Last> {
         }
         let planned = steps.iter().map(|step| PlannedStep { name: step.name.into(), has_undo: step.undo.is_some() });
         let plan = Plan { steps: planned.collect(), deadline: None, keep };
-        Scope::new(&connection, None).call(Call::Verb(Verb::DefineSaga(Rc::clone(&name), plan.clone()))).await?;
+        Scope::new(&connection, None).call(DefineSaga { name: Rc::clone(&name), plan: plan.clone() }).await?;
 
         let settings = Settings::of_saga(Rc::clone(&name), plan.steps.clone(), max_readers);
         let worker = Worker::start(&connection, settings, f64::INFINITY, driver::handler(&connection, steps));

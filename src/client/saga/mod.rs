@@ -7,6 +7,10 @@ mod input;
 mod run;
 mod views;
 
+pub use self::builder::SagaBuilder;
+pub use self::context::{StepContext, StepName, UndoContext};
+pub use self::run::{Run, RunEvent, RunOutcome};
+pub use self::views::RunFilter;
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::rc::Rc;
@@ -15,10 +19,6 @@ use std::time::SystemTime;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use self::builder::SagaBuilder;
-pub use self::context::{StepContext, StepName, UndoContext};
-pub use self::run::{Run, RunEvent, RunOutcome};
-pub use self::views::RunFilter;
 use super::body::encode;
 use super::connection::Connection;
 use super::error::Result;
@@ -28,9 +28,7 @@ use super::transaction::Transaction;
 use super::worker::Worker;
 use crate::base::{Body, Error};
 use crate::model::saga::Plan;
-use crate::runtime::call::Call;
-use crate::verbs::saga::{ChangeRun, RunAction};
-use crate::verbs::{Answer, Verb};
+use crate::verbs::saga::{ChangeRun, RunAction, RunChange};
 
 /// Steps that are either all done, or undone in reverse order. Each run has an id and an input of type `I`. See
 /// [`Client::saga`](super::Client::saga).
@@ -106,12 +104,12 @@ impl<I> Saga<I> {
 
     async fn change(&self, id: impl Display, action: RunAction) -> Result<bool> {
         let change = ChangeRun { saga: Rc::clone(&self.name), id: id.to_string().into(), action };
-        Ok(matches!(change_run(&Scope::new(&self.connection, None), change).await?, Answer::Was(true)))
+        Ok(matches!(change_run(&Scope::new(&self.connection, None), change).await?, RunChange::Made(true)))
     }
 }
 
-async fn change_run(scope: &Scope, change: ChangeRun) -> Result<Answer> {
-    scope.call(Call::Verb(Verb::ChangeRun(change))).await
+async fn change_run(scope: &Scope, change: ChangeRun) -> Result<RunChange> {
+    scope.call(change).await
 }
 
 /// A new run of a [`Saga`]. Awaiting it stores the run, and gives false if its id has one with the same input.
@@ -156,11 +154,11 @@ impl StartRun {
         let input = input?;
         let action = RunAction::Start(plan, input.clone());
         match change_run(&scope, ChangeRun { saga, id: Rc::clone(&id), action }).await? {
-            Answer::RunExists(stored) if !is_same(&input, &stored) => {
+            RunChange::Exists(stored) if !is_same(&input, &stored) => {
                 let problem = format!("differs from that of the existing run \"{id}\". Use a new id for other input");
                 Err(Error::invalid_argument("input", &problem).into())
             }
-            answer => Ok(matches!(answer, Answer::Was(true))),
+            answer => Ok(matches!(answer, RunChange::Made(true))),
         }
     }
 }

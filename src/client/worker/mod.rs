@@ -3,14 +3,14 @@
 mod caller;
 mod handle;
 
+pub(super) use self::caller::RowHandler;
+pub use self::handle::{Drained, Worker};
 use std::marker::PhantomData;
 use std::rc::Rc;
 use std::time::Duration;
 
 use serde::Serialize;
 
-pub(super) use self::caller::RowHandler;
-pub use self::handle::{Drained, Worker};
 use super::body::encode;
 use super::connection::Connection;
 use super::contract::Untyped;
@@ -23,8 +23,7 @@ use super::transaction::Transaction;
 use crate::activation::{Policy, Settings};
 use crate::base::Body;
 use crate::model::{self, rows};
-use crate::runtime::call::Call;
-use crate::verbs::{End, EndOptions, Verb};
+use crate::verbs::{End, EndOptions};
 
 /// The npm package's limit, which keeps the number of all attempts from overflowing.
 const MOST_RETRIES: u32 = 1_000_000;
@@ -189,5 +188,5 @@ impl<T: 'static, S: 'static> WorkerBuilder<T, S> {
 async fn end_unhandled(tx: &Transaction, row: &rows::Message) -> Result<()> {
     let options = EndOptions { automatic: true, ..EndOptions::default() };
     let end = End { handle: Rc::clone(&row.conversation_handle), options };
-    tx.scope().call(Call::Verb(Verb::End(end))).await.map(drop)
+    tx.scope().call(end).await.map(drop)
 }

@@ -8,11 +8,8 @@ use super::calls::{ask, commit_step};
 use super::views::find;
 use crate::base::{Error, ErrorCode, Instant, Means, Result};
 use crate::model::{DelayedMessage, TransactionMode};
-use crate::runtime::call::{Call, unexpected};
 use crate::runtime::core::Core;
-use crate::verbs::Verb;
 use crate::verbs::custom_store::change::{Recall, Settle, Withdraw, Withdrawn};
-use crate::verbs::custom_store::{Step, StepResult};
 
 /// Sets up and initializes the store, before any other call to it.
 pub(crate) async fn initialize_store(core: &Rc<Core>) -> Result<()> {
@@ -49,33 +46,30 @@ pub(crate) async fn cancel_in_store(core: &Rc<Core>, id: &str) -> Result<bool> {
         return Ok(false);
     }
     let (Some(store), Ok(id)) = (core.host.delayed_store.clone(), Uuid::try_parse(id)) else { return Ok(false) };
-    match commit_step(core, Step::Withdraw(Withdraw { id, found_at: None })).await? {
-        StepResult::Withdrawn(Withdrawn::Yes) => return Ok(true),
-        StepResult::Withdrawn(Withdrawn::No) => return Ok(false),
-        StepResult::Withdrawn(Withdrawn::AskTheStore) => {}
-        _ => return Err(unexpected()),
+    match commit_step(core, Withdraw { id, found_at: None }).await? {
+        Withdrawn::Yes => return Ok(true),
+        Withdrawn::No => return Ok(false),
+        Withdrawn::AskTheStore => {}
     }
     let removed = ask(core, "remove", store.remove(DelayedMessage::with_id(crate::base::ids::text(id)))).await;
     let was_there = removed.as_ref().ok().copied();
-    let StepResult::Was(was) = commit_step(core, Step::Settle(Settle { id, was_there })).await? else {
-        return Err(unexpected());
-    };
+    let was = commit_step(core, Settle { id, was_there }).await?;
     match removed {
         Err(error) if !was => Err(unknown(&error, id)),
         _ => Ok(was),
     }
 }
 
-/// The call that cancels a message of the custom store in a transaction. `None`: the store does not have it.
-pub(crate) async fn withdraw(core: &Rc<Core>, id: &str) -> Result<Option<Call>> {
+/// The verb that cancels a message of the custom store in a transaction. `None`: the store does not have it.
+pub(crate) async fn withdraw(core: &Rc<Core>, id: &str) -> Result<Option<Withdraw>> {
     let (Some(store), Ok(uuid)) = (core.host.delayed_store.clone(), Uuid::try_parse(id)) else { return Ok(None) };
     let found_at = Some(core.host.clock.now());
     let found = find(core, &store, id).await?;
-    Ok(found.map(|_| Call::Verb(Verb::Custom(Step::Withdraw(Withdraw { id: uuid, found_at })))))
+    Ok(found.map(|_| Withdraw { id: uuid, found_at }))
 }
 
-/// The call that reschedules a message of the custom store. `None`: the store does not have it.
-pub(crate) async fn recall(core: &Rc<Core>, id: &str, to: Instant) -> Result<Option<Call>> {
+/// The verb that reschedules a message of the custom store. `None`: the store does not have it.
+pub(crate) async fn recall(core: &Rc<Core>, id: &str, to: Instant) -> Result<Option<Recall>> {
     let Some(store) = core.host.delayed_store.clone() else { return Ok(None) };
     if core.store_poller.is_lingering(id) {
         return Ok(None);
@@ -88,7 +82,7 @@ pub(crate) async fn recall(core: &Rc<Core>, id: &str, to: Instant) -> Result<Opt
         );
         Error::new(ErrorCode::DelayedStoreFailed, text).with("messageId", id)
     })?;
-    Ok(Some(Call::Verb(Verb::Custom(Step::Recall(Recall { message: Rc::new(message), found_at, to })))))
+    Ok(Some(Recall { message: Rc::new(message), found_at, to }))
 }
 
 fn unsupported(text: String, mode: TransactionMode) -> Error {

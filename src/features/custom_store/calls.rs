@@ -1,5 +1,6 @@
 //! Calls to the custom store, which may fail or never answer.
 
+use std::any::Any;
 use std::pin::Pin;
 use std::rc::Rc;
 
@@ -7,11 +8,10 @@ use futures_util::future::{Either, LocalBoxFuture, maybe_done, select};
 use num_traits::ToPrimitive;
 
 use crate::base::{Error, ErrorCode, Result};
+use crate::runtime::call::{Calling, calling};
 use crate::runtime::core::Core;
 use crate::runtime::store_poller::Lasting;
-use crate::verbs::custom_store::{Step, StepResult};
-use crate::verbs::{Answer, Verb};
-use crate::work::Purpose;
+use crate::work::Verb;
 
 /// The timeout of a call, in milliseconds of real time.
 pub(super) const LIMIT: f64 = 60_000.0;
@@ -77,15 +77,16 @@ async fn limited(core: &Rc<Core>, method: &str, limit: f64, call: Call<'_>) -> R
 }
 
 /// Commits a step through group commit. If it meets a corrupt record, repairs that and tries again.
-pub(crate) async fn commit_step(core: &Rc<Core>, step: Step) -> Result<StepResult> {
-    let verb = Rc::new(Verb::Custom(step));
+pub(crate) fn commit_step<V: Verb>(core: &Rc<Core>, step: V) -> Calling<'_, V::Output> {
+    calling(Box::pin(commit_erased(core, Rc::new(step))))
+}
+
+async fn commit_erased(core: &Rc<Core>, step: Rc<dyn Verb>) -> Result<Box<dyn Any>> {
     let mut repaired = None;
     loop {
-        match core.commit(Rc::clone(&verb), Purpose::Commit, 0, None, None).await.map_err(Error::from) {
+        match core.commit_erased(Rc::clone(&step)).await {
             Err(error) if core.repair(&error, &mut repaired).await.unwrap_or(false) => {}
-            Ok(Answer::Custom(result)) => return Ok(result),
-            Ok(_) => return Err(crate::runtime::call::unexpected()),
-            Err(error) => return Err(error),
+            result => return result,
         }
     }
 }

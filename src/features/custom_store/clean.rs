@@ -11,7 +11,6 @@ use crate::model::{DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::tombstones::{KNOWN_CANCELLED, Removal, Removed, gone, id_of, read};
 use crate::runtime::core::Core;
 use crate::store::{Bound, Direction, Key, Mode, StoreName};
-use crate::verbs::custom_store::Step;
 use crate::verbs::custom_store::change::Settle;
 
 /// Records that are read at once.
@@ -55,7 +54,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
                 // The store did not have it, so the cancellation must not count as successful.
                 Ok(false) if removal == Removal::Asking => {
                     let Some(id) = uuid else { continue };
-                    commit_step(core, Step::Settle(Settle { id, was_there: Some(false) })).await?;
+                    commit_step(core, Settle { id, was_there: Some(false) }).await?;
                 }
                 Ok(_) => {
                     // This completes a dispatch whose own `remove` failed, and nothing is left to fetch that could say so.
@@ -75,7 +74,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
             }
         }
         if !removed.is_empty() {
-            commit_step(core, Step::Removed(Removed(removed))).await?;
+            commit_step(core, Removed(removed)).await?;
         }
         match keys.last() {
             Some(last) if failures < FAILURES => range.lower = Bound::Excluding(Key::clone(last)),

@@ -14,7 +14,6 @@ use crate::rules::delayed::tombstones::Removed;
 use crate::runtime::breakers::Operation;
 use crate::runtime::core::Core;
 use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};
-use crate::verbs::custom_store::{Step, StepResult};
 
 /// The pause, in milliseconds, when the store keeps returning the same message.
 const REPEATED: f64 = 1_000.0;
@@ -75,8 +74,7 @@ pub(crate) async fn fetch_all(
             break Ok(Some(REPEATED));
         }
     };
-    let noted =
-        if removed.0.is_empty() { Ok(StepResult::Nothing) } else { commit_step(core, Step::Removed(removed)).await };
+    let noted = if removed.0.is_empty() { Ok(()) } else { commit_step(core, removed).await };
     core.store_poller.dispatching.take();
     noted?;
     match passed.pop() {
@@ -156,7 +154,7 @@ async fn dispatch(
     core.store_poller.dispatching.borrow_mut().extend(id);
     let first = Arrive { removed: Removed(std::mem::take(&mut removed.0)), ..arrive(None) };
     let noted = first.removed.clone();
-    let arrived = match commit_step(core, Step::Arrive(first)).await {
+    let arrived = match commit_step(core, first).await {
         Ok(result) => result,
         Err(error) => {
             // The failed commit did not record these removals.
@@ -170,7 +168,7 @@ async fn dispatch(
             if attempts <= settings.number_of_retries {
                 return Err(postpone(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
             }
-            match commit_step(core, Step::Arrive(arrive(Some((error.clone(), attempts))))).await {
+            match commit_step(core, arrive(Some((error.clone(), attempts)))).await {
                 Ok(result) => result,
                 // Dead-lettering failed too, so the message stays in the store.
                 Err(_) => {
@@ -180,9 +178,9 @@ async fn dispatch(
         }
     };
     let moved = match arrived {
-        StepResult::Arrived(Arrived::Done(moved)) => moved,
+        Arrived::Done(moved) => moved,
         // Keep it held, so that it is not fetched again. The forwarder replaces it in the store, then releases it.
-        StepResult::Arrived(Arrived::Moved) => {
+        Arrived::Moved => {
             let mut moved = core.store_poller.moved.borrow_mut();
             moved.retain(|other| other.message_id != message.message_id);
             moved.push(message);
@@ -191,11 +189,11 @@ async fn dispatch(
             return Ok(());
         }
         // The store would give it again at once if it were only released. If this call fails, it stays held.
-        StepResult::Arrived(Arrived::Early(at)) => {
+        Arrived::Early(at) => {
             let _ = ask_to_the_end(core, "incrementFailureCount", store.increment_failure_count(message, at)).await;
             return Ok(());
         }
-        StepResult::Arrived(Arrived::Retry) => {
+        Arrived::Retry => {
             let wait = back_off(core, attempt(core, id, message.number_of_retries) - 1);
             let error = no_queue(ErrorCode::QueueNotFound, &message.destination);
             // As with the built-in store, a retry is no failure of the poll.

@@ -15,7 +15,6 @@ use crate::runtime::store_poller::Waiting;
 use crate::store::{Bound, Direction, Key, Mode, Range, StoreName};
 use crate::verbs::custom_store::claim::{Claim, Claimed};
 use crate::verbs::custom_store::stored::{NotStored, Stored};
-use crate::verbs::custom_store::{Step, StepResult};
 use crate::work::bodies::read_body;
 
 /// The most rows, and bytes of bodies, given to the store before a commit records it.
@@ -190,7 +189,7 @@ impl Forwarder<'_> {
         }
         if !stored.is_empty() {
             self.stored += count(stored.len());
-            commit_step(core, Step::Stored(Stored(stored))).await.map_err(|error| Pause::of(core, &error))?;
+            commit_step(core, Stored(stored)).await.map_err(|error| Pause::of(core, &error))?;
             core.store_poller.fetch_again();
         }
         Ok(end)
@@ -222,8 +221,8 @@ impl Forwarder<'_> {
             return Ok(Offered::Stored(None));
         }
         let began = core.host.pulse.clock.now();
-        let result = commit_step(core, Step::Claim(Claim(delayed.place.stamp))).await?;
-        let StepResult::Claimed(Some(claimed)) = result else { return Ok(Offered::Skipped) };
+        let result = commit_step(core, Claim(delayed.place.stamp)).await?;
+        let Some(claimed) = result else { return Ok(Offered::Skipped) };
         if (core.host.pulse.clock.now() - began).abs() > PROMPT {
             // The page may have been frozen, and another context may have claimed the row since.
             return Ok(Offered::Skipped);
@@ -250,7 +249,7 @@ impl Forwarder<'_> {
         }
         if is_unrecoverable(&error) {
             core.store_poller.breakers.store.success();
-            let refused = Step::NotStored(NotStored { stamp, claimed, error, again_at: None });
+            let refused = NotStored { stamp, claimed, error, again_at: None };
             commit_step(core, refused).await.map_err(|error| Pause::of(core, &error))?;
             return Ok(());
         }
@@ -258,7 +257,7 @@ impl Forwarder<'_> {
         let wait = back_off(core, delayed.handoff.unwrap_or_default().failures).max(pause.wait);
         let again_at = Some(core.host.clock.now() + wait);
         // If this commit fails, the row is retried without a back-off of its own.
-        let _ = commit_step(core, Step::NotStored(NotStored { stamp, claimed, error, again_at })).await;
+        let _ = commit_step(core, NotStored { stamp, claimed, error, again_at }).await;
         self.waiting.push(Waiting::of(delayed));
         core.store_poller.resume.replace(Some((stamp, std::mem::take(&mut self.waiting))));
         Err(pause)

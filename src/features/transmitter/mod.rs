@@ -18,13 +18,13 @@ use crate::context::route::{Route, role_of};
 use crate::context::route_claims::ASK_AGAIN;
 use crate::features::transmitter::slots::Slots;
 use crate::model::{Report, SendResult, Services};
+use crate::runtime::call::calling;
 use crate::runtime::core::Core;
 use crate::runtime::election::lead;
 use crate::store::{Mode, StoreName};
 use crate::verbs::transmit::pick::{Handed, Pick, Picked};
 use crate::verbs::transmit::reset_backoff::MissedWakeUps;
 use crate::verbs::transmit::settle::Settle;
-use crate::verbs::transmit::{Step, StepResult};
 
 /// The timeout of a transport call, in milliseconds of real time. The messages are then retried.
 pub(crate) const CALL: f64 = 120_000.0;
@@ -242,17 +242,16 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
         .into_iter()
         .map(|settle| {
             let (side, first, is_failure) = (settle.side, settle.first, settle.is_failure);
-            core.transmission_step(Step::Settle(settle))
+            calling::<u64>(core.commit_repaired(Rc::new(settle)))
                 .map(move |result| (side, first, is_failure, result))
                 .boxed_local()
         })
         .collect();
-    let picking = pick.map(|pick| core.transmission_step(Step::Pick(pick)));
+    let picking = pick.map(|pick| calling::<Picked>(core.commit_repaired(Rc::new(pick))));
     let mut failed = None;
     for (side, first, is_failure, result) in join_all(settling).await {
         match result {
-            Ok(StepResult::Sent(sent)) => route.sent.set(route.sent.get() + sent),
-            Ok(_) => {}
+            Ok(sent) => route.sent.set(route.sent.get() + sent),
             Err(error) if is_failure || error.is_storage() => failed = Some(error),
             Err(error) => {
                 let reason = format!("What came of it could not be stored: {error}").into();
@@ -264,10 +263,7 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
         }
     }
     let mut picked = match picking {
-        Some(picking) => match picking.await? {
-            StepResult::Picked(picked) => picked,
-            _ => return Err(crate::runtime::call::unexpected()),
-        },
+        Some(picking) => picking.await?,
         None => return failed.map_or(Ok(Picked::default()), Err),
     };
     // The results are lost, so their messages will be sent again. The receiver deduplicates them.

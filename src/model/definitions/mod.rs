@@ -13,7 +13,8 @@ use std::rc::Rc;
 
 use serde::Deserialize;
 
-use crate::base::Role;
+use crate::base::{Instant, Result, Role};
+use crate::model::time_units::check_duration;
 
 /// The number of the queue "error". It always exists, so verbs read its record to check that the catalog is current.
 pub(crate) const FIRST_QUEUE: u32 = 1;
@@ -192,4 +193,13 @@ pub struct PriorityRule {
     pub remote_service: Option<Rc<str>>,
     /// 1 to 10, higher first.
     pub level: f64,
+}
+
+impl QueueOptions {
+    /// Refuses a time in the wrong unit.
+    pub(crate) fn check_units(&self, now: Instant) -> Result<()> {
+        check_duration("maxAge", self.max_age, now)?;
+        check_duration("timeToLive", self.time_to_live, now)?;
+        check_duration("keepOutcomes", self.keep_outcomes, now)
+    }
 }

@@ -28,6 +28,7 @@ use crate::model::dependency::MessageRef;
 use crate::model::lane::LaneKey;
 use crate::model::message::{self, Class, Row};
 use crate::model::record::{Fields, Read, Unreadable, float};
+use crate::model::time_units::{check_duration, check_instant};
 use crate::store::{Bound, Key, Range, StoreName};
 
 /// The length of a claim on a handoff row, in milliseconds. It outlasts a call to the custom store.
@@ -51,6 +52,14 @@ pub enum Delay {
 }
 
 impl Delay {
+    /// Refuses a time in the wrong unit.
+    pub(crate) fn check_units(self, now: Instant) -> Result<()> {
+        match self {
+            Self::After(ms) => check_duration("delay", Some(ms), now),
+            Self::At(at) => check_instant("deliverAt", Some(at), now),
+        }
+    }
+
     /// Validates the delay, without reading storage. `now` is the time of the call.
     pub(crate) fn check(self, now: Instant) -> Result<()> {
         match self {

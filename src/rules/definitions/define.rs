@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Error, ErrorCode, Result, Value};
+use crate::base::{Error, ErrorCode, Instant, Result, Value};
 use crate::model::definitions::{Status, check_name};
 use crate::model::expiry::check_time_to_live;
 use crate::model::message::system;
@@ -16,44 +16,52 @@ use crate::model::{
 use crate::rules::local_delivery::deliver_later;
 use crate::rules::outcomes;
 use crate::store::{Change, StoreName};
-use crate::work::{Cached, Interrupt, VerbResult, Work};
+use crate::work::{Cached, Interrupt, Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// `CREATE` for every definition that does not exist yet.
-pub(crate) fn define(work: &mut Work<'_>, definitions: &Definitions) -> VerbResult<()> {
-    // Messages sent by earlier verbs may be waiting for a service defined here.
-    work.after_others()?;
-    // Detects a stale catalog before comparing with it.
-    work.queue(FIRST_QUEUE)?;
-    let mut defining = Defining::from(&work.catalog);
-    for (name, validation) in &definitions.message_types {
-        defining.message_type(name, *validation)?;
-    }
-    for (name, entries) in &definitions.contracts {
-        defining.contract(name, entries)?;
-    }
-    for (name, options) in &definitions.queues {
-        defining.queue(work, name, options, false)?;
-    }
-    for (name, options) in &definitions.services {
-        defining.service(work, name, options)?;
-    }
-    for (name, rule) in &definitions.priorities {
-        defining.priority(name, rule)?;
-    }
-    if defining.catalog.services.len() > work.catalog.services.len() {
-        deliver_later(work)?;
-    }
-    defining.finish(work)
-}
+pub(crate) struct Define(pub(crate) Definitions);
 
-/// Creates the queue of a saga, unless it exists.
-pub(crate) fn define_saga(work: &mut Work<'_>, name: &str) -> VerbResult<()> {
-    work.after_others()?;
-    work.queue(FIRST_QUEUE)?;
-    let options = QueueOptions { retention: Some(true), poison_message_handling: Some(false), ..Default::default() };
-    let mut defining = Defining::from(&work.catalog);
-    defining.queue(work, name, &options, true)?;
-    defining.finish(work)
+impl Verb for Define {
+    type Output = ();
+
+    fn check(&self, now: Instant) -> Result<()> {
+        for (_, options) in &self.0.queues {
+            options.check_units(now)?;
+        }
+        Ok(())
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let Self(definitions) = self;
+        // Messages sent by earlier verbs may be waiting for a service defined here.
+        work.after_others()?;
+        // Detects a stale catalog before comparing with it.
+        work.queue(FIRST_QUEUE)?;
+        let mut defining = Defining::from(&work.catalog);
+        for (name, validation) in &definitions.message_types {
+            defining.message_type(name, *validation)?;
+        }
+        for (name, entries) in &definitions.contracts {
+            defining.contract(name, entries)?;
+        }
+        for (name, options) in &definitions.queues {
+            defining.queue(work, name, options, false)?;
+        }
+        for (name, options) in &definitions.services {
+            defining.service(work, name, options)?;
+        }
+        for (name, rule) in &definitions.priorities {
+            defining.priority(name, rule)?;
+        }
+        if defining.catalog.services.len() > work.catalog.services.len() {
+            deliver_later(work)?;
+        }
+        defining.finish(work)
+    }
 }
 
 /// A pending change of definitions: the new catalog, and the writes that store it.
@@ -141,7 +149,13 @@ impl Defining {
         Ok(())
     }
 
-    fn queue(&mut self, work: &mut Work<'_>, name: &str, options: &QueueOptions, is_saga: bool) -> VerbResult<()> {
+    pub(crate) fn queue(
+        &mut self,
+        work: &mut Work<'_>,
+        name: &str,
+        options: &QueueOptions,
+        is_saga: bool,
+    ) -> VerbResult<()> {
         check_name(if is_saga { "saga" } else { "queue" }, name)?;
         if self.catalog.queues.contains_key(name) {
             let known = self.catalog.queue_of_kind(name, is_saga)?;

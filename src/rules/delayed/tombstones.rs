@@ -15,7 +15,7 @@ use crate::model::archive::{DropCause, Origin};
 use crate::model::{Fields, Read, Unreadable};
 use crate::rules::dedupe::DedupeKey;
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// How long a tombstone lasts after the removal or the due time, whichever is later, in milliseconds.
 const KNOWN: f64 = 1_800_000.0;
@@ -137,10 +137,16 @@ pub(crate) fn forget(work: &mut Work<'_>, id: Uuid) {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Removed(pub(crate) Vec<Uuid>);
 
-impl Removed {
+impl Verb for Removed {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Makes their tombstones expire, but not before their due time: a cancelled message may still be on its way to the
     /// store.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         for id in &self.0 {
             work.reads.want(StoreName::Delayed, key(*id));
             work.reads.want(StoreName::Seen, dedupe_key(*id).key());

@@ -23,7 +23,7 @@ use crate::model::{
 };
 use crate::rules::{change_log, lane_rows};
 use crate::store::{Change, StoreName};
-use crate::work::{VerbResult, Work, for_all};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work, for_all};
 
 pub(crate) fn are_kept(work: &Work<'_>, queue: &str) -> bool {
     work.catalog.keeps_outcomes(queue)
@@ -49,10 +49,21 @@ fn announce(work: &mut Work<'_>, queue: &Rc<str>, key: Option<&Rc<str>>, id: &Rc
 }
 
 /// [`set`] for a message that was never enqueued, and so has no dependents.
-pub(crate) fn record(work: &mut Work<'_>, message: &MessageRef, state: &OutcomeState) -> VerbResult<()> {
-    work.catalog.queue(&message.queue)?;
-    set(work, message, Some(state.clone()));
-    Ok(())
+pub(crate) struct RecordOutcome(pub(crate) MessageRef, pub(crate) OutcomeState);
+
+impl Verb for RecordOutcome {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+        let Self(message, state) = self;
+        work.catalog.queue(&message.queue)?;
+        set(work, message, Some(state.clone()));
+        Ok(())
+    }
 }
 
 /// [`set`] for an unread row.

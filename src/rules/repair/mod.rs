@@ -29,7 +29,7 @@ use crate::model::{
 use crate::rules::dropped::shared_columns;
 use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Why a message without its large body is in the error queue.
 pub(crate) const NO_BODY: &str =
@@ -60,21 +60,34 @@ impl From<bool> for RepairOutcome {
     }
 }
 
-/// Quarantines or rebuilds a record. Runs as a verb of its own.
-pub(crate) fn repair(work: &mut Work<'_>, place: &RecordAddress) -> VerbResult<RepairOutcome> {
-    // Earlier verbs of this storage transaction may have changed the record.
-    work.after_others()?;
-    let outcome = match place {
-        (StoreName::Conversations, key) => conversations::repair(work, key),
-        place => quarantine_at(work, place).map(RepairOutcome::from),
-    }?;
-    let (store, _) = place;
-    let has_messages =
-        matches!(store, StoreName::Conversations | StoreName::Messages | StoreName::Bodies | StoreName::Delayed);
-    if has_messages && outcome == RepairOutcome::Yes {
-        dependencies::hold_dependents_of_lost(work, *store == StoreName::Delayed)?;
+/// Quarantines or rebuilds a record.
+pub(crate) struct Repair(pub(crate) RecordAddress);
+
+impl Verb for Repair {
+    type Output = RepairOutcome;
+
+    fn needs(&self) -> Needs {
+        // Records of `members` may point to a delayed message, which the repair then looks up.
+        let is_plain = !matches!(self.0, (StoreName::Delayed | StoreName::Members | StoreName::Archive, _));
+        Needs { stores: Stores::plain_if(is_plain), bytes: 0.0, reserve: ReserveShare::Whole }
     }
-    Ok(outcome)
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<RepairOutcome> {
+        let Self(place) = self;
+        // Earlier verbs of this storage transaction may have changed the record.
+        work.after_others()?;
+        let outcome = match place {
+            (StoreName::Conversations, key) => conversations::repair(work, key),
+            place => quarantine_at(work, place).map(RepairOutcome::from),
+        }?;
+        let (store, _) = place;
+        let has_messages =
+            matches!(store, StoreName::Conversations | StoreName::Messages | StoreName::Bodies | StoreName::Delayed);
+        if has_messages && outcome == RepairOutcome::Yes {
+            dependencies::hold_dependents_of_lost(work, *store == StoreName::Delayed)?;
+        }
+        Ok(outcome)
+    }
 }
 
 /// Repairs the record that `error` names, within the current verb. Returns false if it cannot, as for a conversation.

@@ -6,11 +6,11 @@ use super::Transaction;
 use crate::base::{Error, Result};
 use crate::model::Rows;
 use crate::runtime::batch::Cancelled;
-use crate::runtime::call::{Call, unexpected};
+use crate::runtime::call::{Execute, calling};
 use crate::runtime::forecast::lock_next_batch;
-use crate::verbs::receive::Span;
+use crate::verbs::ReceiveOptions;
+use crate::verbs::receive::{Receive, Received, Span};
 use crate::verbs::receive_batch::Reservation;
-use crate::verbs::{Answer, ReceiveOptions, Verb};
 
 impl Transaction {
     /// Receives up to `top` ready messages of any groups, for a handler, and at most 1 MiB unless the first is larger. It
@@ -74,8 +74,8 @@ impl Transaction {
     ) -> Result<Vec<Rows>> {
         let is_batch = !matches!(span, Span::Group);
         let options = ReceiveOptions { skipper: self.attempts.skipper.get(), ..options };
-        let receive = Call::Verb(Verb::Receive(queue.into(), options, span));
-        let Answer::Received(rows, consumes) = self.call(receive, cancelled).await? else { return Err(unexpected()) };
+        let receive = Rc::new(Receive { span, ..Receive::new(queue, options) });
+        let Received { rows, consumes } = calling(self.execute(receive, cancelled)).await?;
         if is_batch {
             self.batch.borrow_mut().extend(consumes);
         }

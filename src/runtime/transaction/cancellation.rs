@@ -7,10 +7,10 @@ use crate::base::{Error, ErrorCode, Result};
 use crate::model::Loss;
 use crate::rules::consume::Consume;
 use crate::rules::turn::SetWaiting;
+use crate::runtime::call::Execute;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, transact};
-use crate::verbs::Verb;
-use crate::work::{ChangeSet, Purpose, ReadSet, VerbResult, Work};
+use crate::work::{ChangeSet, ReadSet, VerbResult, Work};
 
 impl Transaction {
     /// Makes it [check](Self::check_received) by itself, whenever any context has cancelled running messages.
@@ -55,11 +55,10 @@ impl Transaction {
             self.attempts.note_marks(&received);
         }
         let verb = SetWaiting { reader: self.attempts.reader, received, is_waiting, is_marked };
-        let Err(error) = self.core.commit(Rc::new(Verb::SetWaiting(verb)), Purpose::Commit, 0, None, None).await else {
+        let Err(error) = self.core.commit_own(verb).await else {
             return Ok(());
         };
         self.lose_if_cancelled().await?;
-        let error = Error::from(error);
         if is_marked || error.code() != ErrorCode::QuotaExceeded { Err(error) } else { Ok(()) }
     }
 

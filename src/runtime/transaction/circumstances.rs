@@ -6,7 +6,6 @@ use super::Transaction;
 use crate::model::RowAddress;
 use crate::rules::resume::MissedResume;
 use crate::runtime::core::Core;
-use crate::verbs::Verb;
 
 /// It exists from a transaction's first receive on.
 pub(super) struct Circumstances {
@@ -23,30 +22,21 @@ impl Transaction {
         self.step.progressed.notify();
     }
 
-    /// `verb` has received messages.
-    pub(super) fn begin_attempt(&self, verb: &Verb) {
-        let Some(queue) = received_queue(verb).cloned() else { return };
+    /// It has received messages from `queue`.
+    pub(super) fn begin_attempt(&self, queue: &Rc<str>) {
+        let queue = Rc::clone(queue);
         let past_navigations = self.core.leaving.past_navigations();
         self.circumstances.get_or_init(|| Circumstances { queue, past_navigations, resume: Rc::default() });
     }
 
-    /// Whether `verb` would begin an attempt in a queue that this page leaves alone after an excuse.
-    pub(super) fn must_wait(&self, verb: &Verb) -> bool {
-        self.circumstances.get().is_none()
-            && received_queue(verb).is_some_and(|queue| self.core.leaving.is_paused(queue))
+    /// Whether a receive would begin an attempt in a queue that this page leaves alone after an excuse.
+    pub(super) fn must_wait(&self, queue: &Rc<str>) -> bool {
+        self.circumstances.get().is_none() && self.core.leaving.is_paused(queue)
     }
 
     /// See [`Core::excuse`].
     pub(super) fn excuse(&self, row: RowAddress) -> bool {
         self.circumstances.get().is_some_and(|during| self.core.excuse(&during.queue, row, during.past_navigations))
-    }
-}
-
-fn received_queue(verb: &Verb) -> Option<&Rc<str>> {
-    match verb {
-        Verb::Receive(queue, ..) => Some(queue),
-        Verb::ReceiveNext(next) => Some(&next.queue),
-        _ => None,
     }
 }
 

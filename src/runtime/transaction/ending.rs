@@ -10,9 +10,8 @@ use crate::model::rows::RowAddress;
 use crate::model::{Counts, Failure, FailureKind, Loss, Recoverability, Recovered, Report};
 use crate::rules::poison::Attempt;
 use crate::rules::recoverability::Recover;
-use crate::runtime::call::unexpected;
-use crate::verbs::{Answer, Verb};
-use crate::work::{Purpose, VerbResult};
+use crate::verbs::commit::Commit;
+use crate::work::{Purpose, Ran, Verb, VerbResult, typed};
 
 impl Transaction {
     /// Commits all verbs in one storage transaction and resolves after it is complete. Waits for running calls first.
@@ -33,9 +32,9 @@ impl Transaction {
         let outcome = if verbs.is_empty() {
             Ok(())
         } else {
-            let checks = state.states_read.iter().cloned().map(|read| Rc::new(Verb::CheckGroupState(read)));
-            let all = Rc::new(Verb::All(checks.chain(verbs).collect(), self.core.gate.closings()));
-            let stored = match self.staged.before(&all).await {
+            let verbs = state.checks.iter().cloned().chain(verbs).collect();
+            let all: Rc<dyn Verb> = Rc::new(Commit { verbs, closings: self.core.gate.closings() });
+            let stored = match self.staged.before(&*all).await {
                 Ok(()) => self.store_repaired(all).await,
                 refused => refused,
             };
@@ -89,7 +88,7 @@ impl Transaction {
         self.core.runs.clear();
         if let Some(verb) = self.attempts.end(attempt) {
             // If this can't be stored, the attempt's mark stays and counts as an unfinished attempt.
-            let _ = self.store(verb).await;
+            let _ = self.store(Rc::new(verb)).await;
         }
         self.end(Phase::Over);
         self.core.leases_given_back().await;
@@ -140,10 +139,7 @@ impl Transaction {
         let recover =
             Recover { batch: self.batch.borrow().clone(), ..self.recovery(row, failure, policy, report, holds) };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
-        let outcome = self
-            .core
-            .commit(Rc::new(Verb::Recover(Box::new(recover))), purpose, 0, None, Some(Rc::clone(&self.tally)))
-            .await;
+        let outcome = self.core.commit(Rc::new(recover), purpose, 0, None, Some(Rc::clone(&self.tally))).await;
         let outcome = outcome.map_err(Error::from);
         if is_open && self.reopen_after(&outcome) {
             self.first.replace(first);
@@ -154,10 +150,7 @@ impl Transaction {
             self.end(Phase::Over);
         }
         self.core.leases_given_back().await;
-        match outcome? {
-            Answer::Recovered(recovered) => Ok(Some(recovered)),
-            _ => Err(unexpected()),
-        }
+        typed(outcome?.output).map(Some)
     }
 
     /// The step that counts a failure of one row.
@@ -242,7 +235,7 @@ impl Transaction {
     }
 
     /// Commits a verb. If it meets a corrupt record, repairs that and tries again.
-    async fn store_repaired(&self, verb: Rc<Verb>) -> Result<()> {
+    async fn store_repaired(&self, verb: Rc<dyn Verb>) -> Result<()> {
         let mut repaired = None;
         loop {
             match self.store(Rc::clone(&verb)).await.map_err(Error::from) {
@@ -252,7 +245,7 @@ impl Transaction {
         }
     }
 
-    async fn store(&self, verb: Rc<Verb>) -> VerbResult<Answer> {
+    async fn store(&self, verb: Rc<dyn Verb>) -> VerbResult<Ran> {
         self.core.commit(verb, Purpose::CommitOf(self.number), 0, None, Some(Rc::clone(&self.tally))).await
     }
 

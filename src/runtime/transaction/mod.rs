@@ -23,34 +23,38 @@ mod steps;
 mod successor;
 mod verdicts;
 
+pub(crate) use self::preview::{Preview, Replay};
+
+use std::any::Any;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
+use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 
 use self::circumstances::Circumstances;
-pub(crate) use self::preview::{Preview, Replay};
 use self::steps::Step;
 use self::verdicts::FirstReceive;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, Means, Notifier, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Class, Loss, Tally};
 use crate::rules::consume::Consume;
+use crate::rules::finish::Results;
 use crate::rules::poison::Attempt;
 use crate::runtime::attempts::{Attempts, lock_next_ready};
 use crate::runtime::batch::Cancelled;
-use crate::runtime::call::{Call, with_groups};
+use crate::runtime::call::{Execute, with_groups};
 use crate::runtime::core::Core;
 use crate::runtime::staged::Staged;
 use crate::runtime::wait_for::wait_for;
-use crate::verbs::custom_store::StepResult;
-use crate::verbs::custom_store::change::Withdrawn;
-use crate::verbs::receive::note_received;
-use crate::verbs::{Answer, Results, RetainedRead, StateRead, Verb};
-use crate::work::ChangeSet;
+use crate::verbs::RetainedRead;
+use crate::verbs::commit::Finish;
+use crate::verbs::receive::{Receive, Received, note_received};
+use crate::verbs::receive_next::ReceiveNext;
+use crate::work::{ChangeSet, Ran, Then, Verb};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -112,20 +116,21 @@ pub struct Transaction {
 struct State {
     /// What the transaction has read, and what it will have changed.
     changes: ChangeSet,
-    done: Vec<Rc<Verb>>,
-    states_read: Vec<StateRead>,
+    done: Vec<Rc<dyn Verb>>,
+    /// They come first in a commit that has other verbs.
+    checks: Vec<Rc<dyn Verb>>,
     /// Each with the number of verbs that it has seen.
     retained_read: Vec<(usize, RetainedRead)>,
 }
 
 impl State {
     /// Puts the check of each read of retained rows at its place among `verbs`, which stand for `done`.
-    fn with_checks(&self, mut verbs: Vec<Rc<Verb>>) -> Vec<Rc<Verb>> {
+    fn with_checks(&self, mut verbs: Vec<Rc<dyn Verb>>) -> Vec<Rc<dyn Verb>> {
         // A transaction that has only read commits nothing.
         if !verbs.is_empty() {
             for (place, read) in self.retained_read.iter().rev() {
                 if let Some(check) = read.for_commit(&self.changes.ended) {
-                    verbs.insert(verbs.len().min(*place), Rc::new(Verb::CheckRetained(check)));
+                    verbs.insert(verbs.len().min(*place), Rc::new(check));
                 }
             }
         }
@@ -136,6 +141,28 @@ impl State {
 impl fmt::Debug for Transaction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Transaction").field("phase", &self.phase.get()).finish_non_exhaustive()
+    }
+}
+
+impl Execute for Transaction {
+    fn core(&self) -> &Rc<Core> {
+        &self.core
+    }
+
+    fn execute(&self, verb: Rc<dyn Verb>, cancelled: Option<Cancelled>) -> LocalBoxFuture<'_, Result<Box<dyn Any>>> {
+        Box::pin(self.try_and_keep(verb, cancelled))
+    }
+
+    fn check_open(&self) -> Result<()> {
+        match self.phase.get() {
+            Phase::Open => Ok(()),
+            Phase::Closed => Err(Error::closed()),
+            Phase::Lost(loss) => Err(loss.error()),
+            Phase::Committing | Phase::Over | Phase::Refused(_) => {
+                let text = "The transaction is over. Begin another one, or make every call before it ends.";
+                Err(Error::new(ErrorCode::TransactionClosed, text).by(Means::TransactionEnd))
+            }
+        }
     }
 }
 
@@ -249,43 +276,36 @@ impl Transaction {
         self.phase.get() == Phase::Open
     }
 
-    pub(crate) fn check_open(&self) -> Result<()> {
-        match self.phase.get() {
-            Phase::Open => Ok(()),
-            Phase::Closed => Err(Error::closed()),
-            Phase::Lost(loss) => Err(loss.error()),
-            Phase::Committing | Phase::Over | Phase::Refused(_) => {
-                let text = "The transaction is over. Begin another one, or make every call before it ends.";
-                Err(Error::new(ErrorCode::TransactionClosed, text).by(Means::TransactionEnd))
-            }
-        }
-    }
-
     /// Dry-runs a verb and, if it changes anything, keeps it for the commit.
-    pub(crate) async fn call(&self, call: Call, cancelled: Option<Cancelled>) -> Result<Answer> {
+    async fn try_and_keep(&self, verb: Rc<dyn Verb>, cancelled: Option<Cancelled>) -> Result<Box<dyn Any>> {
         self.check_open()?;
-        let verb = Rc::new(call.verb(&self.core).await?);
+        verb.check(self.core.host.clock.now())?;
+        let receive = verb.downcast::<Receive>();
+        let next = verb.downcast::<ReceiveNext>();
+        let queue = receive.or(next.map(|next| &next.receive)).map(|receive| &receive.queue);
         let mut state = self.borrow_state().await?;
-        // These take their place at the commit, which catches up too.
-        if !matches!(*verb, Verb::Enqueue(_) | Verb::Send(_)) {
+        // New messages take their place at the commit, which catches up too.
+        if verb.addressees().is_empty() {
             self.staged.catch_up().await;
         }
         state.changes.is_of_handler = self.attempts.start.get() == Attempt::Activated;
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
-            self.core.give_way(&verb, cancelled.as_ref(), self.is_open().then_some(&self.ended)).await;
-            if self.must_wait(&verb) {
-                return self.check_open().map(|()| Answer::Received(Vec::new(), Vec::new()));
+            if let Some(receive) = receive {
+                self.core.give_way(receive, cancelled.as_ref(), self.is_open().then_some(&self.ended)).await;
+            }
+            if queue.is_some_and(|queue| self.must_wait(queue)) {
+                return self.check_open().map(|()| Ran { output: Box::<Received>::default(), then: Then::Wait });
             }
             with_groups(&self.core, self.lock_timeout, call, verb.predict_groups(&self.core), async || {
-                if let Some(queue) = verb.unfiltered_queue(&self.core) {
+                if let Some(queue) = receive.and_then(|receive| receive.unfiltered_queue(&self.core)) {
                     lock_next_ready(&self.core, queue, Caller { call, transaction: Some(self.number) }).await;
                 }
                 self.check_open()?;
-                let outcome = match &*verb {
-                    Verb::ReceiveNext(_) => self.attempt_next(&verb, call, cancelled.clone()).await,
-                    _ => self.attempt(&verb, call, changes).await,
+                let outcome = match next {
+                    Some(next) => self.attempt_next(&verb, next, call, cancelled.clone()).await,
+                    None => self.attempt(&*verb, call, changes).await,
                 };
                 // Not after the call: it may have locked one group and now wait for another.
                 self.core.ensure_heartbeat();
@@ -296,7 +316,10 @@ impl Transaction {
         let outcome = match verb.wait() {
             Some(mut wait) => {
                 // A transaction that holds a group waits for another only up to the lock timeout, or two could deadlock.
-                if verb.names_a_group() && !self.awaits_own_group.get() && self.core.locks.holds_any(self.number) {
+                if receive.is_some_and(Receive::names_a_group)
+                    && !self.awaits_own_group.get()
+                    && self.core.locks.holds_any(self.number)
+                {
                     wait.timeout = wait.timeout.min(self.lock_timeout);
                 }
                 wait_for(&self.core, call, &wait, cancelled.as_ref(), Some(&self.ended), attempt).await
@@ -307,25 +330,32 @@ impl Transaction {
             self.core.locks.undo_claims(self.number, call);
         }
         drop(locking);
-        match &outcome {
-            Ok(Answer::Received(_, consumes)) if consumes.is_empty() => {}
-            Ok(Answer::Received(rows, consumes)) => {
-                self.begin_attempt(&verb);
-                note_received(&mut state.changes, consumes);
-                self.first_receive.borrow_mut().note(rows, consumes);
-                let first = consumes.first().map(|consume| (consume.side, consume.first()));
-                let mut known = self.first.borrow_mut();
-                *known = known.take().or(first);
-                self.cancellable.borrow_mut().extend(consumes.iter().filter(|consume| consume.is_lane).cloned());
-                state.done.push(Rc::new(Verb::Consume(consumes.clone(), Rc::clone(&self.results))));
-            }
-            Ok(Answer::Moved(understood)) => state.done.push(Rc::new(Verb::Move(understood.clone()))),
-            Ok(Answer::GroupState(_, read)) => state.states_read.extend(read.clone()),
-            Ok(Answer::Group(_) | Answer::Reused(_) | Answer::RunExists(_) | Answer::Was(false)) | Err(_) => {}
-            Ok(Answer::Custom(StepResult::Was(false) | StepResult::Withdrawn(Withdrawn::No))) => {}
-            Ok(_) => state.done.push(verb),
+        if let (Some(queue), Ok(ran)) = (queue, &outcome)
+            && let Some(received) = ran.output.downcast_ref()
+        {
+            self.keep_received(&mut state, queue, received);
         }
-        self.end_call(state).and(outcome)
+        let output = outcome.map(|Ran { output, then }| {
+            match then {
+                Then::Keep => state.done.push(verb),
+                Then::KeepInstead(other) => state.done.push(other),
+                Then::Check(check) => state.checks.push(check),
+                Then::Forget | Then::Wait | Then::NextPage(_) => {}
+            }
+            output
+        });
+        self.end_call(state).and(output)
+    }
+
+    /// Makes the commit consume the rows.
+    fn keep_received(&self, state: &mut State, queue: &Rc<str>, Received { rows, consumes }: &Received) {
+        let Some(first) = consumes.first() else { return };
+        self.begin_attempt(queue);
+        note_received(&mut state.changes, consumes);
+        self.first_receive.borrow_mut().note(rows, consumes);
+        self.first.borrow_mut().get_or_insert((first.side, first.first()));
+        self.cancellable.borrow_mut().extend(consumes.iter().filter(|consume| consume.is_lane).cloned());
+        state.done.push(Rc::new(Finish { consumes: consumes.clone(), results: Rc::clone(&self.results) }));
     }
 
     /// Lets the next call run. Fails if the transaction has ended meanwhile.

@@ -6,24 +6,25 @@ use std::rc::Rc;
 use super::stages::{self, Removed};
 use super::{State, Transaction};
 use crate::base::Result;
-use crate::runtime::call::with_groups;
+use crate::runtime::call::{Execute, with_groups};
 use crate::runtime::driver::Driver;
 use crate::store::{Mode, Overlay, StoreName, transact};
-use crate::verbs::{RetainedRead, Verb};
-use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, VerbResult};
+use crate::verbs::RetainedRead;
+use crate::verbs::commit::Commit;
+use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, Verb, VerbResult};
 
 /// A transaction's turn for previews. Its other calls wait until this is dropped.
 pub(crate) struct Preview<'a> {
     transaction: &'a Transaction,
     state: Option<State>,
     /// The verbs that a replay runs: at first, those that the transaction would commit.
-    pub(crate) verbs: Vec<Rc<Verb>>,
+    pub(crate) verbs: Vec<Rc<dyn Verb>>,
 }
 
 /// A storage transaction on an overlay. The driver reads the committed state until [`Self::run`].
 pub(crate) struct Replay<'a> {
     pub(crate) driver: Driver<'a>,
-    verbs: &'a [Rc<Verb>],
+    verbs: &'a [Rc<dyn Verb>],
     transaction: u64,
 }
 
@@ -124,7 +125,7 @@ impl Replay<'_> {
             return Ok(Removed::default());
         }
         let core = driver.core;
-        Verb::All(verbs.to_vec(), 0).prefetch(core, driver.reads);
+        Commit { verbs: verbs.to_vec(), closings: 0 }.prefetch(core, driver.reads);
         let removed = stages::run(driver, Purpose::CommitOf(*transaction), verbs, core.gate.closings()).await?;
         driver.hand_over().await?;
         Ok(Removed { seen: driver.changes.seen.clone(), ..removed })

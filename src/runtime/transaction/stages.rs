@@ -9,13 +9,12 @@ use crate::base::{EndpointId, Error, ErrorCode, Map};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Class, RowAddress};
-use crate::runtime::call::unexpected;
 use crate::runtime::driver::Driver;
 use crate::store::Key;
-use crate::verbs::pending::Target;
-use crate::verbs::{Answer, Verb};
+use crate::verbs::commit::Commit;
+use crate::verbs::pending::Changed;
 use crate::work::dedupe::DedupeRecord;
-use crate::work::{ChangeSet, Purpose, VerbResult, Work, for_all};
+use crate::work::{ChangeSet, Needs, Purpose, Ran, ReserveShare, Stores, Then, Verb, VerbResult, Work, for_all, typed};
 
 /// What a transaction's last `cancel` has removed.
 #[derive(Debug, Default)]
@@ -27,38 +26,56 @@ pub(crate) struct Removed {
     pub(crate) seen: Map<Key, Option<DedupeRecord>>,
 }
 
-pub(crate) fn is_cancel(verb: &Rc<Verb>) -> bool {
-    matches!(**verb, Verb::CancelAtCommit { .. })
+/// Gives the verb for the first page of a `cancel`, from the rows of the messages that the transaction has enqueued.
+pub(crate) type FirstPage = Rc<dyn Fn(&[(Uuid, RowAddress)]) -> Rc<dyn Verb>>;
+
+/// A transaction's `cancel`. Only [`run`] can run it.
+pub(crate) struct CancelAtCommit {
+    pub(crate) queue: Rc<str>,
+    pub(crate) first_page: FirstPage,
+    /// How many messages it has reported. The commit fails if it finds fewer.
+    pub(crate) reported: u64,
 }
 
-/// Runs a transaction's verbs as [`Verb::All`] does. After an error, the storage transaction must be rolled back.
+impl Verb for CancelAtCommit {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, _: &mut Work<'_>) -> VerbResult<()> {
+        Err(Error::internal("a transaction's cancel runs in stages").into())
+    }
+}
+
+pub(crate) fn is_cancel(verb: &Rc<dyn Verb>) -> bool {
+    verb.downcast::<CancelAtCommit>().is_some()
+}
+
+/// Runs a transaction's verbs as [`Commit`] does. After an error, the storage transaction must be rolled back.
 pub(crate) async fn run(
     driver: &mut Driver<'_>,
     purpose: Purpose,
-    verbs: &[Rc<Verb>],
+    verbs: &[Rc<dyn Verb>],
     closings: u64,
 ) -> VerbResult<Removed> {
     let first = verbs.iter().position(is_cancel).unwrap_or(verbs.len());
     let (before, rest) = verbs.split_at(first);
-    run_one(driver, purpose, &Verb::All(before.to_vec(), closings)).await?;
+    driver.run_verb(purpose, &Commit { verbs: before.to_vec(), closings }).await?;
     let (mut removed, mut enqueued) = (Removed::default(), Vec::new());
     for verb in rest {
-        let Verb::CancelAtCommit { change, own, reported } = &**verb else {
-            run_one(driver, purpose, verb).await?;
+        let Some(CancelAtCommit { queue, first_page, reported }) = verb.downcast() else {
+            driver.run_verb(purpose, &**verb).await?;
             continue;
         };
         note_enqueued(driver.changes, &mut enqueued);
         // A later verb may set a timer or the state of a lane that an earlier one has emptied.
         driver.changes.spared_lanes.extend(changed_lanes(driver.changes).iter().map(|lane| lane.conversation));
         driver.hand_over().await?;
-        let mut change = change.clone();
-        if let Some(own) = own {
-            change.target = Target::Rows(enqueued.iter().filter(|(id, _)| id == own).map(|(_, row)| *row).collect());
-        }
-        let queue = Rc::clone(&change.queue);
-        removed = run_pages(driver, purpose, Rc::new(Verb::Pending(change))).await?;
+        removed = run_pages(driver, purpose, first_page(&enqueued)).await?;
         if removed.count < *reported {
-            return Err(conflict(&queue).into());
+            return Err(conflict(queue).into());
         }
     }
     let spared = std::mem::take(&mut driver.changes.spared_lanes);
@@ -68,22 +85,17 @@ pub(crate) async fn run(
     Ok(removed)
 }
 
-async fn run_one(driver: &mut Driver<'_>, purpose: Purpose, verb: &Verb) -> VerbResult<Answer> {
-    driver.run(purpose, |work| verb.run(work)).await
-}
-
-async fn run_pages(driver: &mut Driver<'_>, purpose: Purpose, mut page: Rc<Verb>) -> VerbResult<Removed> {
+async fn run_pages(driver: &mut Driver<'_>, purpose: Purpose, mut page: Rc<dyn Verb>) -> VerbResult<Removed> {
     let mut lanes = Vec::new();
     loop {
-        let answer = run_one(driver, purpose, &page).await?;
+        let Ran { output, then } = driver.run_verb(purpose, &*page).await?;
         lanes.append(&mut changed_lanes(driver.changes));
         driver.hand_over().await?;
         driver.changes.forget_flushed();
-        match answer {
-            Answer::More(next) => page = next,
-            Answer::Count(count) => return Ok(Removed { count, lanes, ..Removed::default() }),
-            _ => return Err(unexpected().into()),
-        }
+        let Then::NextPage(next) = then else {
+            return Ok(Removed { count: typed::<Changed>(output)?.count, lanes, ..Removed::default() });
+        };
+        page = next;
     }
 }
 

@@ -11,7 +11,7 @@ use crate::model::Loss;
 use crate::model::saga::TIMEOUT;
 use crate::rules::turn::SetWaiting;
 use crate::store::Mode;
-use crate::verbs::Verb;
+use crate::work::Verb;
 
 /// How an activation has changed a commit.
 #[derive(Default)]
@@ -19,12 +19,14 @@ pub(super) struct Step {
     /// Starts the step's timeout again.
     pub(super) progressed: Notifier,
     drops_calls: Cell<bool>,
-    first: OnceCell<Rc<Verb>>,
-    last: OnceCell<Rc<Verb>>,
+    /// The commit leaves the next row of the same lane for the same reader.
+    pub(super) continues_run: Cell<bool>,
+    first: OnceCell<Rc<dyn Verb>>,
+    last: OnceCell<Rc<dyn Verb>>,
 }
 
 impl Step {
-    pub(super) fn applied_to(&self, mut verbs: Vec<Rc<Verb>>) -> Vec<Rc<Verb>> {
+    pub(super) fn applied_to(&self, mut verbs: Vec<Rc<dyn Verb>>) -> Vec<Rc<dyn Verb>> {
         if self.drops_calls.get() {
             verbs.truncate(1);
         }
@@ -33,11 +35,6 @@ impl Step {
         }
         verbs.extend(self.last.get().cloned());
         verbs
-    }
-
-    /// Whether the run goes on after the commit.
-    pub(super) fn continues_run(&self) -> bool {
-        self.last.get().is_some_and(|last| matches!(&**last, Verb::RecordStep(record) if !record.is_last))
     }
 }
 
@@ -52,7 +49,7 @@ impl Transaction {
         if self.is_marked() {
             let received = self.cancellable.borrow().clone();
             let check = SetWaiting { reader: self.attempts.reader, received, is_waiting: false, is_marked: true };
-            self.step.first.get_or_init(|| Rc::new(Verb::SetWaiting(check)));
+            self.step.first.get_or_init(|| Rc::new(check));
         }
     }
 
@@ -83,8 +80,10 @@ impl Transaction {
     }
 
     /// Makes the commit end with a verb that needs no dry run.
-    pub(crate) fn end_with(&self, verb: Verb) {
-        self.step.last.get_or_init(|| Rc::new(verb));
+    pub(crate) fn end_with(&self, verb: Rc<dyn Verb>, continues_run: bool) {
+        if self.step.last.set(verb).is_ok() {
+            self.step.continues_run.set(continues_run);
+        }
     }
 
     /// What the handler has given to [`set_result`](Self::set_result).
@@ -94,8 +93,8 @@ impl Transaction {
 
     /// The mark of an attempt detects tabs that crash, and a power failure may lose it. But a saga decides by it whether to
     /// undo a step.
-    pub(super) fn mode_of_mark(&self, verb: &Verb) -> Mode {
-        let is_saga = matches!(verb, Verb::Receive(name, ..) if self.core.catalog().queues.get(name).is_some_and(|queue| queue.is_saga));
+    pub(super) fn mode_of_mark(&self, queue: &str) -> Mode {
+        let is_saga = self.core.catalog().queues.get(queue).is_some_and(|queue| queue.is_saga);
         if is_saga { Mode::ReadWrite } else { Mode::Relaxed }
     }
 }

@@ -5,17 +5,26 @@ use std::rc::Rc;
 
 use super::Transaction;
 use crate::base::{EndpointId, Error, Result};
+use crate::model::Rows;
 use crate::rules::poison::Attempt;
 use crate::runtime::batch::Cancelled;
-use crate::runtime::call::Call;
+use crate::runtime::call::{Execute, calling};
 use crate::runtime::skipper::Skipper;
+use crate::verbs::ReceiveOptions;
+use crate::verbs::receive::{Receive, Received};
 use crate::verbs::receive_next::ReceiveNext;
-use crate::verbs::{Answer, MaybeNothing, ReceiveOptions, Verb};
-use crate::work::{Interrupt, Purpose, VerbResult};
+use crate::work::{Interrupt, Purpose, Ran, Verb, VerbResult};
 
 impl Transaction {
-    /// See [`Self::receive_after`].
-    pub(crate) async fn call_after(self: &Rc<Self>, previous: &Self, queue: &str, top: Option<f64>) -> Result<Answer> {
+    /// The `RECEIVE` of a reader that goes from one transaction to the next, as `activate` does. It shares the storage
+    /// transaction of the commit of `previous`, so poll the two together: `join(previous.commit(), next.receive_after(…))`.
+    ///
+    /// It must be this transaction's first call. It does not wait, and returns nothing unless that commit succeeds. After an
+    /// empty result, roll back and use a plain receive, which may still find messages.
+    ///
+    /// # Errors
+    /// As a receive with `activated`.
+    pub async fn receive_after(self: &Rc<Self>, previous: &Self, queue: &str, top: Option<f64>) -> Result<Vec<Rows>> {
         let options =
             ReceiveOptions { top, activated: true, skipper: self.attempts.skipper.get(), ..ReceiveOptions::default() };
         options.check()?;
@@ -24,21 +33,21 @@ impl Transaction {
             return Err(Error::invalid_argument("previous", "can be followed only by a transaction's first call"));
         }
         if self.core.is_yielding(queue) {
-            return self.check_open().map(|()| Answer::Received(Vec::new(), Vec::new()));
+            return self.check_open().map(|()| Vec::new());
         }
         let (after, reader) = (Cell::new(Some(previous.number)), self.attempts.reader);
-        let continues_run = previous.step.continues_run();
-        let next = Verb::ReceiveNext(ReceiveNext { queue: queue.into(), options, after, reader, continues_run });
+        let continues_run = previous.step.continues_run.get();
+        let next = ReceiveNext { receive: Receive::new(queue, options), after, reader, continues_run };
         let this = Rc::clone(self);
         let began = self.core.host.pulse.clock.now();
-        let answer = self.call(Call::Verb(next), Some(Rc::new(move || !this.is_open()))).await;
+        let received = calling::<Received>(self.execute(Rc::new(next), Some(Rc::new(move || !this.is_open())))).await;
         let now = self.core.host.pulse.clock.now();
         self.handling_since.set(Some(now));
         if let Some(since) = previous.handling_since.get() {
-            let has_next = answer.as_ref().is_ok_and(|answer| !answer.is_nothing());
+            let has_next = received.as_ref().is_ok_and(|received| !received.rows.is_empty());
             self.core.note_handled(queue, began - since, now - began, has_next);
         }
-        answer
+        Ok(received?.rows)
     }
 
     /// Its handler is called now. The time since the receive was the activation's own, so it does not make the handler slow.
@@ -48,15 +57,15 @@ impl Transaction {
 
     pub(super) async fn attempt_next(
         &self,
-        verb: &Rc<Verb>,
+        verb: &Rc<dyn Verb>,
+        next: &ReceiveNext,
         call: u64,
         cancelled: Option<Cancelled>,
-    ) -> VerbResult<Answer> {
+    ) -> VerbResult<Ran> {
         let result = self.core.commit(Rc::clone(verb), Purpose::Successor(self.number), call, cancelled, None).await;
-        let Verb::ReceiveNext(next) = &**verb else { return result };
-        match &result {
-            Ok(Answer::Received(rows, consumes)) => {
-                let queue = self.core.catalog().queues.get(&next.queue).map_or(0, |queue| queue.number);
+        match result.as_ref().map(|ran| ran.output.downcast_ref()) {
+            Ok(Some(Received { rows, consumes })) => {
+                let queue = self.core.catalog().queues.get(&next.receive.queue).map_or(0, |queue| queue.number);
                 self.attempts.begun_next(queue, consumes);
                 self.is_first_attempt
                     .set(rows.first().is_some_and(|rows| rows.history.as_ref().is_none_or(|past| past.sent == 0)));

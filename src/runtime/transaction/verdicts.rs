@@ -13,7 +13,10 @@ use crate::model::{Failure, Recoverability, Recovered, Report, Rows};
 use crate::rules::consume::Consume;
 use crate::rules::removal::Marks;
 use crate::rules::verdicts::{Item, Verdicts};
-use crate::verbs::Verb;
+use crate::runtime::call::Execute;
+use crate::verbs::End;
+use crate::verbs::commit::{Finish, consumed};
+use crate::work::Verb;
 
 /// What a transaction got from its first receive.
 #[derive(Default)]
@@ -117,15 +120,15 @@ impl Transaction {
     }
 
     /// The verbs to commit. If messages have failed, their verdicts take the place of the first receive.
-    pub(super) fn with_failures(&self, done: &[Rc<Verb>]) -> Vec<Rc<Verb>> {
+    pub(super) fn with_failures(&self, done: &[Rc<dyn Verb>]) -> Vec<Rc<dyn Verb>> {
         let mut verbs = done.to_vec();
         let received = self.first_receive.borrow();
         let has_failures = received.items.iter().any(|item| item.failure.is_some());
-        if let Some(first) = verbs.iter_mut().find(|verb| has_failures && matches!(***verb, Verb::Consume(..))) {
+        if let Some(first) = verbs.iter_mut().find(|verb| has_failures && verb.downcast::<Finish>().is_some()) {
             let (attempts, marks) = self.attempts.current();
-            let verdicts =
-                Verdicts { items: received.items.clone(), attempts, marks, counted: Rc::clone(&received.counted) };
-            *first = Rc::new(Verb::Verdicts(verdicts, Rc::clone(&self.results)));
+            let counted = Rc::clone(&received.counted);
+            let results = Rc::clone(&self.results);
+            *first = Rc::new(Verdicts { results, items: received.items.clone(), attempts, marks, counted });
             // The handler may have changed the bodies of the messages that stay.
             self.core.runs.clear();
         }
@@ -134,17 +137,12 @@ impl Transaction {
 }
 
 /// Refuses a commit whose other verbs would be repeated with a failed message, or would discard its retry.
-pub(super) fn check_failures(verbs: &[Rc<Verb>]) -> Result<()> {
-    let verdicts = verbs.iter().find_map(|verb| match &**verb {
-        Verb::Verdicts(verdicts, _) => Some(verdicts),
-        _ => None,
-    });
+pub(super) fn check_failures(verbs: &[Rc<dyn Verb>]) -> Result<()> {
+    let verdicts = verbs.iter().find_map(|verb| verb.downcast::<Verdicts>());
     let Some(verdicts) = verdicts.filter(|_| verbs.len() > 1) else { return Ok(()) };
-    let mut further = Vec::new();
-    for verb in verbs {
-        verb.consumes(&mut further);
-    }
-    let loses_retry = |verb: &Rc<Verb>| matches!(&**verb, Verb::End(end) if verdicts.has_retry_in(&end.handle));
+    let further: Vec<_> = consumed(verbs).collect();
+    let loses_retry =
+        |verb: &Rc<dyn Verb>| verb.downcast::<End>().is_some_and(|end| verdicts.has_retry_in(&end.handle));
     if verdicts.may_repeat_handled_row(&further) || verbs.iter().any(loses_retry) {
         let problem = "can't fail alone, because the transaction ends its conversation or has later messages of it";
         return Err(Error::invalid_argument("message", problem));

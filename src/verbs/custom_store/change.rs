@@ -14,7 +14,7 @@ use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::delayed::tombstones::{self, Known, Removal, may_have_expired, recall, remember};
 use crate::rules::finish;
 use crate::verbs::change_delayed::{Reschedule, is_gone};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Then, Verb, VerbResult, Work};
 
 /// Cancels a message that is in neither the built-in store nor the handoff, by writing a tombstone.
 #[derive(Debug)]
@@ -35,8 +35,14 @@ pub(crate) enum Withdrawn {
     AskTheStore,
 }
 
-impl Withdraw {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Withdrawn> {
+impl Verb for Withdraw {
+    type Output = Withdrawn;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Withdrawn> {
         work.after_others()?;
         let id = self.id;
         if is_withdrawn(work, id) {
@@ -65,6 +71,10 @@ impl Withdraw {
             }
         }
         Ok(Withdrawn::AskTheStore)
+    }
+
+    fn then(withdrawn: &Withdrawn) -> Then {
+        Then::keep_if(*withdrawn != Withdrawn::No)
     }
 }
 
@@ -120,9 +130,15 @@ pub(crate) struct Recall {
     pub(crate) to: Instant,
 }
 
-impl Recall {
+impl Verb for Recall {
+    type Output = bool;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: self.message.body.size, reserve: ReserveShare::Whole }
+    }
+
     /// Returns false if it was dispatched or cancelled meanwhile.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         work.after_others()?;
         let id = self.message.id;
         let (known, name) = (recall(work, id), handoff::find_name(work, id));
@@ -157,6 +173,10 @@ impl Recall {
         work.shift(id, None, Some(moved));
         Ok(true)
     }
+
+    fn then(has_changed: &bool) -> Then {
+        Then::keep_if(*has_changed)
+    }
 }
 
 /// Records the result of asking the store to remove a withdrawn message.
@@ -167,9 +187,15 @@ pub(crate) struct Settle {
     pub(crate) was_there: Option<bool>,
 }
 
-impl Settle {
+impl Verb for Settle {
+    type Output = bool;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Returns whether the message was there. It was if a dispatch met its tombstone, whatever the store says.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         work.after_others()?;
         match (recall(work, self.id)?, self.was_there) {
             (Some(Known::Gone(Removal::Spared, _)), _) => Ok(true),

@@ -7,15 +7,21 @@ use crate::base::Instant;
 use crate::model::{CLAIM, Handoff};
 use crate::rules::delayed::handoff::{find, find_by_id, key, row};
 use crate::store::{Change, StoreName};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Claims the handoff row with this stamp.
 #[derive(Debug)]
 pub(crate) struct Claim(pub(crate) u64);
 
-impl Claim {
+impl Verb for Claim {
+    type Output = Option<Claimed>;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Returns the claim, or `None` if the row is gone or already claimed.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Claimed>> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Claimed>> {
         work.after_others()?;
         let Some(delayed) = find(work, self.0)? else { return Ok(None) };
         let handoff = delayed.handoff.unwrap_or_default();

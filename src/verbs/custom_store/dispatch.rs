@@ -13,7 +13,7 @@ use crate::rules::delayed::handoff;
 use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, recall_dropped, remember};
 use crate::rules::dropped::{ENDED, Why, drop_unstored};
 use crate::rules::lane;
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Incoming {
@@ -59,8 +59,18 @@ pub(crate) enum Arrived {
     Stale,
 }
 
-impl Arrive {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Arrived> {
+impl Verb for Arrive {
+    type Output = Arrived;
+
+    fn needs(&self) -> Needs {
+        let bytes = match &self.incoming {
+            Incoming::Message(delayed) => delayed.body.size,
+            Incoming::Unreadable { raw, .. } => raw.size,
+        };
+        Needs { stores: Stores::Lookups, bytes, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Arrived> {
         work.after_others()?;
         if self.is_stale(work) {
             return Ok(Arrived::Stale);
@@ -102,7 +112,9 @@ impl Arrive {
         work.changes.notification.delayed = true;
         Ok(Arrived::Done(moved))
     }
+}
 
+impl Arrive {
     fn is_stale(&self, work: &Work<'_>) -> bool {
         let (fetched_at, closings) = self.fetched;
         let held_for = work.context.host.pulse.clock.now() - fetched_at;

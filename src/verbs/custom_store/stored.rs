@@ -6,15 +6,21 @@ use crate::model::Handoff;
 use crate::rules::delayed::dispatch::fail_one;
 use crate::rules::delayed::handoff::{find, key, name, name_record, row, withdraw};
 use crate::store::{Change, StoreName};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The store has taken these handoff rows. Each is a stamp, and the forwarder's claim if it made one.
 #[derive(Debug)]
 pub(crate) struct Stored(pub(crate) Vec<(u64, Option<Claimed>)>);
 
-impl Stored {
+impl Verb for Stored {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Deletes the rows. A message that was cancelled meanwhile has no row, and already has its tombstone.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.after_others()?;
         for (stamp, _) in &self.0 {
             work.reads.want(StoreName::Delayed, key(*stamp));
@@ -48,9 +54,15 @@ pub(crate) struct NotStored {
     pub(crate) again_at: Option<Instant>,
 }
 
-impl NotStored {
+impl Verb for NotStored {
+    type Output = ();
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Lookups, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Schedules a retry for this row alone, or dead-letters the message.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<()> {
         work.after_others()?;
         let Some(mut delayed) = find(work, self.stamp)? else {
             // After a timeout the call may still take effect, so the claim stays.

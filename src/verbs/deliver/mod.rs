@@ -11,11 +11,12 @@ pub(crate) mod opening;
 use std::rc::Rc;
 
 use crate::base::{Role, Value};
+use crate::context::Context;
 use crate::model::archive::DropCause;
 use crate::model::message::system;
 use crate::model::transmission::inbound::{Refusal, refusal};
 use crate::model::{
-    Acknowledgement, Catalog, Conversation, EndpointRecord, Envelope, MessageEnvelope, NEVER, Row, State, Verdict,
+    Acknowledgement, Conversation, EndpointRecord, Envelope, MessageEnvelope, NEVER, Row, State, Verdict,
 };
 use crate::rules::dropped::{ENDED, FAILED, HAS_ENDED, Why, why_over};
 use crate::rules::local_delivery::drop_outgoing;
@@ -25,7 +26,7 @@ use crate::rules::remote::{closed, failing};
 use crate::store::StoreName;
 use crate::verbs::deliver::delivery::{DeliverContext, Delivery, later};
 use crate::verbs::deliver::fault::fault;
-use crate::work::{ReadSet, VerbResult, Work};
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// Takes in one envelope.
 #[derive(Debug)]
@@ -40,8 +41,15 @@ pub(crate) struct Deliver {
     pub(crate) max: u64,
 }
 
-impl Deliver {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Delivery> {
+impl Verb for Deliver {
+    type Output = Delivery;
+
+    fn needs(&self) -> Needs {
+        let bytes = self.size();
+        Needs { stores: Stores::Plain, bytes, reserve: ReserveShare::unless_it_adds(bytes) }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Delivery> {
         match &self.envelope {
             Envelope::Message(message, verdict) => self.message(work, message, verdict),
             Envelope::TooLarge(message, refusal) => {
@@ -54,14 +62,8 @@ impl Deliver {
         }
     }
 
-    pub(crate) fn size(&self) -> f64 {
-        match &self.envelope {
-            Envelope::Message(message, _) => message.body.size,
-            Envelope::TooLarge(..) | Envelope::Acknowledgement(_) => 0.0,
-        }
-    }
-
-    pub(crate) fn prefetch(&self, catalog: &Catalog, reads: &mut ReadSet) {
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        let catalog = context.catalog();
         match &self.envelope {
             Envelope::Message(message, _) => {
                 reads.want(StoreName::Members, key(&message.conversation_id, receiver(message)));
@@ -78,6 +80,15 @@ impl Deliver {
                 let role = if acknowledgement.from_initiator { Role::Initiator } else { Role::Target };
                 reads.want(StoreName::Members, key(&acknowledgement.conversation_id, role));
             }
+        }
+    }
+}
+
+impl Deliver {
+    pub(crate) fn size(&self) -> f64 {
+        match &self.envelope {
+            Envelope::Message(message, _) => message.body.size,
+            Envelope::TooLarge(..) | Envelope::Acknowledgement(_) => 0.0,
         }
     }
 

@@ -8,11 +8,12 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use self::store::Mode;
-use crate::base::{Error, Means, Result};
+use crate::base::{Error, Instant, Means, Result};
 use crate::context::Context;
 use crate::model::dependency::MAX_DEPENDENCIES;
 use crate::model::expiry::check_time_to_live;
 use crate::model::lane::UNORDERED_LANES;
+use crate::model::time_units::check_duration;
 use crate::model::{Catalog, Delay, Dependency, Lane, LaneKey, MessageRef, OutgoingMessage, QueueDefinition};
 use crate::rules::by_key;
 use crate::rules::dedupe::DedupeKey;
@@ -20,7 +21,8 @@ use crate::rules::dependencies::link;
 use crate::rules::dependencies::relayed::FromRelay;
 use crate::store::StoreName;
 use crate::verbs::errors;
-use crate::work::{ReadSet, VerbResult, Work};
+use crate::verbs::send::StoredIds;
+use crate::work::{Addressee, Needs, ReadSet, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The least time for which a `dedupe_id` without a window is remembered, in milliseconds.
 pub const DEDUPE_WINDOW: f64 = 300_000.0;
@@ -102,12 +104,75 @@ pub(crate) struct Enqueue {
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
 
+impl Verb for Enqueue {
+    type Output = StoredIds;
+
+    fn check(&self, now: Instant) -> Result<()> {
+        self.check_options()?;
+        self.options.delay.map_or(Ok(()), |delay| delay.check_units(now))?;
+        check_duration("timeToLive", self.options.time_to_live, now)?;
+        check_duration("dedupeWindow", self.options.dedupe_window, now)
+    }
+
+    fn needs(&self) -> Needs {
+        let EnqueueOptions { delay, after, replace, .. } = &self.options;
+        let stores = if *replace { Stores::Lookups } else { Stores::plain_if(delay.is_none() && after.is_empty()) };
+        Needs {
+            stores,
+            bytes: self.messages.iter().map(|message| message.body.size).sum(),
+            reserve: ReserveShare::Nothing,
+        }
+    }
+
+    /// Appends the messages to their lanes, or schedules them.
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<StoredIds> {
+        let queue = self.find_queue(work)?;
+        if let Some(delay) = self.options.delay {
+            delay.check(work.now)?;
+        }
+        self.check_dependencies(work)?;
+        Ok(match self.store(work, &queue, if self.options.replace { Mode::Replace } else { Mode::Append })? {
+            Enqueued::Now => None,
+            Enqueued::Later(ids) => Some(ids),
+            Enqueued::Before(original) => Some(vec![original]),
+        })
+    }
+
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        let catalog = context.catalog();
+        let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
+        reads.want_queue(queue.number);
+        for key in &self.options.after {
+            if let Some(of) = catalog.services.get(&key.queue) {
+                by_key::prefetch(reads, of.number, key);
+            }
+        }
+        if let Some(id) = self.dedupe_key(queue.number) {
+            reads.want(StoreName::Seen, id.key());
+        }
+        if self.options.delay.is_some() {
+            return reads.want_numbers();
+        }
+        for (lane, _) in self.shares(service.number) {
+            match context.lanes.get(&lane) {
+                Some(number) => reads.want_conversation(number),
+                None => reads.want(StoreName::Members, lane.name()),
+            }
+        }
+    }
+
+    fn addressees(&self) -> Vec<Addressee<'_>> {
+        vec![Addressee { name: &self.queue, delay: self.options.delay, after: &self.options.after }]
+    }
+}
+
 impl Enqueue {
     pub(crate) fn new(queue: Rc<str>, messages: Vec<OutgoingMessage>, options: EnqueueOptions) -> Self {
         Self { queue, messages, options, lived: 0.0, age: 0.0, from_relay: FromRelay::default(), validated_by: None }
     }
 
-    pub(crate) fn check(&self) -> Result<()> {
+    /// [`Verb::check`] without the units of times.
+    pub(crate) fn check_options(&self) -> Result<()> {
         let options = &self.options;
         if !options.ordered && options.key.is_some() {
             let problem = "can't be given for an unordered message: a key is there to keep an order";
@@ -138,21 +203,6 @@ impl Enqueue {
             delay.check(0.0)?;
         }
         Ok(())
-    }
-
-    /// Appends the messages to their lanes, or schedules them.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Enqueued> {
-        let queue = self.find_queue(work)?;
-        if let Some(delay) = self.options.delay {
-            delay.check(work.now)?;
-        }
-        self.check_dependencies(work)?;
-        match self.store(work, &queue, if self.options.replace { Mode::Replace } else { Mode::Append })? {
-            Enqueued::Now if self.options.delay.is_some() => {
-                Ok(Enqueued::Later(self.messages.iter().map(|message| message.id).collect()))
-            }
-            enqueued => Ok(enqueued),
-        }
     }
 
     /// Refuses a queue that was altered after the bodies were validated.
@@ -194,29 +244,6 @@ impl Enqueue {
 
     pub(super) fn message(&self, id: Uuid) -> MessageRef {
         MessageRef { queue: Rc::clone(&self.queue), key: self.options.key.clone(), id }
-    }
-
-    pub(super) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
-        let catalog = context.catalog();
-        let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
-        reads.want_queue(queue.number);
-        for key in &self.options.after {
-            if let Some(of) = catalog.services.get(&key.queue) {
-                by_key::prefetch(reads, of.number, key);
-            }
-        }
-        if let Some(id) = self.dedupe_key(queue.number) {
-            reads.want(StoreName::Seen, id.key());
-        }
-        if self.options.delay.is_some() {
-            return reads.want_numbers();
-        }
-        for (lane, _) in self.shares(service.number) {
-            match context.lanes.get(&lane) {
-                Some(number) => reads.want_conversation(number),
-                None => reads.want(StoreName::Members, lane.name()),
-            }
-        }
     }
 
     fn dedupe_key(&self, queue: u32) -> Option<DedupeKey> {

@@ -18,7 +18,7 @@ use crate::rules::{by_key, discard, finish, replaced};
 use crate::store::{Key, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::{Cancel, errors};
-use crate::work::{VerbResult, Work, for_all};
+use crate::work::{Verb, VerbResult, Work, for_all};
 
 /// The delayed runs examined between two flushes.
 const RUNS: u32 = 32;

@@ -6,7 +6,7 @@ use crate::rules::error_queue::Unread;
 use crate::rules::removal;
 use crate::verbs::automatic_end::end_deferred;
 use crate::verbs::{End, EndOptions};
-use crate::work::{Purpose, VerbResult, Work};
+use crate::work::{Purpose, Verb, VerbResult, Work};
 
 /// Removes a timer. For the others it ends the endpoint, because nothing else would ask for that again. Returns false if
 /// the row is no such event, or a reader has its group.

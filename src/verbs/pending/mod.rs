@@ -16,6 +16,7 @@ use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use crate::base::{Instant, Value};
+use crate::context::Context;
 use crate::model::lane::{named, names_of};
 use crate::model::{Class, Conversation, PendingFilter, PendingState, Retry, RowAddress, failure_lookup};
 use crate::rules::dependencies::cancel_calls;
@@ -23,8 +24,7 @@ use crate::rules::failures::{self, Kept};
 use crate::rules::{by_key, removal};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::SizeLimit;
-use crate::verbs::{Answer, Verb};
-use crate::work::{VerbResult, Work, for_all};
+use crate::work::{Needs, ReadSet, ReserveShare, Stores, Then, Verb, VerbResult, Work, for_all};
 
 /// The records examined between two flushes.
 const PAGE: u32 = 256;
@@ -61,7 +61,7 @@ impl Target {
     }
 }
 
-/// Cancels or retries pending messages, and answers with their number.
+/// Cancels or retries pending messages.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangePending {
     pub(crate) queue: Rc<str>,
@@ -71,6 +71,11 @@ pub(crate) struct ChangePending {
     pub(crate) size_limit: SizeLimit,
     /// The messages that earlier pages have changed.
     pub(crate) count: u64,
+}
+
+pub(crate) struct Changed {
+    pub(crate) count: u64,
+    next: Option<Rc<dyn Verb>>,
 }
 
 /// A queue by its name, and its own service, which has its lanes.
@@ -144,8 +149,14 @@ impl<'a> Scope<'a> {
 /// Changes one page of a part of the queue. Returns the count and, if the page was full, its last key.
 type Part = fn(&mut Work<'_>, &Scope<'_>, Option<&Key>) -> VerbResult<(u64, Option<Key>)>;
 
-impl ChangePending {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Answer> {
+impl Verb for ChangePending {
+    type Output = Changed;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Changed> {
         work.after_others()?;
         let (has_running, size_limit) = (self.action == Action::CancelRunning, self.size_limit.clone());
         let scope = Scope { state: self.state, has_running, size_limit, ..Scope::of(work, &self.queue)? };
@@ -161,7 +172,7 @@ impl ChangePending {
                     let (count, last) = part(work, &scope, after.as_ref())?;
                     let target = Target::All(index + usize::from(last.is_none()), last);
                     let next = Self { target, count: self.count + count, ..self.clone() };
-                    return Ok(Answer::More(Rc::new(Verb::Pending(next))));
+                    return Ok(Changed { count: next.count, next: Some(Rc::new(next)) });
                 }
                 self.count
             }
@@ -180,15 +191,25 @@ impl ChangePending {
             Target::Staged(filter, at) => cancel_calls::note(work, &self.queue, filter, *at).map(|()| 0)?,
             Target::WithStaged(filter, at) => {
                 cancel_calls::prefetch(work, &self.queue);
-                let answer = Self { target: Target::of(filter), ..self.clone() }.run(work)?;
-                return cancel_calls::note(work, &self.queue, filter, *at).map(|()| answer);
+                let changed = Self { target: Target::of(filter), ..self.clone() }.run(work)?;
+                return cancel_calls::note(work, &self.queue, filter, *at).map(|()| changed);
             }
         };
         if !is_cancel {
             retry::end_pauses(work, &scope)?;
         }
         work.changes.notification.cancelled |= has_running && count > 0;
-        Ok(Answer::Count(count))
+        Ok(Changed { count, next: None })
+    }
+
+    fn then(changed: &Changed) -> Then {
+        changed.next.clone().map_or(Then::Keep, Then::NextPage)
+    }
+
+    fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
+        if let Some(queue) = context.catalog().queues.get(&self.queue) {
+            reads.want_queue(queue.number);
+        }
     }
 }
 

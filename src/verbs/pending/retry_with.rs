@@ -13,7 +13,7 @@ use crate::rules::remote::refused;
 use crate::rules::{outcomes, removal};
 use crate::verbs::redrive::returning::{copy_of, move_to_head};
 use crate::verbs::redrive::{self, FailedFilter, SizeLimit};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 #[derive(Debug)]
 pub(crate) struct RetryWith {
@@ -23,9 +23,15 @@ pub(crate) struct RetryWith {
     pub(crate) body: Body,
 }
 
-impl RetryWith {
+impl Verb for RetryWith {
+    type Output = bool;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::All, bytes: self.body.size, reserve: ReserveShare::Whole }
+    }
+
     /// False: the row is no failed message now, or it can't return from the error queue.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<bool> {
         work.after_others()?;
         // A view has found the address, so the message may be gone since.
         let Some(conversation) = work.conversation(self.address.0.conversation)? else { return Ok(false) };
@@ -43,7 +49,9 @@ impl RetryWith {
         }
         Ok(is_retried)
     }
+}
 
+impl RetryWith {
     /// A server may have applied the old body, or have stored its refusal, so the row gets a new idempotency key.
     fn corrected(&self, work: &Work<'_>, row: Row) -> Row {
         let key = Value::from(&*text(work.context.host.ids.uuid()));

@@ -7,7 +7,7 @@ use crate::base::ErrorCode;
 use crate::model::Thrown;
 use crate::verbs::relay_failures::{Cause, fail_send};
 use crate::verbs::{Enqueue, Send, errors};
-use crate::work::{Interrupt, VerbResult, Work};
+use crate::work::{Interrupt, Verb, VerbResult, Work};
 
 impl Relay {
     /// Sends a record, or moves it to the error queue as a delayed message that can't be sent.
@@ -16,8 +16,7 @@ impl Relay {
             return fail_send(work, &enqueue, problem, Cause::Invalid);
         }
         let (name, start) = (&record.message.message_type, work.changes.savepoint());
-        let outcome = enqueue.check().map_err(Interrupt::from).and_then(|()| {
-            enqueue.check_units(work.now)?;
+        let outcome = enqueue.check(work.now).map_err(Interrupt::from).and_then(|()| {
             let validation = work.look_up(|catalog| catalog.message_type(name))?.validation;
             let then =
                 self.validated_by.as_ref().map(|then| then.message_types.get(name).map(|known| known.validation));

@@ -15,7 +15,7 @@ use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry,
 use crate::rules::pauses;
 use crate::rules::run_reader::{copy_row, missing, read_sent};
 use crate::store::{Bound, Key, StoreName};
-use crate::work::{Interrupt, VerbResult, Work};
+use crate::work::{Interrupt, Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The milliseconds of waiting in which a row gains one level of priority.
 const LEVEL: f64 = 30_000.0;
@@ -80,8 +80,14 @@ pub(crate) struct Handed {
     pub(crate) is_large: bool,
 }
 
-impl Pick {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Picked> {
+impl Verb for Pick {
+    type Output = Picked;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Picked> {
         work.after_others()?;
         let mut picked = Picked::default();
         let services = self.services(work, &mut picked)?;
@@ -111,7 +117,9 @@ impl Pick {
         picked.deferred = large.into_iter().skip(self.large).collect();
         if is_missing { Err(Interrupt::NeedsRead) } else { Ok(picked) }
     }
+}
 
+impl Pick {
     /// The services with messages to transmit, starting after `self.after`.
     fn services(&self, work: &mut Work<'_>, picked: &mut Picked) -> VerbResult<Vec<Rc<str>>> {
         if let Services::One(service) = &self.services {

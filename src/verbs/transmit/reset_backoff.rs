@@ -7,7 +7,7 @@ use crate::context::route::{Route, WakeUps};
 use crate::model::ready_index::side_of;
 use crate::model::{OutgoingEntry, Services};
 use crate::store::{Bound, Key, StoreName};
-use crate::work::{VerbResult, Work};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The most conversations examined in one storage transaction.
 const PAGE: u32 = 256;
@@ -21,9 +21,15 @@ pub(crate) struct ResetBackoff {
     pub(crate) after: Option<Key>,
 }
 
-impl ResetBackoff {
+impl Verb for ResetBackoff {
+    type Output = Option<Key>;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: 0.0, reserve: ReserveShare::Whole }
+    }
+
     /// Returns `after` for the next page, if there is one.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Key>> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<Option<Key>> {
         work.after_others()?;
         let mut range = OutgoingEntry::all();
         if let Some(after) = &self.after {

@@ -6,19 +6,18 @@ use super::backoff;
 use super::reset_backoff::MissedWakeUps;
 use crate::base::ids::{is_id, text};
 use crate::base::{EndpointId, Error, Instant, Role, Value};
-use crate::model::Status;
 use crate::model::archive::DropCause;
 use crate::model::message::{header_object, system};
 use crate::model::{
-    Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Next, Refusal, Reply, Report, Row, SendResult, State, Thrown,
+    Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Next, Refusal, Reply, Report, Row, SendResult, State, Status,
+    Thrown,
 };
-use crate::rules::archive;
 use crate::rules::dropped::{FAILED, Why, drop_rows, drop_unstored};
 use crate::rules::remote::acknowledge::{acknowledge, release};
 use crate::rules::remote::{failing, refused};
 use crate::rules::run_reader::{copy_row, read_runs};
-use crate::rules::{arrival, clock_skew, error_queue, pauses};
-use crate::work::{VerbResult, Work};
+use crate::rules::{archive, arrival, clock_skew, error_queue, pauses};
+use crate::work::{Needs, ReserveShare, Stores, Verb, VerbResult, Work};
 
 /// The default, minimum and maximum delay before an accepted message is offered again, in milliseconds.
 const OFFER_AGAIN: f64 = 60_000.0;
@@ -41,18 +40,15 @@ pub(crate) struct Settle {
     pub(crate) missed: MissedWakeUps,
 }
 
-impl Settle {
-    /// Roughly how many bytes it stores.
-    pub(crate) fn size(&self) -> f64 {
-        let reply = |result: &SendResult| match result {
-            SendResult::Acknowledged { reply: Some(reply), .. } => reply.body.size,
-            _ => 0.0,
-        };
-        self.results.iter().map(reply).sum()
+impl Verb for Settle {
+    type Output = u64;
+
+    fn needs(&self) -> Needs {
+        Needs { stores: Stores::Plain, bytes: self.size(), reserve: ReserveShare::Whole }
     }
 
     /// Applies the results in order, up to the first retry. Returns how many messages were acknowledged or accepted.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> VerbResult<u64> {
+    fn run(&self, work: &mut Work<'_>) -> VerbResult<u64> {
         let mut sent = 0;
         let mut settled_before = None;
         let mut results = (self.first..).zip(&self.results).peekable();
@@ -116,6 +112,17 @@ impl Settle {
         }
         self.missed.catch_up(work, self.side, self.report.is_firm)?;
         Ok(sent)
+    }
+}
+
+impl Settle {
+    /// Roughly how many bytes it stores.
+    pub(crate) fn size(&self) -> f64 {
+        let reply = |result: &SendResult| match result {
+            SendResult::Acknowledged { reply: Some(reply), .. } => reply.body.size,
+            _ => 0.0,
+        };
+        self.results.iter().map(reply).sum()
     }
 
     fn store_report(&self, work: &mut Work<'_>, conversation: &mut Conversation) -> VerbResult<()> {
