@@ -8,12 +8,13 @@ use super::health::first_id;
 use super::{Activation, Call, Evidence, Failed, Handled, Handler, Settings, Stored, Task, Verdict};
 use crate::base::{Body, Error, Instant, Result, Value};
 use crate::broker::Broker;
-use crate::features::views::runs::RunFilter;
-use crate::features::views::{Extent, QueryResult, View};
+use crate::features::views::Extent;
+use crate::features::views::runs::{RunFilter, Runs};
 use crate::model::saga::{EventKind, Plan, PlannedStep, RunState, SagaRun};
 use crate::model::{Assessment, Failure, FailureKind, Report, Thrown};
-use crate::runtime::call::{Execute, unexpected};
+use crate::runtime::call::Execute;
 use crate::runtime::transaction::Transaction;
+use crate::runtime::view::Query;
 use crate::verbs::saga::{ChangeRun, DefineSaga, RunAction, RunChange};
 
 /// A run.
@@ -143,11 +144,10 @@ impl TestSaga {
 
     /// The runs in a state, or all.
     pub async fn list(&self, state: Option<RunState>) -> Result<Vec<TestRun>> {
-        let view = View::Runs(Rc::clone(&self.activation.settings.queue), RunFilter { id: None, state });
         let (mut runs, mut position) = (Vec::new(), None);
         loop {
-            let seen = self.activation.broker.see(&view, position.as_deref(), Extent::All).await?;
-            let QueryResult::Runs(page) = seen else { return Err(unexpected()) };
+            let view = Runs(Rc::clone(&self.activation.settings.queue), RunFilter { id: None, state });
+            let page = self.activation.broker.list(view, position.as_deref(), Extent::All).await?;
             runs.extend(page.rows.iter().map(TestRun::from));
             position = page.next;
             if position.is_none() {

@@ -3,16 +3,6 @@
 //! This layer is a thin front for `runtime` and `features`: every verb goes through `Broker::call` and every view
 //! through `Broker::see`. It must not use `web`, `wasm` or any browser API.
 
-/// Unpacks the variant of an `Answer` or a `QueryResult` that a call must return. Any other variant becomes an error.
-macro_rules! extract {
-    ($result:expr, $variant:pat => $value:expr) => {
-        match $result {
-            $variant => Ok($value),
-            _ => Err(crate::runtime::call::unexpected()),
-        }
-    };
-}
-
 mod codec;
 pub(crate) mod deliver;
 mod lifecycle;
@@ -48,6 +38,7 @@ use crate::runtime::call::{Execute, with_groups};
 use crate::runtime::core::{Core, Listener};
 use crate::runtime::staged::Staged;
 use crate::runtime::transaction::Transaction;
+use crate::runtime::view::{Extent, Query, Seen, View, Viewpoint};
 use crate::runtime::wait_for::wait_for;
 use crate::verbs::drop::{DropQueue, DropService};
 use crate::verbs::redrive::SizeLimit;
@@ -315,5 +306,29 @@ impl Execute for Broker {
 
     fn check_open(&self) -> Result<()> {
         if self.is_closed() { Err(Error::closed()) } else { Ok(()) }
+    }
+}
+
+impl Query for Broker {
+    /// Repeats the view if a suspension has interrupted it.
+    fn query<'a>(
+        &'a self,
+        view: Box<dyn View>,
+        position: Option<&'a [f64]>,
+        extent: Extent,
+    ) -> LocalBoxFuture<'a, Result<Seen>> {
+        Box::pin(async move {
+            self.check_open()?;
+            view.check(self.core.host.clock.now())?;
+            self.staged.catch_up().await;
+            let from = Viewpoint { tally: Some(&self.tally), position, extent, ..Viewpoint::committed(&self.core) };
+            loop {
+                let closings = self.core.gate.closings();
+                match view.query_erased(from).await {
+                    Err(error) if self.core.was_cut_off(&error, closings) => {}
+                    output => return Ok(Seen { output: output?, verbs: None }),
+                }
+            }
+        })
     }
 }

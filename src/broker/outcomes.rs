@@ -6,13 +6,14 @@ use uuid::Uuid;
 
 use super::Broker;
 use crate::base::{Error, Result, sort};
-use crate::features::views::outcomes::OutcomeChanges;
-use crate::features::views::pending::PendingQuery;
-use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::features::views::outcomes::{OutcomeChanges, Outcomes, OutcomesSince};
+use crate::features::views::pending::{ListPending, PendingQuery};
+use crate::features::views::{Extent, Page};
 use crate::model::{MessageOutcome, MessageRef, OutcomeState, PendingFilter};
 use crate::rules::change_log::BeginChangeLog;
 use crate::rules::outcomes::RecordOutcome;
 use crate::runtime::call::Execute;
+use crate::runtime::view::Query;
 
 impl Broker {
     /// Stores the outcome of a message that has ended without being enqueued, if the queue keeps outcomes. A second
@@ -44,8 +45,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<MessageOutcome>> {
-        let view = View::Outcomes(queue.into(), filter.clone());
-        extract!(self.see(&view, position, extent).await?, QueryResult::Outcomes(page) => page)
+        self.list(Outcomes(queue.into(), filter.clone()), position, extent).await
     }
 
     /// Those of `ids` whose messages are neither staged nor pending. If such an id has no outcome after this call, it will
@@ -57,8 +57,7 @@ impl Broker {
         let mut ids = sort::distinct(ids);
         let query =
             PendingQuery { ids: Some(ids.clone()), ..PendingQuery::new(queue, &PendingFilter::default(), None) };
-        let found = self.see(&View::ListPending(query), None, Extent::All).await?;
-        let found = extract!(found, QueryResult::Pending(page) => page.rows)?;
+        let found = self.see(ListPending(query)).await?.rows;
         let found = sort::distinct(found.into_iter().map(|message| message.message_id).collect());
         ids.retain(|id| found.binary_search(id).is_err());
         Ok(ids)
@@ -74,7 +73,6 @@ impl Broker {
             // If this fails, as on a full disk, the list is read whole and the next call tries again.
             let _ = self.call(BeginChangeLog(queue.into())).await;
         }
-        let view = View::OutcomeChanges(queue.into(), key.map(Into::into));
-        extract!(self.see(&view, Some(since), Extent::All).await?, QueryResult::OutcomeChanges(changes) => changes)
+        self.see(OutcomesSince { queue: queue.into(), key: key.map(Into::into), since: since.to_vec() }).await
     }
 }

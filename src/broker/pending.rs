@@ -9,12 +9,14 @@ use crate::base::{Body, Decoded, Error, ErrorCode, Instant, Result};
 use crate::context::locks::Sharing;
 use crate::features::custom_store::pending::list_pending;
 use crate::features::custom_store::views::list_for;
-use crate::features::views::pending::PendingQuery;
-use crate::features::views::pending_changes::{PendingChanges, locked};
-use crate::features::views::{Extent, Page, QueryResult, View, Viewpoint};
+use crate::features::views::pending::{ListPending, PendingQuery};
+use crate::features::views::pending_changes::{PendingChanges, PendingSince, locked};
+use crate::features::views::pending_count::CountPending;
+use crate::features::views::{Extent, Page, Viewpoint};
 use crate::model::{PendingFilter, PendingMessage, PendingState, Resumed};
 use crate::rules::change_log::BeginChangeLog;
 use crate::runtime::call::Execute;
+use crate::runtime::view::Query;
 use crate::verbs::pending::retry_with::RetryWith;
 use crate::verbs::pending::{Action, ChangePending, Target};
 
@@ -33,8 +35,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<PendingMessage>> {
-        let view = View::ListPending(PendingQuery::new(queue, filter, state));
-        extract!(self.see(&view, position, extent).await?, QueryResult::Pending(page) => page)
+        self.list(ListPending(PendingQuery::new(queue, filter, state)), position, extent).await
     }
 
     /// The length of the list of [`pending`](Self::pending). Without a filter, a state and a custom delayed
@@ -43,8 +44,7 @@ impl Broker {
     /// # Errors
     /// As `pending`.
     pub async fn count_pending(&self, queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Result<u64> {
-        let view = View::CountPending(PendingQuery::new(queue, filter, state));
-        extract!(self.see(&view, None, Extent::All).await?, QueryResult::Count(count) => count)
+        self.see(CountPending(PendingQuery::new(queue, filter, state))).await
     }
 
     /// What has changed in the list of [`pending`](Self::pending). `since` is the
@@ -76,8 +76,7 @@ impl Broker {
             let groups = held.iter().filter_map(|group| Decoded::parse(group));
             since.extend(groups.flat_map(|group| locked(group.side.conversation, None)));
         }
-        let result = self.see(&View::PendingChanges(query), Some(&since), Extent::All).await?;
-        extract!(result, QueryResult::PendingChanges(changes) => changes)
+        self.see(PendingSince(query, since)).await
     }
 
     /// Removes enqueued messages, and returns how many. Messages of dialogs are left.
@@ -228,7 +227,7 @@ impl Broker {
         filter.check()?;
         let is_of_conversation = Decoded::parse(queue).is_some();
         let query = PendingQuery { is_of_conversation, wants_failures: true, ..PendingQuery::new(queue, filter, None) };
-        let found = self.query_pending(query, None, Extent::All).await?.rows.pop();
+        let found = self.see(query).await?.rows.pop();
         let Some(found) = found else { return Ok(None) };
         match &found.failed {
             _ if found.state == PendingState::Failed => Ok(Some(found)),
@@ -256,7 +255,7 @@ impl Broker {
         loop {
             let query =
                 PendingQuery { wants_failures: action == Action::Retry, ..PendingQuery::new(queue, filter, state) };
-            let found = self.query_pending(query, None, Extent::All).await?.rows.pop().map(|message| message.address);
+            let found = self.see(query).await?.rows.pop().map(|message| message.address);
             if tried.replace(found).is_some_and(|before| before == found || found.is_none()) {
                 return Ok(0);
             }
@@ -318,15 +317,6 @@ impl Broker {
     /// Call it after the commit, or an activation could read the stored pauses again.
     fn end_backoffs(&self, queue: &str) {
         self.core.announce_resumed(Resumed { queue: Some(queue.into()), destination: None });
-    }
-
-    async fn query_pending(
-        &self,
-        query: PendingQuery,
-        position: Option<&[f64]>,
-        extent: Extent,
-    ) -> Result<Page<PendingMessage>> {
-        extract!(self.see(&View::Pending(query), position, extent).await?, QueryResult::Pending(page) => page)
     }
 }
 

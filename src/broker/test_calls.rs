@@ -4,12 +4,16 @@ use std::rc::Rc;
 
 use super::Broker;
 use crate::base::{Error, ErrorCode, Instant, Result};
-use crate::features::views::groups::ConversationGroup;
-use crate::features::views::queues::QueueInfo;
-use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::features::views::delayed::{CountDelayed, NextDelayed};
+use crate::features::views::failed::SelectFailed;
+use crate::features::views::groups::{ConversationGroup, Groups};
+use crate::features::views::queues::{QueueInfo, Queues};
+use crate::features::views::select::Select;
+use crate::features::views::{Extent, Page};
 use crate::model::{MessageOutcome, PendingFilter, QueueOptions, RowFilter, RowQuery, Rows, ServiceChange};
 use crate::rules::resume::Resume;
 use crate::runtime::call::Execute;
+use crate::runtime::view::Query;
 use crate::runtime::wait_for::wait_for;
 use crate::verbs::FailedFilter;
 use crate::verbs::alter::{AlterQueue, AlterService};
@@ -110,8 +114,8 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        let view = View::Select(queue.into(), RowQuery { filter: filter.clone(), key: Some(key.into()) });
-        extract!(self.see(&view, position, extent).await?, QueryResult::Rows(page) => page)
+        self.list(Select(queue.into(), RowQuery { filter: filter.clone(), key: Some(key.into()) }), position, extent)
+            .await
     }
 
     /// The rows of all error queues: the configured one, "error", and any other that holds failed messages. Then the
@@ -125,8 +129,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        let result = self.see(&View::SelectFailed(filter.into(), FailedFilter::default()), position, extent).await?;
-        extract!(result, QueryResult::Rows(page) => page)
+        self.list(SelectFailed(filter.into(), FailedFilter::default()), position, extent).await
     }
 
     /// Every queue.
@@ -134,7 +137,7 @@ impl Broker {
     /// # Errors
     /// Storage errors.
     pub async fn queues(&self) -> Result<Vec<QueueInfo>> {
-        extract!(self.see(&View::Queues, None, Extent::All).await?, QueryResult::Queues(queues) => queues)
+        self.see(Queues).await
     }
 
     /// The conversation groups of one service or of all, and whether they are locked.
@@ -147,8 +150,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<ConversationGroup>> {
-        let result = self.see(&View::Groups(service.map(Rc::from)), position, extent).await?;
-        extract!(result, QueryResult::Groups(page) => page)
+        self.list(Groups(service.map(Rc::from)), position, extent).await
     }
 
     /// How many delayed messages are waiting.
@@ -156,7 +158,7 @@ impl Broker {
     /// # Errors
     /// Storage errors.
     pub async fn count_delayed(&self) -> Result<u64> {
-        extract!(self.see(&View::CountDelayed, None, Extent::All).await?, QueryResult::Count(count) => count)
+        self.see(CountDelayed).await
     }
 
     /// When the first delayed message is due.
@@ -164,6 +166,6 @@ impl Broker {
     /// # Errors
     /// Storage errors.
     pub async fn next_delayed(&self) -> Result<Option<Instant>> {
-        extract!(self.see(&View::NextDelayed, None, Extent::All).await?, QueryResult::Next(next) => next)
+        self.see(NextDelayed).await
     }
 }

@@ -8,12 +8,14 @@ use uuid::Uuid;
 
 use super::Broker;
 use crate::base::{Body, Result};
-use crate::features::views::pending::PendingQuery;
-use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::features::views::pending::{ListPending, PendingQuery};
+use crate::features::views::queues::Count;
+use crate::features::views::{Extent, Page};
 use crate::model::{Delay, OutgoingMessage, PendingFilter, PendingMessage, RowFilter, Rows};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Execute, begin_dialog, calling};
 use crate::runtime::transaction::Transaction;
+use crate::runtime::view::Query;
 use crate::verbs::get_conversation_group::GetConversationGroup;
 use crate::verbs::group_state::{GetGroupState, SetGroupState};
 use crate::verbs::receive::{Receive, Received};
@@ -178,8 +180,7 @@ impl Transaction {
     /// # Errors
     /// As `select`.
     pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
-        let result = self.see(&View::Count(queue.into(), filter.into()), None, Extent::All).await?;
-        extract!(result, QueryResult::Count(count) => count)
+        self.see(Count(queue.into(), filter.into())).await
     }
 
     /// [`Broker::pending`], as if the transaction had committed.
@@ -187,8 +188,7 @@ impl Transaction {
     /// # Errors
     /// As `Broker::pending`; the error that a commit would meet.
     pub async fn pending(&self, queue: &str, position: Option<&[f64]>, extent: Extent) -> Result<Page<PendingMessage>> {
-        let view = View::ListPending(PendingQuery::new(queue, &PendingFilter::default(), None));
-        extract!(self.see(&view, position, extent).await?, QueryResult::Pending(page) => page)
+        self.list(ListPending(PendingQuery::new(queue, &PendingFilter::default(), None)), position, extent).await
     }
 
     /// `GET CONVERSATION GROUP`: locks the next free group of a queue that has something to receive, until the

@@ -9,12 +9,13 @@ use super::Broker;
 use crate::base::{Error, ErrorCode, Instant, Result, join_all};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
-use crate::features::views::{Extent, QueryResult, View};
+use crate::features::views::transmittable::Transmittable;
 use crate::model::definitions::check_name;
 use crate::model::{Pause, Resumed, Transport};
 use crate::rules::pauses::BeginPause;
 use crate::rules::resume::Resume;
 use crate::runtime::call::Execute;
+use crate::runtime::view::Query;
 
 /// How often the leader of a route in another context is pinged, in milliseconds.
 const PING_INTERVAL: f64 = 1_000.0;
@@ -85,8 +86,7 @@ impl Broker {
     pub async fn is_transmittable(&self) -> Result<bool> {
         let transmission = &self.core.transmission;
         let routes = transmission.routes().iter().map(|route| transmission.services(route)).collect();
-        let result = self.see(&View::Transmittable(routes), None, Extent::All).await?;
-        extract!(result, QueryResult::Transmittable(is_transmittable) => is_transmittable)
+        self.see(Transmittable(routes)).await
     }
 
     /// [`resume`](Self::resume) for the conversations with these handles. A handle that names none is ignored.

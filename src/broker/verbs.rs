@@ -6,10 +6,12 @@ use super::Broker;
 use crate::base::{Instant, Result};
 use crate::features::custom_store::api::{cancel_in_store, recall};
 use crate::features::previews;
-use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::features::views::select::Select;
+use crate::features::views::{Extent, Page};
 use crate::model::{PendingFilter, PendingState, RowFilter, Rows};
 use crate::runtime::call::Execute;
 use crate::runtime::transaction::Transaction;
+use crate::runtime::view::Query;
 use crate::verbs::pending::Action;
 use crate::verbs::{Cancel, Reschedule};
 
@@ -82,8 +84,7 @@ impl Transaction {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        let result = self.see(&View::Select(queue.into(), filter.into()), position, extent).await?;
-        extract!(result, QueryResult::Rows(page) => page)
+        self.list(Select(queue.into(), filter.into()), position, extent).await
     }
 
     /// [`Self::select`] for the rows of status 0 and 3 of `filter.conversation` or `filter.group`, in whichever queue.
@@ -94,10 +95,5 @@ impl Transaction {
     /// `InvalidArgument`, also if the queue has no retention; `GroupLocked`; the error that a commit would meet.
     pub async fn retained(&self, filter: &RowFilter) -> Result<Vec<Rows>> {
         Ok(previews::retained(self, filter, None).await?.rows)
-    }
-
-    /// Runs any view, as if the transaction had committed.
-    pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
-        previews::see(self, view, position, extent).await
     }
 }

@@ -4,12 +4,16 @@ use std::rc::Rc;
 
 use super::Broker;
 use crate::base::{Instant, Result};
-use crate::features::views::endpoints::{Endpoint, EndpointFilter};
-use crate::features::views::stats::BrokerStats;
-use crate::features::views::transmission::TransmissionRow;
-use crate::features::views::{Extent, Page, QueryResult, View, Viewpoint, query};
+use crate::features::views::archived::Archive;
+use crate::features::views::delayed::NextDue;
+use crate::features::views::endpoints::{Endpoint, EndpointFilter, Info};
+use crate::features::views::queues::Count;
+use crate::features::views::select::Select;
+use crate::features::views::stats::{BrokerStats, Stats};
+use crate::features::views::transmission::{TransmissionQueue, TransmissionRow};
+use crate::features::views::{Extent, Page};
 use crate::model::{DelayedFilter, DelayedMessage, RowFilter, Rows};
-use crate::runtime::call::Execute;
+use crate::runtime::view::Query;
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.
@@ -23,8 +27,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        let result = self.see(&View::Select(queue.into(), filter.into()), position, extent).await?;
-        extract!(result, QueryResult::Rows(page) => page)
+        self.list(Select(queue.into(), filter.into()), position, extent).await
     }
 
     /// How many rows [`Broker::select`] would return.
@@ -32,8 +35,7 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
     pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
-        let result = self.see(&View::Count(queue.into(), filter.into()), None, Extent::All).await?;
-        extract!(result, QueryResult::Count(count) => count)
+        self.see(Count(queue.into(), filter.into())).await
     }
 
     /// What this broker has done since it was opened, and what the database holds.
@@ -41,7 +43,7 @@ impl Broker {
     /// # Errors
     /// Storage errors.
     pub async fn stats(&self) -> Result<BrokerStats> {
-        extract!(self.see(&View::Stats, None, Extent::All).await?, QueryResult::Stats(stats) => stats)
+        self.see(Stats).await
     }
 
     /// Endpoints of conversations.
@@ -54,8 +56,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Endpoint>> {
-        let result = self.see(&View::Conversations(filter.clone()), position, extent).await?;
-        extract!(result, QueryResult::Endpoints(page) => page)
+        self.list(filter.clone(), position, extent).await
     }
 
     /// One endpoint; `None` when it is gone.
@@ -63,8 +64,7 @@ impl Broker {
     /// # Errors
     /// Storage errors.
     pub async fn info(&self, handle: &str) -> Result<Option<Endpoint>> {
-        let result = self.see(&View::Info(handle.into()), None, Extent::All).await?;
-        extract!(result, QueryResult::Endpoints(mut page) => page.rows.pop())
+        self.see(Info(handle.into())).await
     }
 
     /// Messages that were sent but have not reached their destination queue, of one sending endpoint or of all.
@@ -77,8 +77,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<TransmissionRow>> {
-        let result = self.see(&View::TransmissionQueue(conversation.map(Rc::from)), position, extent).await?;
-        let Page { rows, next } = extract!(result, QueryResult::TransmissionQueue(page) => page)?;
+        let Page { rows, next } = self.list(TransmissionQueue(conversation.map(Rc::from)), position, extent).await?;
         Ok(Page { rows: rows.into_iter().map(|unsent| unsent.row).collect(), next })
     }
 
@@ -87,7 +86,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`.
     pub async fn archive(&self, filter: &RowFilter, position: Option<&[f64]>, extent: Extent) -> Result<Page<Rows>> {
-        extract!(self.see(&View::Archive(filter.into()), position, extent).await?, QueryResult::Rows(page) => page)
+        self.list(Archive(filter.into()), position, extent).await
     }
 
     /// The delayed messages, in the order in which they will be delivered.
@@ -100,8 +99,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<DelayedMessage>> {
-        let view = View::Delayed(filter.clone(), Vec::new());
-        extract!(self.see(&view, position, extent).await?, QueryResult::Delayed(page) => page)
+        self.list(filter.clone(), position, extent).await
     }
 
     /// When something is due next: a delayed message, a timer, a lifetime, a retry.
@@ -109,22 +107,6 @@ impl Broker {
     /// # Errors
     /// Storage errors.
     pub async fn next_due(&self) -> Result<Option<Instant>> {
-        extract!(self.see(&View::NextDue, None, Extent::All).await?, QueryResult::Next(next) => next)
-    }
-
-    /// Runs any view, and repeats it if a suspension interrupted it.
-    pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
-        self.check_open()?;
-        view.check(self.core.host.clock.now())?;
-        self.staged.catch_up().await;
-        let mut result = loop {
-            let closings = self.core.gate.closings();
-            match query(Viewpoint::committed(&self.core), view, position, extent).await {
-                Err(error) if self.core.was_cut_off(&error, closings) => {}
-                result => break result?,
-            }
-        };
-        result.add_activity(&self.core, &self.tally);
-        Ok(result)
+        self.see(NextDue).await
     }
 }

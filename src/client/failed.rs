@@ -13,9 +13,10 @@ use super::pending::PendingMessage;
 use super::queue::retry_with;
 use crate::base::Error;
 use crate::broker::Broker;
-use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::features::views::failed::SelectFailed;
+use crate::features::views::{Extent, Page};
 use crate::model::{self, PendingState, RowFilter, Status};
-use crate::runtime::call::unexpected;
+use crate::runtime::view::Query;
 use crate::verbs;
 
 /// Selects failed messages, for [`Client::retry_failed`] and [`Client::discard_failed`]. A [`MessageId`] converts into one.
@@ -106,8 +107,7 @@ async fn read(
     extent: Extent,
 ) -> Result<Page<model::PendingMessage>, Error> {
     let ready = RowFilter { status: Some(vec![Status::Ready.number().into()]), ..RowFilter::default() };
-    let view = View::SelectFailed((&ready).into(), wanted.clone());
-    let QueryResult::Rows(page) = broker.see(&view, position, extent).await? else { return Err(unexpected()) };
+    let page = broker.list(SelectFailed((&ready).into(), wanted.clone()), position, extent).await?;
     let mut messages = Vec::new();
     for rows in page.rows {
         // The view may give more than the filter selects.

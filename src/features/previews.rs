@@ -5,7 +5,6 @@
 
 use std::rc::Rc;
 
-use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use crate::base::ids::is_id;
@@ -13,68 +12,37 @@ use crate::base::{Decoded, Error, Result, Role, sort};
 use crate::features::custom_store::api::withdraw;
 use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
-use crate::features::views::queues::count_rows;
-use crate::features::views::select::{self, Selection};
-use crate::features::views::{Extent, Page, QueryResult, View, Viewpoint, query};
+use crate::features::views::select::{self, Select, Selection};
+use crate::features::views::{Extent, Page, View, Viewpoint};
 use crate::model::change_log::Changed;
-use crate::model::record::float;
-use crate::model::{
-    Conversation, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery, Rows, Status, message,
-};
+use crate::model::{Conversation, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery, Rows, Status};
 use crate::rules::membership;
 use crate::rules::verdicts::Verdicts;
-use crate::runtime::call::{Execute, unexpected};
+use crate::runtime::call::Execute;
+use crate::runtime::driver::Driver;
 use crate::runtime::transaction::stages::{CancelAtCommit, FirstPage, Removed};
-use crate::runtime::transaction::{Preview, Replay, Transaction};
-use crate::verbs::commit::Finish;
+use crate::runtime::transaction::{Preview, Transaction};
 use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::pending::{Action, ChangePending, Target};
 use crate::verbs::retained_read::{RetainedRead, Retainer};
 use crate::verbs::{Cancel, Enqueue, errors};
-use crate::work::{Verb, VerbResult, Work};
+use crate::work::{VerbResult, Work};
 
-/// All questions share one type, and so one call path.
-#[derive(Clone, Copy)]
-enum Question<'a> {
-    Select(&'a str, &'a RowQuery, Option<&'a [f64]>, Extent),
-    Count(&'a str, &'a RowQuery),
-    Retained(&'a RowFilter),
-}
-
-/// Answers a question that may show retained rows, and has the commit check those.
-async fn ask(preview: &mut Preview<'_>, question: Question<'_>) -> Result<QueryResult> {
-    let (result, read) = Box::pin(preview.read(async |mut replay| {
-        let (queue, filter, result) = match question {
-            Question::Select(queue, filter, position, extent) => {
-                (queue, filter, QueryResult::Rows(page(&mut replay, queue, filter, position, extent).await?))
-            }
-            Question::Count(queue, filter) => {
-                replay.run().await?;
-                (queue, filter, QueryResult::Count(count_rows(&mut replay.driver, queue, filter).await?))
-            }
-            Question::Retained(filter) => {
-                let (rows, read) = retained_rows(&mut replay, filter).await?;
-                return Ok((QueryResult::Rows(Page { rows, next: None }), read));
-            }
+/// What the commit checks, if a `select` or `count` shows the retained rows of one conversation or group.
+pub(crate) fn unlocked_read<'a>(
+    driver: &'a mut Driver<'_>,
+    queue: &'a str,
+    filter: &'a RowFilter,
+) -> impl Future<Output = VerbResult<Option<RetainedRead>>> {
+    driver.look(|work| {
+        let retains = work.look_up(|catalog| catalog.queue(queue))?.retention;
+        let retainer = match (&filter.conversation, &filter.group) {
+            _ if !retains || retained_statuses(filter).is_empty() => None,
+            (Some(handle), _) => Decoded::parse(handle).map(|decoded| Retainer::Endpoint(decoded.side)),
+            (None, group) => group.as_ref().map(|group| Retainer::Group(group.to_ascii_lowercase().into())),
         };
-        Ok((result, replay.driver.look(|work| unlocked_read(work, queue, filter)).await?))
-    }))
-    .await?;
-    if let Some(read) = read {
-        preview.check_at_commit(read);
-    }
-    Ok(result)
-}
-
-/// A `select` or `count` of the retained rows of one conversation or group.
-fn unlocked_read(work: &mut Work<'_>, queue: &str, filter: &RowFilter) -> VerbResult<Option<RetainedRead>> {
-    let retains = work.look_up(|catalog| catalog.queue(queue))?.retention;
-    let retainer = match (&filter.conversation, &filter.group) {
-        _ if !retains || retained_statuses(filter).is_empty() => None,
-        (Some(handle), _) => Decoded::parse(handle).map(|decoded| Retainer::Endpoint(decoded.side)),
-        (None, group) => group.as_ref().map(|group| Retainer::Group(group.to_ascii_lowercase().into())),
-    };
-    retainer.map(|retainer| RetainedRead::new(work, retainer, false)).transpose()
+        retainer.map(|retainer| RetainedRead::new(work, retainer, false)).transpose()
+    })
 }
 
 fn retained_statuses(filter: &RowFilter) -> Vec<f64> {
@@ -82,52 +50,11 @@ fn retained_statuses(filter: &RowFilter) -> Vec<f64> {
     statuses.into_iter().filter(|status| filter.has_status(*status)).collect()
 }
 
-/// A position begins with the number of verbs that the first read has seen, and later reads see the same ones. Returns
-/// the rest of the position.
-fn rewind<'a>(preview: &mut Preview<'_>, position: Option<&'a [f64]>) -> Option<&'a [f64]> {
-    let (seen, position) = position?.split_first()?;
-    preview.verbs.truncate(seen.to_usize().unwrap_or(usize::MAX));
-    Some(position)
-}
-
-/// Answers a view as if the transaction had committed. All pages see the same verbs, so a loop that sends a message for
-/// each row ends.
-pub(crate) async fn see(
-    transaction: &Transaction,
-    view: &View,
-    position: Option<&[f64]>,
-    extent: Extent,
-) -> Result<QueryResult> {
-    let core = &transaction.core;
-    view.check(core.host.clock.now())?;
-    let mut preview = transaction.preview().await?;
-    let position = rewind(&mut preview, position);
-    let mut result = match view {
-        View::Select(queue, filter) => ask(&mut preview, Question::Select(queue, filter, position, extent)).await?,
-        View::Count(queue, filter) => ask(&mut preview, Question::Count(queue, filter)).await?,
-        _ => {
-            let extent = if may_add_rows(&preview.verbs, view) { Extent::All } else { extent };
-            query(Viewpoint { core, preview: Some(&preview) }, view, position, extent).await?
-        }
-    };
-    result.add_activity(core, &transaction.tally);
-    if let Some(next) = result.next_mut() {
-        next.insert(0, float(message::count(preview.verbs.len())));
-    }
-    Ok(result)
-}
-
-/// Each replay gives the transaction's own rows other times and stamps, so a later page could not continue among them.
-fn may_add_rows(verbs: &[Rc<dyn Verb>], view: &View) -> bool {
-    let lists_received = matches!(view, View::Outcomes(..) | View::Archive(_));
-    verbs.iter().any(|verb| lists_received || verb.downcast::<Finish>().is_none())
-}
-
 /// A page never ends among the transaction's own rows. Another commit would change their orders, and they would come twice.
-async fn page(
-    replay: &mut Replay<'_>,
-    queue: &str,
-    filter: &RowQuery,
+pub(crate) async fn page(
+    preview: &Preview<'_>,
+    driver: &mut Driver<'_>,
+    Select(queue, filter): &Select,
     position: Option<&[f64]>,
     extent: Extent,
 ) -> VerbResult<Page<Rows>> {
@@ -135,13 +62,13 @@ async fn page(
         let number = work.look_up(|catalog| catalog.queue(queue))?.number;
         Ok(work.queue(number)?.next_order)
     };
-    let first = replay.driver.look(next_order).await?;
-    replay.run().await?;
-    let own = first..replay.driver.look(next_order).await?;
+    let first = driver.look(next_order).await?;
+    preview.replay(driver).await?;
+    let own = first..driver.look(next_order).await?;
     let mut page = Page { rows: Vec::new(), next: position.map(<[f64]>::to_vec) };
     loop {
         let selection = Selection::of(Some(queue));
-        let mut more = select::select(&mut replay.driver, selection, filter, page.next.as_deref(), extent).await?;
+        let mut more = select::select(driver, selection, filter, page.next.as_deref(), extent).await?;
         page.rows.append(&mut more.rows);
         page.next = more.next;
         if page.next.is_none() || !page.rows.last().is_some_and(|last| own.contains(&last.order)) {
@@ -159,11 +86,10 @@ pub(crate) async fn retained(
 ) -> Result<Page<Rows>> {
     check_retained(filter)?;
     let mut preview = transaction.preview().await?;
-    rewind(&mut preview, position);
-    let QueryResult::Rows(page) = ask(&mut preview, Question::Retained(filter)).await? else {
-        return Err(unexpected());
-    };
-    Ok(Page { next: Some(vec![float(message::count(preview.verbs.len()))]), ..page })
+    preview.rewind(position);
+    let (rows, read) = preview.read(async |driver| retained_rows(&preview, driver, filter).await).await?;
+    preview.check_at_commit(read);
+    Ok(Page { rows, next: Some(vec![preview.seen()]) })
 }
 
 fn is_handle(name: &str) -> bool {
@@ -181,15 +107,19 @@ fn check_retained(filter: &RowFilter) -> Result<()> {
     Err(Error::invalid_argument(argument, problem))
 }
 
-async fn retained_rows(replay: &mut Replay<'_>, filter: &RowFilter) -> VerbResult<(Vec<Rows>, Option<RetainedRead>)> {
+async fn retained_rows(
+    preview: &Preview<'_>,
+    driver: &mut Driver<'_>,
+    filter: &RowFilter,
+) -> VerbResult<(Vec<Rows>, Option<RetainedRead>)> {
     let member = |work: &mut Work<'_>| match (&filter.conversation, &filter.group) {
         (Some(handle), _) => work.find(handle),
         (None, group) => membership::named_member(work, group.as_deref().unwrap_or_default()),
     };
-    let before = replay.driver.look(member).await?;
-    replay.run().await?;
+    let before = driver.look(member).await?;
+    preview.replay(driver).await?;
     // If the transaction ends the endpoint, its queue and group are those that it had before.
-    let Some((conversation, role)) = replay.driver.look(member).await?.or(before) else {
+    let Some((conversation, role)) = driver.look(member).await?.or(before) else {
         // An ended endpoint has no rows. But its handle no longer names its group, which may have some.
         return match filter.group.as_deref().filter(|name| is_handle(name)) {
             Some(handle) => Err(errors::group_of_ended(handle).into()),
@@ -197,14 +127,14 @@ async fn retained_rows(replay: &mut Replay<'_>, filter: &RowFilter) -> VerbResul
         };
     };
     let group = filter.group.as_ref().map(|_| conversation.group(role));
-    let (queue, members) = replay.driver.look(|work| retainers(work, &conversation, role, group.as_deref())).await?;
-    replay.lock(&conversation.group(role)).await?;
+    let (queue, members) = driver.look(|work| retainers(work, &conversation, role, group.as_deref())).await?;
+    preview.lock(driver, &conversation.group(role)).await?;
     let retainer = group.clone().map_or(Retainer::Endpoint(conversation.id_of(role)), Retainer::Group);
-    let read = replay.driver.look(|work| RetainedRead::new(work, retainer.clone(), true)).await?;
+    let read = driver.look(|work| RetainedRead::new(work, retainer.clone(), true)).await?;
     let status = Some(retained_statuses(filter));
     let filter = RowQuery { filter: RowFilter { status, group, ..filter.clone() }, key: None };
     let selection = Selection { only: Some(&members), ..Selection::of(Some(&queue)) };
-    Ok((select::select(&mut replay.driver, selection, &filter, None, Extent::All).await?.rows, Some(read)))
+    Ok((select::select(driver, selection, &filter, None, Extent::All).await?.rows, Some(read)))
 }
 
 /// The queue of an endpoint, and the conversations of `group`.
@@ -253,9 +183,8 @@ pub(crate) async fn cancel(
         let listed = (!ids.is_empty()).then(|| ChangePending { target: Target::Listed(ids), ..change.clone() });
         return keep(preview, staged.into_iter().chain([change]).chain(listed).collect(), None).await;
     };
-    let view = View::Pending(PendingQuery { listed, ..PendingQuery::new(queue, filter, state) });
-    let own = Viewpoint { core, preview: Some(&preview) };
-    let QueryResult::Pending(mut page) = query(own, &view, None, Extent::All).await? else { return Err(unexpected()) };
+    let view = PendingQuery { listed, ..PendingQuery::new(queue, filter, state) };
+    let mut page = view.query(Viewpoint { preview: Some(&preview), ..Viewpoint::committed(core) }).await?;
     let Some(found) = page.rows.pop() else { return keep(preview, staged.into_iter().collect(), None).await };
     let Some(row) = found.address else {
         drop(preview);
@@ -293,7 +222,7 @@ async fn keep(mut preview: Preview<'_>, changes: Vec<ChangePending>, own: Option
             Rc::new(CancelAtCommit { queue: Rc::clone(&queue), first_page: Rc::clone(&first_page), reported })
         };
         preview.verbs.push(cancel(0));
-        let mut removed = Box::pin(preview.read(async |mut replay| replay.run().await)).await?;
+        let mut removed = preview.read(async |driver| preview.replay(driver).await).await?;
         preview.verbs.pop();
         preview.verbs.push(cancel(removed.count));
         all.count += removed.count;

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, Map, select};
 
+use crate::base::Result;
 use crate::base::ids::conversation_id;
-use crate::base::{Error, Result};
 use crate::model::time_units::check_duration;
 use crate::rules::expiry::Expire;
 use crate::rules::repair::RecordAddress;
@@ -113,9 +113,4 @@ impl Interrupts<'_> {
         }
         Ok(())
     }
-}
-
-/// The error for a view that returned the wrong kind of result.
-pub(crate) fn unexpected() -> Error {
-    Error::internal("a result belongs to its view")
 }

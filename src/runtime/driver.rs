@@ -25,6 +25,11 @@ pub(crate) const SCOPE: [StoreName; 9] = [
     StoreName::Seen,
 ];
 
+/// [`SCOPE`] and the due rows, which show whether an endpoint is waiting for a retry.
+pub(crate) fn scope_with_due() -> Vec<StoreName> {
+    [&SCOPE[..], &[StoreName::Due]].concat()
+}
+
 /// The state that the verbs of one storage transaction share.
 pub(crate) struct Driver<'a> {
     pub(crate) core: &'a Core,

@@ -47,4 +47,5 @@ pub(crate) mod transaction;
 pub(crate) mod transmit;
 mod unrouted;
 mod upgrade;
+pub(crate) mod view;
 pub(crate) mod wait_for;

@@ -12,7 +12,7 @@ use super::settings::{given, size_limit};
 use super::transaction::RawTransaction;
 use super::{input, output};
 use crate::base::Value;
-use crate::features::views::{QueryResult, View};
+use crate::features::views::delayed::NextDue;
 use crate::model::{OutcomeState, OwnContracts, Thrown};
 use crate::outbox::{self, Relay};
 use crate::rules::archive::PurgeArchive;
@@ -128,7 +128,7 @@ impl RawBroker {
         promise(async move {
             let changes =
                 member.outcome_changes(&queue, key.as_deref(), &position(&since)?.unwrap_or_default()).await?;
-            output::result(None, &QueryResult::OutcomeChanges(changes))
+            output::outcome_changes(&changes)
         })
     }
 
@@ -196,7 +196,7 @@ impl RawBroker {
     /// When something is due next, or null.
     #[wasm_bindgen(js_name = nextDue)]
     pub fn next_due(&self) -> Promise {
-        self.see(View::NextDue, JsValue::NULL, true)
+        self.scope().see(NextDue, write)
     }
 
     /// Moves messages from the error queue back to where they failed, or with `discard` deletes them. Resolves to how many.

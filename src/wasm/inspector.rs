@@ -7,8 +7,8 @@ use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
 use super::error::{checked, promise};
-use super::input;
-use crate::features::views::View;
+use super::{input, output};
+use crate::features::views::inspection::{GroupStates, Inspect};
 use crate::verbs::pending::Action;
 use crate::web::convert::{read, write};
 
@@ -16,13 +16,14 @@ use crate::web::convert::{read, write};
 impl RawBroker {
     /// Resolves to the conversation of each handle, or to null for a text that is no handle.
     pub fn inspect(&self, handles: JsValue) -> Promise {
-        checked(|| Ok(self.see(View::Inspect(read(&handles, "handles")?), JsValue::NULL, true)))
+        checked(|| Ok(self.scope().see(Inspect(read(&handles, "handles")?), write)))
     }
 
     /// Resolves to the committed state of each group, without taking a lock.
     #[wasm_bindgen(js_name = groupStates)]
     pub fn group_states(&self, groups: JsValue) -> Promise {
-        checked(|| Ok(self.see(View::GroupStates(read(&groups, "groups")?), JsValue::NULL, true)))
+        let convert = |states: &Vec<_>| write(&states.iter().cloned().map(output::group_state).collect::<Vec<_>>());
+        checked(|| Ok(self.scope().see(GroupStates(read(&groups, "groups")?), convert)))
     }
 
     /// Cancels the pending messages with the `ids` of `filter`, or with `retry` makes them ready. Resolves to how many.

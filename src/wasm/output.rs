@@ -4,19 +4,31 @@ use serde::Serialize;
 use uuid::Uuid;
 use wasm_bindgen::JsValue;
 
-use super::rows::{Batch, RawDelayed, RawTransmissionRow};
-use super::saga::RawRun;
+use super::rows::Batch;
 use crate::base::{Body, Result, Value};
+use crate::features::views::Page;
+use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::stats::BrokerStats;
-use crate::features::views::{Page, QueryResult, View};
 use crate::model::record::float;
 use crate::model::stats::Counts;
-use crate::model::{MessageOutcome, State};
+use crate::model::{MessageOutcome, Rows, State};
 use crate::verbs::receive::Received;
 use crate::web::convert::{Opaque, write};
 
 pub(super) fn received(Received { rows, .. }: Received) -> Result<JsValue> {
     write(&rows.iter().map(Batch::from).collect::<Vec<_>>())
+}
+
+pub(super) fn rows(rows: &Page<Rows>) -> Result<JsValue> {
+    page(rows, Batch::from)
+}
+
+pub(super) fn outcome_changes(changes: &OutcomeChanges) -> Result<JsValue> {
+    write(&RawOutcomeChanges {
+        added: changes.added.iter().map(RawOutcome::from).collect(),
+        deleted: changes.deleted.as_ref().map(|stamps| stamps.iter().copied().map(float).collect()),
+        version: changes.version.clone(),
+    })
 }
 
 /// Message ids as 16 bytes each. Formatting them in the package is cheaper than passing strings across the boundary.
@@ -25,48 +37,18 @@ pub(super) fn ids(ids: impl IntoIterator<Item = Uuid>) -> JsValue {
     Value::from_bytes(ids.as_flattened()).0
 }
 
-/// The result of a view.
-pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValue> {
-    match result {
-        QueryResult::Rows(batches) => page(batches, Batch::from),
-        // `wasm::pending` converts these, over several tasks.
-        QueryResult::Pending(_) | QueryResult::PendingChanges(_) => Ok(JsValue::UNDEFINED),
-        QueryResult::Outcomes(outcomes) => page(outcomes, RawOutcome::from),
-        QueryResult::Runs(runs) => page(runs, RawRun::from),
-        QueryResult::OutcomeChanges(changes) => write(&RawOutcomeChanges {
-            added: changes.added.iter().map(RawOutcome::from).collect(),
-            deleted: changes.deleted.as_ref().map(|stamps| stamps.iter().copied().map(float).collect()),
-            version: changes.version.clone(),
-        }),
-        // A custom store's count plus our own can exceed 2^53.
-        QueryResult::Count(count) => write(&float(*count)),
-        QueryResult::Groups(groups) => write(groups),
-        QueryResult::Queues(queues) => write(queues),
-        QueryResult::Stats(stats) => write(&RawStats::from(stats)),
-        QueryResult::Endpoints(endpoints) if matches!(view, Some(View::Info(_))) => write(&endpoints.rows.first()),
-        QueryResult::Endpoints(endpoints) => write(endpoints),
-        QueryResult::Inspected(conversations) => write(conversations),
-        QueryResult::GroupStates(states) => write(&states.iter().cloned().map(group_state).collect::<Vec<_>>()),
-        QueryResult::TransmissionQueue(queue) => page(queue, RawTransmissionRow::from),
-        QueryResult::Transmittable(is_transmittable) => write(is_transmittable),
-        QueryResult::Delayed(messages) => page(messages, RawDelayed::from),
-        QueryResult::CountIfKnown(count) => write(&count.map(float)),
-        QueryResult::Next(next) => write(next),
-    }
-}
-
 pub(super) fn group_state(state: Option<Body>) -> RawGroupState {
     let state = state.unwrap_or_else(Body::none);
     RawGroupState { value: (&state.value).into(), packing: state.packing }
 }
 
-fn page<'a, T, Raw: Serialize>(page: &'a Page<T>, raw: fn(&'a T) -> Raw) -> Result<JsValue> {
+pub(super) fn page<'a, T, Raw: Serialize>(page: &'a Page<T>, raw: fn(&'a T) -> Raw) -> Result<JsValue> {
     write(&Page { rows: page.rows.iter().map(raw).collect(), next: page.next.clone() })
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct RawOutcome<'a> {
+pub(super) struct RawOutcome<'a> {
     message_id: &'a str,
     key: Option<&'a str>,
     at: f64,
@@ -106,7 +88,7 @@ pub(super) struct RawGroupState {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct RawStats {
+pub(super) struct RawStats {
     #[serde(flatten)]
     counts: Counts,
     #[serde(serialize_with = "by_state")]

@@ -11,7 +11,6 @@ use super::error::{promise, to_js};
 use super::{input, output};
 use crate::base::{ErrorCode, Result};
 use crate::features::previews;
-use crate::features::views::QueryResult;
 use crate::model::record::float;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::get_conversation_group::GetConversationGroup;
@@ -82,7 +81,7 @@ impl RawTransaction {
         promise(async move {
             let (filter, position) = (read_or_default(&filter, "filter")?, position(&token)?);
             let page = previews::retained(&transaction, &filter, position.as_deref()).await?;
-            output::result(None, &QueryResult::Rows(page))
+            output::rows(&page)
         })
     }
 

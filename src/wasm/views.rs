@@ -1,135 +1,171 @@
 //! The views that [`RawBroker`] and [`RawTransaction`] both export (`RawViews` in `pkg/src/wasm/raw.ts`).
 
-use std::rc::Rc;
-
 use js_sys::Promise;
 use wasm_bindgen::prelude::*;
 
-use super::broker::position;
 use super::error::{checked, promise};
 use super::{RawBroker, RawTransaction, input, output, pending};
 use crate::base::Result;
-use crate::features::views::pending::PendingQuery;
-use crate::features::views::{Extent, QueryResult, View};
-use crate::web::convert::read_or_default;
+use crate::features::views::archived::Archive;
+use crate::features::views::delayed::{CountDelayed, NextDelayed};
+use crate::features::views::endpoints::{EndpointFilter, Info};
+use crate::features::views::failed::SelectFailed;
+use crate::features::views::groups::Groups;
+use crate::features::views::outcomes::Outcomes;
+use crate::features::views::pending::{ListPending, PendingQuery};
+use crate::features::views::pending_count::CountPending;
+use crate::features::views::queues::{Count, Queues};
+use crate::features::views::runs::Runs;
+use crate::features::views::select::Select;
+use crate::features::views::stats::Stats;
+use crate::features::views::transmission::TransmissionQueue;
+use crate::model::DelayedFilter;
+use crate::model::record::float;
+use crate::wasm::output::{RawOutcome, RawStats};
+use crate::wasm::rows::{RawDelayed, RawTransmissionRow};
+use crate::wasm::saga::RawRun;
+use crate::web::convert::{read_or_default, write};
 
 fn pending_query(queue: &str, filter: &JsValue) -> Result<PendingQuery> {
     let (filter, state) = input::pending_filter(filter)?;
     Ok(PendingQuery::new(queue, &filter, state))
 }
 
-/// Implements the views for `$class`, whose field `$inner` is an `Rc` that dereferences to a broker or a transaction.
-macro_rules! shared_views {
-    ($class:ident, $inner:ident) => {
-        impl $class {
-            /// Runs a view: all of it, or the page after `token`.
-            pub(super) fn see(&self, view: View, token: JsValue, all: bool) -> Promise {
-                let inner = Rc::clone(&self.$inner);
-                promise(async move {
-                    let extent = if all { Extent::All } else { Extent::Page };
-                    match inner.see(&view, position(&token)?.as_deref(), extent).await? {
-                        QueryResult::Pending(page) => pending::page(page, &inner.core).await,
-                        result => output::result(Some(&view), &result),
-                    }
-                })
-            }
-        }
+/// A custom store's count plus our own can exceed 2^53.
+fn count(count: &u64) -> Result<JsValue> {
+    write(&float(*count))
+}
 
+macro_rules! shared_views {
+    ($class:ident) => {
         #[wasm_bindgen]
         impl $class {
             /// The rows of a queue; without one, of all error queues.
             pub fn select(&self, queue: Option<String>, filter: JsValue, token: JsValue, all: bool) -> Promise {
                 checked(|| {
                     let query = input::row_query(&filter)?;
-                    let view = match queue {
-                        Some(queue) => View::Select(queue.into(), query),
-                        None => View::SelectFailed(query, read_or_default(&filter, "filter")?),
-                    };
-                    Ok(self.see(view, token, all))
+                    Ok(match queue {
+                        Some(queue) => self.scope().list(Select(queue.into(), query), token, all, output::rows),
+                        None => {
+                            let view = SelectFailed(query, read_or_default(&filter, "filter")?);
+                            self.scope().list(view, token, all, output::rows)
+                        }
+                    })
                 })
             }
 
             /// How many rows `select` would return.
             pub fn count(&self, queue: String, filter: JsValue) -> Promise {
-                checked(|| Ok(self.see(View::Count(queue.into(), input::row_query(&filter)?), JsValue::NULL, true)))
+                checked(|| Ok(self.scope().see(Count(queue.into(), input::row_query(&filter)?), count)))
             }
 
             /// The outcomes of a queue's messages.
             pub fn outcomes(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
-                checked(|| Ok(self.see(View::Outcomes(queue.into(), read_or_default(&filter, "filter")?), token, all)))
+                checked(|| {
+                    Ok(self.scope().list(
+                        Outcomes(queue.into(), read_or_default(&filter, "filter")?),
+                        token,
+                        all,
+                        |page| output::page(page, RawOutcome::from),
+                    ))
+                })
             }
 
             /// A page of a saga's runs.
             pub fn runs(&self, saga: &str, filter: JsValue, token: JsValue) -> Promise {
-                checked(|| Ok(self.see(View::Runs(saga.into(), read_or_default(&filter, "filter")?), token, false)))
+                checked(|| {
+                    Ok(self.scope().list(
+                        Runs(saga.into(), read_or_default(&filter, "filter")?),
+                        token,
+                        false,
+                        |page| output::page(page, RawRun::from),
+                    ))
+                })
             }
 
             /// Every queue.
             pub fn queues(&self) -> Promise {
-                self.see(View::Queues, JsValue::NULL, true)
+                self.scope().see(Queues, write)
             }
 
             /// What this broker has done, and what the database holds.
             pub fn stats(&self) -> Promise {
-                self.see(View::Stats, JsValue::NULL, true)
+                self.scope().see(Stats, |stats| write(&RawStats::from(stats)))
             }
 
             /// Endpoints of conversations.
             pub fn conversations(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-                checked(|| Ok(self.see(View::Conversations(read_or_default(&filter, "filter")?), token, all)))
+                checked(|| {
+                    Ok(self.scope().list(read_or_default::<EndpointFilter>(&filter, "filter")?, token, all, write))
+                })
             }
 
             /// Conversation groups.
             pub fn groups(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-                checked(|| Ok(self.see(View::Groups(input::selection(&filter)?.service), token, all)))
+                checked(|| Ok(self.scope().list(Groups(input::selection(&filter)?.service), token, all, write)))
             }
 
             /// One endpoint, or null.
             pub fn info(&self, handle: String) -> Promise {
-                self.see(View::Info(handle.into()), JsValue::NULL, true)
+                self.scope().see(Info(handle.into()), write)
             }
 
             /// The messages that wait to be transmitted.
             #[wasm_bindgen(js_name = transmissionQueue)]
             pub fn transmission_queue(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-                checked(|| Ok(self.see(View::TransmissionQueue(input::selection(&filter)?.conversation), token, all)))
+                checked(|| {
+                    Ok(self.scope().list(
+                        TransmissionQueue(input::selection(&filter)?.conversation),
+                        token,
+                        all,
+                        |page| output::page(page, RawTransmissionRow::from),
+                    ))
+                })
             }
 
             /// The archived rows.
             pub fn archive(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-                checked(|| Ok(self.see(View::Archive(input::row_query(&filter)?), token, all)))
+                checked(|| Ok(self.scope().list(Archive(input::row_query(&filter)?), token, all, output::rows)))
             }
 
             /// The delayed messages.
             pub fn delayed(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-                checked(|| Ok(self.see(View::Delayed(read_or_default(&filter, "filter")?, Vec::new()), token, all)))
+                checked(|| {
+                    Ok(self.scope().list(read_or_default::<DelayedFilter>(&filter, "filter")?, token, all, |page| {
+                        output::page(page, RawDelayed::from)
+                    }))
+                })
             }
 
             /// How many messages are delayed.
             #[wasm_bindgen(js_name = countDelayed)]
             pub fn count_delayed(&self) -> Promise {
-                self.see(View::CountDelayed, JsValue::NULL, true)
+                self.scope().see(CountDelayed, count)
             }
 
             /// When the first delayed message is due, or null.
             #[wasm_bindgen(js_name = nextDelayed)]
             pub fn next_delayed(&self) -> Promise {
-                self.see(View::NextDelayed, JsValue::NULL, true)
+                self.scope().see(NextDelayed, write)
             }
 
             /// The messages of a queue that are not done.
             pub fn pending(&self, queue: &str, filter: JsValue, token: JsValue, all: bool) -> Promise {
-                checked(|| Ok(self.see(View::ListPending(pending_query(queue, &filter)?), token, all)))
+                let scope = self.scope();
+                let view = pending_query(queue, &filter).map(ListPending);
+                promise(async move {
+                    pending::page(scope.read(Box::new(view?), &token, all).await?.page()?, scope.get().core()).await
+                })
             }
 
             /// Their number.
             #[wasm_bindgen(js_name = countPending)]
             pub fn count_pending(&self, queue: &str, filter: JsValue) -> Promise {
-                checked(|| Ok(self.see(View::CountPending(pending_query(queue, &filter)?), JsValue::NULL, true)))
+                checked(|| Ok(self.scope().see(CountPending(pending_query(queue, &filter)?), count)))
             }
         }
     };
 }
 
-shared_views!(RawBroker, member);
-shared_views!(RawTransaction, transaction);
+shared_views!(RawBroker);
+shared_views!(RawTransaction);

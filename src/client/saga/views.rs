@@ -14,9 +14,10 @@ use crate::client::error::{ClientError, Result};
 use crate::client::list::List;
 use crate::client::live::{Live, Source};
 use crate::client::platform;
-use crate::features::views::{Page, QueryResult, View, runs};
+use crate::features::views::runs::Runs;
+use crate::features::views::{Page, runs};
 use crate::model::saga::{RunState, SagaRun, result_subject};
-use crate::runtime::call::unexpected;
+use crate::runtime::view::Query;
 
 /// The filters of [`Saga::list`].
 #[derive(Clone, Debug, Default)]
@@ -94,10 +95,8 @@ fn list<T: 'static>(
 ) -> List<T, RunFilter> {
     let saga = Rc::clone(saga);
     let mut list = List::new(connection, async move |broker, RunFilter(filter), position, extent| {
-        match broker.see(&View::Runs(Rc::clone(&saga), filter), position, extent).await? {
-            QueryResult::Runs(Page { rows, next }) => Ok(Page { rows: rows.iter().map(convert).collect(), next }),
-            _ => Err(unexpected().into()),
-        }
+        let Page { rows, next } = broker.list(Runs(Rc::clone(&saga), filter), position, extent).await?;
+        Ok(Page { rows: rows.iter().map(convert).collect(), next })
     });
     list.filter = filter;
     list

@@ -14,7 +14,7 @@ use crate::runtime::store_poller::Lasting;
 use crate::work::Verb;
 
 /// The timeout of a call, in milliseconds of real time.
-pub(super) const LIMIT: f64 = 60_000.0;
+pub(crate) const LIMIT: f64 = 60_000.0;
 
 /// A call that keeps its own answer, so that the code that waits for it is compiled once.
 type Call<'a> = &'a mut (dyn Future<Output = ()> + Unpin);

@@ -4,25 +4,11 @@ use std::rc::Rc;
 
 use super::views::{in_handoff, list_for};
 use crate::base::{Error, ErrorCode, Result};
-use crate::features::views::pending::PendingQuery;
-use crate::features::views::{Extent, QueryResult, View, Viewpoint, query_database};
+use crate::features::views::Viewpoint;
 use crate::model::{DelayedMessage, PendingState, Thrown};
 use crate::rules::delayed::handoff::{all_names, read_name};
 use crate::runtime::core::Core;
 use crate::store::{Direction, Mode, StoreName};
-
-/// `pending`, with the messages of the custom store.
-pub(crate) async fn query_pending(
-    from: Viewpoint<'_>,
-    query: &PendingQuery,
-    position: Option<&[f64]>,
-    extent: Extent,
-) -> Result<QueryResult> {
-    // Only the first page asks the custom store, so that a store that hangs is waited for once.
-    let listed = if position.is_none() { list_pending(from, &query.queue, query.state).await? } else { Vec::new() };
-    let extent = if listed.is_empty() { extent } else { Extent::All };
-    query_database(from, &View::Pending(PendingQuery { listed, ..query.clone() }), position, extent).await
-}
 
 /// A queue's messages in the handoff and the custom store. If the store fails, this fails too, unless no message of the
 /// queue is known to be there. Another device may still have stored one, so the failure is then reported.

@@ -11,18 +11,38 @@ use num_traits::ToPrimitive;
 
 use self::records::{Records, behind};
 use self::undelivered::Undelivered;
-use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
-use crate::base::Result;
+use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page, View, Viewpoint};
+use crate::base::{Instant, Result};
 use crate::model::archive::{Archived, ROW_COUNT_IN_KEY, all_records, body_key};
 use crate::model::message::count;
 use crate::model::{Owner, RowFilter, RowQuery, Rows};
 use crate::runtime::driver::Driver;
-use crate::store::{Direction, Tx};
-use crate::work::VerbResult;
+use crate::store::{Direction, StoreName, Tx};
 use crate::work::bodies::read_body;
+use crate::work::{Verb, VerbResult};
+
+pub(crate) struct Archive(pub(crate) RowQuery);
+
+impl View for Archive {
+    type Output = Page<Rows>;
+
+    fn check(&self, _: Instant) -> Result<()> {
+        self.0.check()
+    }
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let stores = [StoreName::Meta, StoreName::Archive, StoreName::Bodies];
+        from.read(&stores, async |driver| select_archive(driver, &self.0, from.position, from.extent).await).await
+    }
+
+    /// It lists received messages too.
+    fn has_pages_after(&self, verbs: &[Rc<dyn Verb>]) -> bool {
+        verbs.is_empty()
+    }
+}
 
 /// Archived rows, oldest first. `position` is the key of the last record read, then the remaining limit.
-pub(crate) async fn select_archive(
+async fn select_archive(
     driver: &mut Driver<'_>,
     filter: &RowQuery,
     position: Option<&[f64]>,

@@ -5,13 +5,18 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use super::{Extent, PAGE_BYTES, PAGE_RECORDS, PAGE_ROWS, Page};
+use super::handoff::Backlog;
+use super::{Extent, PAGE_BYTES, PAGE_RECORDS, PAGE_ROWS, Page, View, Viewpoint};
 use crate::base::{Decoded, Instant, Result, sort};
+use crate::features::custom_store::calls::LIMIT;
+use crate::features::custom_store::views;
+use crate::features::views::handoff::read_backlog;
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
 use crate::model::message::count;
 use crate::model::pending::delayed_lookups;
 use crate::model::record::float;
+use crate::model::time_units::check_instant;
 use crate::model::{Delayed, DelayedFilter, DelayedMessage, NEVER, RunKey, To};
 use crate::rules::by_key;
 use crate::rules::delayed::dispatch::LONGEST_WAIT as LONGEST;
@@ -30,6 +35,32 @@ const RECORDS: u32 = 128;
 const LOOKUPS: u32 = 1_024;
 /// The most messages whose tombstones are read at once.
 const TOMBSTONES: usize = 256;
+
+impl View for DelayedFilter {
+    type Output = Page<DelayedMessage>;
+
+    fn check(&self, now: Instant) -> Result<()> {
+        self.check().and_then(|()| check_instant("before", self.before, now))
+    }
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let listed = if from.position.is_none() { views::list(from, self, LIMIT).await? } else { Vec::new() };
+        let is_merged = !listed.is_empty() || (from.position.is_none() && from.core.host.delayed_store.is_some());
+        let extent = if is_merged { Extent::All } else { from.extent };
+        let stores = [StoreName::Meta, StoreName::Members, StoreName::Delayed, StoreName::Bodies, StoreName::Seen];
+        from.read(&stores, async |driver| {
+            let Page { rows, next } = select_delayed(driver, self, from.position, extent).await?;
+            let mut rows: Vec<_> = rows.into_iter().map(Into::into).collect();
+            if !listed.is_empty() {
+                rows.append(&mut still_waiting(driver, &listed, &|_| true, self.max_rows()).await?);
+                DelayedMessage::sort(&mut rows);
+                rows.truncate(self.max_rows());
+            }
+            Ok(Page { rows, next })
+        })
+        .await
+    }
+}
 
 /// Messages in delivery order. `position` is the place of the last message examined, then the remaining limit.
 pub(crate) async fn select_delayed(
@@ -161,15 +192,64 @@ pub(super) async fn still_waiting(
     Ok(waiting)
 }
 
-/// When the first delayed message is due.
-pub(crate) async fn next_delayed(driver: &mut Driver<'_>) -> VerbResult<Option<Instant>> {
+pub(crate) struct CountDelayed;
+
+impl View for CountDelayed {
+    type Output = u64;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        match &from.core.host.delayed_store {
+            Some(store) => views::count_delayed(from, store).await,
+            None => from.look(|work| Ok(work.numbers()?.delayed)).await,
+        }
+    }
+}
+
+/// The time of the first delayed message.
+pub(crate) struct NextDelayed;
+
+impl View for NextDelayed {
+    type Output = Option<Instant>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        match &from.core.host.delayed_store {
+            Some(store) => views::next_delayed(from, store).await,
+            None => next_in_database(from, &read_backlog(from, None).await?).await,
+        }
+    }
+}
+
+/// When anything is due next: a delayed message, a timer, a lifetime, a retry.
+pub(crate) struct NextDue;
+
+impl View for NextDue {
+    type Output = Option<Instant>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        match &from.core.host.delayed_store {
+            Some(store) => views::next_due(from, store).await,
+            None => due_in_database(from).await,
+        }
+    }
+}
+
+/// The time of the first message in the built-in store or the handoff.
+pub(crate) async fn next_in_database(from: Viewpoint<'_>, backlog: &Backlog) -> Result<Option<Instant>> {
+    let own = from.read(&[StoreName::Meta, StoreName::Delayed, StoreName::Bodies], first_time).await?;
+    Ok(backlog.handoff.iter().map(|row| row.time).chain(own).reduce(f64::min))
+}
+
+async fn first_time(driver: &mut Driver<'_>) -> VerbResult<Option<Instant>> {
     let keys = driver.tx.get_keys(StoreName::Delayed, &all_messages(), Some(1)).await?;
     Ok(keys.first().and_then(|key| key.to_value().item(0).number()))
 }
 
 /// The earliest time of any due row or delayed message.
-pub(crate) async fn next_due(driver: &mut Driver<'_>) -> VerbResult<Option<Instant>> {
-    let due = driver.tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
-    let due = due.first().and_then(|key| key.to_value().item(0).number()).filter(|at| *at < NEVER);
-    Ok([due, next_delayed(driver).await?].into_iter().flatten().reduce(f64::min))
+pub(crate) async fn due_in_database(from: Viewpoint<'_>) -> Result<Option<Instant>> {
+    from.read(&[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns], async |driver| {
+        let due = driver.tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
+        let due = due.first().and_then(|key| key.to_value().item(0).number()).filter(|at| *at < NEVER);
+        Ok([due, first_time(driver).await?].into_iter().flatten().reduce(f64::min))
+    })
+    .await
 }

@@ -5,17 +5,18 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::{Deserialize, Serialize};
 
-use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page};
+use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page, View, Viewpoint};
 use crate::base::ids::conversation_of;
-use crate::base::{EndpointId, Instant, Role, sort};
+use crate::base::{EndpointId, Instant, Result, Role, sort};
 use crate::context::Context;
 use crate::model::conversation::endpoint::LastError;
 use crate::model::message::count;
 use crate::model::record::float;
+use crate::model::time_units::check_instant;
 use crate::model::{Conversation, State};
 use crate::rules::membership;
 use crate::rules::remote::name;
-use crate::runtime::driver::Driver;
+use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
@@ -121,14 +122,34 @@ impl EndpointFilter {
     }
 }
 
-/// The endpoint with a handle.
-pub(crate) fn info(work: &mut Work<'_>, handle: &str) -> VerbResult<Option<Endpoint>> {
-    let found = work.find(handle)?;
-    Ok(found.and_then(|(conversation, role)| Endpoint::of(work.context, &conversation, role)))
+/// The endpoint with a handle, unless it is gone.
+pub(crate) struct Info(pub(crate) Rc<str>);
+
+impl View for Info {
+    type Output = Option<Endpoint>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(|work| {
+            Ok(work.find(&self.0)?.and_then(|(conversation, role)| Endpoint::of(work.context, &conversation, role)))
+        })
+        .await
+    }
+}
+
+impl View for EndpointFilter {
+    type Output = Page<Endpoint>;
+
+    fn check(&self, now: Instant) -> Result<()> {
+        check_instant("createdBefore", self.created_before, now)
+    }
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.read(&SCOPE, async |driver| conversations(driver, self, from.position, from.extent).await).await
+    }
 }
 
 /// Endpoints, in the order of the numbers of their conversations. `position` is the number of the last conversation.
-pub(crate) async fn conversations(
+pub(super) async fn conversations(
     driver: &mut Driver<'_>,
     filter: &EndpointFilter,
     position: Option<&[f64]>,

@@ -5,7 +5,8 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::select::{Selection, select};
-use super::{Extent, PAGE_BYTES, Page};
+use super::{Extent, PAGE_BYTES, Page, View, Viewpoint};
+use crate::base::{Instant, Result};
 use crate::model::change_log::Changed;
 use crate::model::message::ABOVE_ALL_ROWS;
 use crate::model::record::float;
@@ -14,7 +15,7 @@ use crate::rules::failures::{self, Kept};
 use crate::rules::holds::{self, Hold};
 use crate::rules::message_reader::put_large_bodies;
 use crate::rules::run_reader::find_row;
-use crate::runtime::driver::Driver;
+use crate::runtime::driver::{Driver, scope_with_due};
 use crate::verbs::FailedFilter;
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
@@ -23,7 +24,25 @@ const HOLDS: f64 = -1.0;
 /// The most conversations that are read one by one. Merging more of them costs as much as a scan.
 const MOST: u32 = 1_024;
 
-pub(super) async fn failed(
+/// The rows of all error queues, and the messages on hold. It may leave out those that the second filter does not select.
+pub(crate) struct SelectFailed(pub(crate) RowQuery, pub(crate) FailedFilter);
+
+impl View for SelectFailed {
+    type Output = Page<Rows>;
+
+    fn check(&self, _: Instant) -> Result<()> {
+        self.0.check()
+    }
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.read(&scope_with_due(), async |driver| {
+            failed(driver, (&self.0, &self.1), from.position, from.extent).await
+        })
+        .await
+    }
+}
+
+async fn failed(
     driver: &mut Driver<'_>,
     (filter, wanted): (&RowQuery, &FailedFilter),
     position: Option<&[f64]>,

@@ -10,14 +10,14 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::endpoints::{EndpointFilter, conversations};
-use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page};
-use crate::base::EndpointId;
+use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page, View, Viewpoint};
 use crate::base::ids::text;
+use crate::base::{EndpointId, Result};
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::rules::membership::{all_members, member_key, read_member};
 use crate::runtime::core::Core;
-use crate::runtime::driver::Driver;
+use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Bound, StoreName};
 use crate::work::VerbResult;
 
@@ -68,8 +68,26 @@ impl Counted {
 const SHARED: f64 = 1.0;
 const ALONE: f64 = 2.0;
 
+/// The groups of one service, or of all.
+pub(crate) struct Groups(pub(crate) Option<Rc<str>>);
+
+impl View for Groups {
+    type Output = Page<ConversationGroup>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let mut page = from
+            .read(&SCOPE, async |driver| groups(driver, self.0.as_deref(), from.position, from.extent).await)
+            .await?;
+        let held = from.core.locks.held_in_origin().await;
+        for group in &mut page.rows {
+            group.held_by = holder(from.core, &held, &group.conversation_group_id);
+        }
+        Ok(page)
+    }
+}
+
 /// A page of groups.
-pub(crate) async fn groups(
+async fn groups(
     driver: &mut Driver<'_>,
     service: Option<&str>,
     position: Option<&[f64]>,
@@ -183,14 +201,6 @@ fn position_in(counted: &Counted, side: EndpointId) -> Option<Vec<f64>> {
     position.extend([96u32, 64, 32, 0].map(|shift| float((id >> shift & 0xffff_ffff).to_u64().unwrap_or_default())));
     position.extend([side.number(), counted.service.into(), counted.conversations, counted.ready].map(float));
     Some(position)
-}
-
-/// Sets `held_by` from this context's lock table and the origin's locks.
-pub(crate) async fn fill_held_by(core: &Core, groups: &mut [ConversationGroup]) {
-    let held = core.locks.held_in_origin().await;
-    for group in groups {
-        group.held_by = holder(core, &held, &group.conversation_group_id);
-    }
 }
 
 /// `held`: the groups that are held in the origin.

@@ -7,7 +7,8 @@ use serde::Serialize;
 
 use super::endpoints::Endpoint;
 use super::groups::holder;
-use crate::base::{Body, Decoded, EndpointId, Instant, Role};
+use super::{View, Viewpoint};
+use crate::base::{Body, Decoded, EndpointId, Instant, Result, Role};
 use crate::model::message::count;
 use crate::model::{Conversation, Retry, System};
 use crate::rules::membership;
@@ -69,8 +70,20 @@ struct LastFailure {
     retry_at: Option<Instant>,
 }
 
+pub(crate) struct Inspect(pub(crate) Vec<Rc<str>>);
+
+impl View for Inspect {
+    type Output = Vec<Option<InspectedConversation>>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let mut found = from.look(|work| inspect(work, &self.0)).await?;
+        fill_group_locks(from.core, &from.core.locks.held_in_origin().await, &mut found);
+        Ok(found)
+    }
+}
+
 /// The conversation of each handle. One that is gone or unreadable has no sides. `None`: the text is no handle.
-pub(crate) fn inspect(work: &mut Work<'_>, handles: &[Rc<str>]) -> VerbResult<Vec<Option<InspectedConversation>>> {
+fn inspect(work: &mut Work<'_>, handles: &[Rc<str>]) -> VerbResult<Vec<Option<InspectedConversation>>> {
     let mut all = Vec::new();
     for_all(handles.iter(), &mut |handle| {
         match Decoded::parse(handle) {
@@ -84,8 +97,18 @@ pub(crate) fn inspect(work: &mut Work<'_>, handles: &[Rc<str>]) -> VerbResult<Ve
     Ok(all)
 }
 
+pub(crate) struct GroupStates(pub(crate) Vec<Rc<str>>);
+
+impl View for GroupStates {
+    type Output = Vec<Option<Body>>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(|work| group_states(work, &self.0)).await
+    }
+}
+
 /// The committed state of each group.
-pub(crate) fn group_states(work: &mut Work<'_>, groups: &[Rc<str>]) -> VerbResult<Vec<Option<Body>>> {
+fn group_states(work: &mut Work<'_>, groups: &[Rc<str>]) -> VerbResult<Vec<Option<Body>>> {
     let mut states = Vec::new();
     for_all(groups.iter(), &mut |group| {
         states.push(membership::state(work, group)?);
@@ -95,7 +118,7 @@ pub(crate) fn group_states(work: &mut Work<'_>, groups: &[Rc<str>]) -> VerbResul
 }
 
 /// Sets `is_group_locked` from the locks.
-pub(crate) fn fill_group_locks(core: &Core, held: &[String], conversations: &mut [Option<InspectedConversation>]) {
+fn fill_group_locks(core: &Core, held: &[String], conversations: &mut [Option<InspectedConversation>]) {
     for side in conversations.iter_mut().flatten().flat_map(|conversation| &mut conversation.sides) {
         side.is_group_locked = holder(core, held, &side.endpoint.conversation_group_id).is_some();
     }

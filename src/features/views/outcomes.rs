@@ -4,9 +4,8 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use super::{Extent, Page};
-use crate::base::Error;
-use crate::base::Means;
+use super::{Extent, Page, View, Viewpoint};
+use crate::base::{Error, Means, Result};
 use crate::model::change_log::Changed;
 use crate::model::message::count;
 use crate::model::outcome::{Entry, OutcomeKeys};
@@ -15,7 +14,7 @@ use crate::model::{MessageOutcome, PendingFilter};
 use crate::rules::change_log;
 use crate::rules::outcomes::entries;
 use crate::store::StoreName;
-use crate::work::{VerbResult, Work, for_all};
+use crate::work::{Verb, VerbResult, Work, for_all};
 
 /// The outcomes in a page. Each may have a large result.
 const PAGE: u32 = 64;
@@ -40,11 +39,23 @@ impl OutcomeChanges {
     }
 }
 
-pub(super) fn changes(
-    work: &mut Work<'_>,
-    (queue, key): (&str, Option<&Rc<str>>),
-    since: &[f64],
-) -> VerbResult<OutcomeChanges> {
+/// What has changed among the outcomes of a queue, or of one of its keys, since a version.
+pub(crate) struct OutcomesSince {
+    pub(crate) queue: Rc<str>,
+    pub(crate) key: Option<Rc<str>>,
+    pub(crate) since: Vec<f64>,
+}
+
+impl View for OutcomesSince {
+    type Output = OutcomeChanges;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(|work| changes(work, self)).await
+    }
+}
+
+fn changes(work: &mut Work<'_>, OutcomesSince { queue, key, since }: &OutcomesSince) -> VerbResult<OutcomeChanges> {
+    let (key, since) = (key.as_ref(), since.as_slice());
     let number = work.look_up(|catalog| catalog.queue(queue))?.number;
     let (log, definitions) = (change_log::of(work, number)?, work.catalog.stamp);
     let logged = log.as_ref().and_then(|log| log.since(definitions, since));
@@ -60,7 +71,22 @@ pub(super) fn changes(
     })
 }
 
-pub(super) fn outcomes(
+pub(crate) struct Outcomes(pub(crate) Rc<str>, pub(crate) PendingFilter);
+
+impl View for Outcomes {
+    type Output = Page<MessageOutcome>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(|work| outcomes(work, (&self.0, &self.1), from.position, from.extent)).await
+    }
+
+    /// It lists received messages too.
+    fn has_pages_after(&self, verbs: &[Rc<dyn Verb>]) -> bool {
+        verbs.is_empty()
+    }
+}
+
+fn outcomes(
     work: &mut Work<'_>,
     (queue, filter): (&str, &PendingFilter),
     position: Option<&[f64]>,

@@ -8,8 +8,11 @@ use num_traits::ToPrimitive;
 use super::delayed::{select_delayed, still_waiting};
 use super::pending_places::{self, Places, places};
 use super::select::{Cursor, Selection};
-use super::{Extent, Page, failed, waits};
+use super::{Extent, Page, View, Viewpoint, failed, waits};
+use crate::base::{Instant, Result};
 use crate::context::host::Host;
+use crate::features::custom_store::pending::list_pending;
+use crate::features::views::waits::confirm_running;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
 use crate::model::{
@@ -23,7 +26,7 @@ use crate::runtime::driver::Driver;
 use crate::store::StoreName;
 use crate::work::{VerbResult, Work, for_all, pass_over};
 
-/// The arguments of the view.
+/// The pending messages that the database has.
 #[derive(Clone, Debug)]
 pub(crate) struct PendingQuery {
     pub(crate) queue: Rc<str>,
@@ -76,6 +79,37 @@ impl PendingQuery {
             DELAYED => PendingState::Delayed.matches(self.state),
             _ => self.state != Some(PendingState::Delayed),
         }
+    }
+}
+
+impl View for PendingQuery {
+    type Output = Page<PendingMessage>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let mut page =
+            from.read(&StoreName::ALL, async |driver| pending(driver, self, from.position, from.extent).await).await?;
+        confirm_running(from.core, &mut page.rows).await;
+        Ok(page)
+    }
+}
+
+/// A [`PendingQuery`] that first lists what a custom store has.
+pub(crate) struct ListPending(pub(crate) PendingQuery);
+
+impl View for ListPending {
+    type Output = Page<PendingMessage>;
+
+    fn check(&self, _: Instant) -> Result<()> {
+        self.0.filter.check()
+    }
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let Self(query) = self;
+        // Only the first page asks the custom store, so that a store that hangs is waited for once.
+        let listed =
+            if from.position.is_none() { list_pending(from, &query.queue, query.state).await? } else { Vec::new() };
+        let extent = if listed.is_empty() { from.extent } else { Extent::All };
+        PendingQuery { listed, ..query.clone() }.query(Viewpoint { extent, ..from }).await
     }
 }
 

@@ -8,13 +8,16 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::pending::{PendingQuery, pending};
-use super::{Extent, waits};
+use super::{Extent, View, Viewpoint, waits};
+use crate::base::Result;
+use crate::features::views::waits::confirm_running;
 use crate::model::change_log::Changed;
 use crate::model::message::ABOVE_ALL_ROWS;
 use crate::model::record::float;
 use crate::model::{Interval, Obstacles, PendingFilter, PendingMessage, PendingState};
 use crate::rules::change_log;
 use crate::runtime::driver::Driver;
+use crate::store::StoreName;
 use crate::work::VerbResult;
 
 /// The difference between an earlier list of pending messages and the current one.
@@ -66,11 +69,20 @@ impl PendingChanges {
     }
 }
 
-pub(super) async fn changes(
-    driver: &mut Driver<'_>,
-    query: &PendingQuery,
-    since: &[f64],
-) -> VerbResult<PendingChanges> {
+/// What has changed in a list of pending messages since a version.
+pub(crate) struct PendingSince(pub(crate) PendingQuery, pub(crate) Vec<f64>);
+
+impl View for PendingSince {
+    type Output = PendingChanges;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let mut found = from.read(&StoreName::ALL, async |driver| changes(driver, &self.0, &self.1).await).await?;
+        confirm_running(from.core, &mut found.rows).await;
+        Ok(found)
+    }
+}
+
+async fn changes(driver: &mut Driver<'_>, query: &PendingQuery, since: &[f64]) -> VerbResult<PendingChanges> {
     let number = driver.look(|work| work.look_up(|catalog| catalog.queue(&query.queue))).await?.number;
     let log = driver.look(|work| change_log::of(work, number)).await?;
     let definitions = driver.catalog.stamp;

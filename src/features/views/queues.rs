@@ -4,11 +4,13 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use super::Extent;
 use super::select::{Selection, select};
+use super::{Extent, View, Viewpoint};
+use crate::base::{Instant, Result};
+use crate::features::previews::unlocked_read;
 use crate::model::message::count;
 use crate::model::{Queue, QueueDefinition, RowQuery};
-use crate::runtime::driver::Driver;
+use crate::runtime::driver::{Driver, scope_with_due};
 use crate::work::{VerbResult, Work};
 
 /// A queue, as `sys.service_queues` shows it.
@@ -37,8 +39,18 @@ pub struct QueueInfo {
     pub consecutive_rollbacks: u64,
 }
 
+pub(crate) struct Queues;
+
+impl View for Queues {
+    type Output = Vec<QueueInfo>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(queues).await
+    }
+}
+
 /// Every queue, in the order of the names.
-pub(crate) fn queues(work: &mut Work<'_>) -> VerbResult<Vec<QueueInfo>> {
+fn queues(work: &mut Work<'_>) -> VerbResult<Vec<QueueInfo>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
     // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
@@ -58,8 +70,34 @@ pub(crate) fn queues(work: &mut Work<'_>) -> VerbResult<Vec<QueueInfo>> {
     catalog.queues.values().map(|queue| work.queue(queue.number).map(|record| info(queue, record))).collect()
 }
 
+/// How many rows a [`Select`](super::select::Select) has.
+pub(crate) struct Count(pub(crate) Rc<str>, pub(crate) RowQuery);
+
+impl View for Count {
+    type Output = u64;
+
+    fn check(&self, _: Instant) -> Result<()> {
+        self.1.check()
+    }
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let Self(queue, filter) = self;
+        let Some(preview) = from.preview else {
+            return from.read(&scope_with_due(), async |driver| count_rows(driver, queue, filter).await).await;
+        };
+        let (count, read) = preview
+            .read(async |driver| {
+                preview.replay(driver).await?;
+                Ok((count_rows(driver, queue, filter).await?, unlocked_read(driver, queue, filter).await?))
+            })
+            .await?;
+        preview.check_at_commit(read);
+        Ok(count)
+    }
+}
+
 /// How many rows `select` would give. A scan only where a message type, a group, a key, an order or a time is asked for.
-pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &RowQuery) -> VerbResult<u64> {
+async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &RowQuery) -> VerbResult<u64> {
     filter.check_for_queue()?;
     let has_bound = filter.after.or(filter.enqueued_since).or(filter.enqueued_before).is_some();
     if filter.message_type.is_some() || filter.group.is_some() || has_bound || filter.key.is_some() {

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use serde::Deserialize;
 
-use super::Page;
-use crate::base::sort;
+use super::{Page, View, Viewpoint};
+use crate::base::{Result, sort};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::record::float;
@@ -28,8 +28,19 @@ pub(crate) struct RunFilter {
     pub(crate) state: Option<RunState>,
 }
 
+/// The runs of a saga.
+pub(crate) struct Runs(pub(crate) Rc<str>, pub(crate) RunFilter);
+
+impl View for Runs {
+    type Output = Page<SagaRun>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(|work| runs(work, &self.0, &self.1, from.position)).await
+    }
+}
+
 /// A position is the queuing order after which the page begins. Only a list that may have ended runs has several pages.
-pub(super) fn runs(
+fn runs(
     work: &mut Work<'_>,
     name: &Rc<str>,
     filter: &RunFilter,

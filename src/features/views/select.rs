@@ -5,16 +5,19 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::streams::{Stream, places, streams};
-use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
+use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page, View, Viewpoint};
+use crate::base::{Instant, Result};
+use crate::features::previews;
+use crate::features::previews::unlocked_read;
 use crate::model::change_log::Changed;
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::visibility::segments;
 use crate::model::{Conversation, Owner, RowQuery, Rows, Run, Status};
 use crate::rules::message_reader::with_large_bodies;
-use crate::runtime::driver::Driver;
-use crate::work::VerbResult;
+use crate::runtime::driver::{Driver, scope_with_due};
 use crate::work::bodies::read_body;
+use crate::work::{Verb, VerbResult};
 
 /// Whose rows to select.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +33,42 @@ pub(crate) struct Selection<'a> {
 impl<'a> Selection<'a> {
     pub(crate) fn of(queue: Option<&'a str>) -> Self {
         Self { queue, shows_held: false, only: None }
+    }
+}
+
+/// The rows of a queue, every status, in queuing order.
+pub(crate) struct Select(pub(crate) Rc<str>, pub(crate) RowQuery);
+
+impl View for Select {
+    type Output = Page<Rows>;
+
+    fn check(&self, _: Instant) -> Result<()> {
+        self.1.check()
+    }
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let Self(queue, filter) = self;
+        let Some(preview) = from.preview else {
+            let read = async |driver: &mut Driver<'_>| {
+                select(driver, Selection::of(Some(queue)), filter, from.position, from.extent).await
+            };
+            return from.read(&scope_with_due(), read).await;
+        };
+        let (page, read) = preview
+            .read(async |driver| {
+                Ok((
+                    previews::page(preview, driver, self, from.position, from.extent).await?,
+                    unlocked_read(driver, queue, filter).await?,
+                ))
+            })
+            .await?;
+        preview.check_at_commit(read);
+        Ok(page)
+    }
+
+    /// See [`previews::page`].
+    fn has_pages_after(&self, _: &[Rc<dyn Verb>]) -> bool {
+        true
     }
 }
 

@@ -4,10 +4,15 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{BreakerState, EndpointId, Instant};
+use super::{View, Viewpoint};
+use crate::base::{BreakerState, EndpointId, Instant, Result};
 use crate::model::message::{self, count};
-use crate::model::{Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntry, RUN_ROWS, ReadyEntry, Run, State};
+use crate::model::{
+    Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntry, RUN_ROWS, ReadyEntry, Run, State, Tally,
+};
 use crate::rules::holds;
+use crate::runtime::breakers::Operation;
+use crate::runtime::driver::scope_with_due;
 use crate::store::{Bound, Range, StoreName};
 use crate::work::{Interrupt, VerbResult, Work, pass_over};
 
@@ -44,9 +49,22 @@ pub struct Gauges {
     pub oldest_transmission: Option<Instant>,
 }
 
+pub(crate) struct Stats;
+
+impl View for Stats {
+    type Output = BrokerStats;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        let gauges = from.read(&scope_with_due(), async |driver| driver.look(gauges).await).await?;
+        let (built_in, custom) = (&from.core.poller.breakers, &from.core.store_poller.breakers);
+        let breakers = Operation::ALL.map(|one| built_in.of(one).state().max(custom.of(one).state()));
+        Ok(BrokerStats { counts: from.tally.map(Tally::counts).unwrap_or_default(), gauges, breakers })
+    }
+}
+
 /// Uses the stored counters, and a few short reads per queue that has ready or held messages. It counts only the
 /// keys of the holds.
-pub(crate) fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
+fn gauges(work: &mut Work<'_>) -> VerbResult<Gauges> {
     let catalog = Rc::clone(&work.catalog);
     let numbers = work.numbers();
     work.need([], catalog.queues.values().map(|queue| queue.number))?;

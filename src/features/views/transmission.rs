@@ -5,13 +5,13 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
-use crate::base::{EndpointId, Instant, Role, Value};
+use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page, View, Viewpoint};
+use crate::base::{EndpointId, Instant, Result, Role, Value};
 use crate::model::message::{self, count, system};
 use crate::model::record::float;
 use crate::model::{Class, Conversation, HeldEntry, Outgoing, OutgoingEntry, Run};
 use crate::rules::local_delivery::is_local;
-use crate::runtime::driver::Driver;
+use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::StoreName;
 use crate::work::{Interrupt, VerbResult, Work};
 
@@ -86,11 +86,25 @@ fn part(side: EndpointId, kind: u64) -> f64 {
 /// How many rows and bytes a page still takes.
 type Room = (u64, f64);
 
+/// The messages that wait to be transmitted, of one sending endpoint or of all.
+pub(crate) struct TransmissionQueue(pub(crate) Option<Rc<str>>);
+
+impl View for TransmissionQueue {
+    type Output = Page<Unsent>;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.read(&SCOPE, async |driver| {
+            transmission_queue(driver, self.0.as_deref(), from.position, from.extent).await
+        })
+        .await
+    }
+}
+
 /// Rows that wait because the queue of their target is off, then those that wait for their transmission.
 ///
 /// A position lists the parts that are left, in reverse, and then the next row's number. It is not an index key,
 /// because an outgoing entry moves back with each acknowledgement, and its rows would be shown twice.
-pub(crate) async fn transmission_queue(
+async fn transmission_queue(
     driver: &mut Driver<'_>,
     sender: Option<&str>,
     position: Option<&[f64]>,

@@ -1,5 +1,7 @@
 //! Whether messages wait for a route. A service worker asks this before it reports a sync as complete.
 
+use super::{View, Viewpoint};
+use crate::base::Result;
 use crate::model::{OutgoingEntry, Services};
 use crate::store::StoreName;
 use crate::work::{VerbResult, Work};
@@ -7,8 +9,18 @@ use crate::work::{VerbResult, Work};
 /// The conversations per read phase.
 const PAGE: usize = 64;
 
+pub(crate) struct Transmittable(pub(crate) Vec<Services>);
+
+impl View for Transmittable {
+    type Output = bool;
+
+    async fn query(&self, from: Viewpoint<'_>) -> Result<Self::Output> {
+        from.look(|work| is_transmittable(work, &self.0)).await
+    }
+}
+
 /// Whether a route has something to send, now or as a retry. Accepted messages that await acknowledgement do not count.
-pub(crate) fn is_transmittable(work: &mut Work<'_>, routes: &[Services]) -> VerbResult<bool> {
+fn is_transmittable(work: &mut Work<'_>, routes: &[Services]) -> VerbResult<bool> {
     if routes.is_empty() {
         return Ok(false);
     }

@@ -23,7 +23,7 @@ mod steps;
 mod successor;
 mod verdicts;
 
-pub(crate) use self::preview::{Preview, Replay};
+pub(crate) use self::preview::Preview;
 
 use std::any::Any;
 use std::cell::{Cell, OnceCell, RefCell};

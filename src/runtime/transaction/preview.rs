@@ -1,13 +1,21 @@
 //! Shows what a transaction would leave. Its verbs run as in the commit, flush included, on an [`Overlay`] that stores
 //! nothing. So no rule about what a verb does is repeated here, and any view can read the result.
 
+use std::any::Any;
+use std::cell::RefCell;
 use std::rc::Rc;
+
+use futures_util::future::LocalBoxFuture;
+use num_traits::ToPrimitive;
 
 use super::stages::{self, Removed};
 use super::{State, Transaction};
 use crate::base::Result;
-use crate::runtime::call::{Execute, with_groups};
+use crate::model::message::count;
+use crate::model::record::float;
+use crate::runtime::call::{Calling, Execute, calling, with_groups};
 use crate::runtime::driver::Driver;
+use crate::runtime::view::{Extent, Query, Reader, Seen, View, Viewpoint};
 use crate::store::{Mode, Overlay, StoreName, transact};
 use crate::verbs::RetainedRead;
 use crate::verbs::commit::Commit;
@@ -16,16 +24,9 @@ use crate::work::{ChangeSet, Interrupt, Purpose, ReadSet, Verb, VerbResult};
 /// A transaction's turn for previews. Its other calls wait until this is dropped.
 pub(crate) struct Preview<'a> {
     transaction: &'a Transaction,
-    state: Option<State>,
+    state: RefCell<Option<State>>,
     /// The verbs that a replay runs: at first, those that the transaction would commit.
     pub(crate) verbs: Vec<Rc<dyn Verb>>,
-}
-
-/// A storage transaction on an overlay. The driver reads the committed state until [`Self::run`].
-pub(crate) struct Replay<'a> {
-    pub(crate) driver: Driver<'a>,
-    verbs: &'a [Rc<dyn Verb>],
-    transaction: u64,
 }
 
 impl Transaction {
@@ -33,18 +34,58 @@ impl Transaction {
     pub(crate) async fn preview(&self) -> Result<Preview<'_>> {
         let state = self.borrow_state().await?;
         self.staged.catch_up().await;
-        Ok(Preview { transaction: self, verbs: self.with_failures(&state.done), state: Some(state) })
+        Ok(Preview { transaction: self, verbs: self.with_failures(&state.done), state: RefCell::new(Some(state)) })
+    }
+}
+
+impl Query for Transaction {
+    fn query<'a>(
+        &'a self,
+        view: Box<dyn View>,
+        position: Option<&'a [f64]>,
+        extent: Extent,
+    ) -> LocalBoxFuture<'a, Result<Seen>> {
+        Box::pin(async move {
+            view.check(self.core.host.clock.now())?;
+            let mut preview = self.preview().await?;
+            let position = preview.rewind(position);
+            let extent = if view.has_pages_after(&preview.verbs) { extent } else { Extent::All };
+            let from =
+                Viewpoint { core: &self.core, tally: Some(&self.tally), preview: Some(&preview), position, extent };
+            Ok(Seen { output: view.query_erased(from).await?, verbs: Some(preview.seen()) })
+        })
     }
 }
 
 impl Preview<'_> {
-    /// As a view does, it repairs a corrupt record and tries again, and leaves out rows whose repair has to wait.
-    pub(crate) async fn read<T>(&self, reader: impl AsyncFn(Replay<'_>) -> VerbResult<T>) -> Result<T> {
+    /// A position begins with the number of verbs that the first read has seen, and later reads see the same ones. Returns
+    /// the rest of the position.
+    pub(crate) fn rewind<'a>(&mut self, position: Option<&'a [f64]>) -> Option<&'a [f64]> {
+        let (seen, position) = position?.split_first()?;
+        self.verbs.truncate(seen.to_usize().unwrap_or(usize::MAX));
+        Some(position)
+    }
+
+    /// What a position begins with.
+    pub(crate) fn seen(&self) -> f64 {
+        float(count(self.verbs.len()))
+    }
+
+    /// Reads in a storage transaction on an overlay, which shows the committed state until [`Self::replay`]. As a view
+    /// does, it repairs a corrupt record and tries again, and leaves out rows whose repair has to wait.
+    pub(crate) fn read<'a, T: Any>(
+        &'a self,
+        reader: impl AsyncFn(&mut Driver<'_>) -> VerbResult<T> + 'a,
+    ) -> Calling<'a, T> {
+        calling(Box::pin(self.read_erased(Box::new(reader))))
+    }
+
+    async fn read_erased(&self, reader: Box<dyn Reader + '_>) -> Result<Box<dyn Any>> {
         let Transaction { core, lock_timeout, number, .. } = self.transaction;
         let locking = core.locking();
         let mut omits_unreadable = false;
         loop {
-            let attempt = async || self.attempt(locking.call, omits_unreadable, &reader).await;
+            let attempt = async || self.attempt(locking.call, omits_unreadable, &*reader).await;
             let outcome = with_groups(core, *lock_timeout, locking.call, Vec::new(), attempt).await;
             if outcome.is_err() {
                 core.locks.undo_claims(*number, locking.call);
@@ -57,12 +98,7 @@ impl Preview<'_> {
         }
     }
 
-    async fn attempt<T>(
-        &self,
-        call: u64,
-        omits_unreadable: bool,
-        reader: &impl AsyncFn(Replay<'_>) -> VerbResult<T>,
-    ) -> VerbResult<T> {
+    async fn attempt(&self, call: u64, omits_unreadable: bool, reader: &dyn Reader) -> VerbResult<Box<dyn Any>> {
         let core = &self.transaction.core;
         let store = Overlay(&*core.host.store);
         let mut is_stale = false;
@@ -75,7 +111,7 @@ impl Preview<'_> {
                 if is_stale {
                     driver.read_definitions().await?;
                 }
-                reader(Replay { driver, verbs: &self.verbs, transaction: self.transaction.number }).await
+                reader.read(&mut driver).await
             });
             match result.await {
                 Err(Interrupt::StaleCatalog) if !is_stale => is_stale = true,
@@ -84,10 +120,29 @@ impl Preview<'_> {
         }
     }
 
+    /// Locks a group for the transaction.
+    pub(crate) async fn lock(&self, driver: &mut Driver<'_>, group: &Rc<str>) -> VerbResult<()> {
+        driver.run(Purpose::DryRun(self.transaction.number), |work| work.lock(group)).await
+    }
+
+    /// Runs the verbs, so that the driver reads what they leave.
+    pub(crate) async fn replay(&self, driver: &mut Driver<'_>) -> VerbResult<Removed> {
+        if self.verbs.is_empty() {
+            return Ok(Removed::default());
+        }
+        let closings = driver.core.gate.closings();
+        Commit { verbs: self.verbs.clone(), closings }.prefetch(driver.core, driver.reads);
+        let removed = stages::run(driver, Purpose::CommitOf(self.transaction.number), &self.verbs, closings).await?;
+        driver.hand_over().await?;
+        Ok(Removed { seen: driver.changes.seen.clone(), ..removed })
+    }
+
     /// Keeps the verbs that a `cancel` has added for the commit. Later receives pass over the lanes that they change,
     /// whose stored rows are outdated.
     pub(crate) fn keep(mut self, mut removed: Removed) {
-        let Some(state) = self.state.as_mut().filter(|state| state.done.len() < self.verbs.len()) else { return };
+        let Some(state) = self.state.get_mut().as_mut().filter(|state| state.done.len() < self.verbs.len()) else {
+            return;
+        };
         state.done.extend(self.verbs.drain(state.done.len()..));
         state.changes.ended.append(&mut removed.lanes);
         // A later `enqueue` must find the dedupe keys of the cancelled messages free.
@@ -95,9 +150,11 @@ impl Preview<'_> {
     }
 
     /// Has the commit check a read of retained rows.
-    pub(crate) fn check_at_commit(&mut self, read: RetainedRead) {
+    pub(crate) fn check_at_commit(&self, read: Option<RetainedRead>) {
         let place = self.verbs.len();
-        if let Some(State { retained_read, .. }) = &mut self.state {
+        if let Some(State { retained_read, .. }) = &mut *self.state.borrow_mut()
+            && let Some(read) = read
+        {
             retained_read.insert(retained_read.partition_point(|(other, _)| *other <= place), (place, read));
         }
     }
@@ -109,25 +166,5 @@ impl Drop for Preview<'_> {
             // `read` has reported an end of the transaction.
             let _ = self.transaction.end_call(state);
         }
-    }
-}
-
-impl Replay<'_> {
-    /// Locks a group for the transaction.
-    pub(crate) async fn lock(&mut self, group: &Rc<str>) -> VerbResult<()> {
-        self.driver.run(Purpose::DryRun(self.transaction), |work| work.lock(group)).await
-    }
-
-    /// Runs the verbs, so that the driver reads what they leave.
-    pub(crate) async fn run(&mut self) -> VerbResult<Removed> {
-        let Self { driver, verbs, transaction } = self;
-        if verbs.is_empty() {
-            return Ok(Removed::default());
-        }
-        let core = driver.core;
-        Commit { verbs: verbs.to_vec(), closings: 0 }.prefetch(core, driver.reads);
-        let removed = stages::run(driver, Purpose::CommitOf(*transaction), verbs, core.gate.closings()).await?;
-        driver.hand_over().await?;
-        Ok(Removed { seen: driver.changes.seen.clone(), ..removed })
     }
 }
